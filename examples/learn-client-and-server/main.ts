@@ -44,13 +44,13 @@ const clients = ports.flatMap(({ clients: port }, at) => {
   ]
 })
 for (const each of clients) each.start()
-const answers = await Promise.all(clients.map((each) => (each instanceof Thread ? each.joinAsync() : each.join())))
+const answers = await Promise.all(clients.map((each) => each.joinAsync()))
 for (const [at, each] of clients.entries())
   console.log(`${each.name.padEnd(12)} heard ${answers[at]?.length} answers, the last: ${answers[at]?.at(-1)}`)
 
 for (const { toNode } of lines) toNode.close()
 for (const node of nodes) {
-  const { forClients, forNeighbour, wrong } = await node.join()
+  const { forClients, forNeighbour, wrong } = await node.joinAsync()
   console.log(
     `${node.name} answered ${forClients} questions of clients, and worked out ${forNeighbour} for its neighbour; wrong: ${wrong}`,
   )

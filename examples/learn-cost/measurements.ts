@@ -10,7 +10,7 @@ export async function creationMs(Worker: typeof Thread | typeof Process, count: 
     if (made === 1) startedMs = performance.now()
     const worker = new Worker(work, 'nothing')
     worker.start()
-    await (worker instanceof Thread ? worker.joinAsync() : worker.join())
+    await worker.joinAsync()
   }
   return (performance.now() - startedMs) / count
 }
@@ -27,9 +27,7 @@ export async function handOverMs(
   one.start()
   other.start()
   back.release()
-  const [tookMs] = await Promise.all(
-    [one, other].map((each) => (each instanceof Thread ? each.joinAsync() : each.join())),
-  )
+  const [tookMs] = await Promise.all([one, other].map((each) => each.joinAsync()))
   return (tookMs ?? 0) / (2 * rounds)
 }
 

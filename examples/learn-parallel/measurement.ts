@@ -29,7 +29,7 @@ export async function measure({ Worker, workers, tasks }: Crew, port: number): P
   await signals.ready.acquireAsync({ count: workers, timeoutMs: patienceMs })
   const computeMs = await timed(signals.compute, signals.done, workers)
   const askMs = await timed(signals.ask, signals.done, workers)
-  const found = await Promise.all(team.map((each) => (each instanceof Thread ? each.joinAsync() : each.join())))
+  const found = await Promise.all(team.map((each) => each.joinAsync()))
   return { computeMs, askMs, primes: found.reduce((sum, each) => sum + each) }
 }
 

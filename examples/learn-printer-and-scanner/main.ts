@@ -23,7 +23,7 @@ async function both(functionName: string, argsOf: (name: string) => readonly unk
     return new Process<number>(work, functionName, { name, args: [office, ...argsOf(name)] })
   })
   for (const process of processes) process.start()
-  return await Promise.all(processes.map((process) => process.join()))
+  return await Promise.all(processes.map((process) => process.joinAsync()))
 }
 
 /** Prints what the processes tell, in the order in which it happened. */

@@ -19,7 +19,7 @@ async function quadrant(processes: number, threads: number, file: string): Promi
   const args = [threads, file]
   const children = Array.from({ length: processes }, () => new Process<Counted>(work, 'countInThreads', { args }))
   for (const child of children) child.start()
-  return await Promise.all(children.map((child) => child.join()))
+  return await Promise.all(children.map((child) => child.joinAsync()))
 }
 
 const widths = [11, 14, 51, 32, 0]

@@ -8,5 +8,5 @@ import { Process } from 'cardumen/threads'
 console.log(`main: my pid is ${process.pid}`)
 const child = new Process(new URL('./work.ts', import.meta.url), 'tellPids', { args: ['child'] })
 child.start()
-await child.join()
+await child.joinAsync()
 console.log(`main: the child ended with exit code ${child.exitCode}`)

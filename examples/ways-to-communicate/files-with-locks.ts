@@ -27,7 +27,7 @@ if (import.meta.main) {
     (name) => new Process(import.meta.url, 'writeLines', { name, args: [lock, notebook] }),
   )
   for (const writer of writers) writer.start()
-  await Promise.all(writers.map((writer) => writer.join()))
+  await Promise.all(writers.map((writer) => writer.joinAsync()))
   const lines = (await readFile(notebook, 'utf8')).trimEnd().split('\n')
   console.log(`${lines.length} lines of ${writers.length * linesEach} are there.`)
   for (const name of ['Ana', 'Ben']) console.log(`${name}: ${lines.filter((line) => line.startsWith(name)).length}`)

@@ -30,7 +30,7 @@ if (import.meta.main) {
   const ordering = sendAll(orders)
   for await (const { dish, euros } of bills) console.log(`${dish}: ${euros} euros`)
   await ordering
-  await cook.join()
+  await cook.joinAsync()
 }
 
 async function sendAll(orders: Channel<Order>): Promise<void> {

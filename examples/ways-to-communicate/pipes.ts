@@ -21,6 +21,6 @@ async function ask(): Promise<void> {
     console.log(`${word} -> ${answer}`)
   }
   filter.stdin.end()
-  const { exitCode } = await filter.wait()
+  const { exitCode } = await filter.waitAsync()
   console.log(`The filter ended with exit code ${exitCode}.`)
 }

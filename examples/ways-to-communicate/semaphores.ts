@@ -25,5 +25,5 @@ if (import.meta.main) {
     console.log(`ping ${turn}`)
     its.release()
   }
-  await other.join()
+  await other.joinAsync()
 }

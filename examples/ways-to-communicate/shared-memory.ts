@@ -23,6 +23,6 @@ if (import.meta.main) {
     (identifier) => new Process(import.meta.url, 'count', { args: [registers, bakery, identifier] }),
   )
   for (const counter of counters) counter.start()
-  await Promise.all(counters.map((counter) => counter.join()))
+  await Promise.all(counters.map((counter) => counter.joinAsync()))
   console.log(`Counted ${registers.read(0)} of ${counters.length * countsEach}.`)
 }

@@ -31,6 +31,6 @@ if (import.meta.main) {
   const { port } = server.address() as AddressInfo
   const other = new Process<string[]>(import.meta.url, 'client', { args: [port, [3, 12, 100]] })
   other.start()
-  for (const line of await other.join()) console.log(line)
+  for (const line of await other.joinAsync()) console.log(line)
   server.close()
 }

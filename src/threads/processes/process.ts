@@ -2,7 +2,7 @@
  * Runs a function of a module in a process of its own, which shares no memory with others.
  *
  * The process is a Node of the same version. It imports the module, calls the function, and ends like any Node program
- * when nothing keeps it alive; `join` returns the function's result. An endless loop, a crash or running out of memory
+ * when nothing keeps it alive; `joinAsync` returns the function's result. An endless loop, a crash or running out of memory
  * harms no other process. The process does not outlive the one that started it, however that ends: one of its threads
  * watches a socket whose other end the parent holds (`parent-watch-main.ts`).
  *
@@ -21,8 +21,7 @@ import { within } from './deadline.ts'
 import { failureOf } from '../travel/function-outcome.ts'
 import { exportShared, packForProcess } from './process-arguments.ts'
 import { endOf, type Exit, startChild, wayOf } from './program.ts'
-import { MessageReader, writeMessage } from './process-messages.ts'
-import type { Notice, Order } from './process-messages.ts'
+import { MessageReader, type Notice, type Order, writeMessage } from './process-messages.ts'
 import { packError, unpackError } from '../../base/tagged.ts'
 
 export interface ProcessOptions {
@@ -71,7 +70,7 @@ export class Process<Result = unknown> {
   }
 
   /**
-   * Returns when the operating system has created the process. If the function cannot be found, `join` throws.
+   * Returns when the operating system has created the process. If the function cannot be found, `joinAsync` throws.
    * @throws CardumenError `thread-state` if it has already been started, `process-failed` if it cannot be,
    * `option-invalid`, `too-large`
    */
@@ -114,7 +113,7 @@ export class Process<Result = unknown> {
    * `module-failed`, `function-unknown`, `cannot-travel` (its result), `timed-out` and `cancelled` (the process
    * continues), `thread-state` (not started)
    */
-  async join(options: AsyncWaitOptions = {}): Promise<Result> {
+  async joinAsync(options: AsyncWaitOptions = {}): Promise<Result> {
     const child = this.#child
     if (child === undefined) throw new CardumenError('thread-state', `${this.#title} was not started.`)
     this.#joining++
@@ -125,6 +124,11 @@ export class Process<Result = unknown> {
     } finally {
       if (--this.#joining === 0 && this.daemon) child.unref()
     }
+  }
+
+  /** @deprecated Use `joinAsync`. */
+  join(options?: AsyncWaitOptions): Promise<Result> {
+    return this.joinAsync(options)
   }
 
   /** Asks the process to end (SIGTERM). Does nothing if it has ended. */

@@ -104,7 +104,7 @@ export class Program {
     child.stdin?.on('error', () => undefined)
   }
 
-  /** Undefined if the program does not exist; `wait` then throws. */
+  /** Undefined if the program does not exist; `waitAsync` then throws. */
   get pid(): number | undefined {
     return this.#child.pid
   }
@@ -132,8 +132,13 @@ export class Program {
    * Waits until the program has ended. If the wait ends early, the program continues.
    * @throws CardumenError `process-failed` (there is no such program), `timed-out`, `cancelled`
    */
-  wait(options: AsyncWaitOptions = {}): Promise<Exit> {
+  waitAsync(options: AsyncWaitOptions = {}): Promise<Exit> {
     return within(() => this.#ended, `${this.#title} to end`, options)
+  }
+
+  /** @deprecated Use `waitAsync`. */
+  wait(options?: AsyncWaitOptions): Promise<Exit> {
+    return this.waitAsync(options)
   }
 
   /** Returns how the program ended, or undefined while it runs. @throws CardumenError `process-failed` */
@@ -252,7 +257,7 @@ export async function run(
   let exit: Exit
   try {
     if (input !== undefined) program.stdin.end(input)
-    const ended = outputsRead(outputs as Socket[], program.wait()).then(() => program.wait())
+    const ended = outputsRead(outputs as Socket[], program.waitAsync()).then(() => program.waitAsync())
     const endedOrTooLarge = Promise.race([ended, ...kept.map(({ isTooLarge }) => isTooLarge)])
     exit = await within(() => endedOrTooLarge, `"${command}" to end; it was killed`, options)
   } catch (error) {
