@@ -2,7 +2,7 @@
  * Suite `job`: the main job, as `npm start` runs it, and the speed-up that it prints.
  *
  * The example measures itself: interleaved runs of one process and of its members over the same files, with a warm
- * cache and nobody killed. Here it is only run several times, so that its promise stands beside the others. The bound
+ * cache and none killed. Here it is only run several times, so that its promise stands beside the others. The bound
  * is one for two cores; with more it is easy, with one it cannot be kept.
  */
 import { spawn } from 'node:child_process'

@@ -1,7 +1,7 @@
 /**
- * Calls the greeter, once or as often as it is told: `node examples/greeter/client.ts [name] [times]`.
+ * Calls the greeter, once or a given number of times: `node examples/greeter/client.ts [name] [times]`.
  *
- * With two servers, kill one with `kill -9` while this runs: the calls go on.
+ * With two servers, kill one with `kill -9` while this runs: the calls continue.
  */
 import { isCardumenError, join } from 'cardumen'
 import { Greeter } from './service.ts'

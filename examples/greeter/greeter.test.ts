@@ -52,7 +52,7 @@ describe('the greeter', () => {
     assert.deepEqual(lines, [`Hello Ada, says process ${server.pid}`, '3', '2', '1'])
   })
 
-  it('goes on when one of two servers is killed while it is called', async () => {
+  it('keeps answering when one of two servers is killed during the calls', async () => {
     const [first, second] = [await startServer(), await startServer()]
     const client = start('client', 'Ada', '3000')
     const greetings = new Map<string, number>()
@@ -68,7 +68,7 @@ describe('the greeter', () => {
     assert.equal(await codeOf(client), 0)
   })
 
-  it('tells its caller that nobody serves, and that nothing ran', async () => {
+  it('tells its caller that there is no server, and that nothing ran', async () => {
     const client = start('client')
     const lines: string[] = []
     for await (const line of linesOf(client)) lines.push(line)

@@ -17,6 +17,6 @@ await system.serve(
   },
   { name: 'greeter' },
 )
-console.log(`greeter serves in process ${process.pid}`)
+console.log(`greeter is serving in process ${process.pid}`)
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => void system.close())
 await system.ended

@@ -1,7 +1,7 @@
 /**
- * The text of a file, in the encodings that people's files have.
+ * Reads the text of a file in one of the common encodings.
  *
- * UTF-8 and UTF-16 can be told by their bytes. An old code page cannot be told from another one, so such files are read only in the encoding that
+ * UTF-8 and UTF-16 can be recognised by their bytes. Legacy code pages cannot be told apart, so such files are read only in the encoding that
  * the user names; a wrong guess would put words into the index that are in no file.
  */
 import { isAscii, isUtf8 } from 'node:buffer'
@@ -12,14 +12,14 @@ export interface FileText {
   readonly bytes: number
 }
 
-/** Why a file is passed over. */
+/** Why a file is skipped. */
 export type NoText = 'binary' | 'otherEncoding' | 'unreadable'
 
 const sniffedBytes = 1_024
-/** Control characters, and code points that mean nothing. */
+/** Control characters, and code points that are not characters. */
 const notText = /[^\P{C}\p{Cf}\t\n\f\r]/u
 
-/** `encoding` is for files that are neither UTF-8 nor UTF-16. Of a binary file only the beginning is read. */
+/** `encoding` is for files that are neither UTF-8 nor UTF-16. Only the beginning of a binary file is read. */
 export function readFileText(path: string, encoding: string | undefined): FileText | NoText {
   try {
     const head = headOf(path)
@@ -37,14 +37,14 @@ export function readFileText(path: string, encoding: string | undefined): FileTe
   }
 }
 
-/** By its byte order mark; without one, where the bytes make sense in no other way. */
+/** Detects the encoding by its byte order mark or, without one, when no other encoding fits the bytes. */
 function utf16Of(head: Buffer): 'utf-16le' | 'utf-16be' | undefined {
   if (head[0] === 0xff && head[1] === 0xfe) return 'utf-16le'
   if (head[0] === 0xfe && head[1] === 0xff) return 'utf-16be'
   if (!head.includes(0)) return undefined
   return (['utf-16le', 'utf-16be'] as const).find((encoding) => {
     const decoded = new TextDecoder(encoding).decode(head)
-    // Where the file goes on, the last letter may be cut.
+    // If the file is longer, the last character may be cut off.
     const text = head.length < sniffedBytes ? decoded : decoded.slice(0, -1)
     return /[\t -~]/.test(text) && !text.includes('\uFFFD') && !notText.test(text)
   })

@@ -1,8 +1,8 @@
 /**
- * The job: reads a batch of files and says which words are in them.
+ * The job: reads a batch of files and indexes their words.
  *
- * This is the module that the members import; the single-process run calls the very same function. What it returns is
- * small against what it read and cheap to take apart, since one process merges the results of all: the words as one
+ * The members import this module, and the single-process run calls the same function. One process merges all results,
+ * so a result is much smaller than its input and cheap to decode: it holds the words as one
  * string, and packed numbers.
  */
 import { join } from 'node:path'
@@ -11,28 +11,28 @@ import { PackedNumbers } from './packed-numbers.ts'
 import type { Batch } from './text-files.ts'
 
 export interface PartialIndex {
-  /** Process that made it. */
+  /** The process that indexed the batch. */
   readonly pid: number
-  /** Number in the listing of the batch's first file; those in `postings` are counted from it. */
+  /** Position of the batch's first file in the listing. File numbers in `postings` are relative to it. */
   readonly first: number
   readonly files: number
   readonly bytes: number
   readonly words: number
   readonly binary: number
-  /** Files in an old code page, where the batch names none. */
+  /** Number of files in a legacy code page that were skipped because the batch names no encoding. */
   readonly otherEncoding: number
   readonly unreadable: number
-  /** The different words, separated by spaces. */
+  /** The distinct words, separated by spaces. */
   readonly terms: string
-  /** For each word, packed: in how many files it is; and for each of these its number in the batch and how often. */
+  /** Packed, for each word: the number of files that contain it, then each file's number in the batch and the word's count there. */
   readonly postings: Uint8Array
-  /** For each word, packed: how many bytes of `postings` are about it. */
+  /** Packed, for each word: the length of its entry in `postings`, in bytes. */
   readonly sizes: Uint8Array
 }
 
 /** A run of letters and digits that begins with a letter, in any script. */
 const wordPattern = /\p{L}[\p{L}\p{M}\p{N}]*/gu
-/** A longer one is encoded data, not a word. */
+/** Anything longer is encoded data, not a word. */
 export const wordLengthMax = 64
 
 export function indexBatch(batch: Batch): PartialIndex {

@@ -2,8 +2,8 @@
  * The same job twice: on the members, one of which may be killed half-way, and in this process alone.
  *
  * Both call the same function with the same batches and put the results together in the same order; what differs is
- * where it runs. A call that a death interrupts runs again elsewhere by itself, because the function is declared
- * idempotent: here is no code for it, only the counting.
+ * where it runs. The function is declared idempotent, so a call whose member dies is retried elsewhere
+ * automatically. This file has no retry code; it only counts the retries.
  */
 import { setImmediate } from 'node:timers/promises'
 import { isCardumenError, type MapProgress } from 'cardumen'
@@ -18,17 +18,17 @@ export interface Indexing {
 }
 
 export interface IndexingByMembers extends Indexing {
-  /** Calls that were under way on a member when it died. */
+  /** Calls that were running on a member when it died. */
   readonly interrupted: number
-  /** Of those, how many were run again on another one. */
+  /** How many of those were retried on another member. */
   readonly rerun: number
   readonly died: readonly Death[]
-  /** Batches that each process did, by its identifier. */
+  /** Number of batches that each process indexed, by process ID. */
   readonly batchesOf: ReadonlyMap<number, number>
 }
 
 export interface Death extends NamedProcess {
-  /** By this program; else by somebody else. */
+  /** Whether this program killed it. */
   readonly isOurs: boolean
 }
 
@@ -38,11 +38,11 @@ export interface RunOptions {
 }
 
 export interface MembersRunOptions extends RunOptions {
-  /** Called half-way with the member that is killed then. Left out: nobody is killed. */
+  /** Called half-way with the member that is being killed. If omitted, no member is killed. */
   readonly onKill?: (victim: NamedProcess) => void
 }
 
-/** Nobody is left to run anything. */
+/** All members have died. */
 export class NoMemberLeft extends Error {
   override readonly name = 'NoMemberLeft'
 }
@@ -91,7 +91,7 @@ export async function indexByMembers(
   return { index, elapsedMs: performance.now() - startedMs, died, batchesOf, ...counts }
 }
 
-/** In this process; it comes up for air after each batch. */
+/** Indexes in this process, and yields to the event loop after each batch. */
 export async function indexAlone(batches: readonly Batch[], options: RunOptions): Promise<Indexing> {
   const startedMs = performance.now()
   const index = new WordIndex()
@@ -108,7 +108,7 @@ export function wasGivenUp(error: unknown, signal: AbortSignal): boolean {
   return signal.aborted && (error === signal.reason || isCardumenError(error, 'cancelled'))
 }
 
-/** Kills one member half-way; another one, should it have had no call under way, and so on while one would be left. */
+/** Kills one member half-way. If that interrupts no call, it kills another, but never the last one. */
 class Killer {
   readonly victims = new Set<number>()
   readonly #members: Members
@@ -130,7 +130,7 @@ class Killer {
   }
 }
 
-/** False: somebody else was quicker. */
+/** Returns false if the process was already dead. */
 function kill(pid: number): boolean {
   try {
     return process.kill(pid, 'SIGKILL')

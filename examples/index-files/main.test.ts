@@ -17,7 +17,7 @@ const medium = folderOf('medium', 100, 9_000)
 /** Enough work for the speed-up to be measured. */
 const large = folderOf('large', 250, 9_000)
 
-/** Files of words that no two of them have alike, and some that are no text. */
+/** Writes text files with different words in each, and some binary files. */
 function folderOf(name: string, files: number, words: number): string {
   const folder = join(root, name)
   mkdirSync(join(folder, 'below'), { recursive: true })
@@ -37,7 +37,7 @@ interface Ended {
   readonly left: readonly string[]
 }
 
-/** Runs the example in a folder for temporary files of its own. A member that outlives it is a fault. */
+/** Runs the example with its own temporary folder. Fails if a member outlives it. */
 async function run(
   list: readonly string[],
   onOutput: (child: ChildProcess, stdout: string) => void = () => {},
@@ -54,7 +54,7 @@ async function run(
   child.stderr.setEncoding('utf8').on('data', (chunk: string) => (stderr += chunk))
   const code = await new Promise<number | null>((resolve) => child.once('close', resolve))
   for (const pid of pidsIn(stdout)) assert.ok(await ends(pid), `process ${pid} was left behind`)
-  // The folder for the sockets of all systems of a user stays; it is theirs, not this example's.
+  // The socket folder stays, because all systems of a user share it.
   const left = readdirSync(temporary).filter((name) => name.startsWith('cardumen-example'))
   return { code, stdout, stderr, left }
 }
@@ -64,7 +64,7 @@ function pidsIn(stdout: string): readonly number[] {
   return [...line.matchAll(/pid (\d+)/g)].map((match) => Number(match[1]))
 }
 
-/** A process that has ended a moment ago still has its number for another one. */
+/** The ID of a process that has just ended stays in use for a moment. */
 async function ends(pid: number): Promise<boolean> {
   const deadlineMs = performance.now() + 60_000
   while (isRunning(pid) && performance.now() < deadlineMs) await setImmediate()
@@ -80,12 +80,12 @@ function isRunning(pid: number): boolean {
 }
 
 describe('the main job', () => {
-  it('loses a member half-way, runs its calls again, and has the index of a single process', async () => {
+  it('loses a member half-way, retries its calls, and builds the same index as a single process', async () => {
     const { code, stdout, stderr, left } = await run([large, '--query', 'shoal', '--query', 'whale'])
     assert.equal(code, 0, stdout + stderr)
     assert.deepEqual(left, [])
     assert.equal(pidsIn(stdout).length, 4)
-    assert.match(stdout, /250 text files .* 2,250,250 words, 5,000 different ones/)
+    assert.match(stdout, /250 text files .* 2,250,250 words, 5,000 distinct/)
     assert.match(stdout, /1 binary/)
     assert.match(stderr, /killed m\d \(pid \d+\) with SIGKILL/)
     assert.match(
@@ -98,7 +98,7 @@ describe('the main job', () => {
     assert.match(stdout, /speed-up: \d+\.\d\d on /)
   })
 
-  it('is right when somebody kills all but one of its members while it works', async () => {
+  it('builds the right index when all but one of its members are killed from outside', async () => {
     let killed: readonly number[] = []
     const { code, stdout, stderr } = await run([medium, '--quick'], (_, text) => {
       const pids = pidsIn(text)
@@ -107,7 +107,7 @@ describe('the main job', () => {
       for (const pid of killed) process.kill(pid, 'SIGKILL')
     })
     assert.equal(code, 0, stdout + stderr)
-    assert.match(stdout, /died: (m\d \(pid \d+\), killed by somebody(; |\n)){3}/)
+    assert.match(stdout, /died: (m\d \(pid \d+\), killed by another process(; |\n)){3}/)
     assert.match(stdout, /the same index as in a single process/)
   })
 
@@ -120,7 +120,7 @@ describe('the main job', () => {
     assert.deepEqual(left, [])
   })
 
-  it('an interrupted one ends with 130 and leaves nothing behind', async () => {
+  it('exits with 130 when interrupted, and leaves nothing behind', async () => {
     const { code, stderr, left } = await run([medium, '--quick', '--members', '2'], (child, text) => {
       if (pidsIn(text).length > 0) child.kill('SIGINT')
     })
@@ -135,14 +135,14 @@ describe('the main job', () => {
     assert.equal(code, null)
   })
 
-  it('a folder with little in it is indexed too', async () => {
+  it('indexes a nearly empty folder', async () => {
     const { code, stdout, stderr } = await run([small, '--quick', '--members', '2'])
     assert.equal(code, 0, stdout + stderr)
     assert.match(stdout, /12 text files .* 24,012 words/)
     assert.match(stdout, /the same index as in a single process/)
   })
 
-  it('an empty folder has no index', async () => {
+  it('builds no index for an empty folder', async () => {
     const empty = join(root, 'empty')
     mkdirSync(empty)
     const { code, stdout } = await run([empty])
@@ -150,7 +150,7 @@ describe('the main job', () => {
     assert.match(stdout, /no file to index/)
   })
 
-  it('an unreadable folder below is counted and no more', {
+  it('counts an unreadable subfolder and continues', {
     skip: process.getuid?.() === 0 && 'everything is readable for root',
   }, async () => {
     const closed = join(small, 'closed')
@@ -177,14 +177,14 @@ describe('the main job', () => {
     })
   }
 
-  it('ends with 2 where it was asked for something that there is not', async () => {
+  it('exits with 2 on invalid arguments', async () => {
     const { code, stdout, stderr } = await run(['--sideways'])
     assert.equal(code, 2)
     assert.match(stderr, /sideways/)
     assert.equal(stdout, '')
   })
 
-  it('--help shows what may be typed', async () => {
+  it('prints its usage with --help', async () => {
     const { code, stdout } = await run(['--help'])
     assert.equal(code, 0)
     assert.match(stdout, /usage: npm start -- \[folder\] \[options\]/)

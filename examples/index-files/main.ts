@@ -1,8 +1,8 @@
 /**
- * The main job: an index of all words in all text files under a folder, made by four members of which one is killed.
+ * The main example: four members index the words of all text files under a folder, and one of them is killed half-way.
  *
- * Then the proof and the measure: the same index made by this process alone must be identical, and the members without
- * a death must be faster. Results go to stdout, progress to stderr; `--help` says the rest.
+ * This process then builds the index alone, to check that it is identical and to measure how much faster the members
+ * are. Results go to stdout and progress to stderr; `--help` lists the options.
  */
 import { isCardumenError } from 'cardumen'
 import {
@@ -55,7 +55,7 @@ async function main(list: readonly string[], signal: AbortSignal): Promise<ExitC
     return exitCode.right
   } catch (error) {
     if (wasGivenUp(error, signal)) return fail('interrupted; nothing is left behind', exitCode.interrupted)
-    if (error instanceof WrongArguments) return fail(`${error.message} (--help says more)`, exitCode.wrongArguments)
+    if (error instanceof WrongArguments) return fail(`${error.message} (see --help)`, exitCode.wrongArguments)
     if (error instanceof NoMemberLeft) return fail(error.message, exitCode.noMemberLeft)
     if (error instanceof Different) return fail(error.message, exitCode.failed)
     if (!isCardumenError(error)) throw error
@@ -89,13 +89,13 @@ async function run(options: Options, signal: AbortSignal): Promise<void> {
   print(describeComparison(proof.digest, aloneMs))
 
   if (!options.isQuick) print(...(await measure(members, proof, aloneMs)))
-  print(`all of it took ${seconds(performance.now() - startedMs)}`)
+  print(`total time: ${seconds(performance.now() - startedMs)}`)
 }
 
 interface Proof {
   readonly listing: Listing
   readonly batches: readonly Batch[]
-  /** What every other run must come to. */
+  /** The result that every other run must match. */
   readonly digest: string
   readonly signal: AbortSignal
 }
@@ -152,7 +152,7 @@ function refuseDifference({ listing, digest: expected }: Proof, index: WordIndex
   const actual = index.digest()
   if (actual === expected) return
   const [changed] = changedFiles(listing)
-  const why = changed === undefined ? '' : ` Files were changed meanwhile, ${changed} for one; try again.`
+  const why = changed === undefined ? '' : ` Files changed during the run, such as ${changed}; try again.`
   throw new Different(`The indexes differ: ${expected} by the members, ${actual} now.${why}`)
 }
 

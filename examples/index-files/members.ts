@@ -1,7 +1,7 @@
 /**
- * The members that do the work, and this process's own place among them.
+ * Starts the members that do the work, and joins this process to their system.
  *
- * They live in a state folder of their own, which goes with them: `close` leaves neither processes nor files behind.
+ * They use a temporary state folder: `close` leaves neither processes nor files behind.
  * They are tied to this process, so that they end with it even when it is killed and cannot close anything.
  */
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -40,7 +40,7 @@ export class Members implements AsyncDisposable {
     }
   }
 
-  /** Those that are alive, as last heard. */
+  /** The members last known to be alive. */
   living(): readonly NamedProcess[] {
     return this.system
       .members()
@@ -48,14 +48,14 @@ export class Members implements AsyncDisposable {
       .map((entry) => ({ name: entry.id, pid: entry.pid }))
   }
 
-  /** Calls `listener` when one has died; returns what ends it. */
+  /** Calls `listener` when a member dies. Returns a function that unsubscribes. */
   onDied(listener: (who: NamedProcess) => void): () => void {
     return this.system.onMemberParted((entry: MemberEntry) => {
       if (this.#names.has(entry.id)) listener({ name: entry.id, pid: entry.pid })
     })
   }
 
-  /** Brings up again what was killed; gives all of them. */
+  /** Restarts the members that were killed, and returns all members. */
   async replenish(): Promise<readonly NamedProcess[]> {
     return up({ home: this.#home, members: this.#names.size, tied: true })
   }

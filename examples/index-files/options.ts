@@ -1,5 +1,5 @@
 /**
- * What the command line of the example says.
+ * Parses the command line of the example.
  */
 import { statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
@@ -7,18 +7,18 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 
 export interface Options {
-  /** Absolute. */
+  /** An absolute path. */
   readonly folder: string
   readonly queries: readonly string[]
   readonly members: number
-  /** Of files in an old code page. */
+  /** The encoding of files in a legacy code page. */
   readonly encoding: string | undefined
-  /** Without the measuring of the speed-up. */
+  /** Skips measuring the speed-up. */
   readonly isQuick: boolean
   readonly isHelpWanted: boolean
 }
 
-/** The dependencies of this checkout: thousands of files that everybody has who can run this. */
+/** The dependencies of this checkout: thousands of files that every user of the example has. */
 const defaultFolder = join(dirname(fileURLToPath(import.meta.url)), '..', '..', 'node_modules')
 const membersMax = 64
 
@@ -30,11 +30,11 @@ usage: npm start -- [folder] [options]
   --query WORD     which files have the word most often; may be given several times
   --members N      members to bring up, 2 to ${membersMax}; default 4
   --encoding NAME  of files that are neither UTF-8 nor UTF-16, such as windows-1252;
-                   without it they are passed over
+                   without it they are skipped
   --quick          do not measure the speed-up
   --help           this text
 
-Links, binary files, files over 16 MiB and what lies in .git or .cache are passed over. Kill members
+Links, binary files, files over 16 MiB and the folders .git and .cache are skipped. Kill members
 yourself while it runs, with kill -9 and the process ids that it prints: as long as one is
 left, the index is the same.
 
@@ -45,7 +45,7 @@ examples: npm start
           npm start -- ~/notes --query fish --query shoal
 `
 
-/** What was typed cannot be meant; the message says so to its reader. */
+/** The arguments are not valid. The message is written for the user. */
 export class WrongArguments extends Error {
   override readonly name = 'WrongArguments'
 }
@@ -61,11 +61,11 @@ export function readOptions(list: readonly string[]): Options {
   }
   const members = Number(values.members)
   if (!Number.isInteger(members) || members < 2 || members > membersMax) {
-    throw new WrongArguments(`--members is ${values.members}; it is a whole number from 2 to ${membersMax}`)
+    throw new WrongArguments(`--members is ${values.members}; use a whole number from 2 to ${membersMax}`)
   }
   const { encoding } = values
   if (encoding !== undefined && !isEncoding(encoding)) {
-    throw new WrongArguments(`--encoding is ${encoding}; it is a name such as windows-1252`)
+    throw new WrongArguments(`--encoding is ${encoding}; use a name such as windows-1252`)
   }
   return { folder, queries: values.query ?? [], members, encoding, isQuick: values.quick === true, isHelpWanted }
 }

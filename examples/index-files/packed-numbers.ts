@@ -1,8 +1,8 @@
 /**
- * Lists of small whole numbers as bytes: seven bits each, the eighth says that more follow (LEB128).
+ * Packs small integers into bytes: seven bits in each, and the eighth is set if more follow (LEB128).
  *
- * Most of an index is small numbers, so they take a byte each, on the way and in memory; and a part that nobody asks
- * for is never unpacked.
+ * An index is mostly small numbers, which take one byte each in transit and in memory. A part that no query
+ * needs is never unpacked.
  */
 const sizeBytesInitial = 4_096
 
@@ -14,7 +14,7 @@ export class PackedNumbers {
     return this.#sizeBytes
   }
 
-  /** From 0 to 2^31 - 1. */
+  /** Takes an integer from 0 to 2^31 - 1. */
   push(number: number): void {
     if (this.#sizeBytes + 5 > this.#bytes.length) this.#grow()
     let rest = number
@@ -42,7 +42,7 @@ export class PackedReader {
     this.#at = at
   }
 
-  /** 0 beyond the end. */
+  /** Returns 0 past the end. */
   next(): number {
     let number = 0
     for (let shift = 0; ; shift += 7) {

@@ -25,7 +25,7 @@ it('a pipe gets a line for each quarter and no control characters', () => {
   assert.equal(text, 'work 25 %\nwork 50 %\nwork 75 %\nwork 100 %\nsomething happened\n')
 })
 
-it('a terminal gets one line that is drawn over, and erased in the end', () => {
+it('a terminal gets one line that is redrawn, and erased at the end', () => {
   const text = written(true, (bar) => bar.show(8, 8))
   assert.equal(text, `\r\u001b[Kwork ${'█'.repeat(30)} 100 %\r\u001b[K`)
 })

@@ -1,5 +1,5 @@
 /**
- * One line of progress on stderr: a bar that is drawn over on a terminal, a line for each quarter elsewhere.
+ * Shows progress on stderr: a bar that is redrawn on a terminal, otherwise a line for each quarter.
  */
 import type { WriteStream } from 'node:tty'
 
@@ -23,7 +23,7 @@ export class ProgressBar implements Disposable {
     else this.#mention(done, total)
   }
 
-  /** A line that stays; the bar goes on below it. */
+  /** Prints a permanent line; the bar continues below it. */
   say(text: string): void {
     this.#stream.write(`${this.#stream.isTTY ? eraseLine : ''}${text}\n`)
   }

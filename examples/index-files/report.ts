@@ -1,6 +1,6 @@
 /**
- * What the example tells its reader, in lines. Results are plain sentences with their numbers in bold; where the output
- * is no terminal, or NO_COLOR is set, there is neither bold nor colour. Nothing here computes a result.
+ * Formats the output of the example. Results are plain sentences with their numbers in bold; if the output
+ * is not a terminal, or NO_COLOR is set, there is neither bold nor colour. Nothing here computes a result.
  */
 import { availableParallelism } from 'node:os'
 import { styleText } from 'node:util'
@@ -13,7 +13,7 @@ import type { WordIndex } from './word-index.ts'
 const topTerms = 8
 const hitsShown = 3
 const digestShown = 16
-/** What a second core should bring at least. */
+/** The least speed-up to expect from a second core. */
 const factorExpected = 1.4
 
 export function describeMembers(members: readonly NamedProcess[], elapsedMs: number): string {
@@ -30,31 +30,31 @@ export function describeKill({ name, pid }: NamedProcess): string {
 }
 
 export function describeIndex({ index, elapsedMs }: IndexingByMembers, { skipped, bytes }: Listing): readonly string[] {
-  const passedOver = [
+  const omitted = [
     [index.binary, 'binary'],
-    [index.otherEncoding, 'in an old code page (--encoding windows-1252 would read them as such)'],
+    [index.otherEncoding, 'in a legacy code page (try --encoding windows-1252)'],
     [skipped.tooLarge, 'too large'],
     [index.unreadable + skipped.unreadable, 'unreadable'],
     [skipped.links, 'links'],
-    [skipped.special, 'no files'],
+    [skipped.special, 'special files'],
   ] as const
-  const others = passedOver.filter(([count]) => count > 0).map(([count, what]) => `${number(count)} ${what}`)
+  const others = omitted.filter(([count]) => count > 0).map(([count, what]) => `${number(count)} ${what}`)
   return [
     `${strong(`${number(index.files)} text files`)} (${megabytes(index.bytes)} of ${megabytes(bytes)}) indexed in ${seconds(elapsedMs)}: ` +
-      strong(`${number(index.words)} words, ${number(index.termCount)} different ones`),
-    ...(others.length > 0 ? [`  passed over: ${others.join(', ')}`] : []),
+      strong(`${number(index.words)} words, ${number(index.termCount)} distinct`),
+    ...(others.length > 0 ? [`  skipped: ${others.join(', ')}`] : []),
   ]
 }
 
 export function describeShares({ batchesOf, died }: IndexingByMembers, members: readonly NamedProcess[]): string {
   const shares = [...members, ...died].map(({ name, pid }) => `${name} ${number(batchesOf.get(pid) ?? 0)}`)
-  return `batches that they did: ${shares.sort().join(', ')}`
+  return `batches per member: ${shares.sort().join(', ')}`
 }
 
 export function describeDeaths({ died, interrupted, rerun }: IndexingByMembers): readonly string[] {
-  if (died.length === 0) return ['died: nobody; there was too little work to kill somebody half-way']
+  if (died.length === 0) return ['died: none; there was too little work to kill a member half-way']
   const names = died.map(
-    ({ name, pid, isOurs }) => `${name} (pid ${pid}), killed by ${isOurs ? 'this program' : 'somebody'}`,
+    ({ name, pid, isOurs }) => `${name} (pid ${pid}), killed by ${isOurs ? 'this program' : 'another process'}`,
   )
   return [
     `died: ${names.join('; ')}`,
@@ -71,10 +71,10 @@ export function describeComparison(digest: string, aloneMs: number): string {
 export function describeTop(index: WordIndex): string {
   const terms = index.top(topTerms, ({ word, files }) => word.length > 2 && 10 * files >= index.files)
   const list = terms.map(({ word, count }) => `${strong(word)} ${number(count)}`)
-  return `most frequent words of three letters and more: ${list.join(', ')}`
+  return `most frequent words of three or more letters: ${list.join(', ')}`
 }
 
-/** Words that say something of these files, for who does not ask: frequent ones, but not everywhere. */
+/** Default queries: words that are frequent but occur in few files. */
 export function wordsWorthAsking(index: WordIndex): readonly string[] {
   return index
     .top(2, ({ word, files }) => word.length >= 7 && files > 1 && 10 * files < index.files)
@@ -98,7 +98,7 @@ export function describeSpeedUp(measured: SpeedUp | undefined, members: number, 
   const { factor, aloneMs, togetherMs, rounds } = measured
   const cores = availableParallelism()
   const how = [
-    deaths === 0 ? 'nobody killed' : `${deaths} killed meanwhile`,
+    deaths === 0 ? 'none killed' : `${deaths} killed meanwhile`,
     'warm cache',
     rounds === 1 ? 'one round' : `median of ${rounds} rounds`,
   ]

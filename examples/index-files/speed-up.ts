@@ -1,7 +1,7 @@
 /**
  * How much faster the members are than one process, on this machine and on this work.
  *
- * Both are measured in turns, a few times when they are short, and the median of the ratios counts. Nobody is killed
+ * The two are measured alternately, several times if they are short, and the result is the median ratio. No member is killed
  * meanwhile, and both have run before: files are in memory and code is compiled on either side.
  */
 export interface SpeedUp {
@@ -12,18 +12,18 @@ export interface SpeedUp {
 }
 
 export interface Measured {
-  /** Both resolve to the milliseconds that it took. */
+  /** Both resolve to the elapsed milliseconds. */
   readonly alone: () => Promise<number>
   readonly together: () => Promise<number>
 }
 
-/** With less work, what is measured is only the start. */
+/** With less work, only the start-up would be measured. */
 const aloneMsMin = 200
-/** Work that takes longer is measured once, and the run alone that there was already is taken for its measure. */
+/** Longer work is measured once, and the time of the earlier single-process run is reused. */
 const aloneMsRepeated = 2_500
 const roundsOfShortWork = 5
 
-/** How often both are measured, given what the first run alone took; 0 where there is too little work. */
+/** The number of rounds, given the time of the first single-process run; 0 if there is too little work. */
 function roundsFor(firstAloneMs: number): number {
   if (firstAloneMs < aloneMsMin) return 0
   return firstAloneMs < aloneMsRepeated ? roundsOfShortWork : 1
@@ -35,14 +35,14 @@ export function runsFor(firstAloneMs: number): number {
   return rounds > 1 ? 2 * rounds + 1 : rounds
 }
 
-/** Undefined where there is too little work. */
+/** Returns undefined if there is too little work. */
 export async function measureSpeedUp(
   firstAloneMs: number,
   { alone, together }: Measured,
 ): Promise<SpeedUp | undefined> {
   const count = roundsFor(firstAloneMs)
   const rounds: SpeedUp[] = []
-  // A member that was brought up again has compiled nothing yet.
+  // A restarted member has compiled nothing yet.
   if (count > 1) await together()
   while (rounds.length < count) {
     const togetherMs = await together()

@@ -1,8 +1,8 @@
 /**
- * The files under a folder, and how they are shared out: batches of about the same number of bytes.
+ * Lists the files under a folder, and splits them into batches of about the same number of bytes.
  *
  * The listing is taken once, in the order of the paths, and each file keeps its number in it from then on; so all runs
- * index the same files, whoever reads them. Whether a file holds text is seen when it is read (`index-batch.ts`).
+ * index the same files. Binary files are detected later, when they are read (`index-batch.ts`).
  */
 import { type Dirent, lstatSync, readdirSync } from 'node:fs'
 import { join, relative } from 'node:path'
@@ -15,26 +15,26 @@ export interface ListedFile {
 }
 
 export interface Listing {
-  /** Absolute. */
+  /** An absolute path. */
   readonly folder: string
   readonly files: readonly ListedFile[]
   readonly bytes: number
-  /** What was passed over: symbolic links, sockets and the like, files that are too large, folders that cannot be read. */
+  /** Skipped entries: symbolic links, sockets and the like, files that are too large, folders that cannot be read. */
   readonly skipped: { links: number; special: number; tooLarge: number; unreadable: number }
 }
 
-/** What a call gets: a part of the listing. */
+/** The argument of one call: a part of the listing. */
 export interface Batch {
   readonly folder: string
-  /** Number in the listing of the first file. */
+  /** Position of the first file in the listing. */
   readonly first: number
   readonly paths: readonly string[]
-  /** Of files that are neither UTF-8 nor UTF-16; without it they are passed over. */
+  /** The encoding of files that are neither UTF-8 nor UTF-16; without it they are skipped. */
   readonly encoding?: string | undefined
 }
 
 export const fileBytesMax = 16 * 1_048_576
-/** What tools keep for themselves is nobody's text, and changes meanwhile. */
+/** These folders belong to tools, and may change during the run. */
 const foldersLeftOut = new Set(['.git', '.cache'])
 
 const batchBytesMax = 262_144
@@ -42,7 +42,7 @@ const batchFilesMax = 256
 /** With fewer than this, the last batches would leave cores idle; small folders get smaller batches. */
 const batchesWanted = 64
 
-/** @throws what reading the folder itself throws; trouble below it is counted. */
+/** @throws if the folder itself cannot be read. Errors inside it are only counted. */
 export function listFiles(folder: string): Listing {
   const skipped = { links: 0, special: 0, tooLarge: 0, unreadable: 0 }
   const files: ListedFile[] = []
@@ -65,7 +65,7 @@ export function listFiles(folder: string): Listing {
   return { folder, files, bytes: files.reduce((sum, file) => sum + file.sizeBytes, 0), skipped }
 }
 
-/** Consecutive files, about the same number of bytes each; a file over that is alone in its batch. */
+/** Groups consecutive files into batches of about equal size. A larger file gets a batch of its own. */
 export function batchesOf(listing: Listing, encoding?: string): readonly Batch[] {
   const bytesWanted = Math.min(batchBytesMax, listing.bytes / batchesWanted)
   const batches: Batch[] = []
@@ -83,7 +83,7 @@ export function batchesOf(listing: Listing, encoding?: string): readonly Batch[]
   return batches
 }
 
-/** Files that are not what they were when they were listed. */
+/** Files that have changed since they were listed. */
 export function changedFiles(listing: Listing): readonly string[] {
   const isChanged = ({ path, sizeBytes, modifiedMs }: ListedFile): boolean => {
     const status = lstatSync(join(listing.folder, path), { throwIfNoEntry: false })

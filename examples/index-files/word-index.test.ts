@@ -42,7 +42,7 @@ describe('the listing', () => {
     assert.equal(bytes, 7)
   })
 
-  it('passes over links, what is too large and what tools keep, and counts them', () => {
+  it('skips and counts links, oversized files and the folders of tools', () => {
     const folder = folderOf('passed-over', {
       'text.txt': 'one',
       '.git/index': 'two',
@@ -71,7 +71,7 @@ describe('the listing', () => {
 })
 
 describe('the batches', () => {
-  it('hold each file once, in order, with numbers that follow on', () => {
+  it('hold each file once, in order, with consecutive numbers', () => {
     const names = Array.from({ length: 300 }, (_, index) => `${index}.txt`)
     const listing = listFiles(
       folderOf('many', Object.fromEntries(names.map((name, index) => [name, 'x'.repeat(index)]))),
@@ -89,7 +89,7 @@ describe('the batches', () => {
     assert.ok(batches.length >= 32, `${batches.length} batches`)
   })
 
-  it('are none for an empty folder', () => assert.deepEqual(batchesOf(listFiles(folderOf('empty', {}))), []))
+  it('do not exist for an empty folder', () => assert.deepEqual(batchesOf(listFiles(folderOf('empty', {}))), []))
 })
 
 describe('the words', () => {
@@ -124,7 +124,7 @@ describe('the index', () => {
     assert.equal(index.words, 5)
   })
 
-  it('counts binary and unreadable files and goes on', () => {
+  it('counts binary and unreadable files and continues', () => {
     const folder = folderOf('odd', { 'a.bin': new Uint8Array([97, 0, 98]), 'b.txt': 'text', 'c.txt': 'gone' })
     const batches = batchesOf(listFiles(folder))
     rmSync(join(folder, 'c.txt'))
@@ -133,7 +133,7 @@ describe('the index', () => {
     assert.deepEqual([index.files, index.binary, index.unreadable, index.words], [1, 1, 1, 1])
   })
 
-  it('has the same words of a text however it was saved', () => {
+  it('finds the same words in every encoding of a text', () => {
     const text = 'Bogotá, señor: the naïve café\r\n'
     const utf16 = Buffer.from(text, 'utf16le')
     const marked = Buffer.from(`\uFEFF${text}`, 'utf16le')
@@ -143,7 +143,7 @@ describe('the index', () => {
     assert.equal(index.query('bogotá').length, 6)
   })
 
-  it('has files in an old code page only where it is named', () => {
+  it('includes files in a legacy code page only if it is named', () => {
     const folder = folderOf('code-page', { 'old.txt': Buffer.from('Bogotá', 'latin1'), 'new.txt': 'Bogotá' })
     const guessed = indexed(folder)
     assert.deepEqual([guessed.files, guessed.otherEncoding, guessed.binary], [1, 1, 0])
@@ -152,19 +152,19 @@ describe('the index', () => {
     assert.deepEqual([told.files, told.otherEncoding, told.query('bogotá').length], [2, 0, 2])
   })
 
-  it('of no file has no words', () => {
+  it('has no words if there are no files', () => {
     const index = indexed(folderOf('nothing', {}))
     assert.deepEqual([index.files, index.words, index.termCount, index.top(3)], [0, 0, 0, []])
   })
 
-  it('has the same digest however the files were shared out', () => {
+  it('has the same digest however the files were split into batches', () => {
     const folder = folderOf('shares', { 'a.txt': 'one two', 'b.txt': 'two three', 'c.txt': 'three one one' })
     const whole = new WordIndex()
     whole.add(indexBatch({ folder, first: 0, paths: ['a.txt', 'b.txt', 'c.txt'] }))
     assert.equal(whole.digest(), indexed(folder).digest())
   })
 
-  it('has another digest when anything in it differs', () => {
+  it('has a different digest when anything in it differs', () => {
     const partial: PartialIndex = {
       ...{ pid: 1, first: 0, files: 2, bytes: 9, words: 3, binary: 0, otherEncoding: 0, unreadable: 0 },
       terms: 'one two',
@@ -201,7 +201,7 @@ describe('packed numbers', () => {
     )
   })
 
-  it('may be more than there was room for', () => {
+  it('can outgrow the initial buffer', () => {
     const packed = new PackedNumbers()
     for (let number = 0; number < 100_000; number++) packed.push(number)
     const reader = new PackedReader(packed.toBytes())

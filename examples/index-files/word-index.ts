@@ -2,8 +2,8 @@
  * The whole index: which words are in which files, and how often.
  *
  * It is made of the partial indexes of the batches, taken in the order of the listing, so that it does not depend on
- * who made them. Only the words are merged; what is known of each stays packed as it came, and is unpacked when it is
- * asked for. The digest covers everything that the index says: two with the same digest are the same.
+ * which member built them. Only the words are merged; their postings stay packed until a query
+ * needs them. The digest covers the whole content, so two indexes with the same digest are equal.
  */
 import { createHash } from 'node:crypto'
 import type { PartialIndex } from './index-batch.ts'
@@ -31,7 +31,7 @@ export class WordIndex {
   otherEncoding = 0
   unreadable = 0
   readonly #partials: Pick<PartialIndex, 'first' | 'postings'>[] = []
-  /** Where each word is spoken of: the number of a partial index and the offset in its postings, again and again. */
+  /** Where each word's postings are: pairs of a partial index's number and an offset in its postings. */
   readonly #places = new Map<string, number[]>()
 
   /** Call it in the order of the batches. */
@@ -58,7 +58,7 @@ export class WordIndex {
     return this.#places.size
   }
 
-  /** The most frequent words, those of the same count in the order of the alphabet. */
+  /** The most frequent words; ties are in alphabetical order. */
   top(countMax: number, isWanted: (term: CountedTerm) => boolean = () => true): readonly CountedTerm[] {
     return [...this.#places.keys()]
       .map((word) => counted(word, this.#hitsOf(word)))
@@ -67,7 +67,7 @@ export class WordIndex {
       .slice(0, countMax)
   }
 
-  /** The files with the word, most hits first. Empty for a word that is nowhere. */
+  /** The files with the word, most hits first. Empty if no file has it. */
   query(word: string): readonly Hit[] {
     return this.#hitsOf(word.toLowerCase()).sort((a, b) => b.count - a.count || a.file - b.file)
   }

@@ -1,4 +1,4 @@
-/** A client: it asks one question after the other over one connection. It does not matter in what it runs. */
+/** A client that asks one question after another over one connection. It can run as a thread or as a process. */
 import { connect, type Socket } from 'node:net'
 import { createInterface } from 'node:readline'
 
@@ -8,7 +8,7 @@ export interface Ports {
   readonly neighbours: number
 }
 
-/** Questions over a connection, whose answers come in the order of the questions. */
+/** Sends questions over a connection. The answers arrive in the same order. */
 export class Questions {
   readonly #socket: Socket
   readonly #waiting: ((answer: string) => void)[] = []

@@ -16,7 +16,7 @@ test('two nodes answer their clients and each other, through interfaces of their
     heard('thread 2', 2019, node),
     heard('process', 3019, node),
   ]
-  const served = 'answered 60 questions of clients, and worked out 60 for its neighbour; wrong: 0'
+  const served = 'answered 60 questions from clients, and computed 60 for its neighbour; wrong: 0'
   const withoutPadding = lines.map((line) => line.replaceAll(/ +/g, ' '))
   assert.deepEqual(withoutPadding, [...clientsOf('A'), ...clientsOf('B'), `node A ${served}`, `node B ${served}`])
 })

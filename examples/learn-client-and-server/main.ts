@@ -1,6 +1,6 @@
 /**
  * A node that is client and server at once. Two nodes, each a process with two interfaces: one port for clients, one for
- * its neighbour. What a client asks, a node lets its neighbour work out; so each node answers clients, answers its neighbour, and asks
+ * its neighbour. A node forwards each client's question to its neighbour, so each node answers clients, answers its neighbour, and asks
  * its neighbour, all at the same time.
  *
  * The clients are four threads of this process and two processes of their own: to a server they are all the same.
@@ -13,7 +13,7 @@ const questionsEach = 20
 const names = ['A', 'B']
 const client = new URL('./client.ts', import.meta.url)
 
-/** Tells us the ports of a node once it listens, and is told when to begin and when to end. */
+/** A node reports its ports once it listens, and is told when to begin and when to end. */
 interface Lines {
   readonly fromNode: Channel<Ports>
   readonly toNode: Channel<number>
@@ -31,7 +31,7 @@ console.log(
   `${names.length} nodes listen, each at 2 ports; different ports: ${new Set(ports.flatMap((each) => Object.values(each))).size}`,
 )
 
-/** Of each node two threads and one process are clients. */
+/** Each node has two threads and one process as clients. */
 const clients = ports.flatMap(({ clients: port }, at) => {
   const optionsOf = (name: string, first: number) => ({
     name: `${name} of ${names[at]}`,
@@ -52,6 +52,6 @@ for (const { toNode } of lines) toNode.close()
 for (const node of nodes) {
   const { forClients, forNeighbour, wrong } = await node.joinAsync()
   console.log(
-    `${node.name} answered ${forClients} questions of clients, and worked out ${forNeighbour} for its neighbour; wrong: ${wrong}`,
+    `${node.name} answered ${forClients} questions from clients, and computed ${forNeighbour} for its neighbour; wrong: ${wrong}`,
   )
 }

@@ -1,8 +1,8 @@
 /**
  * One node: it serves clients at one port and its neighbour at another, and is itself a client of its neighbour.
  *
- * Nothing here blocks: while one question waits for the neighbour's answer, others are taken. So two nodes that ask each other at the
- * same moment do not wait for each other for ever.
+ * Nothing here blocks: while one question waits for the neighbour's answer, others are accepted. So two nodes that ask each other at the
+ * same moment do not deadlock.
  */
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
@@ -13,7 +13,7 @@ import { type Ports, Questions } from './client.ts'
 export interface NodeReport {
   readonly forClients: number
   readonly forNeighbour: number
-  /** Answers of the neighbour that are not what this node would have worked out. */
+  /** Number of the neighbour's answers that differ from this node's own result. */
   readonly wrong: number
 }
 
@@ -37,7 +37,7 @@ export async function serve(
   await fromNode.sendAsync({ clients: portOf(forClients), neighbours: portOf(forNeighbour) })
   const questions = new Questions(connect(await toNode.receiveAsync(), '127.0.0.1'))
   neighbour.resolve(questions)
-  // The channel is closed when all is asked.
+  // The channel is closed after the last question.
   for await (const _message of toNode);
   questions.close()
   forClients.close()

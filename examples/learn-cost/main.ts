@@ -1,9 +1,9 @@
 /**
- * What it costs on this machine to make a thread or a process, and to hand the turn from one to another; and what one call that
+ * Measures what it costs on this machine to create a thread or a process and to switch between two, and what one call that
  * blocks does to the others.
  *
- * Threads in user space are functions that take turns inside one thread, so they are the cheapest by far; and one of them that
- * blocks stops them all. Threads of the operating system cost more, and do not.
+ * Threads in user space are functions that take turns inside one thread, so they are the cheapest by far, but one of them that
+ * blocks stops them all. Operating system threads cost more, but block independently.
  */
 import { measureCreation, measureSwitching, Process, Thread } from 'cardumen/threads'
 import { creationMs, handOverMs, standstillOfThreadsMs } from './measurements.ts'
@@ -27,13 +27,13 @@ function print(...cells: readonly string[]): void {
 
 await measureCreation(20_000)
 await measureSwitching('round-robin', 2, 200_000)
-print('', 'make one, see it end', 'hand over the turn')
+print('', 'create and join one', 'switch between two')
 const { nsPerThread } = await measureCreation(100_000)
 const { nsPerSwitch } = await measureSwitching('round-robin', 2, 1_000_000)
 print('thread in user space', inUnit(nsPerThread / 1e6), inUnit(nsPerSwitch / 1e6))
 print('thread', inUnit(await creationMs(Thread, 20)), inUnit(await handOverMs(Thread, 'passOn', 20_000)))
 print('process', inUnit(await creationMs(Process, 5)), inUnit(await handOverMs(Process, 'passOnAsync', 500)))
 
-console.log(`\none of four blocks for ${blockMs} ms; the longest time in which the others stood still:`)
+console.log(`\none of four blocks for ${blockMs} ms; the longest pause of the others:`)
 print('threads in user space', inUnit(await standstillInUserSpaceMs(3, blockMs)))
 print('threads', inUnit(await standstillOfThreadsMs(3, blockMs)))

@@ -1,9 +1,9 @@
-/** What is measured of threads and processes; all of them run what `work.ts` has. */
+/** The measurements of threads and processes, which all run functions of `work.ts`. */
 import { Event, type Process, Semaphore, SharedArray, Thread } from 'cardumen/threads'
 
 const work = new URL('./work.ts', import.meta.url)
 
-/** Milliseconds for one, from start to end, one after the other; the first warms up and does not count. */
+/** Returns the milliseconds to start and join one. The first is a warm-up and does not count. */
 export async function creationMs(Worker: typeof Thread | typeof Process, count: number): Promise<number> {
   let startedMs = 0
   for (let made = 0; made <= count; made++) {
@@ -15,7 +15,7 @@ export async function creationMs(Worker: typeof Thread | typeof Process, count: 
   return (performance.now() - startedMs) / count
 }
 
-/** Two of them hand a token back and forth. Milliseconds for one hand-over. */
+/** Two workers pass a token back and forth. Returns the milliseconds per switch. */
 export async function handOverMs(
   Worker: typeof Thread | typeof Process,
   functionName: string,
@@ -31,7 +31,7 @@ export async function handOverMs(
   return (tookMs ?? 0) / (2 * rounds)
 }
 
-/** One thread blocks; the longest time in which a sibling of it did not go on. */
+/** Blocks one thread, and returns the longest pause of any other. */
 export async function standstillOfThreadsMs(siblings: number, blockMs: number): Promise<number> {
   const [isOver, going] = [new Event(), new SharedArray('int32', 1)]
   const others = Array.from({ length: siblings }, () => new Thread<number>(work, 'goOn', { args: [isOver, going] }))

@@ -2,7 +2,7 @@
 import { UserThreads } from 'cardumen/threads'
 import { blockFor } from './work.ts'
 
-/** One of them blocks. @returns the longest time in milliseconds in which none of its siblings went on. */
+/** Blocks one thread. @returns the longest time in milliseconds in which no other thread ran. */
 export async function standstillInUserSpaceMs(siblings: number, blockMs: number): Promise<number> {
   const threads = new UserThreads()
   let isOver = false

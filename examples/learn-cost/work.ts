@@ -2,10 +2,10 @@
 import type { Event, Semaphore, SharedArray } from 'cardumen/threads'
 
 export function nothing(): void {
-  // To be made and to end is all.
+  // Only starting and ending are measured.
 }
 
-/** Waits for the token and hands it on. @returns the milliseconds from the first time it came to the end. */
+/** Waits for the token and passes it on. @returns the milliseconds since it first arrived. */
 export function passOn(from: Semaphore, to: Semaphore, rounds: number): number {
   from.acquire()
   const startedMs = performance.now()
@@ -29,7 +29,7 @@ export async function passOnAsync(from: Semaphore, to: Semaphore, rounds: number
   return performance.now() - startedMs
 }
 
-/** Goes on in small steps, a millisecond of rest after each. @returns the longest time in milliseconds between two of them. */
+/** Runs in small steps and sleeps a millisecond after each. @returns the longest gap between two steps, in milliseconds. */
 export function goOn(isOver: Event, going: SharedArray<'int32'>): number {
   going.add(0, 1)
   let longestMs = 0
@@ -43,14 +43,14 @@ export function goOn(isOver: Event, going: SharedArray<'int32'>): number {
   return longestMs
 }
 
-/** Once the others go, one call that blocks, of which they should notice nothing. */
+/** Makes one blocking call once the other threads are running. It should not affect them. */
 export function blockWhenAllGo(isOver: Event, going: SharedArray<'int32'>, siblings: number, blockMs: number): void {
   while (going.load(0) < siblings) Atomics.pause()
   blockFor(blockMs)
   isOver.set()
 }
 
-/** Nobody ever wakes who waits here, so it lasts as long as it may. */
+/** Nothing wakes this wait, so it lasts until its timeout. */
 export function blockFor(durationMs: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs)
 }

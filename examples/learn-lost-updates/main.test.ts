@@ -1,4 +1,4 @@
-/** The race loses additions; the cures lose none. */
+/** The race loses additions; the fixes lose none. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assertDocumented } from '../../test/learn/documented.ts'

@@ -1,8 +1,8 @@
 /**
- * A race: four threads add one to the same number, ten million times each. Forty million is not what comes out.
+ * A race: four threads add one to the same number, ten million times each. The result is less than forty million.
  *
- * `number++` is three steps: read, add, write. Where two threads read the same value, both write the same one, and one addition
- * is lost. Then three cures: a lock around the three steps, one step that the processor cannot divide, and one thread that
+ * `number++` is three steps: read, add, write. If two threads read the same value, both write the same one, and one addition
+ * is lost. Three fixes follow: a lock around the three steps, one atomic step, and one thread that
  * alone owns the number while the others send it what to add.
  */
 import { Barrier, BoundedQueue, Event, Lock, SharedArray, Thread } from 'cardumen/threads'
@@ -10,7 +10,7 @@ import { Barrier, BoundedQueue, Event, Lock, SharedArray, Thread } from 'cardume
 const threadsCount = 4
 const work = new URL('./work.ts', import.meta.url)
 
-/** All threads wait at the gate until all are there, so that they truly run side by side. */
+/** The threads wait at the gate until all have started, so that they really run in parallel. */
 async function race(functionName: string, times: number, ...shared: unknown[]): Promise<void> {
   const gate = new Event({ name: 'gate' })
   const here = new SharedArray('int32', 1)

@@ -10,7 +10,7 @@ import {
 
 type Numbers = SharedArray<'int32'>
 
-/** Says that it is here, waits for the others, then runs one of the ways below. */
+/** Reports that it has started, waits for the other threads, then runs one of the functions below. */
 export function atTheGate(way: string, gate: Event, here: Numbers, times: number, ...shared: unknown[]): void {
   here.add(0, 1)
   gate.wait()
@@ -21,7 +21,7 @@ export function atTheGate(way: string, gate: Event, here: Numbers, times: number
 const ways: Readonly<Record<string, unknown>> = { addPlainly, addUnderLock, addAtomically, addByTelling }
 
 /**
- * Reads, adds, writes: between the read and the write, others can come. Whether they do is chance, so the first time all of them
+ * Reads, adds, writes. Other threads can run between the read and the write. That depends on chance, so in the first round all threads
  * meet there: each has read the same number, and each writes the same one.
  */
 function addPlainly(times: number, numbers: Numbers, meeting: Barrier): void {
@@ -31,7 +31,7 @@ function addPlainly(times: number, numbers: Numbers, meeting: Barrier): void {
   for (let time = 1; time < times; time++) numbers.set(0, numbers.get(0) + 1)
 }
 
-/** The same three steps; while one thread is at them, no other one is. */
+/** The same three steps, but only one thread at a time runs them. */
 function addUnderLock(times: number, numbers: Numbers, lock: Lock): void {
   for (let time = 0; time < times; time++) {
     using _held = lock.hold()
@@ -39,12 +39,12 @@ function addUnderLock(times: number, numbers: Numbers, lock: Lock): void {
   }
 }
 
-/** One step of the processor. */
+/** One atomic instruction. */
 function addAtomically(times: number, numbers: Numbers): void {
   for (let time = 0; time < times; time++) numbers.add(2, 1)
 }
 
-/** Touches no number of others: it says what it wants. */
+/** Shares no number: it sends each addition to the owner. */
 function addByTelling(times: number, orders: BoundedQueue<number>): void {
   for (let time = 0; time < times; time++) orders.put(1)
 }

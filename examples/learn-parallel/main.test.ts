@@ -1,11 +1,11 @@
-/** The measurement, as a reader runs it: what it says of this machine and of the work, not how long that took. */
+/** Runs the measurement as a reader would, and checks its output apart from the times. */
 import assert from 'node:assert/strict'
 import { availableParallelism } from 'node:os'
 import { test } from 'node:test'
 import { assertDocumented } from '../../test/learn/documented.ts'
 import { cellsOf, linesOf } from '../../test/learn/program-lines.ts'
 
-test('threads and processes do the same work, whatever they are, and each row has both times', async () => {
+test('threads and processes do the same work, and each row has both times', async () => {
   const printed = await linesOf(new URL('./main.ts', import.meta.url))
   assertDocumented('examples/learn-parallel/main.ts', printed)
   const [machine, , ...rows] = printed

@@ -1,8 +1,8 @@
 /**
- * Parallelism against concurrency, measured: the same 16 pieces of work, done by one thread, by one thread with four tasks, and by
- * several threads or processes. Once the pieces are arithmetic, once they are questions to a slow server.
+ * Parallelism versus concurrency, measured: the same 16 pieces of work, done by one thread, by one thread with four tasks, and by
+ * several threads or processes. First the pieces are arithmetic, then they are requests to a slow server.
  *
- * Concurrency (several things under way) is enough where the work is to wait. Only parallelism (several things done at the same
+ * Concurrency (several things in progress) is enough if the work is mostly waiting. Only parallelism (several things done at the same
  * instant, by several cores) makes arithmetic faster.
  */
 import { availableParallelism } from 'node:os'

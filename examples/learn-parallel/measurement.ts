@@ -1,4 +1,4 @@
-/** Gives a crew all the work, and looks at the clock. */
+/** Gives all the work to a crew of workers, and times it. */
 import { Event, type Process, Semaphore, Thread } from 'cardumen/threads'
 import { type Piecework, pieces } from './work.ts'
 
@@ -7,14 +7,14 @@ const patienceMs = 60_000
 export interface Crew {
   readonly Worker: typeof Thread | typeof Process
   readonly workers: number
-  /** That each has under way at once. */
+  /** Number of concurrent tasks in each worker. */
   readonly tasks: number
 }
 
 export interface Measured {
   readonly computeMs: number
   readonly askMs: number
-  /** Found by all together: the same number, whoever works. */
+  /** Total number of primes found, which is the same for every crew. */
   readonly primes: number
 }
 
@@ -33,7 +33,7 @@ export async function measure({ Worker, workers, tasks }: Crew, port: number): P
   return { computeMs, askMs, primes: found.reduce((sum, each) => sum + each) }
 }
 
-/** From the starting signal until all have said that they are done. */
+/** Measures from the start signal until all workers are done. */
 async function timed(go: Event, done: Semaphore, workers: number): Promise<number> {
   const startedMs = performance.now()
   go.set()

@@ -1,4 +1,4 @@
-/** A server that takes its time: it lets everybody who connects wait, and then hangs up. Any number can wait at once. */
+/** A slow server: it keeps each connection waiting, then closes it. Any number can wait at once. */
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 

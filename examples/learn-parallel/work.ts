@@ -7,7 +7,7 @@ export const pieces = 16
 const primesBelow = 300_000
 
 export interface Piecework {
-  /** So many things this worker has under way at once. */
+  /** Number of concurrent tasks in this worker. */
   readonly tasks: number
   readonly pieces: number
   readonly port: number
@@ -35,7 +35,7 @@ export async function doBoth(work: Piecework, { ready, compute, ask, done }: Sig
   return primes
 }
 
-/** Shares the pieces out to the tasks; each does its own one after the other. */
+/** Divides the pieces among the tasks. Each task does its pieces in sequence. */
 async function inTasks({ tasks, pieces: count }: Piecework, doPiece: () => Promise<void>): Promise<void> {
   const task = async (): Promise<void> => {
     for (let left = count / tasks; left > 0; left--) await doPiece()
@@ -43,7 +43,7 @@ async function inTasks({ tasks, pieces: count }: Piecework, doPiece: () => Promi
   await Promise.all(Array.from({ length: tasks }, task))
 }
 
-/** Arithmetic: as long as it lasts, its thread does nothing else. */
+/** Arithmetic keeps the thread busy until it is done. */
 function countPrimes(below: number): number {
   let count = 0
   for (let candidate = 2; candidate < below; candidate++) if (isPrime(candidate)) count++
@@ -55,7 +55,7 @@ function isPrime(candidate: number): boolean {
   return true
 }
 
-/** Waiting: as long as it lasts, its thread is free for others. */
+/** Waiting leaves the thread free for other tasks. */
 async function askServer(port: number): Promise<void> {
   const socket = connect(port, '127.0.0.1')
   socket.resume()

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { assertDocumented } from '../../test/learn/documented.ts'
 import { linesOf } from '../../test/learn/program-lines.ts'
 
-test('philosophers who take the left fork first deadlock, which is named and ended; with each cure all eat', async () => {
+test('philosophers who take the left fork first deadlock, which is reported and broken; with each fix all eat', async () => {
   const lines = await linesOf(new URL('./main.ts', import.meta.url))
   assertDocumented('examples/learn-philosophers/main.ts', lines)
   const waits = Array.from({ length: 5 }, (_, seat) => `P${seat} holds fork ${seat}, waits for fork ${(seat + 1) % 5}`)

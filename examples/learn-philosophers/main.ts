@@ -1,8 +1,8 @@
 /**
- * Dining philosophers (Dijkstra, 1971): five sit at a round table, a fork between any two, and who wants to eat needs both.
+ * Dining philosophers (Dijkstra, 1971): five sit at a round table, with a fork between neighbours, and each needs two forks to eat.
  *
- * First all take their left fork and wait for the right one: a deadlock. It is found and named, and ended at the cost of one of
- * them, who puts the fork back. Then three ways of taking forks with which it cannot happen.
+ * First all take their left fork and wait for the right one: a deadlock. The detector reports it, and breaks it by making one of
+ * them put the fork back. Three ways of taking forks follow that cannot deadlock.
  */
 import { type FoundDeadlock, Lock, Semaphore, SharedArray, Thread, watchDeadlocks } from 'cardumen/threads'
 import type { Table } from './work.ts'
@@ -12,7 +12,7 @@ const meals = 20
 
 function layTable(): Table {
   return {
-    // Fair: a fork that is put back goes to whoever waits for it, and not to whoever had it and is quick to take it again.
+    // Fair locks: a released fork goes to the waiting neighbour, even if its last holder is quick to ask again.
     forks: Array.from({ length: seats }, (_, number) => new Lock({ name: `fork ${number}`, fair: true })),
     chairs: new Semaphore(seats - 1, { name: 'chairs' }),
     inHands: new SharedArray('int32', seats),
@@ -39,7 +39,7 @@ function report({ eaten, faults }: Table): void {
   console.log(`  meals: ${[...eaten].join(' ')}; forks in two hands: ${faults.load(0)}`)
 }
 
-/** Whoever the detector makes give up puts its fork back, and begins anew. */
+/** The detector picks a victim, who puts the fork back and starts again. */
 async function dineIntoDeadlock(): Promise<void> {
   const table = layTable()
   const found = Promise.withResolvers<FoundDeadlock & { readonly victim: string | undefined }>()

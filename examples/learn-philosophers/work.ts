@@ -1,4 +1,4 @@
-/** A philosopher, and four ways to come by two forks. */
+/** A philosopher, and four ways to take two forks. */
 import {
   acquireAll,
   isCardumenError,
@@ -10,18 +10,18 @@ import {
 
 export interface Table {
   readonly forks: readonly Lock[]
-  /** One less than there are philosophers. */
+  /** One fewer than the number of philosophers. */
   readonly chairs: Semaphore
-  /** Of each fork, in how many hands it is. */
+  /** For each fork, the number of hands that hold it. */
   readonly inHands: SharedArray<'int32'>
   readonly eaten: SharedArray<'int32'>
   /** How often a fork was in two hands. */
   readonly faults: SharedArray<'int32'>
-  /** How many have come to hold their first fork, where all take the left one first. */
+  /** Number of philosophers who hold their first fork, when all take the left one first. */
   readonly holding: SharedArray<'int32'>
 }
 
-/** Takes both forks; what it returns puts them back. */
+/** Takes both forks. The result is used to put them back. */
 type Way = (table: Table, left: number, right: number) => Disposable
 
 const ways: Readonly<Record<string, Way>> = { leftFirst, inOrder, bothAtOnce, withChair }
@@ -41,7 +41,7 @@ function eat({ inHands, eaten, faults }: Table, seat: number, forks: readonly nu
   for (const fork of forks) inHands.sub(fork, 1)
 }
 
-/** The left fork, and when everybody has one, the right one. Who is made to give up puts the left one back, and begins anew. */
+/** Takes the left fork and, once all have theirs, the right one. The detector's victim puts the left one back and starts again. */
 function leftFirst(table: Table, left: number, right: number): Disposable {
   for (;;)
     try {
@@ -56,7 +56,7 @@ function leftFirst(table: Table, left: number, right: number): Disposable {
     }
 }
 
-/** Cure 1: a fork is only waited for by who holds none, or forks with lower numbers. So whoever holds the highest waits for nobody. */
+/** Fix 1: take forks in ascending order. The philosopher who holds the highest fork in use never waits. */
 function inOrder(table: Table, left: number, right: number): Disposable {
   const held = new DisposableStack()
   const order = new OrderedLocks()
@@ -68,12 +68,12 @@ function inOrder(table: Table, left: number, right: number): Disposable {
   return held
 }
 
-/** Cure 2: nobody holds one fork and waits for the other. */
+/** Fix 2: never hold one fork while waiting for the other. */
 function bothAtOnce(table: Table, left: number, right: number): Disposable {
   return acquireAll([forkAt(table, left), forkAt(table, right)])
 }
 
-/** Cure 3: of four at the table, one at least finds both forks. */
+/** Fix 3: with only four at the table, at least one gets both forks. */
 function withChair(table: Table, left: number, right: number): Disposable {
   const held = new DisposableStack()
   held.use(table.chairs.hold())

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { assertDocumented } from '../../test/learn/documented.ts'
 import { linesOf } from '../../test/learn/program-lines.ts'
 
-test('two processes that take two devices in opposite orders deadlock, which is named, until one gives up; in one order they never do', async () => {
+test('two processes that take two devices in opposite orders deadlock, which is reported, until one gives up; in one order they never do', async () => {
   const lines = await linesOf(new URL('./main.ts', import.meta.url))
   assertDocumented('examples/learn-printer-and-scanner/main.ts', lines)
   const cure = lines.indexOf('the same order:')

@@ -2,8 +2,8 @@
  * Two processes and two devices: each process needs the printer and the scanner together.
  *
  * First they take them in opposite orders, and each waits for what the other one holds: a deadlock, which is found across the
- * processes, and ends because one of them waits no longer than its deadline. Then both take them in the same order, and it
- * cannot happen. The locks live in this process; in the others they are the same locks.
+ * processes, and ends because one of them times out. Then both take them in the same order, and it
+ * cannot happen. The locks live in this process; the other two use them remotely.
  */
 import { Channel, Event, Lock, Process, watchDeadlocks } from 'cardumen/threads'
 import type { Office } from './work.ts'
@@ -26,7 +26,7 @@ async function both(functionName: string, argsOf: (name: string) => readonly unk
   return await Promise.all(processes.map((process) => process.joinAsync()))
 }
 
-/** Prints what the processes tell, in the order in which it happened. */
+/** Prints the events that the processes report, in order. */
 async function readDiary(): Promise<void> {
   for await (const line of office.diary) console.log(`  ${line}`)
 }
@@ -41,7 +41,7 @@ const watch = watchDeadlocks({
   },
 })
 console.log('opposite orders:')
-// One is more patient than the other: were they equally so, both could give up at once, again and again.
+// The timeouts differ. If they were equal, both processes could give up at once, again and again.
 await both('takeBoth', (name) => (name === 'copier' ? ['printer', 'scanner', 3_000] : ['scanner', 'printer', 30_000]))
 watch[Symbol.dispose]()
 office.diary.close()

@@ -36,7 +36,7 @@ export async function takeBoth(office: Office, first: Device, second: Device, pa
   }
 }
 
-/** Both processes want the printer before the scanner: who has the scanner has the printer already, and waits for nobody. */
+/** Both processes take the printer first, so the one that holds the scanner already has the printer and never waits. */
 export async function workInOrder({ printer, scanner }: Office, jobs: number): Promise<number> {
   let done = 0
   while (done < jobs) {
@@ -47,7 +47,7 @@ export async function workInOrder({ printer, scanner }: Office, jobs: number): P
   return done
 }
 
-/** The other one gets its turn first: it is not in the way any more. */
+/** Lets the other process go first, so that the two do not collide again. */
 async function untilReleased(device: Lock): Promise<void> {
   using _held = await device.holdAsync()
 }

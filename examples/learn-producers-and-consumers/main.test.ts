@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { assertDocumented } from '../../test/learn/documented.ts'
 import { linesOf } from '../../test/learn/program-lines.ts'
 
-test('with a queue and with semaphores, nothing is lost, nothing is taken twice, and no more is kept than there are places', async () => {
+test('with a queue and with semaphores, nothing is lost, nothing is taken twice, and the buffer never overflows', async () => {
   const lines = await linesOf(new URL('./main.ts', import.meta.url))
   assertDocumented('examples/learn-producers-and-consumers/main.ts', lines)
   const facts = ['  3 producers put 300 numbers, 2 consumers took 300', '  lost: 0, taken twice: 0']

@@ -2,8 +2,8 @@
  * Producers and consumers with a bounded buffer between them (Dijkstra, 1965), twice: with a queue that does the waiting
  * itself, and built by hand from two semaphores and a lock.
  *
- * Three producers make the numbers 0 to 299, two consumers take them and make a stroke for each. In the end every number must
- * have exactly one stroke.
+ * Three producers make the numbers 0 to 299, two consumers take them and tally each one. At the end every number must
+ * have been taken exactly once.
  */
 import { BoundedQueue, Lock, Semaphore, SharedArray, Thread } from 'cardumen/threads'
 import { type Buffer, endMark } from './work.ts'
@@ -14,7 +14,7 @@ const itemsEach = 100
 const places = 8
 const work = new URL('./work.ts', import.meta.url)
 
-/** Makes the threads of one round, waits for the producers, says that there is no more, and waits for the consumers. */
+/** Starts the threads of one round, joins the producers, signals the end, and joins the consumers. */
 async function round(style: 'Queue' | 'Buffer', shared: unknown, sayEnd: () => Promise<void>): Promise<void> {
   const strokes = new SharedArray('int32', producersCount * itemsEach)
   const producers = Array.from({ length: producersCount }, (_, index) => {
@@ -50,7 +50,7 @@ console.log(`${places} places, two semaphores and a lock:`)
 const buffer: Buffer = {
   slots: new SharedArray('int32', places),
   positions: new SharedArray('int32', 3),
-  // Who takes a place is not who gives it back, so a place must not come back because a producer died.
+  // One thread takes a place and another releases it, so a producer's death must not release it.
   free: new Semaphore(places, { name: 'free places', recover: false }),
   full: new Semaphore(0, { name: 'full places' }),
   lock: new Lock({ name: 'buffer' }),

@@ -1,7 +1,7 @@
 /** Producers and consumers, over a queue and over a buffer made by hand. */
 import { type BoundedQueue, isCardumenError, type Lock, type Semaphore, type SharedArray } from 'cardumen/threads'
 
-/** No item: whoever takes it goes home. */
+/** The end marker: a consumer that takes it stops. */
 export const endMark = -1
 
 export function produceToQueue(queue: BoundedQueue<number>, first: number, count: number): void {
@@ -21,7 +21,7 @@ export function consumeFromQueue(queue: BoundedQueue<number>, strokes: SharedArr
 
 export interface Buffer {
   readonly slots: SharedArray<'int32'>
-  /** Where the next item is put, where the next is taken, and the most that there ever were. Guarded by the lock. */
+  /** The next position to write, the next to read, and the peak number of items. Guarded by the lock. */
   readonly positions: SharedArray<'int32'>
   /** Counts the free places: a producer waits here while there is none. */
   readonly free: Semaphore
@@ -67,7 +67,7 @@ export function consumeFromBuffer(buffer: Buffer, strokes: SharedArray<'int32'>)
   }
 }
 
-/** One mark for each consumer, since each takes one. */
+/** Puts one end marker for each consumer. */
 export function produceMarks(buffer: Buffer, count: number, mark: number): void {
   for (let left = count; left > 0; left--) put(buffer, mark)
 }

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { assertDocumented } from '../../test/learn/documented.ts'
 import { cellsOf, linesOf } from '../../test/learn/program-lines.ts'
 
-test('a variable is of one thread, a shared array of one process, and a file of all', async () => {
+test('a variable belongs to one thread, a shared array to one process, and a file to all', async () => {
   const printed = await linesOf(new URL('./main.ts', import.meta.url))
   assertDocumented('examples/learn-quadrants/main.ts', printed)
   const [, ...rows] = cellsOf(printed)

@@ -1,7 +1,7 @@
 /**
  * The four quadrants: one or three processes, with one or three threads each. Every thread counts to 1000 in three places.
  *
- * What the table shows is who sees whose counting: a variable belongs to one thread, a shared array to one process, and a file
+ * The table shows what is shared: a variable belongs to one thread, a shared array to one process, and a file
  * to all.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -12,7 +12,7 @@ import { type Counted, countInThreads } from './work.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'learn-quadrants-'))
 
-/** All that one quadrant counted: an element for each of its processes. */
+/** The counts of one quadrant, with an element for each process. */
 async function quadrant(processes: number, threads: number, file: string): Promise<Counted[]> {
   if (processes === 1) return [await countInThreads(threads, file)]
   const work = new URL('./work.ts', import.meta.url)

@@ -4,7 +4,7 @@ import { FileLock, SharedArray, Thread } from 'cardumen/threads'
 
 const times = 1000
 
-/** A variable of a module. Every thread loads the module for itself, so this is one variable for each thread. */
+/** A module-level variable. Every thread loads the module separately, so each has its own copy. */
 let variable = 0
 
 export interface Counted {
@@ -14,7 +14,7 @@ export interface Counted {
   readonly shared: number
 }
 
-/** Counts to 1000 in all three places; in the file by hundreds, so that others come between. */
+/** Counts to 1000 in all three places. The file is updated by hundreds, so that the threads interleave. */
 export async function count(array: SharedArray<'int32'>, file: string): Promise<number> {
   using lock = new FileLock(`${file}.lock`)
   for (let time = 1; time <= times; time++) {
@@ -28,7 +28,7 @@ export async function count(array: SharedArray<'int32'>, file: string): Promise<
   return variable
 }
 
-/** In one process: as many threads as asked for. With one, that is the thread that the process has anyway. */
+/** Runs the given number of threads in this process. If that is one, it uses the main thread. */
 export async function countInThreads(threadsCount: number, file: string): Promise<Counted> {
   const array = new SharedArray('int32', 1)
   if (threadsCount === 1) return { variables: [await count(array, file)], shared: array.load(0) }

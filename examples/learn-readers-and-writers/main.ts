@@ -1,11 +1,11 @@
 /**
  * Readers and writers (Courtois, Heymans and Parnas, 1971): many may read a page at once, but a writer must be alone.
  *
- * First what goes wrong without a lock, then that an `RWLock` lets readers in together and writers alone, and last what its
+ * Shows what goes wrong without a lock, then that an `RWLock` lets readers in together and writers alone, and last what its
  * preference decides: who goes first when a reader is inside, and a writer, another reader and another writer come.
  *
- * A thread can be stopped anywhere, but seldom is where it matters. So this program decides who runs when: it starts the next
- * thread only when the one before can do no more.
+ * A thread can be preempted anywhere, but rarely at the point that matters. So this program decides who runs when: it starts the next
+ * thread only when the previous one has ended or is blocked.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Event, reportThreads, RWLock, SharedArray, Thread } from 'cardumen/threads'
@@ -22,7 +22,7 @@ async function start<Result>(functionName: string, name: string, ...args: unknow
   return thread
 }
 
-/** A blocked thread cannot say so itself; the report of all threads does. */
+/** A blocked thread cannot report its state, so this reads the report of all threads. */
 async function isBlocked(name: string): Promise<boolean> {
   return (await reportThreads()).includes(`thread "${name}"  blocked`)
 }
@@ -50,7 +50,7 @@ async function readersTogether(): Promise<void> {
   await Promise.all(readers.map((reader) => reader.joinAsync()))
 }
 
-/** Reader 1 stays inside until the others have come, one after the other. @returns in which order they got in. */
+/** Reader 1 stays inside until the others have arrived, one by one. @returns the order in which they entered. */
 async function orderWith(prefer: 'readers' | 'writers' | 'fair'): Promise<string[]> {
   const names = ['reader 1', 'writer 1', 'reader 2', 'writer 2']
   const room: Room = {

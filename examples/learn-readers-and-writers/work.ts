@@ -3,7 +3,7 @@ import type { Event, RWLock, SharedArray } from 'cardumen/threads'
 
 type Page = SharedArray<'int32'>
 
-/** Writes 1 everywhere on a page of zeros, and stops half-way until it may go on. */
+/** Fills a page of zeros with ones, and pauses half-way until it is told to continue. */
 export function writePage(page: Page, lock: RWLock | undefined, goOn: Event): void {
   using _held = lock?.holdWrite()
   const middle = page.length / 2
@@ -12,7 +12,7 @@ export function writePage(page: Page, lock: RWLock | undefined, goOn: Event): vo
   page.fill(1, middle)
 }
 
-/** @returns whether the page was half written: another number at its beginning than at its end. */
+/** @returns whether the page was half written: its first and last numbers differ. */
 export function readPage(page: Page, lock: RWLock | undefined): boolean {
   using _held = lock?.holdRead()
   return page.get(0) !== page.get(page.length - 1)
@@ -20,7 +20,7 @@ export function readPage(page: Page, lock: RWLock | undefined): boolean {
 
 export interface Room {
   readonly lock: RWLock
-  /** How many have come in, and then their numbers in the order in which they came. */
+  /** The number of threads that have entered, followed by their numbers in order of entry. */
   readonly inside: Page
   readonly letGo: Event
 }
@@ -30,7 +30,7 @@ export function read({ lock, inside }: Room, number: number): void {
   comeIn(inside, number)
 }
 
-/** Reads, and stays inside until it may go. */
+/** Reads, and holds the lock until it is told to leave. */
 export function readInside({ lock, inside, letGo }: Room, number: number): void {
   using _held = lock.holdRead()
   comeIn(inside, number)

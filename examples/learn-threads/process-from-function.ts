@@ -1,5 +1,5 @@
 /**
- * A process made from a function: it has its own number, and its parent's is ours.
+ * Runs a function as a process. It has its own process ID, and this process is its parent.
  *
  * `python/process_from_function.py` is the same program in Python.
  */

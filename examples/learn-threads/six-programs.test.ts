@@ -43,7 +43,7 @@ function printedBy(command: string, file: string): Printed {
   return { output: stdout.trimEnd().split('\n'), errors: stderr.trimEnd().split('\n') }
 }
 
-/** Process numbers become names, so that who is whose parent is compared too. */
+/** Replaces process IDs by names, so that the parent of each process is compared too. */
 function withNamedProcesses({ output, errors }: Printed): Printed {
   const pids = new Map<string, string>()
   const named = output.map((line) =>

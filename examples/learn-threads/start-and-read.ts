@@ -1,5 +1,5 @@
 /**
- * Starts a script without waiting, goes on with something else, and reads what it printed from pipes.
+ * Starts a script without waiting, does something else, and reads what it printed from pipes.
  *
  * `python/start_and_read.py` is the same program in Python.
  */

@@ -1,5 +1,5 @@
 /**
- * A thread that is a class with its own `run`. The instance is made in the thread itself, since no instance can travel there.
+ * A thread that is a class with its own `run`. The instance is created in the thread, because instances cannot be sent between threads.
  *
  * `python/thread_class.py` is the same program in Python.
  */

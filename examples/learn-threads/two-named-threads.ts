@@ -1,7 +1,7 @@
 /**
- * Two threads with names, one with positional arguments, one with arguments by their names.
+ * Two named threads: one takes positional arguments, the other named arguments.
  *
- * They run one after the other here, so that what they print has an order. `python/two_named_threads.py` is the same in Python.
+ * They run one after the other here, so that their output has a fixed order. `python/two_named_threads.py` is the same in Python.
  */
 import { Thread } from 'cardumen/threads'
 

@@ -1,5 +1,5 @@
 /**
- * The program that borrows: it reads the note and tries what it may not. Nothing in it says how much it may do; that is
+ * The borrower reads the note, then tries things that it has no right to do. Its code does not set its rights; they are
  * decided by the one capability that it is started with.
  */
 import { isCardumenError, join } from 'cardumen'

@@ -1,4 +1,4 @@
-/** What a note can be asked, and which right of a capability each operation needs. */
+/** The operations of a note, and the right that each one needs. */
 import { defineService } from 'cardumen'
 import { z } from 'zod'
 

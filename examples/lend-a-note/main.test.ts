@@ -1,4 +1,4 @@
-/** The example as its user runs it: processes that are killed, and a capability that works until it is taken back. */
+/** The example as its user runs it: processes that are killed, and a capability that works until it is revoked. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
@@ -8,7 +8,7 @@ import { it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
-it('a lent note is read, not written, over a kill of its server, until it is taken back', async () => {
+it('a lent note can be read but not written, survives a kill of its server, and can be revoked', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'cardumen-lending-'))
   try {
     const script = fileURLToPath(new URL('./main.ts', import.meta.url))

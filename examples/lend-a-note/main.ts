@@ -1,9 +1,9 @@
 /**
  * Lends a note to a program, and takes it back: `node examples/lend-a-note/main.ts`.
  *
- * The owner finds the note in the directory, narrows its capability to reading for one minute, enters that as well, and
- * starts a program with it and nothing else. The server is killed with `kill -9` twice on the way: both capabilities go
- * on working, until one of them is revoked. It ends with 1 where anything is not as it says.
+ * The owner finds the note in the directory, narrows its capability to reading for one minute, publishes that too, and
+ * starts a program with it and nothing else. The server is killed with `kill -9` twice: both capabilities keep
+ * working until one of them is revoked. The example exits with 1 if any of its checks fails.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -29,7 +29,7 @@ try {
 
 async function lend(): Promise<void> {
   await using system = await join({ name: 'owner' })
-  await system.offerDirectory() // Else the server, which needs it first, serves it too, and takes it along when it is killed.
+  await system.offerDirectory() // Otherwise the note's server would serve the directory too, and killing it would interrupt both.
   server = await startServer()
   const mine = (await system.directory.lookup('/note')).capability
   await system.directory.create('/lent')
@@ -45,7 +45,7 @@ async function lend(): Promise<void> {
 
   await restartServer()
   assert.equal(await system.open(Note, lent).read(), 'the boat is for sale')
-  console.log('The program’s capability works as before, at another process.')
+  console.log('The program’s capability still works with the new server process.')
   await system.open(Note, mine).write('the boat is sold')
   console.log('So does the owner’s: the note was changed.')
 
@@ -54,7 +54,7 @@ async function lend(): Promise<void> {
   await restartServer()
   assert.match(await toldByBorrower(system, lent), /^reads: capability-revoked, executed: no\b/m)
   assert.equal(await codeOf(system.open(Note, '/lent/note').read()), 'capability-revoked')
-  console.log('The name /lent/note still leads there, and opens nothing any more.')
+  console.log('The name /lent/note still exists, but its capability no longer works.')
   assert.equal(await system.open(Note, '/note').read(), 'the boat is sold')
   console.log('The owner’s capability, found under /note, still does.')
 }

@@ -1,8 +1,8 @@
 /**
- * Serves one note, which lies in a file: `node examples/lend-a-note/server.ts <file>`.
+ * Serves one note, which is stored in a file: `node examples/lend-a-note/server.ts <file>`.
  *
- * Its identity is kept, so what it gave out goes on working when it starts again, and what was revoked stays revoked.
- * The note itself it keeps too: a capability outlives the process, the object only does where its server sees to it.
+ * Its identity is stored, so its capabilities keep working after a restart, and revoked ones stay revoked.
+ * It stores the note too: capabilities outlive the process, but an object does so only if its server saves it.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { isCardumenError, join } from 'cardumen'
@@ -18,7 +18,7 @@ const notes = await system.serve(
 try {
   await system.directory.enter('/note', notes.capabilityFor(1))
 } catch (error) {
-  if (!isCardumenError(error, 'name-exists')) throw error // An earlier life has entered it: the name leads here.
+  if (!isCardumenError(error, 'name-exists')) throw error // An earlier run registered the name, which still leads here.
 }
 console.log(`serves the note in process ${process.pid}`)
 await system.ended

@@ -1,5 +1,5 @@
 /**
- * The lock in a simulated world: three clients take numbers while processes stop and messages are late.
+ * The lock in a simulated world: three clients take numbers while processes pause and messages are delayed.
  *
  *     npm run cardumen -- simulate examples/lock/lock-scenario.ts --seeds 100
  *
@@ -10,7 +10,7 @@ import { serveCounter, serveLock, type Store } from './servers.ts'
 import { takeNumber } from './take-number.ts'
 
 const clients = ['ann', 'bob', 'cid']
-/** Nobody dies here, since the counter is in memory only; one that keeps it on a disk would want `crash` as well. */
+/** No member crashes here, because the counter is only in memory. With a counter on disk, add `crash`. */
 const faultKinds: readonly FaultKind[] = ['pause', 'slow', 'delay', 'loss', 'break']
 
 export function lockOptions(store: Store): SimulateOptions {
@@ -20,7 +20,7 @@ export function lockOptions(store: Store): SimulateOptions {
     membersMin: 3,
     duration: 5_000,
     faultKinds,
-    // Runs when a member starts. It makes all that the member has: variables of a module would belong to all of them.
+    // Runs when a member starts. Create all its state here, because all members would share module-level variables.
     program: async (system) => {
       if (system.name !== 'server') return
       await serveLock(system)
@@ -29,7 +29,7 @@ export function lockOptions(store: Store): SimulateOptions {
   }
 }
 
-/** The world outside: it lets clients act while things go wrong, and looks at what they got. */
+/** The director makes the clients act while faults occur, and checks their results. */
 export const takeNumbers: Director = async (world) => {
   const takers = new Map<number, string>()
   const present = clients.filter((client) => world.names.includes(client))

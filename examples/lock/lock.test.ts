@@ -1,4 +1,4 @@
-/** The simulator finds the planted bug, and the one that remains after the first mending; the mended lock holds. */
+/** The simulator finds the planted bug, and the one that remains after the first fix; the fixed lock holds. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -22,19 +22,19 @@ async function messageOf(store: Store, seeds: number): Promise<string> {
 }
 
 describe('the lock', () => {
-  it('gives a number twice where a holder is stopped past its second, and the store trusts it', async (test) => {
+  it('gives out a number twice if a holder is paused past its lease and the store trusts it', async (test) => {
     const message = await messageOf('trusting', 100)
     assert.match(message, /"unique-numbers"/)
     test.diagnostic(message)
   })
 
-  it('still does so where only writes are guarded: an old holder writes between a read and its write', async (test) => {
+  it('still does so if only writes are guarded: an old holder writes between a read and its write', async (test) => {
     const message = await messageOf('guards-writes', 1_000)
     assert.match(message, /"unique-numbers"/)
     test.diagnostic(message)
   })
 
-  it('holds for 60 seeds where the store refuses every stale token', async () => {
+  it('holds for 60 seeds if the store refuses every stale token', async () => {
     const { seeds, checked, faults } = await simulate(
       { ...lockOptions('guards-all'), seeds: 60, faults: 'swarm' },
       takeNumbers,

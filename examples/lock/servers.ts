@@ -1,6 +1,6 @@
 /**
- * A lock that is granted for a second at a time, so that a holder that died does not keep it for ever; and a counter
- * which the lock protects. What the counter makes of the tokens decides whether the two of them are right.
+ * A lock that is granted for a second at a time, so that a holder that died does not keep it forever; and a counter
+ * which the lock protects. Whether the pair is correct depends on how the counter checks tokens.
  */
 import type { System } from 'cardumen'
 import { Counter, Lock } from './contract.ts'
@@ -28,7 +28,7 @@ export async function serveLock(system: System): Promise<void> {
 }
 
 /**
- * `trusting`: whoever asks holds the lock, is it not so? That is the planted bug.
+ * `trusting`: assumes that every caller holds the lock. That is the planted bug.
  * `guards-writes`: refuses a write with an older token than it has seen in a write. Nearly right.
  * `guards-all`: refuses any use of an older token than it has seen in any use.
  */

@@ -1,9 +1,9 @@
 /**
- * A client of lock and counter: takes the lock, reads, writes one more, and gives the lock back. The number that it
- * wrote is its own: it could be that of an invoice.
+ * A client of the lock and the counter: it takes the lock, increments the counter, and releases the lock. The number that it
+ * wrote should be unique, like an invoice number.
  *
- * It believes that it has the lock until it gives it back. But its process may be stopped between any two lines, and
- * a message may take its time: then the second is over, and somebody else has the lock as well.
+ * It assumes that it holds the lock until it releases it. But its process may be paused between any two lines, and
+ * a message may be delayed. Then the lease expires, and another client gets the lock as well.
  */
 import type { System } from 'cardumen'
 import { Counter, Lock } from './contract.ts'
@@ -19,13 +19,13 @@ export async function takeNumber(system: System): Promise<number> {
       continue
     }
     const number = await writeNext(system, token)
-    // Where this is lost, the lock frees itself after its second.
+    // If this call is lost, the lock expires after a second.
     await lock.release({ token }).catch(() => undefined)
     if (number !== undefined) return number
   }
 }
 
-/** Undefined: the counter says that the lock is another's by now. */
+/** Returns undefined if the counter reports that another client holds the lock by now. */
 async function writeNext(system: System, token: number): Promise<number | undefined> {
   const counter = system.open(Counter, 'counter')
   const last = await counter.read({ token })

@@ -1,6 +1,6 @@
 /** An ordinary module: nothing in it knows that it runs elsewhere. */
 
-/** Primes among the million numbers from `first` on. */
+/** Counts the primes among the million numbers that start at `first`. */
 export function countPrimes(first: number): number {
   let count = 0
   for (let number = first; number < first + 1_000_000; number++) if (isPrime(number)) count++

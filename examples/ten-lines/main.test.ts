@@ -23,7 +23,7 @@ it('needs no member but itself', async () => {
   assert.equal(await run(), '539777 primes below 8,000,000\n')
 })
 
-it('uses the members that there are', async () => {
+it('uses the other members if there are any', async () => {
   await up({ home, members: 2 })
   try {
     assert.equal(await run(), '539777 primes below 8,000,000\n')

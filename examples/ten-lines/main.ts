@@ -1,4 +1,4 @@
-/** The program of the README: it joins a system, and runs a function of another module on whatever the system has. */
+/** The program of the README: it joins a system, and runs a function of another module on the system's members. */
 import { join } from 'cardumen'
 
 await using system = await join()

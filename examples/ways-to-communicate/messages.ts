@@ -1,5 +1,5 @@
 /**
- * Two processes that send each other messages over typed channels. A channel holds two messages at most, so whoever sends faster than the other
+ * Two processes that send each other messages over typed channels. A channel holds two messages at most, so a process that sends faster than the other
  * receives has to wait. Run it: `node scripts/with-node.mjs examples/ways-to-communicate/messages.ts`
  */
 import { Channel, Process } from 'cardumen/threads'
