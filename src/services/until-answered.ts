@@ -54,7 +54,7 @@ export async function untilAnswered<Answer>(
   }
 }
 
-/** A member that is unreachable is not known to be dead. */
+/** A member that is unreachable is not known to be dead. `lease-lost` means that this member was expelled. */
 function isAlive(error: CardumenError): boolean {
-  return isTemporary(error) && error.code !== 'member-died' && error.code !== 'address-unknown'
+  return isTemporary(error) && !['member-died', 'address-unknown', 'lease-lost'].includes(error.code)
 }

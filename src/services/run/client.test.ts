@@ -15,7 +15,7 @@ const lonely = {
   clock: { now: () => instant(0) },
   servers: () => [],
   onServersChanged: () => () => undefined,
-  onSilenceChanged: () => () => undefined,
+  silence: { add: () => () => undefined },
 } as unknown as Member
 
 describe('a caller with nobody to run things', () => {
@@ -69,7 +69,7 @@ describe('a map over a member that does not say how much it can do', () => {
     servers: () => [{ capability, address: 'mute#1' as Address, port: its }],
     members: () => [],
     onServersChanged: () => () => undefined,
-    onSilenceChanged: () => () => undefined,
+    silence: { add: () => () => undefined },
     open: () => ({ load: () => new Promise(() => undefined) }),
   } as unknown as Member
 
