@@ -1,9 +1,9 @@
 /**
  * Suite `bulk`: large messages, and small calls while large messages flow.
  *
- * The floor stores a message until it is whole and then sends it back, over the same socket as its small calls: there
+ * The floor stores a message until it is complete and then sends it back, over the same socket as its small calls, so
  * a small call waits behind a large message. Ours sends large messages in cells between which small calls pass, and
- * must keep both its speed and their p99 with one and the same setting.
+ * must keep both its speed and their p99 with the same setting.
  */
 import { FLOORS, OURS } from '../calls/entrants.ts'
 import { type Client, withPairs } from '../calls/pairs.ts'

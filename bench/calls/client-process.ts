@@ -1,7 +1,7 @@
 /**
  * The client's process of one contender: it starts the server's process, connects to it, and measures on request.
  *
- * Every answer is looked at, so that a contender that loses or mixes up calls fails instead of winning.
+ * Every answer is checked, so that a contender that loses or mixes up calls fails instead of winning.
  */
 import { answer, childArgument } from '../harness/answer.ts'
 import { type Latency, measureLatency, measureThroughput, type Throughput } from '../harness/load.ts'

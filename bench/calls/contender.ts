@@ -1,8 +1,8 @@
 /**
- * What competes in the suites `calls` and `bulk`: something that answers a call in another process.
+ * A contender in the suites `calls` and `bulk`: something that answers a call in another process.
  *
  * Every contender does the same: one argument, an object with a 64-byte text, travels to the server's
- * process, and the server returns it. A contender's file holds both its sides, so that its settings stand in one
+ * process, and the server returns it. A contender's file holds both its sides, so that its settings are in one
  * place. Peers check no schema unless they cannot do without; ours checks both ways. That favours the peers.
  */
 export type Transport = 'unix' | 'tcp'
@@ -26,10 +26,10 @@ export interface Serving {
   close(): Promise<void>
 }
 
-/** The calling side, ready: the first call needs no more setting up. */
+/** A connected client: the first call needs no further setup. */
 export interface Caller {
   call(argument: Echo): Promise<Echo>
-  /** Sends bytes there and back, where the contender competes in `bulk`. */
+  /** Echoes bytes. Only for contenders that compete in `bulk`. */
   bulk?(bytes: Uint8Array): Promise<Uint8Array>
   close(): Promise<void>
 }
@@ -37,6 +37,6 @@ export interface Caller {
 export interface Contender {
   /** Runs in the server's process. */
   serve(setting: Setting): Promise<Serving>
-  /** Runs in the client's process, once the server is there. */
+  /** Runs in the client's process, once the server is listening. */
   connect(setting: Setting, address: string): Promise<Caller>
 }

@@ -1,5 +1,5 @@
 /**
- * Who takes part in `calls` and `bulk`, by name: which contender, over which transport.
+ * The entrants of `calls` and `bulk`, by name: which contender, over which transport.
  */
 import type { Transport } from './contender.ts'
 

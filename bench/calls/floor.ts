@@ -1,5 +1,5 @@
 /**
- * The floor: the least that a call between two processes can do in Node and still be one.
+ * The floor: the minimal implementation of a call between two Node processes.
  *
  * A length prefix, msgpackr, a map of pending calls, and one write a tick for all that the tick produced. No
  * names, schemas, deadlines, filtering of duplicates or flow control: whatever a layer adds is its cost above this.
@@ -14,7 +14,7 @@ import { BULK_FLAG, FrameReader, HEADER_BYTES } from './frame-reader.ts'
 
 const packr = new Packr({ useRecords: false })
 
-/** Bodies from here on are written as they are, instead of being copied into the tick's one write. */
+/** Bodies of at least this size are written as they are, instead of being copied into the tick's one write. */
 const COPY_BYTES_MAX = 65_536
 
 export const contender: Contender = { serve, connect }

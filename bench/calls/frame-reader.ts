@@ -4,7 +4,7 @@
  *   length of the body (u32) | call number and kind (u32) | body
  *
  * Small frames are views into the chunk that brought them. A frame that spans chunks is collected in a buffer of
- * its own, sized from its header, so that each of its bytes is copied once: "store and forward" at its least.
+ * its own, sized from its header, so that each of its bytes is copied once, the minimum for store and forward.
  */
 export const HEADER_BYTES = 8
 

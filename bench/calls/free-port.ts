@@ -1,5 +1,5 @@
 /**
- * A TCP port of loopback that was free a moment ago, for a peer that must be told its port beforehand.
+ * A TCP port on loopback that was free a moment ago, for a peer that must be told its port beforehand.
  */
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'

@@ -1,14 +1,14 @@
 /**
- * A pair of processes, client and server, of one contender: what both are told when they start.
+ * The start-up arguments of a contender's client and server processes.
  *
  *   bench ── starts ──> client's process ── starts ──> server's process
  *
- * A core that the client is pinned to holds the server too, which inherits it.
+ * If the client is pinned to a core, the server inherits that.
  */
 import type { Contender, Setting } from './contender.ts'
 
 export interface Pairing {
-  /** The contender's module, as text since it travels. */
+  /** The contender's module, as a string so that it can be serialised. */
   readonly module: string
   readonly setting: Setting
 }

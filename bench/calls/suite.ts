@@ -1,7 +1,7 @@
 /**
  * Suite `calls`: what one null call costs, beside the floor and the peers.
  *
- * Free on all cores and with both processes pinned to one core. Latency is the median with one call in flight; CPU per
+ * Measured unpinned, and with both processes pinned to one core. Latency is the median with one call in flight; CPU per
  * call is that of both processes in the same phase, where waking another core hides its cost from the median;
  * throughput is with 64 in flight. Ours is compared with the floor on the same transport, with peers over TCP.
  */
@@ -21,7 +21,7 @@ interface Sample {
   readonly throughput: Throughput
 }
 
-/** What ours must reach; the CPU bound holds in both modes, the median's only where nothing hides cost. */
+/** Our targets; the CPU bound holds in both modes, the median's only where nothing hides cost. */
 const CPU_RATIO_MAX = 1.7
 const PINNED_MEDIAN_RATIO_MAX = 1.5
 const FLOOR_THROUGHPUT_RATIO_MIN: Readonly<Record<Mode, number>> = { free: 0.5, pinned: 0.4 }

@@ -12,7 +12,7 @@ const HOUR_MS = 3_600_000
 const USE = { operation: 'echo' }
 
 export type ChainMethods = {
-  /** Microseconds that the check of one takes, over `count` of them. */
+  /** Microseconds per check, averaged over `count` capabilities. */
   verifyUs(argument: { caveats: number; count: number }): number
 }
 
@@ -27,7 +27,7 @@ const methods: ChainMethods = {
     for (const bytes of shown) {
       const capability = Capability.fromBytes(bytes)
       if (capability === undefined || served.opens(capability, USE) === undefined)
-        throw new Error('the server does not know what it made')
+        throw new Error('the server refused its own capability')
     }
     return ((performance.now() - start) * 1_000) / count
   },

@@ -1,10 +1,10 @@
 /**
  * What checking a capability costs a call: CPU time of both processes, beside the same call checked by its port alone.
  *
- * The capability has been verified before, and is narrowed to a right and an operation and until a time, of which the
- * last is looked at in every call. Both ways share one pair of processes and one link and take turns of a fraction of
+ * The capability has been verified before, and is narrowed by a right, an operation and an expiry, of which the
+ * last is checked in every call. Both ways share one pair of processes and one link and take turns of a fraction of
  * a second, since the difference is smaller than what two equal processes differ by. What a first use costs in a call
- * is told without a bound: the callers' side of it is larger than the noise, the servers' side is measured alone in
+ * is reported without a bound: the callers' side of it is larger than the noise, the servers' side is measured alone in
  * `first-use.ts`.
  */
 import { Remote } from '../harness/remote.ts'
@@ -66,5 +66,5 @@ function rowsOf(inFlight: number, rounds: readonly Comparison[]): Row[] {
 }
 
 function firstUseRow({ caveats, us }: { readonly caveats: number; readonly us: number }): Row {
-  return { what: `first call beyond a later one, ${caveats} caveats: CPU of both sides`, value: us, unit: 'us' }
+  return { what: `extra cost of a first call, ${caveats} caveats: CPU of both sides`, value: us, unit: 'us' }
 }

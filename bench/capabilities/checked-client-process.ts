@@ -1,6 +1,6 @@
 /**
  * Measured process: calls the operation of `checked-service.ts` in both ways, in turns so short that whatever the
- * machine does meanwhile meets both, and with capabilities that the server has never seen.
+ * machine does meanwhile affects both, and with capabilities that the server has never seen.
  */
 import { Capability, type Client, join } from '../../src/cardumen.ts'
 import { NULL_CALL } from '../calls/contender.ts'
@@ -15,7 +15,7 @@ const SLICES = 8
 const HOUR_MS = 3_600_000
 
 export interface Comparison {
-  /** Of both processes, in microseconds. */
+  /** CPU time of both processes, in microseconds. */
   readonly checkedCpuUsPerCall: number
   readonly bareCpuUsPerCall: number
 }
@@ -24,7 +24,7 @@ export type CheckedClientMethods = {
   ready(argument: null): Promise<boolean>
   /** Calls in each way for `durationMs` in all. */
   compare(argument: { inFlight: number; durationMs: number }): Promise<Comparison>
-  /** Calls once with each of `count` capabilities of so many caveats, then again; microseconds of CPU more that a first use takes. */
+  /** Uses each of `count` capabilities twice, and returns the extra CPU microseconds of a first use. */
   firstUse(argument: { caveats: number; count: number }): Promise<number>
 }
 
@@ -82,7 +82,7 @@ function callOf(client: Pick<Client<(typeof CheckedService)['operations']>, 'ech
   }
 }
 
-/** One of which no other has the same first caveat. */
+/** Makes a capability with a unique first caveat. */
 function chain(caveats: number, index: number): Capability {
   let capability = wide.restrict({ expiresAt: Date.now() + HOUR_MS + index })
   for (let caveat = 1; caveat < caveats; caveat++) {

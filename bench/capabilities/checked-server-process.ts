@@ -6,7 +6,7 @@ import { answer, childArgument } from '../harness/answer.ts'
 import { cpuHereUs } from '../harness/load.ts'
 import { BareService, CheckedService } from './checked-service.ts'
 
-/** As text: each with all rights, for others to narrow. */
+/** Capabilities as text, with all rights, for the client to narrow. */
 export interface Offered {
   readonly checked: string
   readonly bare: string

@@ -1,8 +1,8 @@
 /**
  * What the suite calls: the same operation twice, once behind a capability and once behind nothing but its port.
  *
- * The second is the yardstick: it is served and called with `isBare`, which no other service may be. Schemas are checked
- * at both ends of both, as of any service.
+ * The second is the baseline: it is served and called with `isBare`, which no other service may be. Schemas are checked
+ * at both ends of both, as for any service.
  */
 import { z } from 'zod'
 import { Capability, defineService, type Service } from '../../src/cardumen.ts'

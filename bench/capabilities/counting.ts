@@ -1,7 +1,7 @@
 /**
  * Counts what a member does while something is measured: reads of its engine, and requests that it sends.
  *
- * A read is one question to the engine, whatever it gives: `get`, `list` or `transact`. Requests are counted by the
+ * A read is one request to the engine, whatever its size: `get`, `list` or `transact`. Requests are counted by the
  * member's own trace.
  */
 import type { System } from '../../src/cardumen.ts'
@@ -11,7 +11,7 @@ export interface Counted {
   readonly requests: number
 }
 
-/** Counts from now on, for as long as the process lives; the function that it returns tells what it has counted so far. */
+/** Counts from now on, for as long as the process lives; the returned function reads the counts. */
 export function countWork(system: System): () => Counted {
   let engineReads = 0
   let requests = 0

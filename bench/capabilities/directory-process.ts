@@ -1,8 +1,8 @@
 /**
  * Measured process: a member that fills, looks up, lists, changes and watches directories.
  *
- * One of them serves the directory. It counts on request, from then on, what it asks of its engine and of others, which
- * costs time: figures of time are taken before.
+ * One of them serves the directory. On request it starts to count its engine reads and calls. That
+ * costs time, so timings are taken first.
  */
 import { join, type System } from '../../src/cardumen.ts'
 import { answer, childArgument } from '../harness/answer.ts'
@@ -18,25 +18,25 @@ export interface DirectoryArgument {
 }
 
 export interface Entered {
-  /** By the machine's monotonic clock: when it was asked for. */
+  /** When the change was requested, by the machine's monotonic clock. */
   readonly askedAtMs: number
   readonly sequence: number
 }
 
 export type DirectoryMethods = {
   ready(argument: null): boolean
-  /** Makes the directory and enters so many names. */
+  /** Creates the directory with the given number of names. */
   fill(argument: { directory: string; names: number }): Promise<void>
   /** Looks up a name that is in memory; microseconds for each of `count` look-ups. */
   lookUpCached(argument: { directory: string; path: string; count: number }): Promise<number>
   lookUp(argument: { directory: string; path: string; durationMs: number }): Promise<Latency>
   /** Looks up `count` times, one after another. */
   lookUpTimes(argument: { directory: string; path: string; count: number }): Promise<void>
-  /** Lists a directory once; milliseconds. */
+  /** Lists a directory once, and returns the milliseconds that it took. */
   list(argument: { directory: string; names: number }): Promise<number>
   count(argument: null): void
   counted(argument: null): Counted
-  /** Starts so many watchers, who see every change after `from`. */
+  /** Starts the given number of watchers, which see every change after `from`. */
   watch(argument: { directory: string; watchers: number; from: number }): void
   sequence(argument: { directory: string }): Promise<number>
   enter(argument: { path: string }): Promise<Entered>

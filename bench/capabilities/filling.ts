@@ -1,5 +1,5 @@
 /**
- * Directories with many names, entered by as many at once as one change may have.
+ * Fills directories with many names, in batches of the largest size that a change allows.
  */
 import type { System } from '../../src/cardumen.ts'
 

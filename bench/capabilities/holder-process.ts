@@ -7,12 +7,12 @@ import { gatheredHeapBytes } from '../sim/heap.ts'
 import { CheckedService } from './checked-service.ts'
 
 const CAPABILITIES_PER_CALL = 1_000
-/** Garbage of so many capabilities lies about at once. */
+/** Number of capabilities whose garbage may accumulate. */
 const GATHER_EVERY = 10_000
 
 export interface HolderArgument {
   readonly home: string
-  /** As text; of the service that issues more. */
+  /** The capability of the issuing service, as text. */
   readonly issuer: string
 }
 
@@ -21,7 +21,7 @@ export type HolderMethods = {
   hold(argument: { capabilities: number }): Promise<number>
   /** Resolves to how many names the listing had. */
   list(argument: { directory: string }): Promise<number>
-  /** Bytes, once all that nobody holds has been gathered. */
+  /** Bytes in use after garbage collection. */
   heapBytes(argument: null): number
 }
 

@@ -1,10 +1,10 @@
 /**
  * What 100,000 capabilities and a directory of 10,000 names add to the member that holds and serves them.
  *
- * A second member, in a system of its own, holds 100 and serves 10; the difference of what is resident is the figure,
- * garbage gathered now and then. Capabilities are results of calls, and each directory has been listed once. V8 makes its room
- * for young objects larger with almost any work, by up to 50 MB, and keeps it when it is empty: that would drown the
- * figure, so it is held small in both of the members that the bound is for. How it is where V8 does as it likes stands
+ * A second member, in a system of its own, holds 100 and serves 10; the difference in resident size is the figure,
+ * with regular garbage collection. Capabilities are results of calls, and each directory has been listed once. V8 grows its space
+ * for young objects with almost any work, by up to 50 MB, and keeps it when it is empty: that would drown the
+ * figure, so it is kept small in both of the members that the bound is for. The figure with V8's default is shown
  * beside it.
  */
 import { mkdir } from 'node:fs/promises'
@@ -25,10 +25,10 @@ const ROUNDS = 3
 const ADDED_MB_MAX = 60
 const WHAT = '100,000 capabilities and 10,000 names'
 
-/** What is said to Node about its young objects. */
+/** Node's flags for the size of the young generation. */
 const ROOMS: Readonly<Record<string, string>> = {
-  'young objects held small': '--max-semi-space-size=1',
-  'young objects as V8 likes': '',
+  'small young generation': '--max-semi-space-size=1',
+  'default young generation': '',
 }
 
 interface Amount {
@@ -80,7 +80,7 @@ async function sizesWith(home: string, { capabilities, names }: Amount, nodeOpti
   return { residentMb: residentMb(holder.pid), heapMb }
 }
 
-/** By a member that has left when this resolves: what entering takes is not the figure. */
+/** Uses a separate member that leaves afterwards, so that filling the directory is not measured. */
 async function fillDirectory(home: string, names: number): Promise<void> {
   await using filler = startMember({ home, serves: true })
   await filler.request('fill', { directory: DIRECTORY, names })

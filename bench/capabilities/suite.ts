@@ -1,5 +1,5 @@
 /**
- * Suite `capabilities`: what it costs that every call shows what it may do, and that things are found by names.
+ * Suite `capabilities`: the cost of checking a capability in every call, and of looking up names.
  *
  * Each part has processes and a state folder of its own, one after the other.
  */

@@ -1,8 +1,8 @@
 /**
  * How soon 1,000 watchers of one directory have all seen a change: from the call that makes it, the disk's time
- * included, to the last of them. They are spread over a few members, the server and the changer being others.
+ * included, to the last of them. They are spread over a few members, separate from the server and the writer.
  *
- * Changes come one by one, with a pause between them. Each watcher is to see each change in time, so the bound is held
+ * Changes come one by one, with a pause between them. Each watcher must see each change in time, so the bound is checked
  * against the slowest watcher of the slowest change.
  */
 import { setTimeout as delay } from 'node:timers/promises'
@@ -29,7 +29,7 @@ export async function measureWatchedChanges({ progress }: Context, home: string)
     const from = await changer.request('sequence', { directory: WATCHED })
     const argument = { directory: WATCHED, watchers: WATCHERS / MEMBERS, from }
     for (const member of watching) await member.request('watch', argument)
-    // The first is seen by all, so all watch.
+    // Once all watchers have seen the first change, they are all ready.
     for (let change = 1; change <= WARM_UP_CHANGES; change++) await changeOnce(changer, watching, `warm-up-${change}`)
     const lastMs: number[] = []
     for (let change = 1; change <= CHANGES; change++) {

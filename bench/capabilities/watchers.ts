@@ -12,7 +12,7 @@ interface Seen {
 export class Watchers {
   readonly #root: System['directory']
   readonly #seen = new Map<number, Seen>()
-  /** By the change that somebody waits for. */
+  /** Keyed by the change that is awaited. */
   readonly #awaited = new Map<number, PromiseWithResolvers<number>>()
   #failure: Error | undefined
   #count = 0
@@ -29,7 +29,7 @@ export class Watchers {
     }
   }
 
-  /** Once all of them have seen it. The asker's own deadline ends the wait. */
+  /** Resolves once all watchers have seen the change. The caller's own deadline ends the wait. */
   async lastSeenAtMs(sequence: number): Promise<number> {
     if (this.#failure !== undefined) throw this.#failure
     const seen = this.#seen.get(sequence)

@@ -1,7 +1,7 @@
 /**
  * Our side of `calls` and `bulk`: a service of one member, called by another over a link.
  *
- * Everything is as it comes: zod checks the input at the server and the output at the client, calls are at most once, and
+ * All settings are defaults: zod checks the input at the server and the output at the client, calls are at most once, and
  * small and large messages share one link at one priority. Only the network is chosen, Unix sockets or TCP.
  */
 import { join } from '../../src/cardumen.ts'

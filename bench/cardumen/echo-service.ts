@@ -1,5 +1,5 @@
 /**
- * The service that our side of the benches calls: schemas checked at both ends, at most once, as any user has it.
+ * The service that our side of the benches calls: schemas checked at both ends, at most once, as by default.
  */
 import { z } from 'zod'
 import { defineService } from '../../src/cardumen.ts'

@@ -8,7 +8,7 @@ import { type EngineAdapter, VALUE_BYTES } from '../engine/bench-engine.ts'
 
 type Engine = System['member']['engine']
 
-/** Long enough that no key goes by time alone. */
+/** Long enough that no key expires. */
 const LEASE_TTL_MS = 60_000
 
 export const adapter: EngineAdapter = {

@@ -20,7 +20,7 @@ export const adapter: StartAdapter = {
     const task = system.import<typeof import('../tasks/null-task.ts')>(
       new URL('../tasks/null-task.ts', import.meta.url),
     )
-    if ((await task.nullTask(1)) !== 1) throw new Error('the task returned what it was not given')
+    if ((await task.nullTask(1)) !== 1) throw new Error('the task did not return its argument')
     const others = system.members().filter((member) => member.pid !== process.pid)
     return { pids: others.map((member) => member.pid), close: () => system.close() }
   },

@@ -1,7 +1,7 @@
 /**
  * The floor of the ring: 64-byte slots, two positions, no lengths, no checks, no sleeping, nothing but spinning.
  *
- * Each side looks at the other's position only when its last look no longer suffices.
+ * Each side reads the other's position only when its cached value no longer suffices.
  */
 const SLOTS = 1_024
 const WORDS = 16

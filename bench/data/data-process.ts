@@ -6,7 +6,7 @@ import { answer } from '../harness/answer.ts'
 import type { Sending } from './peer-thread.ts'
 import { bareReadNs, madeReadNs, structReadNs } from './struct-loops.ts'
 
-/** A slice of some 200 µs each, shorter than the system lets a thread run; what disturbs one only makes it longer. */
+/** A slice of some 200 µs each, shorter than the system lets a thread run; a disturbance can only make it longer. */
 const STRUCT_SLICES = 30
 const STRUCT_ROUNDS = 200
 const MAP_KEYS = 10_000
@@ -24,7 +24,7 @@ const methods = {
     return sending.count / (ms / 1_000)
   },
 
-  /** Nanoseconds a read, each of its fastest slice. With one struct this must be asked first, in a fresh process. */
+  /** Nanoseconds per read, in the fastest slice. With one struct this must be asked first, in a fresh process. */
   structs({ structs }: { structs: number }) {
     const fastest = { struct: Infinity, bare: Infinity, at: Infinity, cursor: Infinity }
     for (let slice = 0; slice < STRUCT_SLICES; slice++) {

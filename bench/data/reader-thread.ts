@@ -41,7 +41,7 @@ const receivers: Readonly<Record<Sending['through'], (count: number) => number |
     }),
 }
 
-/** From the first one on, so that the peer's waking up does not count. */
+/** Timed from the first message, so that the peer's waking up does not count. */
 function timed(count: number, receive: () => void, first: number): number {
   receive()
   const start = performance.now()

@@ -1,7 +1,7 @@
 /**
  * Loops that read a field of every row, and the same from a bare typed array.
  *
- * The loops are written out five times, one for each struct in use, as they stand in five places of a real program: a
+ * The loops are written out five times, one for each struct in use, as they would be in five places of a real program: a
  * loop that reads rows of five structs itself would measure its own call site.
  */
 import { struct } from '../../src/threads.ts'
@@ -28,7 +28,7 @@ const loops = [
 
 type RowOf<T extends { readonly at: (index: number) => unknown }> = ReturnType<T['at']>
 
-/** Nanoseconds for each read, over the first so many structs in turn. */
+/** Nanoseconds for each read, over the given number of structs in turn. */
 export function structReadNs(structs: number, rounds: number): number {
   const used = loops.slice(0, structs)
   const start = performance.now()
@@ -42,7 +42,7 @@ export function bareReadNs(rounds: number): number {
   return perRead(start, rounds)
 }
 
-/** Where each row is made for its one read, and where a cursor is moved. */
+/** Measures creating a row for each read, and moving a cursor. */
 export function madeReadNs(rounds: number): { readonly at: number; readonly cursor: number } {
   const beforeAt = performance.now()
   readAt(accounts, rounds)

@@ -1,5 +1,5 @@
 /**
- * Suite `deadlock`: what it takes to look for deadlocks in 10,000 waits, and among the waits of this very process.
+ * Suite `deadlock`: the cost of looking for deadlocks in 10,000 waits, and among the waits of this process.
  *
  * The graphs are checked as the detector checks them, after it has warmed up; the second kind is read from shared memory first,
  * and holds no deadlock, as a process mostly does.

@@ -1,7 +1,7 @@
 /**
- * A graph of so many waits: threads that each hold a lock and wait for the next one's, in rings.
+ * A graph of waits: threads that each hold a lock and wait for the next one's, in rings.
  *
- * Closed, each ring is a deadlock to be found and named. Open, the last thread of each waits for nothing: nothing is deadlocked,
+ * A closed ring is a deadlock. In an open one, the last thread waits for nothing: nothing is deadlocked,
  * and to know that, the reduction has to go all the way.
  */
 import type { WaitGraph } from '../../src/threads.ts'

@@ -5,9 +5,9 @@ export interface BenchEngine {
   /** Resolves once the value is on disk. */
   put(key: string, value: Uint8Array): Promise<unknown>
   get(key: string): Promise<unknown>
-  /** Puts a key that goes when this process dies. Only where there is such a thing, like `follow`. */
+  /** Puts a key that is deleted when this process dies. Optional, like `follow`. */
   hold?(key: string): Promise<unknown>
-  /** Tells of each change below a prefix, whoever made it, for as long as the engine is open. Resolves once it does. */
+  /** Reports each change below a prefix, by any process, for as long as the engine is open. Resolves once the watch is active. */
   follow?(prefix: string, onChange: (key: string) => void): Promise<void>
   close(): Promise<void>
 }

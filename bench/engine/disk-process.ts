@@ -11,7 +11,7 @@ import { answer, childArgument } from '../harness/answer.ts'
 import { percentile, sorted } from '../harness/statistics.ts'
 
 const PROBE_BYTES = 4096
-/** The file is overwritten from its start after so many probes. */
+/** The file is overwritten from its start after this many probes. */
 const PROBES_PER_FILE = 1024
 
 export interface DiskTimes {

@@ -12,7 +12,7 @@ import { type Latency, measureLatency } from '../harness/load.ts'
 import { percentile, sorted } from '../harness/statistics.ts'
 import { type EngineAdapter, VALUE_BYTES } from './bench-engine.ts'
 
-/** Keys are rewritten in turn, so that the file's size stays what it is. */
+/** Keys are rewritten in turn, so that the file's size stays constant. */
 const KEYS = 10_000
 const LATE_TIMER_MS = 1
 
@@ -38,9 +38,9 @@ export type EngineMethods = {
   /** Keeps `inFlight` puts in flight for `durationMs`, from `startAtMs` of the system's clock on. */
   puts(argument: { inFlight: number; durationMs: number; startAtMs: number }): Promise<Puts>
   reads(argument: { durationMs: number }): Promise<Latency>
-  /** Puts a key once; resolves to when that was begun, by the machine's monotonic clock. */
+  /** Puts a key once; resolves to the start time, by the machine's monotonic clock. */
   touch(argument: { key: string }): Promise<number>
-  /** Puts a key that goes when this process dies. */
+  /** Puts a key that is deleted when this process dies. */
   hold(argument: { key: string }): Promise<void>
   follow(argument: { prefix: string }): Promise<void>
   /** When the next change of a followed key was seen, by the same clock. Ask before it happens. */
@@ -74,7 +74,7 @@ const methods: EngineMethods = {
     return atMs
   },
   hold: async ({ key }) => {
-    if (engine.hold === undefined) throw new Error('this engine knows no leases')
+    if (engine.hold === undefined) throw new Error('this engine has no leases')
     await engine.hold(key)
   },
   follow: async ({ prefix }) => {
@@ -116,7 +116,7 @@ async function measurePuts(inFlight: number, durationMs: number): Promise<Puts> 
   }
 }
 
-/** Sets a timer again and again; the function that it returns ends that and gives how late each one came, in milliseconds. */
+/** Sets a timer repeatedly. The returned function stops it and returns each delay, in milliseconds. */
 function watchLateness(): () => number[] {
   const late: number[] = []
   let armedAt = performance.now()
@@ -133,7 +133,7 @@ function watchLateness(): () => number[] {
 }
 
 async function present(key: string): Promise<void> {
-  if ((await engine.get(key)) === undefined) throw new Error('what was put is not there')
+  if ((await engine.get(key)) === undefined) throw new Error('a key that was put is missing')
 }
 
 function keyOf(index: number): string {

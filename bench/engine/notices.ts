@@ -2,7 +2,7 @@
  * How soon one process learns of another's commit, and of its death, by a watch and nothing else.
  *
  * Both are taken while nothing else happens: the first from the call of `put` in one process (so the disk's time is in
- * it) to the change in the other's hands; the second from SIGKILL to the deletion of the killed one's key. No call has been made
+ * it) until the other sees the change; the second from SIGKILL to the deletion of the killed one's key. No call has been made
  * between the two, so they have no link. Times are of the machine's monotonic clock, which all processes share.
  */
 import { mkdir } from 'node:fs/promises'
@@ -15,7 +15,7 @@ import type { EngineArgument, EngineMethods } from './engine-process.ts'
 
 const COMMITS = 200
 const DEATHS = 10
-/** Between two of them both processes have become quiet. */
+/** The pause between samples lets both processes become idle. */
 const QUIET_MS = 10
 const PREFIX = 'notice/'
 
@@ -73,7 +73,7 @@ async function seeCommit(writer: Remote<EngineMethods>, watcher: Remote<EngineMe
   const key = `${PREFIX}commit`
   await delay(QUIET_MS)
   const seen = watcher.request('seen', { key })
-  // The request is in the watcher's hands before the writer is asked.
+  // The watcher has the request before the writer is asked.
   await watcher.request('ready', null)
   const putAtMs = await writer.request('touch', { key })
   return (await seen) - putAtMs

@@ -3,7 +3,7 @@
  *
  * Beside it run bare SQLite on the calling thread, and a probe that makes 4 KiB durable by itself: the disk's own
  * time, measured while the four write, is taken off their longest wait. A share is a writer's puts over a quarter of
- * all four's. What is promised of every writer and every wait is held against the worst round, the rest against the median.
+ * all four's. Bounds on every writer and every wait are checked against the worst round, the rest against the median.
  * How soon a process learns what another one did, or that it died, is measured by `notices.ts`.
  */
 import { mkdir } from 'node:fs/promises'
@@ -140,7 +140,7 @@ function figures(rounds: Rounds<Sample>, name: string, bounded: boolean): Row[] 
     figure('put, p99', 'us', (one) => one.alone.p99Us),
     figure("main thread's delay meanwhile, p99.9", 'ms', (one) => one.alone.lateP999Ms, { atMost: LATE_P999_MS_MAX }),
     figure('idle read, median', 'us', (one) => one.reads.medianUs, { atMost: READ_US_MAX }),
-    figure(`${WRITERS} writers: puts of all`, 'puts/s', (one) => sum(one.together.map((puts) => puts.putsPerSecond))),
+    figure(`${WRITERS} writers: total puts`, 'puts/s', (one) => sum(one.together.map((puts) => puts.putsPerSecond))),
     row(`${WRITERS} writers: smallest share of any round`, 'of a share', Math.min(...shares), { atLeast: SHARE_MIN }),
     figure(`${WRITERS} writers: longest wait`, 'ms', longestWaitMs),
     figure(`${WRITERS} writers: the disk's longest meanwhile`, 'ms', (one) => one.disk.maxMs),

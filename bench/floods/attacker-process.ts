@@ -1,10 +1,10 @@
 /**
- * Measured process: a hostile member, and strangers on bare sockets, that give a member all they have.
+ * Measured process: a hostile member, and strangers on bare sockets, that flood a member.
  *
- * Drip: a thousand connections send a byte a second of a HELLO, and are made again within a second where they were
- * closed. Calls: as many calls at once as one peer has slots for and as many again, for ever. Streams: the same with
- * streams that nobody ends. Capabilities: calls with wrong ones. Garbage: connections that send bytes of no meaning.
- * Spin is no attack: it sends nothing, and only takes as much of the processor as it is told to.
+ * Drip: a thousand connections send a byte a second of a HELLO, and are reopened within a second if they were
+ * closed. Calls: as many calls at once as one peer has slots for and as many again, without end. Streams: the same with
+ * streams that never end. Capabilities: calls with wrong ones. Garbage: connections that send random bytes.
+ * Spin is not an attack: it sends nothing, and only takes as much of the processor as it is told to.
  */
 import { hash, randomBytes } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
@@ -24,9 +24,9 @@ export interface Target {
 }
 
 export type AttackerMethods = {
-  /** Answered once the attack goes on. */
+  /** Answered once the attack is running. */
   begin(argument: { readonly attack: Attack; readonly target: Target }): Promise<boolean>
-  /** `share` is of one core. */
+  /** `share` is a fraction of one core. */
   spin(argument: { readonly share: number }): boolean
   /** Answered once it has ended: how many calls, items or connections it had. */
   end(argument: null): Promise<number>
@@ -44,10 +44,10 @@ const system = await join({ home: childArgument<string>() })
 let stop = new AbortController()
 let working: Promise<unknown>[] = []
 let done = 0
-// It is to take what the others leave of this machine's processor, not theirs.
+// It should use only the CPU time that the other processes leave.
 setPriority(PRIORITY)
 
-/** As anybody on a Linux machine can see it: a socket's name follows from its member's. */
+/** Any process on Linux can find the socket, because its name is derived from its member's. */
 function socketOf(member: string): string {
   const name = `/${hash('sha256', member.replace('#', '.')).slice(0, 16)}.sock`
   const sockets = readFileSync('/proc/net/unix', 'utf8').split('\n')
@@ -55,7 +55,7 @@ function socketOf(member: string): string {
     .find((line) => line.endsWith(name))
     ?.split(' ')
     .at(-1)
-  if (found === undefined) throw new Error(`${member} listens nowhere that could be seen`)
+  if (found === undefined) throw new Error(`${member} has no visible socket`)
   return found
 }
 
@@ -135,7 +135,7 @@ function garbage({ address }: Target): Promise<void>[] {
   )
 }
 
-/** As much of the processor as it may have, by the account of the operating system; it can be told to end. */
+/** Uses its share of the CPU, as the operating system counts it, until it is told to stop. */
 function spin(share: number): Promise<void>[] {
   const startedAt = performance.now()
   const used = process.cpuUsage()

@@ -1,7 +1,7 @@
 /**
  * The service that is flooded: an echo with schemas, and a stream that never ends.
  *
- * Two members serve it: the one that the honest call, and a neighbour on the same machine that nobody else needs.
+ * Two members serve it: the one that honest members call, and a neighbour on the same machine that has no other callers.
  */
 import { z } from 'zod'
 import { defineService } from '../../src/cardumen.ts'

@@ -1,10 +1,10 @@
 /**
- * Suite `floods`: what honest members notice while another one, or strangers, give the same server all they have.
+ * Suite `floods`: what honest members notice while another one, or strangers, flood the same server.
  *
- * All processes share this machine, and what is asked is what the server does to the honest, not what a busy machine
+ * All processes share this machine, and the question is what the server does to honest callers, not what a busy machine
  * does. So in each round the honest calls are measured four times for each attack: alone; under the attack; beside a
  * process that sends nothing and takes as much of the processor as the attacker took; and while the same attack goes to
- * another server of the machine. The bound is on the second by the third, the figures by the other two stand beside it.
+ * another server of the machine. The bound is on the ratio of the second to the third; the other ratios are shown beside it.
  * The attacker and the process that only spins run at a lower priority of the operating system.
  */
 import { canObserve, cpuMs } from '../harness/processes.ts'
@@ -52,7 +52,7 @@ export const floodsSuite: Suite = {
 }
 
 async function run(context: Context): Promise<SuiteResult> {
-  if (!canObserve) return { rows: [], skipped: ['floods: strangers find the socket as Linux tells it'], raw: null }
+  if (!canObserve) return { rows: [], skipped: ['floods: the server’s socket can only be found on Linux'], raw: null }
   const home = context.folder
   const start = (name: ServerName): Remote<ServerMethods> =>
     new Remote(new URL('./server-process.ts', import.meta.url), { home, name } satisfies ServerArgument)
@@ -111,19 +111,19 @@ function rowsOf(results: Rounds<Sample>, attack: Attack): Row[] {
   })
   return [
     figure("honest calls' p99 alone", 'us', (one) => one.alone.p99Us),
-    figure("honest calls' p99 beside as busy a process", 'us', (one) => one.beside.p99Us),
-    figure("honest calls' p99 while a neighbour has it", 'us', (one) => one.neighbour.p99Us),
+    figure("honest calls' p99 beside an equally busy process", 'us', (one) => one.beside.p99Us),
+    figure("honest calls' p99 while a neighbour is flooded", 'us', (one) => one.neighbour.p99Us),
     figure("honest calls' p99 under it", 'us', (one) => one.attacked.p99Us),
     figure("honest calls' median, under it / alone", 'x', (one) => one.attacked.medianUs / one.alone.medianUs),
-    figure('of a core, the attacker', '%', (one) => one.attacked.attacker * 100),
-    figure('of a core, the process as busy', '%', (one) => one.beside.attacker * 100),
-    figure('of a core, the server', '%', (one) => one.attacked.server * 100),
-    figure('calls, items or connections of the attacker a round', '', (one) => one.attacks),
-    figure('refused by the server a round', '', (one) => one.refused),
-    figure("honest calls' p99, under it / alone", 'x', (one) => one.attacked.p99Us / one.alone.p99Us),
-    figure("honest calls' p99, under it / a neighbour has it", 'x', (one) => one.attacked.p99Us / one.neighbour.p99Us),
+    figure('CPU of the attacker', '%', (one) => one.attacked.attacker * 100),
+    figure('CPU of the equally busy process', '%', (one) => one.beside.attacker * 100),
+    figure('CPU of the server', '%', (one) => one.attacked.server * 100),
+    figure('calls, items or connections of the attacker per round', '', (one) => one.attacks),
+    figure('refused by the server per round', '', (one) => one.refused),
+    figure("honest calls' p99, flooded / alone", 'x', (one) => one.attacked.p99Us / one.alone.p99Us),
+    figure("honest calls' p99, flooded / neighbour flooded", 'x', (one) => one.attacked.p99Us / one.neighbour.p99Us),
     {
-      ...figure("honest calls' p99, under it / beside as busy a process", 'x', ratioToControl),
+      ...figure("honest calls' p99, flooded / beside an equally busy process", 'x', ratioToControl),
       bound: { atMost: P99_RATIO_MAX },
     },
     { ...figure('honest calls that failed', '', (one) => one.attacked.failed), bound: { atMost: 0 } },

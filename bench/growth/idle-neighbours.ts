@@ -1,7 +1,7 @@
 /**
  * The control of the suite `growth`: the floor's pair of processes, with ever more idle Node processes beside it.
  *
- * What its latency gains from 2 to 16 is the machine's doing, not a system's.
+ * Any growth of its latency from 2 to 16 processes is caused by the machine.
  */
 import type { ChildProcess } from 'node:child_process'
 import type { Client } from '../calls/pairs.ts'

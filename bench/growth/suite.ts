@@ -2,7 +2,7 @@
  * Suite `growth`: the latency of a call between two members of 2, 4, 8 and 16, and what joining costs.
  *
  * Each round grows a system from two members to sixteen. "Does not grow" is held to a quarter above
- * the latency with two, since the control (the floor among idle Node processes) itself wavers by about so much.
+ * the latency with two, since the control (the floor among idle Node processes) itself varies by about that much.
  */
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -20,7 +20,7 @@ const LATENCY_RATIO_MAX = 1.25
 /** A round starts fifteen processes. */
 const ROUNDS_MAX = 3
 
-/** One round: at each size, the median latency and how long each of the joinings that led to it took on average. */
+/** One round: at each size, the median latency and the mean time to join. */
 type Sample = readonly { readonly size: number; readonly medianUs: number; readonly joinMs: number }[]
 
 export const growthSuite: Suite = {

@@ -1,7 +1,7 @@
 /**
- * Loads one side of a suite: a peer's, or our own, which lies in `bench/cardumen/`.
+ * Loads one side of a suite: a peer's, or our own, which is in `bench/cardumen/`.
  *
- * What is compared stands behind one interface, its adapter, so that a suite measures all sides by the same code. One
+ * Each side implements the same adapter interface, so that a suite measures all sides by the same code. One
  * that is missing fails the suite.
  */
 

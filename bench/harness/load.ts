@@ -7,7 +7,7 @@
  */
 import { percentile } from './statistics.ts'
 
-/** More samples than a run can produce at 3 us a call in 6 s; what would exceed it ends the run. */
+/** More samples than a run can produce at 3 us a call in 6 s; the run ends when it is reached. */
 const SAMPLES_MAX = 2_000_000
 
 export type Call = () => Promise<unknown>

@@ -15,7 +15,7 @@ export interface Options {
   readonly help: boolean
 }
 
-/** Reads the arguments after the script's name; throws a TypeError with a sentence for people on a bad one. */
+/** Reads the arguments after the script's name; throws a TypeError with a message for the user if one is not valid. */
 export function parseOptions(argv: readonly string[]): Options {
   const { values, positionals } = parseArgs({
     args: [...argv],
@@ -42,7 +42,7 @@ export function parseOptions(argv: readonly string[]): Options {
 function parseRounds(text: string): number {
   const rounds = Number(text)
   if (!Number.isInteger(rounds) || rounds < 1)
-    throw new TypeError(`--rounds takes a whole number from 1 on, not "${text}"`)
+    throw new TypeError(`--rounds takes a whole number of at least 1, not "${text}"`)
   return rounds
 }
 

@@ -1,7 +1,7 @@
 /**
  * What processes cost, as Linux counts it: resident memory, and CPU time of all their threads.
  *
- * Other systems tell it differently; `canObserve` says whether these figures can be had here.
+ * Other systems report it differently; `canObserve` says whether these figures are available here.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -11,7 +11,7 @@ export const canObserve: boolean = process.platform === 'linux'
 
 export function residentMb(pid: number): number {
   const kib = /^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]
-  if (kib === undefined) throw new Error(`process ${pid} tells no resident size`)
+  if (kib === undefined) throw new Error(`process ${pid} reports no resident size`)
   return (Number(kib) * 1024) / 1e6
 }
 

@@ -2,8 +2,8 @@
  * A child process that answers typed requests over its IPC channel.
  *
  * The bench measures in processes of their own, so that no contender shares a heap or compiled code with
- * another, and steers them by this small request and answer. `Remote` is the asking side; `answer` (answer.ts)
- * is the other. Every request has a deadline, and a child that dies fails what it was asked.
+ * another, and controls them by this small protocol. `Remote` is the asking side; `answer` (answer.ts)
+ * is the other. Every request has a deadline, and pending requests fail if the child dies.
  * A child ends by itself as soon as its channel closes: an interrupted bench leaves nothing behind.
  */
 import { type ChildProcess, spawn } from 'node:child_process'

@@ -17,7 +17,7 @@ export function printSuite(name: string, result: SuiteResult): void {
   for (const reason of result.skipped) console.log(`  skipped: ${reason}`)
 }
 
-/** One line to end on; returns how many bounds were missed. */
+/** Prints the summary line; returns how many bounds were missed. */
 export function printSummary(results: readonly SuiteResult[]): number {
   const verdicts = results.flatMap((result) => result.rows.map(verdict))
   const missed = verdicts.filter((one) => one === 'MISS').length

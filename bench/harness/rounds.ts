@@ -1,8 +1,8 @@
 /**
  * Interleaved rounds: A B C A B C … rather than A A B B C C.
  *
- * Whatever changes on the machine over minutes (its clock, its neighbours, its disk) then meets every
- * contender alike, and ratios are taken between measurements that lie seconds apart.
+ * Whatever changes on the machine over minutes (its clock, its neighbours, its disk) then affects every
+ * contender alike, and ratios are taken between measurements that are seconds apart.
  */
 export type Rounds<R> = ReadonlyMap<string, readonly R[]>
 
@@ -28,7 +28,7 @@ export async function interleave<R>(
   return results
 }
 
-/** One number of each round of one contender; throws where that contender was not measured. */
+/** One number of each round of one contender; throws if that contender was not measured. */
 export function pick<R>(rounds: Rounds<R>, name: string, value: (result: R) => number): number[] {
   const results = rounds.get(name)
   if (results === undefined) throw new Error(`"${name}" was not measured`)

@@ -13,7 +13,7 @@ export function median(values: readonly number[]): number {
 export function percentile(ascending: ArrayLike<number>, share: number): number {
   const index = Math.min(ascending.length - 1, Math.max(0, Math.ceil(ascending.length * share) - 1))
   const value = ascending[index]
-  if (value === undefined) throw new RangeError('there is no percentile of nothing')
+  if (value === undefined) throw new RangeError('a percentile needs at least one value')
   return value
 }
 

@@ -2,7 +2,7 @@
  * What a suite is, and what it reports.
  *
  * A row is one figure; with a `bound` it is also a promise, which the figure keeps or misses. What could not be
- * measured is said under `skipped`, with the reason, and never replaced by a guess. `raw` holds the
+ * measured is listed under `skipped`, with the reason, and never replaced by a guess. `raw` holds the
  * rounds themselves for the JSON file.
  */
 import type { Progress } from './rounds.ts'
@@ -39,7 +39,7 @@ export interface Context {
   readonly pinnedCore: number | undefined
   /** An empty folder for this suite, removed afterwards; short enough for a Unix socket's path. */
   readonly folder: string
-  /** An empty folder on the disk that the checkout lies on, for what must be durable; removed afterwards. */
+  /** An empty folder on the disk of the checkout, for what must be durable; removed afterwards. */
   readonly diskFolder: string
 }
 

@@ -46,7 +46,7 @@ async function run(context: Context): Promise<SuiteResult> {
         unit: 'calls',
         bound: { atLeast: 1 },
       },
-      { what: 'all of it', value: of((one) => one.wholeMs), unit: 'ms', bound: { atMost: 120_000 } },
+      { what: 'total time', value: of((one) => one.wholeMs), unit: 'ms', bound: { atMost: 120_000 } },
     ],
     skipped: [],
     raw: runs,

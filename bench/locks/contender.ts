@@ -17,10 +17,10 @@ export interface Shared {
   readonly semaphores: readonly [Semaphore, Semaphore]
 }
 
-/** Looks before a bare lock sleeps: as many as ours takes. */
+/** Number of spins before a bare lock sleeps, the same as ours. */
 const looksMax = 60
 
-/** Rounds within one thread, without anybody else. */
+/** Rounds within one thread, without contention. */
 export const alone: Readonly<Record<string, (shared: Shared, rounds: number) => void>> = {
   bare({ words }, rounds) {
     for (let round = 0; round < rounds; round++) {
@@ -84,7 +84,7 @@ export const exclusions: Readonly<Record<string, (shared: Shared, section: () =>
     Atomics.store(words, word.serving, mine + 1)
     Atomics.notify(words, word.serving)
   },
-  /** Of the same shape as ours, without owner, recovery and records (Drepper, 2005). */
+  /** The same algorithm as ours, without owner, recovery and records (Drepper, 2005). */
   futex({ words }, section) {
     if (Atomics.compareExchange(words, word.lock, 0, 1) !== 0) acquireSlowly(words)
     section()

@@ -1,7 +1,7 @@
 /**
  * Suite `locks`: locks, events and semaphores between threads, beside what can be written with bare `Atomics`.
  *
- * Bare contenders know no owner, survive no death and can tell nobody who waits. Fairness is the count of the thread that got the
+ * Bare contenders have no owner, no recovery and no record of waiters. Fairness is the count of the thread that got the
  * least over that of the one that got the most.
  */
 import { Event, Lock, Semaphore, Thread } from '../../src/threads.ts'
@@ -18,7 +18,7 @@ const RECORDING_RATIO_MIN = 0.8
 const CONTENDERS_COUNT = 4
 
 interface Sample {
-  /** Of one round. */
+  /** The result of one round. */
   readonly ns: number
   readonly perSecond: number
   readonly fairness: number
@@ -31,9 +31,9 @@ const MEASUREMENTS: Readonly<
   'alone: Lock acquire and release': { kind: 'alone', name: 'lock', threads: 1 },
   'alone: Lock with using': { kind: 'alone', name: 'using', threads: 1 },
   'alone: Semaphore acquire and release': { kind: 'alone', name: 'semaphore', threads: 1 },
-  'turns of two: bare wait and notify': { kind: 'turns', name: 'bare', threads: 2 },
-  'turns of two: Event': { kind: 'turns', name: 'event', threads: 2 },
-  'turns of two: Semaphore': { kind: 'turns', name: 'semaphore', threads: 2 },
+  'two alternate: bare wait and notify': { kind: 'turns', name: 'bare', threads: 2 },
+  'two alternate: Event': { kind: 'turns', name: 'event', threads: 2 },
+  'two alternate: Semaphore': { kind: 'turns', name: 'semaphore', threads: 2 },
   'four contend: bare ticket lock, spins then waits': { kind: 'exclusion', name: 'ticket', threads: CONTENDERS_COUNT },
   'four contend: bare unfair lock, spins then waits': { kind: 'exclusion', name: 'futex', threads: CONTENDERS_COUNT },
   'four contend: Lock': { kind: 'exclusion', name: 'lock', threads: CONTENDERS_COUNT },
@@ -64,7 +64,7 @@ async function run({ effort, progress }: Context): Promise<SuiteResult> {
 
 async function measure(what: string, shared: Shared, durationMs: number): Promise<Sample> {
   const measurement = MEASUREMENTS[what]
-  if (measurement === undefined) throw new TypeError(`nothing is called "${what}"`)
+  if (measurement === undefined) throw new TypeError(`there is no measurement "${what}"`)
   const { kind, name, threads } = measurement
   shared.words.fill(0)
   if (kind === 'turns') begin(name, shared)
@@ -116,7 +116,7 @@ function ratios(rounds: Rounds<Sample>): Row[] {
   const ns = (name: string): number[] => pick(rounds, name, (sample) => sample.ns)
   const speed = (name: string): number[] => pick(rounds, name, (sample) => sample.perSecond)
   const bare = ns('alone: bare compareExchange pair')
-  const bareTurns = ns('turns of two: bare wait and notify')
+  const bareTurns = ns('two alternate: bare wait and notify')
   const ours = speed('four contend: Lock')
   const ticket = speed('four contend: bare ticket lock, spins then waits')
   return [
@@ -129,13 +129,13 @@ function ratios(rounds: Rounds<Sample>): Row[] {
     { what: 'alone: Lock with using / bare', value: medianRatio(ns('alone: Lock with using'), bare), unit: 'x' },
     {
       what: 'turns: Event / bare',
-      value: medianRatio(ns('turns of two: Event'), bareTurns),
+      value: medianRatio(ns('two alternate: Event'), bareTurns),
       unit: 'x',
       bound: { atMost: TURNS_RATIO_MAX },
     },
     {
       what: 'turns: Semaphore / bare',
-      value: medianRatio(ns('turns of two: Semaphore'), bareTurns),
+      value: medianRatio(ns('two alternate: Semaphore'), bareTurns),
       unit: 'x',
       bound: { atMost: TURNS_RATIO_MAX },
     },

@@ -1,5 +1,5 @@
 /**
- * A thread of the suite `locks`: one measurement, once all its threads are there and have warmed up.
+ * A thread of the suite `locks`: one measurement, once all its threads have started and warmed up.
  */
 import { alone, exclusions, type Shared, turns, word } from './contender.ts'
 
@@ -18,7 +18,7 @@ export interface Count {
 }
 
 const batch = 20_000
-/** Both threads take as many, so the token is where it was. */
+/** Both threads take the same number of turns, so the token ends where it began. */
 const warmUpTurns = 10_000
 
 export function measure(shared: Shared, order: Order): Count {
@@ -42,7 +42,7 @@ function run(shared: Shared, { kind, name, own, durationMs }: Order): Omit<Count
   let rounds = 0
   if (kind === 'turns') {
     const turn = taken(turns, name)
-    // Who begins decides how many turns there are, before its last one; the other does as many.
+    // The first thread decides how many turns there are, before its last one; the other does as many.
     for (let isLast = false; !isLast; ) {
       if (own === 0 && performance.now() - from > durationMs) Atomics.store(words, word.turns, rounds + 1)
       turn(shared, own)

@@ -1,14 +1,14 @@
 /**
- * What competes with a large argument: a pool of two whose tasks are given a buffer of 1 MiB in one of three ways.
+ * A contender with a large argument: a pool of two whose tasks are given a buffer of 1 MiB in one of three ways.
  *
  * A buffer that is moved comes back the same way as the result, so that no contender pays for a new one each time.
  */
 export interface BufferPool {
-  /** The length, of memory that both sides see. */
+  /** Returns the length of a shared buffer. */
   shared(buffer: SharedArrayBuffer): Promise<number>
-  /** The buffer itself, there and back. */
+  /** Transfers the buffer there and back. */
   moved(buffer: ArrayBuffer): Promise<ArrayBuffer>
-  /** The length, of a copy. */
+  /** Returns the length of a copied buffer. */
   copied(buffer: ArrayBuffer): Promise<number>
   close(): Promise<void>
 }

@@ -1,4 +1,4 @@
-/** The task of a large argument: what remains is the cost of bringing it there. */
+/** A task that does no work, so that only passing its large argument is measured. */
 export function lengthOf(buffer: ArrayBuffer | SharedArrayBuffer): number {
   return buffer.byteLength
 }

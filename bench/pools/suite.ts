@@ -14,7 +14,7 @@ import type { BufferMethods } from './buffer-process.ts'
 
 const IN_FLIGHT = 64
 const RATIO_MIN = 2
-/** What is moved or shared costs a fraction of what is copied; were it copied after all, this would be near 1. */
+/** Moving or sharing costs a fraction of copying; if the buffer were copied after all, this would be near 1. */
 const COPY_RATIO_MIN = 1.5
 const WAYS: readonly Way[] = ['shared', 'moved', 'copied']
 

@@ -1,5 +1,5 @@
 /**
- * tinypool with two threads: as it comes, and tuned as its documentation knows how.
+ * tinypool with two threads: with its defaults, and tuned as its documentation suggests.
  *
  * The option is 'default', 'queued' (32 tasks may wait at each thread) or 'atomics' (the same, and an idle thread waits
  * by Atomics, where it answers soonest).

@@ -1,5 +1,5 @@
 /**
- * What workerpool's threads run: it wants a script that offers its functions by itself.
+ * What workerpool's threads run: it needs a script that registers its functions.
  */
 import workerpool from 'workerpool'
 import { nullTask } from '../tasks/null-task.ts'

@@ -1,6 +1,6 @@
 /**
  * The other process of each way to communicate: it takes a unit of bytes, as many as it was told, and answers each whole unit
- * shortly, until it is ended.
+ * briefly, until it is ended.
  */
 import { openSync, readSync, writeSync } from 'node:fs'
 import { connect } from 'node:net'
@@ -11,7 +11,7 @@ import type { BakeryLock, Channel, FileLock, Lock, RegisterFile, Semaphore } fro
 
 /** The first byte of the shared file says whose turn it is; the rest is the unit. */
 export const TURN = { ours: 0, theirs: 1 } as const
-/** Between two looks at a file. */
+/** The polling interval for a file. */
 export const LOOK_MS = 1
 /** Registers before those that hold the unit: the number of the question, and that of the answer. */
 export const REGISTERS_BEFORE = 2
@@ -38,7 +38,7 @@ export async function answerSemaphore(asked: Semaphore, answered: Semaphore): Pr
   }
 }
 
-/** Never sleeps: register files wake nobody. */
+/** Never sleeps: register files have no notification. */
 export function answerRegisters(registers: RegisterFile, unit: number): never {
   for (let last = 0; ; ) {
     const question = registers.read(0)
@@ -54,7 +54,7 @@ export async function answerSocket(path: string, unit: number): Promise<void> {
   await answerStream(socket, socket, unit)
 }
 
-/** Looks for its turn under the lock, now and then: a file wakes nobody. */
+/** Polls for its turn under the lock, because a file has no notification. */
 export async function answerFile(lock: FileLock, path: string, unit: number): Promise<never> {
   const file = openSync(path, 'r+')
   const content = Buffer.alloc(1 + unit)
@@ -71,7 +71,7 @@ export async function answerFile(lock: FileLock, path: string, unit: number): Pr
   }
 }
 
-/** Microseconds that acquiring and releasing a free lock takes here, far from its home. */
+/** Microseconds that acquiring and releasing a free lock takes in a process that did not create it. */
 export async function costOfLock(lock: Lock, rounds: number): Promise<number> {
   return costOf(rounds, async () => {
     await lock.acquireAsync()

@@ -2,8 +2,8 @@
  * Suite `processes`: what it costs to make a process, and each way in which two processes communicate: a trip of 8 bytes there and a
  * short answer back, and many bytes.
  *
- * The table in docs/processes.md is filled in from here. A way that wakes nobody (files, registers) is measured as it is used: by looking.
- * The locks are taken and given back by one process that has them to itself.
+ * The table in docs/processes.md is filled in from here. A way without notification (files, registers) is measured as it is used: by polling.
+ * The locks are acquired and released by one process that has them to itself.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -96,7 +96,7 @@ async function measureLocks(effort: Effort, folder: string, progress: Progress):
   using file = new FileLock(join(folder, 'only.lock'))
   using bakery = new BakeryLock({ customers: 2, processes: true })
   const costs: Readonly<Record<string, () => Promise<number>>> = {
-    'Lock, by way of its home': () => inProcess('costOfLock', lock),
+    'Lock of another process': () => inProcess('costOfLock', lock),
     FileLock: () => inProcess('costOfFileLock', file),
     'BakeryLock of 2 customers': () => inProcess('costOfBakery', bakery),
   }
@@ -121,7 +121,7 @@ function startRows(starts: Rounds<number>): Row[] {
 
 function wayRows(rounds: Rounds<Sample>, name: string): Row[] {
   const trip = {
-    what: `${name}: there and back`,
+    what: `${name}: round trip`,
     value: median(pick(rounds, name, ({ tripUs }) => tripUs)),
     unit: 'us',
   }

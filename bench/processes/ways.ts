@@ -1,7 +1,7 @@
 /**
  * The ways by which two processes communicate, each as a line over which a unit of bytes goes there and a short answer comes back.
  *
- * So the same exchange tells of a trip, with a few bytes, and of speed, with many. A way that wakes nobody looks for its turn: the
+ * So the same exchange measures latency with a few bytes, and throughput with many. A way without notification polls for its turn: the
  * file every millisecond, the registers without a pause. Making the other process is not part of what is measured.
  */
 import { once } from 'node:events'
@@ -23,12 +23,12 @@ export interface Line {
 
 export interface Way {
   readonly name: string
-  /** Bytes that go at a time where the speed of many bytes is measured; undefined: the way carries no bytes. */
+  /** The block size for measuring throughput; undefined if the way carries no bytes. */
   readonly blockBytes: number | undefined
   open(unit: number, folder: string): Promise<Line>
 }
 
-/** Of one message; a larger unit goes in several. */
+/** The size limit of one message; a larger unit is split. */
 const MESSAGE_BYTES = 16_000
 const MEBIBYTE = 1_048_576
 const partners = new URL('./partners.ts', import.meta.url)

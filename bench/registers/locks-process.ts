@@ -1,8 +1,8 @@
 /**
- * What the classical locks cost a customer that finds nobody there: `node bench/registers/locks-process.ts`.
+ * What the classical locks cost without contention: `node bench/registers/locks-process.ts`.
  *
  * Each figure is the median of several runs of acquire and release, on one thread and without any other: what the accesses
- * cost, and no waiting. Below the locks stand the single accesses that they are made of.
+ * cost, and no waiting. After the locks come the single accesses that they are made of.
  */
 import process from 'node:process'
 import { BakeryLock, DekkerLock, PetersonLock, RegisterFile, TestAndSetLock } from '../../src/threads.ts'

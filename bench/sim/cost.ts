@@ -1,9 +1,9 @@
 /**
- * What a piece of work in virtual time cost in real time, told by the clock and by the CPU.
+ * What a piece of work in virtual time cost in real time, as elapsed time and as CPU time.
  *
- * Figures of one core are told by the CPU time of the whole process (garbage collection on other threads included), so
+ * Figures per core use the CPU time of the whole process (garbage collection on other threads included), so
  * that a neighbour on the same machine does not make them worse; how much faster than real time a world runs is
- * told by the clock, since that is what people wait for.
+ * measured in elapsed time, since that is what people wait for.
  */
 import { cpuHereUs } from '../harness/load.ts'
 

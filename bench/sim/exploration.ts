@@ -1,7 +1,7 @@
 /**
- * One run of `cardumen explore` over the call machine, as whoever looks for a bug in it would start it.
+ * One run of `cardumen explore` over the call machine, as a user who looks for a bug in it would start it.
  *
- * With three members and two calls each it has far more states than are looked at. The time is the command's own, so
+ * With three members and two calls each it has far more states than are visited. The time is the command's own, so
  * the start of the process is not in it.
  */
 import { spawn } from 'node:child_process'
@@ -22,6 +22,6 @@ export async function exploreCalls(statesMax: number): Promise<Exploration> {
   const [output] = await Promise.all([text(child.stdout), once(child, 'exit')])
   const { verdict, states, ms } = JSON.parse(output) as Partial<Exploration & { verdict: string }>
   if (verdict === 'violated' || states === undefined || ms === undefined)
-    throw new Error(`the exploration ended otherwise than it should have:\n${output}`)
+    throw new Error(`the exploration ended unexpectedly:\n${output}`)
   return { states, ms }
 }

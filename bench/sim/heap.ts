@@ -1,8 +1,8 @@
 /**
- * The size of the heap after everything that nothing refers to has been gathered.
+ * The size of the heap after garbage collection.
  *
  * The collector is asked for by a flag that is set at run time, so that the process needs none on its command line. It
- * all happens within one turn: in virtual time nobody may wait for a real one.
+ * all happens within one turn, because code in virtual time must not wait for a real one.
  */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'

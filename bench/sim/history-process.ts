@@ -1,8 +1,8 @@
 /**
- * Measured process: checks a long history of registers that work for linearizability.
+ * Measured process: checks a long history of correct registers for linearizability.
  *
  * Ten clients at a time read and write some dozens of keys; each operation takes effect at a moment between its
- * invocation and its return, so the history is linearizable, and one in a hundred ends with nobody knowing how.
+ * invocation and its return, so the history is linearizable, and one in a hundred ends with an unknown outcome.
  */
 import {
   checkLinearizable,
@@ -32,7 +32,7 @@ const methods = {
     const { ms, cpuMs, result } = await costOf(() =>
       checkLinearizable(pairEvents(events, models.register), models.register),
     )
-    if (result.holds !== true) throw new Error(`a history that is right was found to be otherwise: ${result.holds}`)
+    if (result.holds !== true) throw new Error(`a linearizable history was not accepted: ${result.holds}`)
     return { ms, cpuMs }
   },
 }
@@ -92,7 +92,7 @@ class RegisterClients {
     this.#running.delete(client)
     const isUnknown = this.#random.next() < UNKNOWN_SHARE
     this.#add({ ...asked, type: isUnknown ? 'info' : 'ok', value: isUnknown ? asked.value : result })
-    // Nobody acts again under the name of one that does not know how its operation ended.
+    // A client's name is not reused after an operation with an unknown outcome.
     if (isUnknown) this.#names[client] = this.#named++
   }
 

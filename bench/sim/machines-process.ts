@@ -15,7 +15,7 @@ export interface MachineCost extends Cost {
 }
 
 export interface Workload {
-  /** As many messages, or calls, are made in all. */
+  /** The total number of messages or calls. */
   readonly count: number
 }
 
@@ -24,7 +24,7 @@ export type MachinesMethods = typeof methods
 const NAMES = ['m1', 'm2', 'm3', 'm4', 'm5'] as const
 const IN_FLIGHT_EACH = 4
 const TIMEOUT_MS = 200
-/** Virtual; whatever is left to do is done long before. */
+/** A limit in virtual time, far beyond what the work needs. */
 const FAR_MS = 1e9
 
 const methods = {
@@ -80,7 +80,7 @@ interface Caller {
   readonly open: Map<number, Address>
 }
 
-/** Questions and answers, each question watched by a timer and put again when it fires. */
+/** Questions and answers, each question watched by a timer and sent again when it fires. */
 class Callers {
   readonly world: MachineWorld<Caller, Packet, Retry, Address, Outcome>
 

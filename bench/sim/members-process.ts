@@ -1,7 +1,7 @@
 /**
  * Measured process: five whole members, and beside them how many turns of its event loop this machine makes.
  *
- * The members serve an echo with schemas, and calls go by name from members drawn by chance, one after another at a
+ * The members serve an echo with schemas, and calls go by name from members chosen at random, one after another at a
  * rate of virtual time. Each event of a world has a turn of its own, so the bare turns are the floor. With guards is
  * what `simulate` runs; without them is what the command line runs of our own scenarios.
  */
@@ -56,7 +56,7 @@ const methods = {
     const { ms, cpuMs } = await costOf(() => bareTurns(atOnce))
     return { ms, cpuMs, turns: TURNS }
   },
-  /** Bytes of the heap, gathered, after each of so many virtual hours of one run. */
+  /** Heap bytes, after garbage collection, at each given virtual hour of one run. */
   heap: async ({ hours, callsPerSecond }: Hours): Promise<readonly number[]> => {
     const heapBytes: number[] = []
     const lastMs = (hours.at(-1) ?? 0) * HOUR_MS

@@ -1,7 +1,7 @@
 /**
  * Suite `sim`: how fast virtual worlds run, what they leave in memory, and how long searches and checks take.
  *
- * Worlds of machines are told in events of one core's second. Whole members are told by how much faster than real time
+ * Worlds of machines are measured in events per CPU second. Whole members are measured by how much faster than real time
  * they run, beside the turns of the event loop that this machine makes: each of their events has a turn of its own.
  * Each kind is measured in a process of its own, warmed up first, all of them once a round.
  */
@@ -23,9 +23,9 @@ const HISTORY: HistoryShape = { operations: 10_000, keys: 50 }
 /** As many as a world asks for. */
 const TURNS_AT_ONCE = 32
 const STATES = 100_000
-/** Real, for ten virtual hours on a machine that does much else. */
+/** Real time allowed for ten virtual hours on a busy machine. */
 const HEAP_TIMEOUT_MS = 600_000
-/** Rounds of what takes long. */
+/** Number of rounds for slow measurements. */
 const LONG_ROUNDS_MAX = 3
 
 const EVENTS_MIN = { atLeast: 300_000 }
@@ -50,10 +50,10 @@ const FIGURES = [
   ['five members, 100 calls a second, guards: faster than real time', 'guardedTimes', 'x', BUSY_TIMES_MIN],
   ['five members, 100 calls a second, by CPU time', 'busyCoreTimes', 'x', undefined],
   ['five members, 100 calls a second, first run of a process', 'firstTimes', 'x', undefined],
-  ['five members, idle, from their start on: faster than real time', 'idleTimes', 'x', IDLE_TIMES_MIN],
+  ['five members, idle, including start-up: faster than real time', 'idleTimes', 'x', IDLE_TIMES_MIN],
   ['five members, 100 calls a second: events', 'busyEvents', 'events/s', undefined],
   ['floor: turns of the event loop, one by one', 'turns', 'turns/s', undefined],
-  ['floor: turns of the event loop, asked for by 32', 'batchedTurns', 'turns/s', undefined],
+  ['floor: turns of the event loop, in batches of 32', 'batchedTurns', 'turns/s', undefined],
   ['events of members / turns of the floor, one by one', 'eventsPerTurn', 'x', undefined],
   ['10,000 operations over 50 keys: linearizable', 'checkS', 's', CHECK_S_MAX],
   ['100,000 states of the call machine: explored', 'exploreS', 's', EXPLORE_S_MAX],
@@ -120,7 +120,7 @@ async function memberSample(members: Remote<MembersMethods>): Promise<Sample> {
   }
 }
 
-/** What a test waits for that runs one seed: nothing is compiled yet, but all of it is loaded. */
+/** The time of a test that runs one seed: nothing is compiled yet, but all of it is loaded. */
 async function firstSample(): Promise<Sample> {
   await using members = new Remote<MembersMethods>(new URL('./members-process.ts', import.meta.url), null)
   const first = await members.request('members', BUSY)
@@ -145,7 +145,7 @@ async function exploreSeconds(): Promise<number> {
   return ms / 1_000
 }
 
-/** A process a round, since a heap remembers. */
+/** Each round gets a new process, so that it starts with a fresh heap. */
 async function heapRounds({ effort, progress }: Context): Promise<readonly (readonly number[])[]> {
   const heaps: (readonly number[])[] = []
   for (let round = 1; round <= Math.min(LONG_ROUNDS_MAX, effort.rounds); round++) {
@@ -165,7 +165,7 @@ function heapRows(heaps: readonly (readonly number[])[]): Row[] {
     { what: 'five members, 1 call a second: heap after 1 virtual hour', value: firstMb, unit: 'MB' },
     { what: 'five members, 1 call a second: heap after 10 virtual hours', value: median(last), unit: 'MB' },
     {
-      what: 'what nine virtual hours add to the heap',
+      what: 'heap growth in nine virtual hours',
       value: median(last.map((value, round) => value - (first[round] ?? Number.NaN))),
       unit: 'MB',
       bound: { atMost },
@@ -183,7 +183,7 @@ function row(
 }
 
 function measure(measures: Measures, name: string): Promise<Sample> {
-  return measures[name]?.() ?? Promise.reject(new RangeError(`nothing is measured as "${name}"`))
+  return measures[name]?.() ?? Promise.reject(new RangeError(`there is no measurement "${name}"`))
 }
 
 function perSecond(count: number, ms: number): number {

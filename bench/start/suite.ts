@@ -1,7 +1,7 @@
 /**
  * Suite `start`: from `up` with four members to the first answered call, and what an idle member costs.
  *
- * Beside it an idle Node process that does nothing: below its figures nothing written in Node can get.
+ * An idle Node process is the floor: no Node program can cost less.
  */
 import type { ChildProcess } from 'node:child_process'
 import { mkdir } from 'node:fs/promises'
@@ -15,7 +15,7 @@ import type { Bound, Context, Row, Suite, SuiteResult } from '../harness/suite.t
 import type { StartAdapter } from './start-adapter.ts'
 
 const MEMBERS = 4
-/** What is still settling is not idle: a member ends the thread of the first call after 10 s without work. */
+/** Time to become idle: a member ends the thread of the first call after 10 s without work. */
 const SETTLE_MS = 13_000
 const START_MS_MAX = 1_500
 const RESIDENT_MB_MAX = 90
@@ -26,7 +26,7 @@ const OURS = 'cardumen'
 
 interface Sample {
   readonly startMs: number
-  /** Of the largest and the busiest member; undefined where the system does not tell. */
+  /** Figures of the largest and the busiest member; undefined if the system does not report them. */
   readonly residentMb: number | undefined
   readonly idleCpuPercent: number | undefined
 }
@@ -48,7 +48,7 @@ async function run(context: Context): Promise<SuiteResult> {
     return sampleOurs(adapter, folder, context.effort.idleMs)
   })
   const skipped: string[] = []
-  if (!canObserve) skipped.push('memory and CPU time of processes: only Linux tells them')
+  if (!canObserve) skipped.push('memory and CPU time of processes: only Linux reports them')
   return { rows: names.flatMap((name) => figures(rounds, name)), skipped, raw: Object.fromEntries(rounds) }
 }
 

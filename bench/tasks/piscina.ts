@@ -1,5 +1,5 @@
 /**
- * piscina 5 with two threads: as it comes, and tuned.
+ * piscina 5 with two threads: with its defaults, and tuned.
  *
  * `concurrentTasksPerWorker` lets a thread hold further tasks while one is on its way back, which is where a null task
  * spends its time; `atomics` decides how an idle thread waits. The option is 'default' or one of the documented
@@ -29,5 +29,5 @@ export const adapter: PoolAdapter = {
 
 function atomicsOf(option: string): 'sync' | 'async' | 'disabled' {
   if (option === 'sync' || option === 'async' || option === 'disabled') return option
-  throw new TypeError(`piscina knows no atomics "${option}"`)
+  throw new TypeError(`piscina has no atomics mode "${option}"`)
 }

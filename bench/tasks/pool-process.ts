@@ -32,7 +32,7 @@ answer(methods, () => pool.close())
 
 async function nullTask(): Promise<void> {
   const argument = next++
-  if ((await pool.run(argument)) !== argument) throw new Error('the task returned what it was not given')
+  if ((await pool.run(argument)) !== argument) throw new Error('the task did not return its argument')
 }
 
 /** Threads count in this process; the suite reports no CPU time, so what other processes use is not asked for. */

@@ -1,5 +1,5 @@
 /**
- * What competes in the suite `tasks`: a pool of two that runs a task with next to nothing in it.
+ * A contender in the suite `tasks`: a pool of two that runs a task with next to nothing in it.
  */
 export interface Pool {
   /** Runs the null task, which returns its argument, on one of the pool's two. */

@@ -1,8 +1,8 @@
 /**
- * Suite `tasks`: a null task on a pool of two, 64 in flight, beside piscina as it comes and tuned.
+ * Suite `tasks`: a null task on a pool of two, 64 in flight, beside piscina with its defaults and tuned.
  *
  * Tuned is the best of piscina's documented modes on this machine, found in the same rounds. Ours runs the task on
- * members, which are processes, and chooses the member anew for each call; piscina's are threads.
+ * members, which are processes, and chooses the member again for each call; piscina's are threads.
  */
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
