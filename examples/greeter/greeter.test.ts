@@ -30,7 +30,7 @@ function start(name: 'server' | 'client', ...list: readonly string[]): ChildProc
 
 async function startServer(): Promise<ChildProcess> {
   const server = start('server')
-  for await (const line of linesOf(server)) if (line.startsWith('greeter serves')) return server
+  for await (const line of linesOf(server)) if (line.startsWith('greeter is serving')) return server
   throw new Error('the server ended before it served')
 }
 
