@@ -12,7 +12,8 @@ export { join, type JoinOptions } from './node/join.ts'
 export { type AuditReader, type OfferOptions, type RevokeOptions, System } from './services/system.ts'
 export type { Cancel, Clock } from './platform/clock.ts'
 export type { Random } from './base/random.ts'
-export { jobSignal } from './workers/current-job.ts'
+export { jobSignal, reportProgress } from './workers/current-job.ts'
+export type { GeneratorCall } from './base/generator-call.ts'
 export { defineService } from './kernel/service.ts'
 export { Capability, type Restriction } from './kernel/capabilities/capability.ts'
 export { rights, type RightName, type Rights } from './kernel/capabilities/rights.ts'
@@ -54,6 +55,12 @@ export type { CloseOptions } from './kernel/closing-time.ts'
 export type { Served, ServeOptions } from './kernel/serving.ts'
 export type { MemberEntry } from './kernel/membership.ts'
 export type { RunServer } from './services/run/server.ts'
-export type { ImportOptions, RemoteCallOptions, RemoteFunction, RemoteModule } from './services/run/remote-module.ts'
+export type {
+  ImportOptions,
+  RemoteCallOptions,
+  RemoteFunction,
+  RemoteGenerator,
+  RemoteModule,
+} from './services/run/remote-module.ts'
 export type { MapOptions, MapProgress, RemoteMap } from './services/run/remote-map.ts'
 export type { ProgramOptions, RemoteProgram } from './services/run/remote-program.ts'

@@ -6,6 +6,7 @@
 import { type CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { asError, messageOf } from '../base/thrown.ts'
 import { encode } from '../base/codec.ts'
+import type { RunningJob } from './running-job.ts'
 import type { JobFailure, JobReply } from './workers.ts'
 
 /** An encoded `JobReply` with its status. */
@@ -24,7 +25,13 @@ export function okAnswer(value: unknown, code?: Readonly<Record<string, string>>
   }
 }
 
-export function thrownAnswer(thrown: unknown): Answer {
+export function generatorAnswer(): Answer {
+  return { status: 'ok', reply: encode([2] satisfies JobReply) }
+}
+
+export function thrownAnswer(thrown: unknown, job: RunningJob): Answer {
+  if (job.hasUnsendableItem)
+    return failed({ code: 'cannot-travel', executed: 'yes', message: `An item: ${messageOf(thrown)}` })
   return failed({ code: 'handler-failed', executed: 'yes', message: messageOf(thrown), error: asError(thrown) })
 }
 

@@ -7,6 +7,7 @@
  */
 import type { Executed } from '../base/cardumen-error.ts'
 import type { ErrorCode } from '../base/error-codes.ts'
+import type { OutputKind } from './running-job.ts'
 
 /** Limit for the unfinished jobs of one worker. */
 export const jobsPerWorkerMax = 64
@@ -22,11 +23,15 @@ export interface WorkerOptions {
   readonly memoryMegabytesMax: number
 }
 
+/** What a caller wants to receive before the result: progress reports, or those and the items of a generator. */
+export type WantedOutput = 'progress' | 'items'
+
 export interface Job {
   /** Chosen by the caller of `submit`, unique among the worker's unfinished jobs. */
   readonly id: number
   /** An encoded `JobRequest`. */
   readonly request: Uint8Array
+  readonly wanted?: WantedOutput | undefined
 }
 
 /**
@@ -42,11 +47,12 @@ export type JobRequest = readonly [
 
 /**
  * `code` comes with the first result of a group from each thread: the digest of each file that the thread has loaded, by
- * path.
+ * path. The last form says that the function is a generator: it runs only when its items are wanted.
  */
 export type JobReply =
-  | readonly [failed: 0, result: unknown, code?: Readonly<Record<string, string>>]
-  | readonly [failed: 1, failure: JobFailure]
+  | readonly [kind: 0, result: unknown, code?: Readonly<Record<string, string>>]
+  | readonly [kind: 1, failure: JobFailure]
+  | readonly [kind: 2, result?: never, code?: never]
 
 export interface JobFailure {
   readonly code: ErrorCode
@@ -69,6 +75,8 @@ export interface JobWorker {
    * process the cancellation, which never happens in an endless loop.
    */
   cancel(id: number): void
+  /** Lets a generator send one more item. */
+  grant(id: number): void
   /** Ends the thread, even in the middle of a loop; `onExit` follows. */
   terminate(): void
 }
@@ -86,6 +94,8 @@ export interface WorkerEvents {
   onReady(): void
   /** `reply` is an encoded `JobReply`. */
   onResult(id: number, status: JobStatus, reply: Uint8Array): void
+  /** `value` is encoded. All output of a job comes before its result. */
+  onOutput(id: number, kind: OutputKind, value: Uint8Array): void
   /** The worker has loaded a module. */
   onModule(url: string): void
   /** The last event. For every job that is still unanswered, `withdraw` then tells whether it had begun. */

@@ -2,34 +2,29 @@
  * Gives the code of a job access to that job, including after an `await`.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
+import type { JobOutput, RunningJob } from '../platform/running-job.ts'
 
-export class RunningJob {
-  #controller: AbortController | undefined
-  #isCancelled = false
+export const currentJob: AsyncLocalStorage<RunningJob> = new AsyncLocalStorage()
 
-  /** Created on first use, since most jobs never ask for it. */
-  get signal(): AbortSignal {
-    if (this.#controller === undefined) {
-      this.#controller = new AbortController()
-      if (this.#isCancelled) this.#controller.abort()
-    }
-    return this.#controller.signal
-  }
-
-  cancel(): void {
-    this.#isCancelled = true
-    this.#controller?.abort()
-  }
-}
-
-const current = new AsyncLocalStorage<RunningJob>()
-
-/** Calls `run` with `job` as the current one. */
-export function runAsJob<Result>(job: RunningJob, run: () => Result): Result {
-  return current.run(job, run)
+export const jobClock: JobOutput['clock'] = {
+  now: () => performance.now(),
+  soon: (run) => void setImmediate(run),
+  after(delayMs, run) {
+    const timer = setTimeout(run, delayMs)
+    return () => clearTimeout(timer)
+  },
 }
 
 /** Aborts when the caller gives up the current job. Undefined outside a job. */
 export function jobSignal(): AbortSignal | undefined {
-  return current.getStore()?.signal
+  return currentJob.getStore()?.signal
+}
+
+/**
+ * Sends a value to the `onProgress` of the current function's caller, and does nothing if there is none. Reports in
+ * quick succession may be skipped, but never the latest one.
+ * @throws CardumenError `cannot-travel`
+ */
+export function reportProgress(progress: unknown): void {
+  currentJob.getStore()?.report(progress)
 }

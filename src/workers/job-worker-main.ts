@@ -10,16 +10,25 @@
  * back, and the owner replaces the thread.
  */
 import { parentPort, setEnvironmentData, workerData } from 'node:worker_threads'
-import { type Answer, malformedAnswer, okAnswer, refusedAnswer, thrownAnswer } from '../platform/job-replies.ts'
+import {
+  type Answer,
+  generatorAnswer,
+  malformedAnswer,
+  okAnswer,
+  refusedAnswer,
+  thrownAnswer,
+} from '../platform/job-replies.ts'
+import { type OutputKind, overtimeMs, RunningJob } from '../platform/running-job.ts'
 import type { JobRequest } from '../platform/workers.ts'
 import { assert } from '../base/assert.ts'
 import type { CardumenError } from '../base/cardumen-error.ts'
 import { toUtf8 } from '../base/text.ts'
 import { isThenable } from '../base/thenable.ts'
-import { decode } from '../base/codec.ts'
+import { isGeneratorFunction } from '../base/generator-call.ts'
+import { decode, encode } from '../base/codec.ts'
 import { packParcels, parcel, unpackParcels } from '../base/parcels.ts'
 import type { Parcel } from '../base/parcels.ts'
-import { RunningJob, runAsJob } from './current-job.ts'
+import { currentJob, jobClock } from './current-job.ts'
 import { begin } from './job-claims.ts'
 import { LoadedCode } from './loaded-code.ts'
 import { type ProgramFunction, ProgramModule } from './program-module.ts'
@@ -46,6 +55,8 @@ const groups = new Set<string>()
 /** Slots of jobs whose results must include the digests of the code that ran. */
 const firstOfGroup = new Set<number>()
 const running = new Map<number, RunningJob>()
+/** Jobs whose caller reads items. */
+const streams = new WeakSet<RunningJob>()
 const answers: Parcel[] = []
 let arrived: Parcel[] = []
 let isTurnDue = false
@@ -64,6 +75,7 @@ owner.postMessage(packParcels([]))
 function onMessage(message: Uint8Array): void {
   for (const one of unpackParcels(message)) {
     if (one.label === toWorker.cancel) onCancel(one.id)
+    else if (one.label === toWorker.grant) running.get(one.id)?.grant()
     else arrived.push(one)
   }
   if (!isTurnDue) takeTurn()
@@ -92,14 +104,18 @@ function postpone(jobs: Parcel[]): void {
 function onCancel(slot: number): void {
   const job = running.get(slot)
   if (job === undefined) return
-  running.delete(slot)
   job.cancel()
-  send(parcel(slot, fromWorker.abandoned))
+  // Leaving a loop early is normal, so a generator gets time to close before it counts against its thread.
+  if (streams.has(job)) setTimeout(end, overtimeMs / 2, slot, job, fromWorker.abandoned)
+  else end(slot, job, fromWorker.abandoned)
 }
 
-function onJob({ id: slot, content }: Parcel): void {
+function onJob({ id: slot, label, content }: Parcel): void {
   if (!begin(claims, slot)) return send(parcel(slot, fromWorker.withdrawn))
-  const job = new RunningJob()
+  const job = new RunningJob(
+    label === toWorker.job ? undefined : { clock: jobClock, send: sendOutput.bind(null, slot) },
+  )
+  if (label === toWorker.items) streams.add(job)
   running.set(slot, job)
   try {
     const request = decode(content) as JobRequest
@@ -156,16 +172,18 @@ function call(slot: number, job: RunningJob, module: ProgramModule, [, name, arg
   } catch (error) {
     return answer(slot, job, refusedAnswer(error as CardumenError))
   }
+  const isStream = streams.has(job)
+  if (!isStream && isGeneratorFunction(target)) return answer(slot, job, generatorAnswer())
   if (group !== undefined && !groups.has(group)) join(group, slot)
   try {
-    const result: unknown = runAsJob(job, () => Reflect.apply(target, undefined, args))
+    const result: unknown = currentJob.run(job, () => (isStream ? job.stream(target(...args)) : target(...args)))
     if (!isThenable(result)) return answerResult(slot, job, result)
     Promise.resolve(result).then(
       (value) => answerResult(slot, job, value),
-      (error) => answer(slot, job, thrownAnswer(error)),
+      (error) => answer(slot, job, thrownAnswer(error, job)),
     )
   } catch (error) {
-    answer(slot, job, thrownAnswer(error))
+    answer(slot, job, thrownAnswer(error, job))
   }
 }
 
@@ -180,17 +198,25 @@ function answerResult(slot: number, job: RunningJob, result: unknown): void {
   answer(slot, job, okAnswer(result, firstOfGroup.delete(slot) ? code.digests : undefined))
 }
 
-/** Drops the answer if the job was cancelled in the meantime. */
 function answer(slot: number, job: RunningJob, { status, reply }: Answer): void {
-  if (running.get(slot) !== job) return
-  running.delete(slot)
-  send(parcel(slot, fromWorker[status], reply))
+  end(slot, job, fromWorker[status], reply)
 }
 
 function giveBack(slot: number, job: RunningJob): void {
+  end(slot, job, fromWorker.outdated)
+}
+
+/** Does nothing if the job has already been answered, for example as abandoned. */
+function end(slot: number, job: RunningJob, label: number, reply?: Uint8Array): void {
   if (running.get(slot) !== job) return
   running.delete(slot)
-  send(parcel(slot, fromWorker.outdated))
+  job.finish()
+  send(parcel(slot, label, reply))
+}
+
+function sendOutput(slot: number, kind: OutputKind, value: unknown): void {
+  answers.push(parcel(slot, fromWorker[kind], encode(value)))
+  flush()
 }
 
 function send(one: Parcel): void {

@@ -63,7 +63,7 @@ export class ProgramModule {
   }
 
   /**
-   * Looks the function up anew each time, since a module can assign its exports later.
+   * Looks the function up again each time, since a module can assign its exports later.
    * @throws CardumenError `function-unknown`
    */
   find(name: string): ProgramFunction {
@@ -80,8 +80,8 @@ export class ProgramModule {
     return [...names]
   }
 
-  functionNames(): string[] {
-    return this.names().filter((name) => typeof (this.#exports[name] ?? fieldOf(this.#commonJs, name)) === 'function')
+  functionNames(matches = (value: unknown): boolean => typeof value === 'function'): string[] {
+    return this.names().filter((name) => matches(this.#exports[name] ?? fieldOf(this.#commonJs, name)))
   }
 }
 

@@ -4,11 +4,20 @@
  * An empty message from the worker means that it is ready.
  */
 
-/** Owner to worker. */
-export const toWorker = { job: 0, cancel: 1 } as const
+/** Owner to worker. `progress` and `items` are jobs whose caller wants that output. */
+export const toWorker = { job: 0, cancel: 1, progress: 2, items: 3, grant: 4 } as const
 
-/** Worker to owner. Each job gets exactly one of these as its answer, except `module`, which carries a URL in UTF-8. */
-export const fromWorker = { ok: 0, failed: 1, abandoned: 2, withdrawn: 3, outdated: 4, module: 5 } as const
+/** Worker to owner. Each job gets exactly one of the first five as its answer. `module` carries a URL in UTF-8. */
+export const fromWorker = {
+  ok: 0,
+  failed: 1,
+  abandoned: 2,
+  withdrawn: 3,
+  outdated: 4,
+  module: 5,
+  item: 6,
+  progress: 7,
+} as const
 
 /** Below this size, copying a buffer is cheaper than transferring it. */
 export const transferBytesMin = 65_536

@@ -52,7 +52,7 @@ class WorkerThread implements JobWorker {
     this.#slotOfJob.set(job.id, slot)
     this.#jobOfSlot[slot] = job.id
     offer(this.#claims, slot)
-    this.#send(parcel(slot, toWorker.job, job.request))
+    this.#send(parcel(slot, job.wanted === undefined ? toWorker.job : toWorker[job.wanted], job.request))
   }
 
   withdraw(id: number): boolean {
@@ -63,6 +63,11 @@ class WorkerThread implements JobWorker {
   cancel(id: number): void {
     const slot = this.#slotOfJob.get(id)
     if (slot !== undefined) this.#send(parcel(slot, toWorker.cancel))
+  }
+
+  grant(id: number): void {
+    const slot = this.#slotOfJob.get(id)
+    if (slot !== undefined) this.#send(parcel(slot, toWorker.grant))
   }
 
   terminate(): void {
@@ -88,10 +93,13 @@ class WorkerThread implements JobWorker {
   }
 
   #onParcel({ id: slot, label, content }: Parcel): void {
-    if (label === fromWorker.module) {
-      this.#events.onModule(fromUtf8(content) ?? '')
-      return
-    }
+    if (label === fromWorker.module) return this.#events.onModule(fromUtf8(content) ?? '')
+    if (label === fromWorker.item || label === fromWorker.progress)
+      return this.#events.onOutput(
+        this.#jobOfSlot[slot] as number,
+        label === fromWorker.item ? 'item' : 'progress',
+        content,
+      )
     const job = this.#freeSlot(slot)
     const status = statuses[label]
     assert(status !== undefined, 'a worker sends only known labels')

@@ -65,12 +65,12 @@ export class RunClient implements CallSites {
 
   /**
    * Returns a module as a remote object.
-   * @param module - the URL of a file that every member can read.
+   * @param module - the URL or absolute path of a file that every member can read.
    */
   importModule<Module>(module: string | { readonly href: string }, options: ImportOptions = {}): RemoteModule<Module> {
     const url = typeof module === 'string' ? module : module.href
-    if (!/^[a-z][a-z0-9+.-]*:/.test(url)) {
-      throw new CardumenError('option-invalid', `"${url}" is not the URL of a module.`, {
+    if (!/^([a-z][a-z0-9+.-]*:|\/)/i.test(url)) {
+      throw new CardumenError('option-invalid', `"${url}" is not the URL or the absolute path of a module.`, {
         hint: "Use new URL('./job.ts', import.meta.url).",
       })
     }
@@ -228,7 +228,7 @@ class ModuleCaller implements FunctionCaller {
     })
   }
 
-  with(_name: string, options: RemoteCallOptions): FunctionCaller {
+  with(options: RemoteCallOptions): FunctionCaller {
     return new ModuleCaller(this.#client, this.#module, this.#imported, { ...this.#own, ...options })
   }
 
@@ -249,6 +249,8 @@ class ModuleCaller implements FunctionCaller {
       timeoutMs: this.#timeoutMs,
       options,
       counts,
+      wanted: this.#own.onProgress && 'progress',
+      onProgress: this.#own.onProgress,
     }
   }
 

@@ -5,8 +5,9 @@
  * Functions are called through `call` and `callMany`. Their bytes are not decoded between the caller and the worker
  * thread. In both directions they are parcels (`src/base/parcels.ts`), one for each job, numbered by the caller.
  *
- *     to the server:    id job   label 0  an encoded JobRequest
+ *     to the server:    id job   label 0, or 1 if progress is wanted, 2 if items are   an encoded JobRequest
  *     to the caller:    id job   label 0 done, 1 failed   an encoded JobReply
+ *                       id job   label 3 item, 4 progress   an encoded value
  *                       id jobs unfinished at the server   label 2   u32 threads, u32 free memory in MB
  *
  * Each answer begins with the last kind, so a caller learns how busy the server is without asking. Programs are started
@@ -38,7 +39,9 @@ export const inputBytesMax = 262_144
 export const processesListedMax = 1_024
 export const modulesListedMax = 256
 
-export const jobLabel = { job: 0, done: 0, failed: 1, load: 2 } as const
+/** The output that a job's caller wants, by the label of the job's parcel. */
+export const wantedByLabel = [undefined, 'progress', 'items'] as const
+export const jobLabel = { job: 0, done: 0, failed: 1, load: 2, item: 3, progress: 4 } as const
 
 const capability = anyCapability()
 const moduleUrl = text(4_096)
@@ -90,7 +93,7 @@ const program = objectOf({
 export const Run = defineService('run', {
   /** Runs one job. */
   call: { right: 'create', raw: true },
-  /** Runs several jobs and answers each when it is done. */
+  /** Runs several jobs and answers each when it is done; or one job with its output. */
   callMany: { right: 'create', raw: true, stream: true },
   /** Loads a module into every thread before the first call. Returns the names of its functions. */
   prepare: {

@@ -10,6 +10,9 @@ import { jobLabel } from './interface.ts'
 import { JobChannel, type OutgoingJob, type RunService } from './job-channel.ts'
 
 class Job implements OutgoingJob {
+  readonly wanted = undefined
+  readonly onProgress = () => assert.fail('no output was wanted')
+  readonly onItems = this.onProgress
   readonly request = new Uint8Array(1)
   readonly options: OutgoingJob['options']
   end = 'none'

@@ -2,15 +2,16 @@
  * Sends jobs to one member. Jobs of the same turn of the event loop go in one message.
  *
  * Jobs share a message if they have the same options object. Each job still completes as soon as its own answer
- * arrives. A deadline, a cancellation or the member's death affects all jobs of the message that have no answer yet.
+ * arrives. A deadline, a cancellation or the member's death affects all jobs of the message that have no answer yet. A
+ * job that sends items or progress has a message of its own, so that its reader delays and cancels no other.
  */
 import type { Clock } from '../../platform/clock.ts'
-import type { JobReply } from '../../platform/workers.ts'
+import type { JobReply, WantedOutput } from '../../platform/workers.ts'
 import type { CallOptions, Client } from '../../kernel/service.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { decode } from '../../base/codec.ts'
 import { packParcels, parcel, unpackParcels } from '../../base/parcels.ts'
-import { jobLabel } from './interface.ts'
+import { jobLabel, wantedByLabel } from './interface.ts'
 import type { Run } from './interface.ts'
 
 /** Most jobs in one message. */
@@ -18,10 +19,17 @@ const jobsTogetherMax = 128
 /** A message that has reached this size gets no further job. */
 const bytesTogetherMax = 131_072
 
+/** The items of a job, and then its reply. */
+export type JobItems = AsyncGenerator<unknown, JobReply | undefined, void>
+
 export interface OutgoingJob {
   /** An encoded `JobRequest`. */
   readonly request: Uint8Array
   readonly options: CallOptions
+  readonly wanted: WantedOutput | undefined
+  onProgress(progress: unknown): void
+  /** Called instead of `onReply` when a generator has yielded its first item. */
+  onItems(first: unknown, rest: JobItems): void
   onReply(reply: JobReply): void
   onError(error: unknown): void
   /**
@@ -58,7 +66,8 @@ export class JobChannel {
   }
 
   send(job: OutgoingJob): void {
-    if (this.#waiting.push(job) === 1) this.#clock.soon(() => this.#flush())
+    if (job.wanted !== undefined) void this.#sendAlone(job)
+    else if (this.#waiting.push(job) === 1) this.#clock.soon(() => this.#flush())
   }
 
   /** Tells the jobs that wait for this member that it is silent. */
@@ -98,6 +107,36 @@ export class JobChannel {
     }
   }
 
+  async #sendAlone(job: OutgoingJob): Promise<void> {
+    const jobs: (OutgoingJob | undefined)[] = [job]
+    const items = this.#itemsOf(job, () => jobs[0] === undefined)
+    this.#underWay.add(jobs)
+    try {
+      const first = await items.next()
+      if (jobs[0] === undefined) await items.return(undefined)
+      else if (first.done === true) job.onReply(first.value as JobReply)
+      else job.onItems(first.value, items)
+    } catch (error) {
+      fail(jobs, error)
+    } finally {
+      this.#underWay.delete(jobs)
+    }
+  }
+
+  async *#itemsOf(job: OutgoingJob, isElsewhere: () => boolean): JobItems {
+    const request = packParcels([parcel(0, wantedByLabel.indexOf(job.wanted), job.request)])
+    for await (const message of this.#run.callMany(request, job.options)) {
+      if (isElsewhere()) return undefined
+      for (const { id, label, content } of unpackParcels(message)) {
+        if (label === jobLabel.load) this.#onLoad(loadOf(id, content))
+        else if (label === jobLabel.progress) job.onProgress(decoded(content))
+        else if (label === jobLabel.item) yield decoded(content)
+        else return decoded(content) as JobReply
+      }
+    }
+    throw unanswered()
+  }
+
   /**
    * The first parcel is the member's load. It is applied before the jobs are answered, because it still includes them.
    */
@@ -116,14 +155,19 @@ export class JobChannel {
 function answer(job: OutgoingJob, content: Uint8Array): void {
   let reply: JobReply
   try {
-    reply = decode(content) as JobReply
-  } catch (cause) {
-    job.onError(
-      new CardumenError('output-refused', 'The result of the job cannot be decoded.', { executed: 'yes', cause }),
-    )
-    return
+    reply = decoded(content) as JobReply
+  } catch (error) {
+    return job.onError(error)
   }
   job.onReply(reply)
+}
+
+function decoded(content: Uint8Array): unknown {
+  try {
+    return decode(content)
+  } catch (cause) {
+    throw new CardumenError('output-refused', 'The output of the job cannot be decoded.', { executed: 'yes', cause })
+  }
 }
 
 function unanswered(): CardumenError {

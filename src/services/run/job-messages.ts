@@ -6,13 +6,14 @@
  * takes few messages, and a long job does not delay the others in its request.
  */
 import type { Clock } from '../../platform/clock.ts'
+import { type OutputKind, reportsInBurstMax } from '../../platform/running-job.ts'
 import type { JobFailure } from '../../platform/workers.ts'
 import { bodyBytesMax } from '../../kernel/calls/call-binding.ts'
 import type { CallContext } from '../../kernel/service.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { packParcels, parcel, unpackParcels } from '../../base/parcels.ts'
 import type { Parcel } from '../../base/parcels.ts'
-import { jobLabel, jobsPerMessageMax } from './interface.ts'
+import { jobLabel, jobsPerMessageMax, wantedByLabel } from './interface.ts'
 import { encodeFailure } from './job-pool.ts'
 import type { JobPool, PoolJob } from './job-pool.ts'
 
@@ -29,8 +30,8 @@ const headBytesMax = 64
 
 const noRoom: JobFailure = { code: 'try-again', executed: 'no', message: 'The job queue of this member is full.' }
 
-function tooLarge(sizeBytes: number): JobFailure {
-  const message = `The result has ${sizeBytes} bytes; the limit is ${bodyBytesMax - headBytesMax}.`
+function tooLarge(what: string, sizeBytes: number): JobFailure {
+  const message = `The ${what} has ${sizeBytes} bytes; the limit is ${bodyBytesMax - headBytesMax}.`
   return { code: 'too-large', executed: 'yes', message }
 }
 
@@ -57,7 +58,7 @@ export class JobBatch implements AsyncIterableIterator<Uint8Array> {
     if (parcels.length > jobsPerMessageMax)
       throw new CardumenError('too-large', `A message can have at most ${jobsPerMessageMax} jobs.`)
     this.#unanswered = parcels.length
-    for (const one of parcels) this.#submit(one.id, one.content)
+    for (const one of parcels) this.#submit(one)
     context.signal.addEventListener('abort', () => this.#giveUp())
   }
 
@@ -80,23 +81,47 @@ export class JobBatch implements AsyncIterableIterator<Uint8Array> {
     return this
   }
 
-  #submit(id: number, request: Uint8Array): void {
-    const job = this.#desk.pool.submit(request, (status, reply) =>
-      this.#onReply(id, status === 'ok' ? jobLabel.done : jobLabel.failed, reply),
+  #submit({ id, label, content: request }: Parcel): void {
+    const wanted = wantedByLabel[label]
+    const job = this.#desk.pool.submit(
+      request,
+      (status, reply) => this.#onReply(id, status === 'ok' ? jobLabel.done : jobLabel.failed, reply),
+      wanted && { wanted, onOutput: (kind, value) => this.#onOutput(id, kind, value) },
     )
     if (job === undefined) this.#onReply(id, jobLabel.failed, encodeFailure(noRoom))
     else this.#jobs.set(id, job)
   }
 
-  /** Takes as many results as fit into one message; the rest goes into the next. */
+  #onOutput(id: number, kind: OutputKind, value: Uint8Array): void {
+    const job = this.#jobs.get(id)
+    if (job === undefined) return
+    if (value.length + headBytesMax > bodyBytesMax) {
+      this.#desk.pool.abandon(job)
+      return this.#onReply(id, jobLabel.failed, encodeFailure(tooLarge(kind, value.length)))
+    }
+    // Reports need no credit, so for a caller that does not read, each replaces the one before.
+    const isBehind = this.#done.length > reportsInBurstMax && this.#done.at(-1)?.label === jobLabel.progress
+    if (kind === 'progress' && isBehind) this.#done.pop()
+    this.#done.push(parcel(id, jobLabel[kind], value))
+    this.#wake?.()
+  }
+
+  /**
+   * Takes as many results as fit into one message; the rest goes into the next. Output is sent one by one, so that the
+   * window of the stream bounds the items that wait for their reader.
+   */
   #takeDone(): readonly Parcel[] {
+    const { id, label } = this.#done[0] as Parcel
+    const job = label === jobLabel.item ? this.#jobs.get(id) : undefined
+    job?.thread?.worker.grant(job.id)
+    if (label === jobLabel.item || label === jobLabel.progress) return this.#done.splice(0, 1)
     let sizeBytes = 0
     const count = this.#done.findIndex(({ content }) => (sizeBytes += content.length + headBytesMax) > bodyBytesMax)
     return this.#done.splice(0, count === -1 ? this.#done.length : count)
   }
 
   #onReply(id: number, label: number, given: Uint8Array): void {
-    const reply = given.length + headBytesMax <= bodyBytesMax ? given : encodeFailure(tooLarge(given.length))
+    const reply = given.length + headBytesMax <= bodyBytesMax ? given : encodeFailure(tooLarge('result', given.length))
     this.#jobs.delete(id)
     this.#unanswered--
     this.#done.push(parcel(id, reply === given ? label : jobLabel.failed, reply))

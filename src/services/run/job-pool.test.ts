@@ -38,6 +38,8 @@ class PlayedThread implements JobWorker {
     this.cancelled.push(id)
   }
 
+  grant(): void {}
+
   terminate(): void {
     this.isTold = true
     if (!this.isSlow) this.exit('terminated')

@@ -8,8 +8,10 @@
  * had begun fail, as `unknown`. The pool does not know the callers and never repeats a job that has begun.
  */
 import type { Cancel, Clock } from '../../platform/clock.ts'
-import type { JobFailure, JobReply, JobStatus, WorkerExit, Workers } from '../../platform/workers.ts'
+import { type OutputKind, overtimeMs } from '../../platform/running-job.ts'
+import type { JobFailure, JobReply, JobStatus, WantedOutput, WorkerExit, Workers } from '../../platform/workers.ts'
 import { encode } from '../../base/codec.ts'
+import { modulesListedMax } from './interface.ts'
 import { PoolThread } from './pool-thread.ts'
 
 /** Jobs that no thread has yet. Beyond this number, jobs are refused. */
@@ -18,13 +20,10 @@ export const jobsQueuedMax = 16_384
 export const threadsPerJobMax = 3
 /** Replacements that `load` reports. */
 export const replacementsKeptMax = 8
-export const modulesListedMax = 256
 
 const tickMs = 10
 /** Time without a result after which a thread gives jobs away, and gets none while another thread has room. */
 const stalledMs = 40
-/** Time that a cancelled job has to finish before its thread is ended. */
-const graceMs = 1_000
 
 export interface PoolOptions {
   readonly name: string
@@ -47,6 +46,7 @@ export interface PoolJob {
   readonly request: Uint8Array
   /** Called once, unless the job was abandoned. `reply` is an encoded `JobReply`. */
   readonly onReply: (status: 'ok' | 'failed', reply: Uint8Array) => void
+  readonly reader: { readonly wanted: WantedOutput; onOutput(kind: OutputKind, value: Uint8Array): void } | undefined
   thread: PoolThread | undefined
   threadsTried: number
   isAbandoned: boolean
@@ -75,9 +75,9 @@ export class JobPool {
   }
 
   /** Returns undefined if there is no room; the job will then not run. */
-  submit(request: Uint8Array, onReply: PoolJob['onReply']): PoolJob | undefined {
+  submit(request: Uint8Array, onReply: PoolJob['onReply'], reader?: PoolJob['reader']): PoolJob | undefined {
     if (this.#isClosed || this.#queue.size >= jobsQueuedMax) return undefined
-    const job: PoolJob = { id: 0, request, onReply, thread: undefined, threadsTried: 0, isAbandoned: false }
+    const job: PoolJob = { id: 0, request, onReply, reader, thread: undefined, threadsTried: 0, isAbandoned: false }
     this.#unfinished++
     this.#place(job)
     return job
@@ -157,13 +157,13 @@ export class JobPool {
   }
 
   /**
-   * Outdated threads end after their jobs. Until then they do not count towards the limit, up to as many as the limit
+   * Spent threads end after their jobs. Until then they do not count towards the limit, up to as many as the limit
    * itself.
    */
   get #threadsMax(): number {
-    let outdated = 0
-    for (const thread of this.#threads) if (thread.isOutdated) outdated++
-    return this.#options.threadsMax + Math.min(outdated, this.#options.threadsMax)
+    let spent = 0
+    for (const thread of this.#threads) if (thread.isSpent) spent++
+    return this.#options.threadsMax + Math.min(spent, this.#options.threadsMax)
   }
 
   /** Returns the thread with the fewest jobs, or a new one if all are busy and the pool may grow. */
@@ -260,7 +260,7 @@ export class JobPool {
   #cancelOn(thread: PoolThread, job: PoolJob): void {
     thread.worker.cancel(job.id)
     this.#clock.after(
-      graceMs,
+      overtimeMs,
       () => {
         if (thread.jobs.has(job.id)) thread.end()
       },

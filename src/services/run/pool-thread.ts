@@ -33,7 +33,7 @@ export class PoolThread {
   progressAt: Instant = instant(0)
   isStalled = false
   /** It has loaded modules that have changed since, or that failed to load, and takes no more jobs. */
-  isOutdated = false
+  #isOutdated = false
   #isEnding = false
   #takenBack = 0
   #abandoned = 0
@@ -42,6 +42,10 @@ export class PoolThread {
     this.worker = start({
       onReady: () => undefined,
       onModule: (url) => events.onModule(url),
+      onOutput: (id, kind, value) => {
+        const job = this.jobs.get(id)
+        if (job?.isAbandoned === false) job.reader?.onOutput(kind, value)
+      },
       onExit: (reason, detail) => events.onExit(reason, detail),
       onResult: (id, status, reply) => {
         if (status === 'withdrawn') this.#takenBack--
@@ -55,7 +59,7 @@ export class PoolThread {
    * after its last one.
    */
   get isSpent(): boolean {
-    return this.isOutdated || this.#abandoned >= abandonedMax
+    return this.#isOutdated || this.#abandoned >= abandonedMax
   }
 
   get hasRoom(): boolean {
@@ -70,7 +74,7 @@ export class PoolThread {
   give(job: PoolJob): void {
     if (this.jobs.size === 0) this.hasProgressed = true
     this.jobs.set(job.id, job)
-    this.worker.submit({ id: job.id, request: job.request })
+    this.worker.submit({ id: job.id, request: job.request, wanted: job.reader?.wanted })
   }
 
   /** Ends the thread. It takes no more jobs, but may need a while to exit. */
@@ -93,7 +97,7 @@ export class PoolThread {
     assert(job !== undefined, 'a worker answers only jobs that it has')
     this.jobs.delete(id)
     if (status === 'abandoned') this.#abandoned++
-    if (status === 'outdated') this.isOutdated = true
+    if (status === 'outdated') this.#isOutdated = true
     return job
   }
 }

@@ -4,15 +4,19 @@
  * If a call surely did not run, it is sent to another member automatically. If it was declared idempotent, this also
  * happens when it may have run. Interrupted calls are counted. The call remembers what earlier attempts may have done,
  * so that the error of the last one does not claim that nothing ran. All other errors are left to the caller.
+ *
+ * The call of a generator function resolves to a generator, which makes a second call when it is first read. That call
+ * ends with the first item, so a stream is never repeated after its reader has seen a part of it.
  */
 import type { Clock } from '../../platform/clock.ts'
-import type { JobFailure, JobReply } from '../../platform/workers.ts'
+import type { JobFailure, JobReply, WantedOutput } from '../../platform/workers.ts'
 import { afterEarlierTries, eitherExecuted, mayCallAgain } from '../../kernel/calls/call-failure.ts'
 import type { CallOptions } from '../../kernel/service.ts'
+import { answerOf, showCallSite } from '../../base/call-site.ts'
 import { CardumenError, type Executed } from '../../base/cardumen-error.ts'
 import type { Address, Instant } from '../../base/identifiers.ts'
 import type { CallGroup } from './call-group.ts'
-import type { OutgoingJob } from './job-channel.ts'
+import type { JobItems, OutgoingJob } from './job-channel.ts'
 import { errorOfFailure } from './job-outcome.ts'
 import type { Worksite } from './worksites.ts'
 
@@ -39,6 +43,8 @@ export interface CallPlan {
   readonly options: CallOptions
   readonly counts: readonly Interruptions[]
   readonly group?: CallGroup
+  readonly wanted: WantedOutput | undefined
+  readonly onProgress: ((progress: unknown) => void) | undefined
 }
 
 export interface CallSites {
@@ -46,6 +52,11 @@ export interface CallSites {
   /** @throws CardumenError if there is no suitable member. */
   choose(plan: CallPlan, avoided: ReadonlySet<Address> | undefined): Worksite | Promise<Worksite>
 }
+
+/** The result of a call whose items are wanted. The second form is for a generator that yielded nothing. */
+type StreamStart =
+  | { readonly first: unknown; readonly rest: JobItems; readonly site: Worksite }
+  | { readonly returned: unknown }
 
 export class RemoteCall implements OutgoingJob {
   readonly request: Uint8Array
@@ -92,14 +103,48 @@ export class RemoteCall implements OutgoingJob {
     }
   }
 
-  onReply([failed, result, code]: JobReply): void {
+  get wanted(): WantedOutput | undefined {
+    return this.#plan.wanted
+  }
+
+  onProgress(progress: unknown): void {
+    this.#plan.onProgress?.(progress)
+  }
+
+  onReply(reply: JobReply): void {
     const site = this.#leave()
-    const edited = code && this.#plan.group?.conflictWith(code)
-    if (edited !== undefined) this.#fail(this.#editedMeanwhile(edited))
-    else if (failed === 0) {
-      site.noteModule(this.#plan.module)
-      this.#resolve(result)
-    } else this.#onFailure(site, errorOfFailure(this.#asSeenHere(result), this.#subject, site.memberId))
+    const error = this.#errorOf(reply, site)
+    if (error !== undefined) return this.#onFailure(site, error)
+    site.noteModule(this.#plan.module)
+    if (reply[0] === 2) this.#resolve(this.#plan.group === undefined ? this.#generator() : collected(this.#generator()))
+    else this.#resolve(this.wanted === 'items' ? { returned: reply[1] } : reply[1])
+  }
+
+  onItems(first: unknown, rest: JobItems): void {
+    this.#resolve({ first, rest, site: this.#leave() } satisfies StreamStart)
+  }
+
+  async *#generator(): AsyncGenerator<unknown, unknown, void> {
+    const plan: CallPlan = { ...this.#plan, wanted: 'items' }
+    const start = (await answerOf<unknown>((resolve, reject) =>
+      new RemoteCall(plan, this.request, this.#sites, resolve, reject).start(),
+    )) as StreamStart
+    if ('returned' in start) return start.returned
+    try {
+      yield start.first
+      const reply = (yield* start.rest) as JobReply
+      const error = this.#errorOf(reply, start.site)
+      if (error !== undefined) throw showCallSite(error)
+      return reply[1]
+    } finally {
+      await start.rest.return(undefined)
+    }
+  }
+
+  #errorOf(reply: JobReply, site: Worksite): CardumenError | undefined {
+    if (reply[0] === 1) return errorOfFailure(this.#asSeenHere(reply[1]), this.#subject, site.memberId)
+    const edited = reply[2] && this.#plan.group?.conflictWith(reply[2])
+    return edited === undefined ? undefined : this.#editedMeanwhile(edited)
   }
 
   onError(error: unknown): void {
@@ -226,6 +271,12 @@ export class RemoteCall implements OutgoingJob {
   get #subject(): string {
     return `${this.#plan.functionName} of ${this.#plan.module}`
   }
+}
+
+async function collected(items: AsyncIterable<unknown>): Promise<unknown[]> {
+  const all: unknown[] = []
+  for await (const item of items) all.push(item)
+  return all
 }
 
 const interruptions: ReadonlySet<string> = new Set(['member-died', 'worker-exited', 'unreachable'])

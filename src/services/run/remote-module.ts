@@ -5,6 +5,7 @@
  * only the member that loads the module knows what it exports. The exception is `then`, which is undefined, so that the
  * object can be returned from an async function.
  */
+import { type GeneratorCall, type IfGenerator, type ItemOf, iterable } from '../../base/generator-call.ts'
 import { functionsByName, unlessPrinted } from '../../base/logged.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { MapOptions, RemoteMap } from './remote-map.ts'
@@ -16,7 +17,9 @@ export type RemoteModule<Module> = {
     ? Name extends 'then'
       ? never
       : Name
-    : never]: Module[Name] extends Callable ? RemoteFunction<Module[Name]> : never
+    : never]: Module[Name] extends Callable
+    ? IfGenerator<ReturnType<Module[Name]>, RemoteGenerator<Module[Name]>, RemoteFunction<Module[Name]>>
+    : never
 }
 
 export interface RemoteFunction<Function extends Callable> {
@@ -28,6 +31,14 @@ export interface RemoteFunction<Function extends Callable> {
   map(items: ItemsFor<Function>, options?: MapOptions): RemoteMap<Awaited<ReturnType<Function>>>
   /** The same function with other options. */
   with(options: RemoteCallOptions): RemoteFunction<Function>
+}
+
+export interface RemoteGenerator<Function extends Callable> {
+  /** Runs when a loop asks for the first item, and pauses while the loop is behind. Leaving the loop closes it. */
+  (...args: Parameters<Function>): GeneratorCall<ItemOf<ReturnType<Function>>>
+  /** Calls the function once for each item. The result of each call is an array of everything that it yielded. */
+  map(items: ItemsFor<Function>, options?: MapOptions): RemoteMap<ItemOf<ReturnType<Function>>[]>
+  with(options: RemoteCallOptions): RemoteGenerator<Function>
 }
 
 export type Items<Item> = Iterable<Item> | AsyncIterable<Item>
@@ -46,9 +57,11 @@ export interface RemoteCallOptions {
   readonly idempotent?: boolean
   /** Run only on this member. Default: the member that suits best. */
   readonly on?: string
+  /** Receives what the function passes to `reportProgress`. If it throws, the call is given up with that error. */
+  onProgress?(this: void, progress: unknown): void
 }
 
-export interface ImportOptions extends Omit<RemoteCallOptions, 'idempotent' | 'signal'> {
+export interface ImportOptions extends Omit<RemoteCallOptions, 'idempotent' | 'signal' | 'onProgress'> {
   /** True for all functions, or the names of those that are idempotent. */
   readonly idempotent?: boolean | readonly string[]
 }
@@ -57,7 +70,7 @@ export interface ImportOptions extends Omit<RemoteCallOptions, 'idempotent' | 's
 export interface FunctionCaller {
   call(name: string, args: readonly unknown[]): Promise<unknown>
   map(name: string, items: Items<unknown>, options: MapOptions): RemoteMap<unknown>
-  with(name: string, options: RemoteCallOptions): FunctionCaller
+  with(options: RemoteCallOptions): FunctionCaller
 }
 
 /** @param url - shown when the module is logged. */
@@ -66,9 +79,9 @@ export function remoteModule<Module>(caller: FunctionCaller, url: string): Remot
 }
 
 function remoteFunction(caller: FunctionCaller, name: string): RemoteFunction<(...args: unknown[]) => unknown> {
-  const call = unlessPrinted(name, (...args: unknown[]) => caller.call(name, args))
+  const call = unlessPrinted(name, (...args: unknown[]) => iterable(caller.call(name, args)))
   return Object.assign(call, {
     map: (items: Items<unknown>, options: MapOptions = {}) => caller.map(name, items, options),
-    with: (options: RemoteCallOptions) => remoteFunction(caller.with(name, options), name),
+    with: (options: RemoteCallOptions) => remoteFunction(caller.with(options), name),
   })
 }

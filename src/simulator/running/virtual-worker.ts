@@ -10,22 +10,27 @@ import type { Job, JobRequest, JobStatus, JobWorker, WorkerEvents, WorkerExit } 
 import { jobsPerWorkerMax } from '../../platform/workers.ts'
 import { assert } from '../../base/assert.ts'
 import { functionUnknown, moduleFailed } from '../../base/module-errors.ts'
-import { type Signal, type SignalSource, signalSource } from '../../base/signal.ts'
+import { isGeneratorFunction } from '../../base/generator-call.ts'
+import { type OutputKind, RunningJob } from '../../platform/running-job.ts'
 import { messageOf } from '../../base/thrown.ts'
-import { decode } from '../../base/codec.ts'
-import { type Answer, malformedAnswer, okAnswer, refusedAnswer, thrownAnswer } from '../../platform/job-replies.ts'
+import { decode, encode } from '../../base/codec.ts'
+import {
+  type Answer,
+  generatorAnswer,
+  malformedAnswer,
+  okAnswer,
+  refusedAnswer,
+  thrownAnswer,
+} from '../../platform/job-replies.ts'
 import { PartClock } from './part-clock.ts'
 import { listed, registeredUnder } from './registered.ts'
 import type { ModuleExports, ModuleSurroundings, VirtualWorkersOptions } from './virtual-workers.ts'
 
-interface ThreadJob {
-  readonly id: number
-  readonly request: Uint8Array
+interface ThreadJob extends Job {
   claim: 'waiting' | 'begun' | 'withdrawn'
   /** Whether the job has been answered or abandoned, so that a later result is ignored. */
   isOver: boolean
-  /** Created on first use. */
-  source: SignalSource | undefined
+  readonly running: RunningJob
 }
 
 const nothing = new Uint8Array(0)
@@ -56,15 +61,24 @@ export class VirtualWorker implements JobWorker {
       clock: this.#clock,
       random: options.random,
       name,
-      jobSignal: () => this.#currentSignal(),
+      jobSignal: () => this.#current?.running.signal,
+      progressReporter: () => {
+        const job = this.#current?.running
+        return (progress) => job?.report(progress)
+      },
       exit: (code) => this.end('exited', `it exited with code ${code}`),
     }
     this.#clock.after(options.startMs ?? 0, () => this.#onStarted(), { background: true })
   }
 
-  submit({ id, request }: Job): void {
+  submit({ id, request, wanted }: Job): void {
     assert(this.#jobs.size < jobsPerWorkerMax, 'a worker is given no more jobs than it has slots')
-    const job: ThreadJob = { id, request: request.slice(), claim: 'waiting', isOver: false, source: undefined }
+    const send = (kind: OutputKind, value: unknown): void => {
+      const encoded = encode(value)
+      this.#send(() => this.#events.onOutput(id, kind, encoded))
+    }
+    const running = new RunningJob(wanted && { clock: this.#clock, send })
+    const job: ThreadJob = { id, wanted, request: request.slice(), claim: 'waiting', isOver: false, running }
     this.#jobs.set(id, job)
     this.#arrived.push(job)
     this.#turnSoon()
@@ -81,6 +95,10 @@ export class VirtualWorker implements JobWorker {
     if (!this.#jobs.has(id)) return
     this.#cancelled.push(id)
     this.#turnSoon()
+  }
+
+  grant(id: number): void {
+    this.#clock.soon(() => this.#jobs.get(id)?.running.grant())
   }
 
   terminate(): void {
@@ -125,7 +143,7 @@ export class VirtualWorker implements JobWorker {
   #onCancel(id: number): void {
     const job = this.#jobs.get(id)
     if (job?.claim !== 'begun' || job.isOver) return
-    job.source?.abort()
+    job.running.cancel()
     this.#answer(job, 'abandoned', nothing)
   }
 
@@ -205,12 +223,13 @@ export class VirtualWorker implements JobWorker {
     if (name === undefined) return this.#finish(job, okAnswer(functionsOf(exports)))
     const target = Object.hasOwn(exports, name) ? exports[name] : undefined
     if (typeof target !== 'function') return this.#finish(job, refusedAnswer(functionUnknown(url, name)))
+    if (job.wanted !== 'items' && isGeneratorFunction(target)) return this.#finish(job, generatorAnswer())
     this.#current = job
     try {
       const result: unknown = Reflect.apply(target, undefined, args)
-      void this.#finishWith(job, result)
+      void this.#finishWith(job, job.wanted === 'items' ? job.running.stream(result) : result)
     } catch (error) {
-      this.#finish(job, thrownAnswer(error))
+      this.#finish(job, thrownAnswer(error, job.running))
     } finally {
       this.#current = undefined
     }
@@ -221,7 +240,7 @@ export class VirtualWorker implements JobWorker {
     try {
       this.#finish(job, okAnswer(await result))
     } catch (error) {
-      this.#finish(job, thrownAnswer(error))
+      this.#finish(job, thrownAnswer(error, job.running))
     }
   }
 
@@ -231,6 +250,7 @@ export class VirtualWorker implements JobWorker {
 
   #answer(job: ThreadJob, status: JobStatus, reply: Uint8Array): void {
     job.isOver = true
+    job.running.finish()
     this.#send(() => {
       this.#jobs.delete(job.id)
       this.#events.onResult(job.id, status, reply)
@@ -246,12 +266,6 @@ export class VirtualWorker implements JobWorker {
     const outgoing = this.#outgoing
     this.#outgoing = []
     for (const one of outgoing) one()
-  }
-
-  #currentSignal(): Signal | undefined {
-    if (this.#current === undefined) return undefined
-    this.#current.source ??= signalSource()
-    return this.#current.source.signal
   }
 }
 

@@ -48,6 +48,7 @@ function newWorker(options: Partial<VirtualWorkersOptions> = {}) {
     { name: 'thread', memoryMegabytesMax: 1 },
     {
       onReady: () => undefined,
+      onOutput: () => undefined,
       onModule: (module) => loaded.push(module),
       onExit: (reason, detail) => exits.push([reason, detail]),
       onResult: (id, status, reply) => results.push([id, status, reply.length === 0 ? undefined : decode(reply)]),

@@ -23,6 +23,8 @@ export interface ModuleSurroundings {
   readonly name: string
   /** Like `jobSignal` in a real thread, but it must be called before the job's first `await`. */
   readonly jobSignal: () => Signal | undefined
+  /** Returns the job's `reportProgress`; call it before the job's first `await`. */
+  readonly progressReporter?: () => (progress: unknown) => void
   /** Ends the thread, like `process.exit` in a real one. */
   readonly exit: (code: number) => void
 }
@@ -59,6 +61,7 @@ export class VirtualWorkers implements Workers {
     const worker = new VirtualWorker(name, this.#options, {
       onReady: () => events.onReady(),
       onResult: (id, status, reply) => events.onResult(id, status, reply),
+      onOutput: (id, kind, value) => events.onOutput(id, kind, value),
       onModule: (url) => events.onModule(url),
       onExit: (reason, detail) => {
         this.#live.delete(worker)

@@ -3,6 +3,7 @@
  *
  * Names are not checked until a function is called; a name that the module does not export is refused then.
  */
+import type { GeneratorCall, IfGenerator, ItemOf } from '../../base/generator-call.ts'
 import { functionsByName, unlessPrinted } from '../../base/logged.ts'
 import type { HandedOver } from './hand-over.ts'
 import type { TaskOptions } from './pool-options.ts'
@@ -15,10 +16,18 @@ export interface PoolFunction<Args extends readonly unknown[], Result> {
   with(options: TaskOptions): (...args: Args) => Promise<Outcome<Result>>
 }
 
+export interface PoolGenerator<Args extends readonly unknown[], Item> {
+  /** Runs when a loop asks for the first item, and pauses while the loop is behind. Leaving the loop closes it. */
+  (...args: Args): GeneratorCall<Outcome<Item>>
+  with(options: TaskOptions): (...args: Args) => GeneratorCall<Outcome<Item>>
+}
+
 export type PoolFunctions<Module extends object> = {
   readonly [Name in keyof Module as Module[Name] extends (...args: never) => unknown
     ? Name
-    : never]: Module[Name] extends (...args: infer Args) => infer Result ? PoolFunction<Args, Result> : never
+    : never]: Module[Name] extends (...args: infer Args) => infer Result
+    ? IfGenerator<Result, PoolGenerator<Args, ItemOf<Result>>, PoolFunction<Args, Result>>
+    : never
 }
 
 type Submit = (name: string, args: readonly unknown[], options?: TaskOptions) => Promise<unknown>

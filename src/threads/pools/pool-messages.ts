@@ -8,6 +8,7 @@
  */
 import type { MessagePort } from 'node:worker_threads'
 import type { PackedError } from '../../base/tagged.ts'
+import type { WantedOutput } from '../../platform/workers.ts'
 import type { PackedArguments } from '../travel/arguments.ts'
 import type { BoardState } from './task-board.ts'
 
@@ -26,12 +27,17 @@ export interface ThreadStart {
 }
 
 export type FromThread =
-  | { readonly kind: 'ready'; readonly functions: readonly string[] }
+  | { readonly kind: 'ready'; readonly functions: readonly string[]; readonly generators: readonly string[] }
   | { readonly kind: 'module-failed'; readonly failure: PackedError }
   | { readonly kind: 'result'; readonly slot: number; readonly result: PackedArguments }
   | { readonly kind: 'failed'; readonly slot: number; readonly failure: PackedError }
 
-/** `none`: the task has already ended in another way. */
+/** `none`: the task has already ended in another way. If output is wanted, the last argument is the port for it. */
 export type ToThread =
-  | { readonly kind: 'arguments'; readonly slot: number; readonly packed: PackedArguments }
+  | {
+      readonly kind: 'arguments'
+      readonly slot: number
+      readonly packed: PackedArguments
+      readonly wanted: WantedOutput | undefined
+    }
   | { readonly kind: 'none'; readonly slot: number }

@@ -6,6 +6,7 @@
 import { availableParallelism } from 'node:os'
 import type { Transferable } from 'node:worker_threads'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import type { ProgressOptions } from '../travel/function-output.ts'
 import { assertCount } from '../waiting/site.ts'
 import type { AsyncWaitOptions } from '../waiting/wait-options.ts'
 
@@ -17,8 +18,6 @@ const queueMaxDefault = 65_536
 const idleMsDefault = 10_000
 /** Highest value of `concurrency`. */
 const concurrencyMax = 1_024
-/** How long a running task may continue after its caller has given up. Its thread is ended after that. */
-export const overtimeMs = 1_000
 /** Lowest number of slots for tasks that threads can take; a power of two. Further tasks wait in the pool. */
 const slotsMin = 256
 const slotsMax = 4_096
@@ -48,7 +47,7 @@ export interface PoolOptions {
 }
 
 /** Options of one task. `timeoutMs` starts when the task is submitted, not when it begins. */
-export interface TaskOptions extends AsyncWaitOptions {
+export interface TaskOptions extends AsyncWaitOptions, ProgressOptions {
   /** Buffers and ports that are transferred to the thread instead of copied; the caller can no longer use them. */
   readonly transfer?: readonly Transferable[]
 }

@@ -5,6 +5,7 @@
  * A task ends only once, and then releases its timer and signal. The pool keeps track of where the task is and whether
  * a thread has begun it.
  */
+import type { WantedOutput } from '../../platform/workers.ts'
 import type { PackedArguments } from '../travel/arguments.ts'
 import type { TaskOptions } from './pool-options.ts'
 import { nothing } from './task-board.ts'
@@ -26,6 +27,8 @@ export class PoolTask {
   /** The arguments have been sent to the thread that asked for them. */
   isSent = false
   isDone = false
+  /** If output is wanted, the last of the values is the port for it. */
+  wanted: WantedOutput | undefined
   readonly #resolve: (value: unknown) => void
   readonly #reject: (error: unknown) => void
   #timer: NodeJS.Timeout | undefined

@@ -7,10 +7,12 @@
  * occupies the thread until its promise settles, unless the pool allows several at once.
  */
 import { randomUUID } from 'node:crypto'
-import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
+import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
 import { LoadedCode } from '../../workers/loaded-code.ts'
 import { type ProgramFunction, ProgramModule } from '../../workers/program-module.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { isGeneratorFunction } from '../../base/generator-call.ts'
+import type { WantedOutput } from '../../platform/workers.ts'
 import { isThenable } from '../../base/thenable.ts'
 import { becomeParty } from '../memory/parties.ts'
 import { useDirectOutput } from '../running/direct-output.ts'
@@ -61,7 +63,7 @@ async function load(): Promise<boolean> {
     if (maySynchronouslyUnpack()) await loadUnpackers()
     names = module.names().toSorted()
     checkVersion()
-    send({ kind: 'ready', functions: names })
+    send({ kind: 'ready', functions: names, generators: module.functionNames(isGeneratorFunction) })
     return true
   } catch (error) {
     send({ kind: 'module-failed', failure: packError(error) })
@@ -185,8 +187,9 @@ function begin(slot: number): void {
 function beginSent(mail: ToThread): void {
   const { slot } = mail
   if (mail.kind === 'none') return board.report(thread, slot, report.ended)
+  if (mail.wanted !== undefined) return occupyUntil(callWithOutput(slot, mail.packed, mail.wanted))
   if (mail.packed.shared.length === 0) return call(slot, mail.packed.values)
-  awaitResult(slot, callWithShared(slot, mail.packed))
+  occupyUntil(answerLater(slot, callWithShared(slot, mail.packed)))
 }
 
 /** @throws CardumenError `function-unknown` */
@@ -199,40 +202,42 @@ async function callWithShared(slot: number, packed: PackedArguments): Promise<un
   return Reflect.apply(functionIn(slot), undefined, await unpackArguments(packed))
 }
 
+/**
+ * Resolves when the task has ended, or when a generator waits for its reader: that reader may in turn be waiting for
+ * another task, which needs this thread.
+ */
+async function callWithOutput(slot: number, packed: PackedArguments, wanted: WantedOutput): Promise<void> {
+  const { OutputWriter } = await import('../travel/function-output.ts')
+  const writer = OutputWriter.overPort(wanted, packed.values.at(-1) as MessagePort)
+  const result = writer.run(() => callWithShared(slot, { ...packed, values: packed.values.slice(0, -1) }))
+  await Promise.race([answerLater(slot, result), writer.paused])
+}
+
 function call(slot: number, values: readonly unknown[]): void {
   try {
     const result = Reflect.apply(functionIn(slot), undefined, values)
-    if (isThenable(result)) awaitResult(slot, settledOnce(result))
+    if (isThenable(result)) occupyUntil(answerLater(slot, result))
     else answer(slot, result)
   } catch (error) {
     fail(slot, error)
   }
 }
 
-function awaitResult(slot: number, result: Promise<unknown>): void {
+function occupyUntil(done: Promise<void>): void {
   running++
-  const settled = (): void => {
+  void done.then(() => {
     running--
     if (board.stateOf(thread) === threadState.busy) work()
-  }
-  result.then(
-    (value) => {
-      answer(slot, value)
-      settled()
-    },
-    (error: unknown) => {
-      fail(slot, error)
-      settled()
-    },
-  )
+  })
 }
 
-/**
- * A thenable that is not a promise may call back twice, or throw after it has settled, when the slot may already belong
- * to another task.
- */
-async function settledOnce(result: PromiseLike<unknown>): Promise<unknown> {
-  return await result
+/** Uses `await`, because a thenable may call back twice, when the slot may already belong to another task. */
+async function answerLater(slot: number, result: PromiseLike<unknown>): Promise<void> {
+  try {
+    answer(slot, await result)
+  } catch (error) {
+    fail(slot, error)
+  }
 }
 
 function answer(slot: number, result: unknown): void {

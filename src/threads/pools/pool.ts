@@ -11,16 +11,20 @@ import { moduleUrl } from '../../workers/program-module.ts'
 import type { WorkerEnd } from '../../workers/program-worker.ts'
 import { CardumenError, type Executed, isCardumenError } from '../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../base/error-codes.ts'
+import { iterable } from '../../base/generator-call.ts'
+import { overtimeMs } from '../../platform/running-job.ts'
+import type { WantedOutput } from '../../platform/workers.ts'
 import { functionUnknown } from '../../base/module-errors.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { unpackError } from '../../base/tagged.ts'
 import { packArguments, unpackArguments } from '../travel/arguments.ts'
 import type { PackedArguments } from '../travel/arguments.ts'
+import { OutputReader } from '../travel/function-output.ts'
 import { deadlineOf } from '../waiting/wait-options.ts'
 import { proxyOf } from './pool-functions.ts'
 import type { PoolFunctions } from './pool-functions.ts'
 import type { FromThread } from './pool-messages.ts'
-import { overtimeMs, settingsOf } from './pool-options.ts'
+import { settingsOf } from './pool-options.ts'
 import type { PoolOptions, PoolSettings, TaskOptions } from './pool-options.ts'
 import { PoolTask } from './pool-task.ts'
 import { errorOfEnd, type PooledWorker } from './pooled-worker.ts'
@@ -67,6 +71,7 @@ export class Pool implements AsyncDisposable {
   readonly #freeSlots: number[]
   /** The number of each export of the module. Undefined until a thread has loaded it. */
   #functions: ReadonlyMap<string, number> | undefined
+  #generators: ReadonlySet<string> = new Set()
   #unfinished = 0
   #succeeded = 0
   #failed = 0
@@ -164,9 +169,36 @@ export class Pool implements AsyncDisposable {
   }
 
   #submit(name: string, args: readonly unknown[], options: TaskOptions): Promise<unknown> {
+    if (options.onProgress === undefined) return iterable(this.#enqueue(name, args, options))
+    const { result } = this.#withOutput(name, args, options, 'progress')
+    return iterable(result.then((value) => (this.#generators.has(name) ? this.#generator(name, args, options) : value)))
+  }
+
+  async *#generator(name: string, args: readonly unknown[], options: TaskOptions): AsyncGenerator<unknown, unknown> {
+    const { reader, result } = this.#withOutput(name, args, options, 'items')
+    return yield* reader.items(result)
+  }
+
+  #withOutput(
+    name: string,
+    args: readonly unknown[],
+    options: TaskOptions,
+    wanted: WantedOutput,
+  ): { readonly reader: OutputReader; readonly result: Promise<unknown> } {
+    const killed = new AbortController()
+    const reader = new OutputReader(options, () => killed.abort())
+    const port = reader.openPort()
+    const signal = options.signal === undefined ? killed.signal : AbortSignal.any([options.signal, killed.signal])
+    const transfer = [...(options.transfer ?? []), port]
+    const result = this.#enqueue(name, [...args, port], { ...options, signal, transfer }, wanted)
+    return { reader, result: result.finally(() => reader.close()) }
+  }
+
+  #enqueue(name: string, args: readonly unknown[], options: TaskOptions, wanted?: WantedOutput): Promise<unknown> {
     return new Promise((resolve, reject) => {
       if (options !== noOptions) deadlineOf(options)
       const task = new PoolTask(name, args, options, resolve, reject)
+      task.wanted = wanted
       const refusal = this.#refusalOf(task)
       if (refusal !== undefined) return reject(refusal)
       if (this.#unfinished++ === 0) this.#onFirst()
@@ -199,6 +231,11 @@ export class Pool implements AsyncDisposable {
   #publish(task: PoolTask, functions: ReadonlyMap<string, number>): void {
     const index = functions.get(task.name)
     if (index === undefined) return this.#fail(task, functionUnknown(this.#module, task.name))
+    if (task.wanted !== 'items' && this.#generators.has(task.name)) {
+      // The generator becomes a task of its own when it is first read, and only that one is counted.
+      task.succeed(this.#generator(task.name, task.values, task.options))
+      return this.#onFinished()
+    }
     const slot = this.#freeSlots.pop() as number
     try {
       this.#write(task, slot)
@@ -280,7 +317,8 @@ export class Pool implements AsyncDisposable {
     const task = this.#taskOf(slot)
     try {
       if (task.isDone || task.packed === undefined) thread.send({ kind: 'none', slot }, [])
-      else thread.send({ kind: 'arguments', slot, packed: task.packed }, task.options.transfer ?? [])
+      else
+        thread.send({ kind: 'arguments', slot, packed: task.packed, wanted: task.wanted }, task.options.transfer ?? [])
       task.isSent = true
     } catch (error) {
       thread.send({ kind: 'none', slot }, [])
@@ -293,6 +331,7 @@ export class Pool implements AsyncDisposable {
     switch (message.kind) {
       case 'ready':
         this.#functions ??= new Map(message.functions.map((name, index) => [name, index]))
+        this.#generators = new Set(message.generators)
         break
       case 'module-failed':
         this.#functions = undefined

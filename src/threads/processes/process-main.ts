@@ -2,7 +2,7 @@
  * Main module of a `Process`: receives what to run, runs it, and reports how it ended.
  *
  * It ends like any Node program, when nothing keeps it alive. The socket to the parent does not keep it alive, except
- * while the last message is being sent. An uncaught error ends the process as usual: Node prints the error, and we
+ * while items or the last message are sent. An uncaught error ends the process as usual: Node prints the error, and we
  * print the name of the process before it.
  */
 import { Socket } from 'node:net'
@@ -14,20 +14,24 @@ import { nameCurrentProcess } from './current-process.ts'
 import { MessageReader, writeMessage } from './process-messages.ts'
 import type { Notice, Order } from './process-messages.ts'
 import { outcomeOf, refusedResult } from '../travel/function-outcome.ts'
+import type { OutputReply, OutputWriter } from '../travel/function-output.ts'
 import { packError } from '../../base/tagged.ts'
 import { checkTravels } from './travelling-value.ts'
 
 const lifelineDescriptor = 3
 const channelDescriptor = 4
+const repliesDescriptor = 5
 const failureCode = 1
 
 watchParent()
-const channel = new Socket({ fd: channelDescriptor, readable: true, writable: true })
-channel.on('error', () => undefined)
-const reader = new MessageReader()
-channel.on('data', (chunk: Buffer) => {
-  for (const order of reader.push(chunk)) void carryOut(order as Order)
-})
+const channel = listen(channelDescriptor, (order) => void carryOut(order as Order))
+
+function listen(fd: number, onMessage: (message: unknown) => void): Socket {
+  const reader = new MessageReader()
+  return new Socket({ fd, readable: true, writable: true })
+    .on('error', () => undefined)
+    .on('data', (chunk: Buffer) => reader.push(chunk).forEach(onMessage))
+}
 
 function watchParent(): void {
   const watch = new Worker(siblingModule(import.meta.url, 'parent-watch-main'), {
@@ -41,7 +45,13 @@ function watchParent(): void {
 }
 
 async function carryOut(order: Order): Promise<void> {
-  channel.unref()
+  let output: OutputWriter | undefined
+  if (order.wanted !== undefined) {
+    const { OutputWriter } = await import('../travel/function-output.ts')
+    output = new OutputWriter(order.wanted, 'process', (sent) => channel.write(writeMessage(sent, `The ${sent.kind}`)))
+  }
+  if (order.wanted === 'items') listen(repliesDescriptor, (reply) => output?.onReply(reply as OutputReply)).unref()
+  else channel.unref()
   nameCurrentProcess(order.name)
   process.on('uncaughtExceptionMonitor', (error) => {
     if (process.listenerCount('uncaughtException') > 0) return
@@ -55,6 +65,7 @@ async function carryOut(order: Order): Promise<void> {
       checkTravels(value, 'the result')
       return value
     },
+    output,
   )
   channel.ref()
   // The socket stays open, since there may still be an uncaught error to report.

@@ -2,6 +2,7 @@
  * Messages between a process and the process that started it, over a socket that only these two hold.
  *
  * parent  ──[ Order ]──────────────────────────────▶ child     once, at the start
+ * parent  ◀──[ Output ]────────────────────────────  child     if the parent wants items or progress
  * parent  ◀──[ Notice: unhandled ]─────────────────  child     an uncaught error, which usually ends the child
  * parent  ◀──[ Notice: returned | threw | refused ]─ child     once, when the function has ended
  *
@@ -12,6 +13,7 @@
 import { DefaultSerializer, deserialize } from 'node:v8'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
+import type { WantedOutput } from '../../platform/workers.ts'
 import type { PackedArguments } from '../travel/arguments.ts'
 import type { FunctionOutcome } from '../travel/function-outcome.ts'
 import type { PackedError } from '../../base/tagged.ts'
@@ -21,6 +23,7 @@ export interface Order {
   readonly module: string
   readonly functionName: string
   readonly args: PackedArguments
+  readonly wanted: WantedOutput | undefined
 }
 
 export type Notice = FunctionOutcome<unknown> | { readonly kind: 'unhandled'; readonly error: PackedError }

@@ -19,12 +19,13 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import type { AsyncWaitOptions } from '../waiting/wait-options.ts'
 import { within } from './deadline.ts'
 import { failureOf } from '../travel/function-outcome.ts'
+import { type Output, OutputReader, type ProgressOptions } from '../travel/function-output.ts'
 import { exportShared, packForProcess } from './process-arguments.ts'
 import { endOf, type Exit, startChild, wayOf } from './program.ts'
 import { MessageReader, type Notice, type Order, writeMessage } from './process-messages.ts'
 import { packError, unpackError } from '../../base/tagged.ts'
 
-export interface ProcessOptions {
+export interface ProcessOptions extends ProgressOptions {
   /** Shown in `currentProcess().name`, in errors, and in the operating system's list of processes. */
   readonly name?: string
   /**
@@ -44,7 +45,8 @@ let startedCount = 0
 export class Process<Result = unknown> {
   readonly name: string
   readonly daemon: boolean
-  readonly #order: Order
+  #order: Order
+  readonly #output: OutputReader
   readonly #env: Readonly<Record<string, string>>
   readonly #workingFolder: string | undefined
   readonly #ended = Promise.withResolvers<void>()
@@ -64,7 +66,14 @@ export class Process<Result = unknown> {
     this.name = options.name ?? `process ${++startedCount}`
     this.daemon = options.daemon ?? false
     const args = packForProcess(options.args ?? [], functionName)
-    this.#order = { name: this.name, module: addressOf(module), functionName, args }
+    this.#order = {
+      name: this.name,
+      module: addressOf(module),
+      functionName,
+      args,
+      wanted: options.onProgress && 'progress',
+    }
+    this.#output = new OutputReader(options, () => this.kill())
     this.#env = options.env ?? {}
     this.#workingFolder = options.workingFolder
   }
@@ -77,7 +86,7 @@ export class Process<Result = unknown> {
   start(): void {
     if (this.#child !== undefined)
       throw new CardumenError('thread-state', `${this.#title} has already been started.`, {
-        hint: 'A Process runs only once: create another one.',
+        hint: 'A Process runs only once, started by start() or by a loop over it: create another one.',
       })
     const order = this.#order.args.shared.length === 0 ? writeMessage(this.#order, 'The arguments') : undefined
     const child = this.#spawned()
@@ -86,6 +95,16 @@ export class Process<Result = unknown> {
     this.#child = child
     if (this.daemon) child.unref()
     void this.#follow(child, order)
+  }
+
+  /**
+   * Starts the process, and yields the items of its generator function. Leaving the loop closes the generator.
+   * @throws CardumenError as `start` and `joinAsync` do
+   */
+  async *[Symbol.asyncIterator](): AsyncGenerator<Result, unknown, void> {
+    if (this.#child === undefined) this.#order = { ...this.#order, wanted: 'items' }
+    this.start()
+    return yield* this.#output.items(this.joinAsync()) as AsyncGenerator<Result, unknown>
   }
 
   /** Undefined before the start. */
@@ -156,7 +175,14 @@ export class Process<Result = unknown> {
     findPreloadsOfEnvironment()
     const main = fileURLToPath(siblingModule(import.meta.url, 'process-main'))
     return startChild(this.#title.slice(0, 200), process.execPath, [...inheritedArguments(), main, this.name], {
-      stdio: ['ignore', 'inherit', 'inherit', 'pipe', 'pipe'],
+      stdio: [
+        'ignore',
+        'inherit',
+        'inherit',
+        'pipe',
+        'pipe',
+        ...(this.#order.wanted === 'items' ? ['pipe' as const] : []),
+      ],
       env: { NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? compileCacheFolder(), ...this.#env },
       cwd: this.#workingFolder,
     })
@@ -185,11 +211,15 @@ export class Process<Result = unknown> {
     }
     if (order === undefined) void this.#exportAndOrder(child, channel)
     else channel.write(order)
+    // Replies have their own socket: writing to a child that has ended destroys a socket, with its unread output.
+    const replies = (child.stdio.at(5) as Socket | undefined)?.on('error', () => undefined).unref()
+    this.#output.reply = (reply) => replies?.write(writeMessage(reply, 'A reply'))
     const heard = this.#listen(channel)
     const exit = await endOf(child)
     channel.ref()
     await heard
     lifeline.destroy()
+    replies?.destroy()
     this.#exit = exit
     this.#reportIfUnheard()
     this.#ended.resolve()
@@ -211,7 +241,10 @@ export class Process<Result = unknown> {
     const reader = new MessageReader()
     channel.on('data', (chunk: Buffer) => {
       try {
-        for (const notice of reader.push(chunk)) this.#lastWord = notice as Notice
+        for (const message of reader.push(chunk) as (Notice | Output)[]) {
+          if (message.kind === 'item' || message.kind === 'progress') this.#output.onOutput(message)
+          else this.#lastWord = message as Notice
+        }
       } catch (error) {
         channel.destroy(error as Error)
       }
@@ -220,6 +253,7 @@ export class Process<Result = unknown> {
   }
 
   #outcome(): Result {
+    this.#output.close()
     const word = this.#lastWord
     if (word?.kind === 'returned') return word.value as Result
     if (word !== undefined) throw failureOf(this.#title, word.kind === 'refused' ? 'refused' : 'threw', word.error)

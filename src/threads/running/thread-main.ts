@@ -26,11 +26,14 @@ process.on('uncaughtExceptionMonitor', onUncaught)
 process.once('beforeExit', () =>
   end({ kind: 'exited', how: 'ended while waiting for a promise that nothing could settle', isReported: true }),
 )
-void outcomeOf(start, takeArguments, (value) => packArguments([value], { what: () => 'the result' })).then(end)
+const { values, shared } = start.args instanceof MessagePort ? received(start.args) : start.args
+const output =
+  start.wanted &&
+  (await import('../travel/function-output.ts')).OutputWriter.overPort(start.wanted, values.at(-1) as MessagePort)
+void outcomeOf(start, takeArguments, (value) => packArguments([value], { what: () => 'the result' }), output).then(end)
 
 async function takeArguments(): Promise<unknown[]> {
-  const { args } = start
-  const unpacked = await unpackArguments(args instanceof MessagePort ? received(args) : args)
+  const unpacked = await unpackArguments({ values: output ? values.slice(0, -1) : values, shared })
   if (maySynchronouslyUnpack()) await loadUnpackers()
   return unpacked
 }

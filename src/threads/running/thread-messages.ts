@@ -13,6 +13,7 @@
  * broadcast channels, which cannot transfer objects.
  */
 import type { MessagePort } from 'node:worker_threads'
+import type { WantedOutput } from '../../platform/workers.ts'
 import { arenaName } from '../memory/arena.ts'
 import type { PackedArguments } from '../travel/arguments.ts'
 import type { FunctionOutcome } from '../travel/function-outcome.ts'
@@ -43,6 +44,8 @@ export interface ThreadStart extends ThreadKey {
    * cannot transfer a port.
    */
   readonly args: MessagePort | PackedArguments
+  /** If output is wanted, the last argument is the port for it. */
+  readonly wanted: WantedOutput | undefined
 }
 
 /** How a thread ended. */

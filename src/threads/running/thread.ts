@@ -10,6 +10,7 @@ import { MessageChannel, MessagePort } from 'node:worker_threads'
 import type { Transferable } from 'node:worker_threads'
 import { moduleUrl } from '../../workers/program-module.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import type { WantedOutput } from '../../platform/workers.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { adoptArena, arena } from '../memory/arena.ts'
 import { party as partyWords, partyState, partyStateOf, partyWord, removeParty, self } from '../memory/parties.ts'
@@ -17,6 +18,7 @@ import { packArguments, type PackedArguments, unpackArguments, unpackNow } from 
 import type { Unpack } from '../travel/kinds.ts'
 import { pack, type Packed, type Shareable } from '../travel/shareable.ts'
 import { failureOf } from '../travel/function-outcome.ts'
+import { OutputReader, type ProgressOptions } from '../travel/function-output.ts'
 import { assertMayBlock, block, blockAsync, type Waiting } from '../waiting/block.ts'
 import type { AsyncWaitOptions, WaitOptions } from '../waiting/wait-options.ts'
 import { interruptParty } from '../waiting/interrupt.ts'
@@ -25,7 +27,7 @@ import { prepareToUnpack } from './own-line.ts'
 import { askService, askServiceBlocking, canTransfer, tell, throwIfDead } from './service.ts'
 import type { Outcome, ThreadKey, ThreadStart } from './thread-messages.ts'
 
-export interface ThreadOptions {
+export interface ThreadOptions extends ProgressOptions {
   /**
    * Shown in messages and by `cardumen threads`; at most 62 bytes are kept. Default: `thread-` and the thread's number.
    */
@@ -63,6 +65,7 @@ export class Thread<Result = unknown> implements Shareable {
   readonly #options: ThreadOptions
   #key: ThreadKey | undefined
   #outcome: Outcome | undefined
+  #output: OutputReader | undefined
 
   /**
    * Creates the thread without starting it; call `start` to run it.
@@ -91,13 +94,29 @@ export class Thread<Result = unknown> implements Shareable {
    * `cannot-travel`, `capacity-reached`
    */
   start(): void {
+    this.#start(this.#options.onProgress && 'progress')
+  }
+
+  /**
+   * Starts the thread, and yields the items of its generator function. Leaving the loop closes the generator.
+   * @throws CardumenError as `start` and `joinAsync` do
+   */
+  async *[Symbol.asyncIterator](): AsyncGenerator<Result, unknown, void> {
+    this.#start('items')
+    return yield* this.#output?.items(this.joinAsync()) as AsyncGenerator<Result, unknown>
+  }
+
+  #start(wanted: WantedOutput | undefined): void {
     if (this.#key !== undefined)
       throw new CardumenError('thread-state', `${this.#text} has already been started.`, {
-        hint: 'A Thread runs only once: create another one.',
+        hint: 'A Thread runs only once, started by start() or by a loop over it: create another one.',
       })
     throwIfDead()
-    const { args = [], transfer = [], memoryMegabytesMax } = this.#options
-    const carried = this.#carry(packArguments(args, { transfer }), transfer)
+    const { args = [], memoryMegabytesMax } = this.#options
+    this.#output = wanted && new OutputReader(this.#options, () => void this.terminate().catch(() => undefined))
+    const ports = this.#output === undefined ? [] : [this.#output.openPort()]
+    const transfer = [...(this.#options.transfer ?? []), ...ports]
+    const carried = this.#carry(packArguments([...args, ...ports], { transfer }), transfer)
     const key = this.#enter()
     const start: ThreadStart = {
       ...key,
@@ -107,6 +126,7 @@ export class Thread<Result = unknown> implements Shareable {
       functionName: this.#functionName,
       memoryMegabytesMax,
       args: carried,
+      wanted,
     }
     try {
       tell({ kind: 'start', start }, carried instanceof MessagePort ? [carried] : [])
@@ -209,6 +229,7 @@ export class Thread<Result = unknown> implements Shareable {
 
   /** @throws the error that joiners receive if the thread ended without a result. */
   #returned(outcome: Outcome): PackedArguments {
+    this.#output?.close()
     // Unpacking changes the value, and every joiner gets a copy.
     if (outcome.kind === 'returned') return structuredClone(outcome.value)
     if (outcome.kind !== 'exited') throw failureOf(this.#text, outcome.kind, outcome.error)

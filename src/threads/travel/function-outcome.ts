@@ -3,9 +3,11 @@
  */
 import { type ProgramFunction, ProgramModule } from '../../workers/program-module.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { isGeneratorFunction } from '../../base/generator-call.ts'
 import { type PackedError, packError, unpackError } from '../../base/tagged.ts'
 import { isThenable } from '../../base/thenable.ts'
 import { headlineOf, messageOf } from '../../base/thrown.ts'
+import type { OutputWriter } from './function-output.ts'
 
 export type FunctionOutcome<Result> =
   | { readonly kind: 'returned'; readonly value: Result }
@@ -18,11 +20,13 @@ type Body = new (...args: readonly unknown[]) => { run(): unknown }
 /**
  * @param takeArguments - called once the function has been found
  * @param packResult - throws for a result that cannot be sent
+ * @param output - left out if the caller wants only the result
  */
 export async function outcomeOf<Result>(
   { module, functionName }: { readonly module: string; readonly functionName: string },
   takeArguments: () => Promise<readonly unknown[]>,
   packResult: (value: unknown) => Result,
+  output?: OutputWriter,
 ): Promise<FunctionOutcome<Result>> {
   let target: ProgramFunction
   let args: readonly unknown[]
@@ -30,6 +34,14 @@ export async function outcomeOf<Result>(
     target = (await ProgramModule.load(module)).find(functionName)
     if (!isBody(target) && isClass(target))
       throw new CardumenError('function-unknown', `${functionName} of ${module} is a class without a method run.`)
+    if (output?.wanted !== 'items' && isGeneratorFunction(target))
+      throw new CardumenError(
+        'cannot-travel',
+        `${functionName} of ${module} is a generator, and nothing reads its items.`,
+        {
+          hint: 'Iterate over the Thread or Process with `for await` instead of calling start().',
+        },
+      )
     args = await takeArguments()
   } catch (error) {
     if (isCardumenError(error)) return { kind: 'refused', error: packError(error) }
@@ -39,10 +51,11 @@ export async function outcomeOf<Result>(
   let value: unknown
   try {
     // A class with `run` is a thread's body: it is instantiated here, and its `run` is called.
-    const result = isBody(target) ? new target(...args).run() : Reflect.apply(target, undefined, args)
+    const call = (): unknown => (isBody(target) ? new target(...args).run() : target(...args))
+    const result = output === undefined ? call() : output.run(call)
     value = isThenable(result) ? await result : result
   } catch (error) {
-    return { kind: 'threw', error: packError(error) }
+    return { kind: output?.job.hasUnsendableItem === true ? 'refused' : 'threw', error: packError(error) }
   }
   try {
     return { kind: 'returned', value: packResult(value) }

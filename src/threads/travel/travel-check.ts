@@ -83,7 +83,8 @@ export class TravelCheck {
 
   #isLeaf(value: object, path: string): boolean {
     if (types.isPromise(value)) this.#refuse(path, 'a promise', 'Await it first.')
-    if (types.isGeneratorObject(value)) this.#refuse(path, 'a generator', 'Send what it yields: an array.')
+    if (types.isGeneratorObject(value))
+      this.#refuse(path, 'a generator', 'To stream its items, export a function* itself.')
     if (types.isProxy(value)) this.#refuse(path, 'a proxy')
     if (value instanceof MessagePort && !this.#transfer.has(value))
       this.#refuse(path, 'a message port that is not in the transfer list')

@@ -1,0 +1,42 @@
+/**
+ * Calls of generator functions that run on another thread.
+ *
+ * The caller has not loaded the module, so it cannot know which functions are generators. Every call therefore returns
+ * a promise that a loop can also iterate over. For a generator function it resolves to a generator that has not started
+ * yet, as a local call does.
+ */
+export interface GeneratorCall<Item> extends Promise<AsyncGenerator<Item, unknown, void>>, AsyncIterable<Item> {}
+
+/** `Then` if `Result` is what a generator function returns. The first two conditions exclude `any` and `never`. */
+export type IfGenerator<Result, Then, Else> = unknown extends Result
+  ? Else
+  : [Result] extends [never]
+    ? Else
+    : [Result] extends [AsyncIterable<unknown> | IterableIterator<unknown>]
+      ? Then
+      : Else
+
+export type ItemOf<Result> = Result extends AsyncIterable<infer Item> | Iterable<infer Item> ? Item : unknown
+
+/** Also true for asynchronous and for bound generator functions. */
+export function isGeneratorFunction(value: unknown): boolean {
+  const tag: unknown = typeof value === 'function' && Reflect.get(value, Symbol.toStringTag)
+  return tag === 'GeneratorFunction' || tag === 'AsyncGeneratorFunction'
+}
+
+/** Lets `for await` iterate over the result of the call. */
+export function iterable(call: Promise<unknown> & Partial<AsyncIterable<unknown>>): Promise<unknown> {
+  call[Symbol.asyncIterator] = itemsOfResult
+  return call
+}
+
+async function* itemsOfResult(this: Promise<unknown>): AsyncGenerator<unknown, unknown> {
+  return yield* itemsOf(await this)
+}
+
+/** @throws TypeError if a loop cannot iterate over the result of a function. */
+export function itemsOf(result: unknown): AsyncIterable<unknown, unknown> | Iterable<unknown, unknown> {
+  const items = Object(result) as object
+  if (Symbol.asyncIterator in items || Symbol.iterator in items) return items as Iterable<unknown, unknown>
+  throw new TypeError('The function is not a generator, and its result is not iterable.')
+}

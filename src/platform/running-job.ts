@@ -1,0 +1,129 @@
+/**
+ * A function while it runs for a caller elsewhere: its signal, and the items and progress that it sends before its
+ * result. Jobs, tasks of a pool, threads, processes and the simulator share this; only the way to the caller differs.
+ *
+ * Items are sent against credit, so a slow reader pauses the generator. Progress cannot wait for credit, since a
+ * synchronous function never sees an answer. It is limited by time instead, and the latest report always arrives.
+ */
+import { itemsOf } from '../base/generator-call.ts'
+import { type Signal, type SignalSource, signalSource } from '../base/signal.ts'
+import { isThenable } from '../base/thenable.ts'
+import type { Cancel } from './clock.ts'
+
+export type OutputKind = 'item' | 'progress'
+
+export interface JobOutput {
+  readonly clock: { now(): number; soon(run: () => void): void; after(delayMs: number, run: () => void): Cancel }
+  /** Sends at once, since the function may not return to the event loop. Throws if the value cannot be sent. */
+  send(kind: OutputKind, value: unknown): void
+  /** The generator waits for its reader. */
+  onPause?(): void
+}
+
+/** Time that a function has to finish after its caller has given up. Its thread is ended after that. */
+export const overtimeMs = 1_000
+/** Items that are sent before the reader has taken any. */
+const itemsAheadMax = 32
+/** A burst of this many progress reports is sent whole; after that, one in each interval. */
+export const reportsInBurstMax = 128
+const reportIntervalMs = 10
+/** After this long, a generator returns to the event loop, so that other jobs run and a cancellation arrives. */
+const turnMsMax = 5
+
+export class RunningJob {
+  /** Set if `stream` failed because an item could not be sent, and not because the generator threw. */
+  hasUnsendableItem = false
+  #output: JobOutput | undefined
+  #source: SignalSource | undefined
+  #isCancelled = false
+  #credit = itemsAheadMax
+  #resume: (() => void) | undefined
+  /** When the reports sent so far would have been due, at one in each interval. */
+  #reportsDueMs: number | undefined
+  #heldReport: { value: unknown; readonly cancel: Cancel } | undefined
+
+  /** @param output - left out if the caller wants only the result. */
+  constructor(output?: JobOutput) {
+    this.#output = output
+  }
+
+  /** Created on first use, since most jobs never ask for it. */
+  get signal(): Signal {
+    this.#source ??= signalSource()
+    if (this.#isCancelled) this.#source.abort()
+    return this.#source.signal
+  }
+
+  cancel(): void {
+    this.#isCancelled = true
+    this.#output = undefined
+    this.#source?.abort()
+    this.#resume?.()
+  }
+
+  /** Call this when the reader has taken an item. */
+  grant(): void {
+    this.#credit++
+    this.#resume?.()
+  }
+
+  /** Sends the items of a function's result, and returns what the generator returns. Closes it if it ends early. */
+  async stream(result: unknown): Promise<unknown> {
+    let returned: unknown
+    const items = async function* (): AsyncGenerator {
+      returned = yield* itemsOf(isThenable(result) ? await result : result)
+    }
+    const output = this.#output
+    if (output === undefined) return undefined
+    let turnStartMs = output.clock.now()
+    for await (const item of items()) {
+      this.hasUnsendableItem = true
+      this.#output?.send('item', item)
+      this.hasUnsendableItem = false
+      if (--this.#credit === 0 && !this.#isCancelled) {
+        output.onPause?.()
+        await new Promise<void>((resolve) => (this.#resume = resolve))
+      } else if (output.clock.now() - turnStartMs > turnMsMax) {
+        await new Promise<void>((resolve) => output.clock.soon(resolve))
+        turnStartMs = output.clock.now()
+      }
+      if (this.#isCancelled) break
+    }
+    return returned
+  }
+
+  report(value: unknown): void {
+    if (this.#output === undefined) return
+    const { clock } = this.#output
+    const nowMs = clock.now()
+    const dueMs = Math.max(nowMs, this.#reportsDueMs ?? nowMs)
+    if (dueMs - nowMs < reportsInBurstMax * reportIntervalMs) {
+      this.#reportsDueMs = dueMs + reportIntervalMs
+      this.#takeHeldReport()
+      this.#output.send('progress', value)
+    } else if (this.#heldReport !== undefined) this.#heldReport.value = value
+    else this.#heldReport = { value, cancel: clock.after(reportIntervalMs, () => this.#sendHeldReport()) }
+  }
+
+  /** Call this before the result is sent. Nothing is sent afterwards. */
+  finish(): void {
+    this.#sendHeldReport()
+    this.#output = undefined
+  }
+
+  #sendHeldReport(): void {
+    const held = this.#takeHeldReport()
+    try {
+      if (held !== undefined) this.#output?.send('progress', held.value)
+    } catch {
+      // The call that made the report has returned, so it is skipped like those before it.
+    }
+  }
+
+  #takeHeldReport(): { readonly value: unknown } | undefined {
+    const held = this.#heldReport
+    this.#heldReport = undefined
+    held?.cancel()
+    return held
+  }
+}
