@@ -162,7 +162,7 @@ function reasonOf(value: unknown): string {
   if (typeof value === 'bigint') return `it is a bigint of over ${bigintDigitsMax} hexadecimal digits`
   if (typeof value !== 'object' || value === null) return `it is a ${typeof value}`
   if (value instanceof Promise) return 'it is a promise; await it first'
-  if (/Generator]$/.test(Object.prototype.toString.call(value)))
+  if (Object.prototype.toString.call(value).endsWith('Generator]'))
     return 'it is a generator; only a function* streams its items'
   const prototype = Object.getPrototypeOf(value) as { readonly constructor?: { readonly name?: unknown } } | null
   return `it is an instance of ${String(prototype?.constructor?.name ?? 'a class')}`

@@ -3,8 +3,9 @@
  *
  * Every job gets an answer, whatever it returned or threw, and the answer always says correctly whether the function ran.
  */
-import { type CardumenError, isCardumenError } from '../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { asError, messageOf } from '../base/thrown.ts'
+import { isErrorCode } from '../base/error-codes.ts'
 import { encode } from '../base/codec.ts'
 import type { RunningJob } from './running-job.ts'
 import type { JobFailure, JobReply } from './workers.ts'
@@ -50,6 +51,17 @@ export function refusedAnswer({ code, message, cause }: CardumenError): Answer {
 }
 
 function failed(failure: JobFailure): Answer {
-  const reply: JobReply = [1, failure]
-  return { status: 'failed', reply: encode(reply) }
+  return { status: 'failed', reply: encodeFailure(failure) }
+}
+
+export function encodeFailure(failure: JobFailure): Uint8Array {
+  return encode([1, failure] satisfies JobReply)
+}
+
+/** The error for the job's caller. The failure comes from another member, so its fields are checked. */
+export function errorOfFailure(failure: JobFailure, subject: string, ranAt: string): CardumenError {
+  const code = isErrorCode(failure.code) ? failure.code : 'handler-failed'
+  const executed = failure.executed === 'no' || failure.executed === 'yes' ? failure.executed : 'unknown'
+  const details = failure.error instanceof Error ? { cause: failure.error } : {}
+  return new CardumenError(code, `${subject} at ${ranAt}: ${String(failure.message)}`, { executed, ...details })
 }

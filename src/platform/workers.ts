@@ -13,7 +13,7 @@ import type { OutputKind } from './running-job.ts'
 export const jobsPerWorkerMax = 64
 
 export interface Workers {
-  /** Starts a thread; `events.onReady` is called once it runs. Jobs may be submitted immediately. */
+  /** Starts a thread. Jobs may be submitted immediately. */
   start(options: WorkerOptions, events: WorkerEvents): JobWorker
 }
 
@@ -91,7 +91,6 @@ export type JobStatus = 'ok' | 'failed' | 'abandoned' | 'withdrawn' | 'outdated'
 export type WorkerExit = 'exited' | 'out-of-memory' | 'terminated' | 'failed'
 
 export interface WorkerEvents {
-  onReady(): void
   /** `reply` is an encoded `JobReply`. */
   onResult(id: number, status: JobStatus, reply: Uint8Array): void
   /** `value` is encoded. All output of a job comes before its result. */

@@ -26,13 +26,12 @@ import { toUtf8 } from '../base/text.ts'
 import { isThenable } from '../base/thenable.ts'
 import { isGeneratorFunction } from '../base/generator-call.ts'
 import { decode, encode } from '../base/codec.ts'
-import { packParcels, parcel, unpackParcels } from '../base/parcels.ts'
+import { parcel, unpackParcels } from '../base/parcels.ts'
 import type { Parcel } from '../base/parcels.ts'
 import { currentJob, jobClock } from './current-job.ts'
-import { begin } from './job-claims.ts'
 import { LoadedCode } from './loaded-code.ts'
 import { type ProgramFunction, ProgramModule } from './program-module.ts'
-import { arenaKey, fromWorker, toWorker, transferBytesMin } from './worker-messages.ts'
+import { arenaKey, begin, fromWorker, postParcels, toWorker } from './worker-messages.ts'
 import type { WorkerStart } from './worker-messages.ts'
 
 /** After this long without sending, results are sent before the next job starts. */
@@ -70,7 +69,6 @@ let flushedMs = 0
 setEnvironmentData(arenaKey, undefined)
 owner.on('message', onMessage)
 process.once('exit', flush)
-owner.postMessage(packParcels([]))
 
 function onMessage(message: Uint8Array): void {
   for (const one of unpackParcels(message)) {
@@ -229,8 +227,5 @@ function send(one: Parcel): void {
 function flush(): void {
   flushedMs = performance.now()
   isFlushDue = false
-  if (answers.length === 0) return
-  const bytes = packParcels(answers)
-  answers.length = 0
-  owner.postMessage(bytes, bytes.length < transferBytesMin ? [] : [bytes.buffer])
+  if (answers.length > 0) postParcels(owner, answers)
 }

@@ -3,19 +3,18 @@
  *
  * All jobs submitted in one turn of the event loop are sent as one message, and so are all results of one turn of a
  * worker: the cost between threads is per message, not per job. Each unfinished job has a slot. The slot number
- * identifies the job in messages, and the slot's word in shared memory says who owns the job (`job-claims.ts`).
+ * identifies the job in messages, and the slot's word in shared memory says who owns the job (`worker-messages.ts`).
  */
 import { jobsPerWorkerMax } from '../platform/workers.ts'
 import type { Job, JobStatus, JobWorker, WorkerEvents, WorkerOptions, Workers } from '../platform/workers.ts'
 import { assert } from '../base/assert.ts'
 import { fromUtf8 } from '../base/text.ts'
-import { packParcels, parcel, unpackParcels } from '../base/parcels.ts'
+import { parcel, unpackParcels } from '../base/parcels.ts'
 import type { Parcel } from '../base/parcels.ts'
-import { newJobClaims, offer, withdraw } from './job-claims.ts'
 import { outsideRequests } from './outside-requests.ts'
 import { ProgramWorker, type WorkerEnd } from './program-worker.ts'
 import { siblingModule } from './sibling-module.ts'
-import { fromWorker, toWorker, transferBytesMin } from './worker-messages.ts'
+import { fromWorker, newJobClaims, offer, postParcels, toWorker, withdraw } from './worker-messages.ts'
 import type { WorkerStart } from './worker-messages.ts'
 
 export const workerThreads: Workers = {
@@ -33,7 +32,6 @@ class WorkerThread implements JobWorker {
   readonly #events: WorkerEvents
   readonly #worker: ProgramWorker
   readonly #name: string
-  #isReady = false
 
   constructor(options: WorkerOptions, events: WorkerEvents) {
     this.#events = events
@@ -75,20 +73,10 @@ class WorkerThread implements JobWorker {
   }
 
   #send(one: Parcel): void {
-    if (this.#outgoing.push(one) === 1) setImmediate(() => this.#flush())
-  }
-
-  #flush(): void {
-    const bytes = packParcels(this.#outgoing)
-    this.#outgoing.length = 0
-    this.#worker.worker.postMessage(bytes, bytes.length < transferBytesMin ? [] : [bytes.buffer])
+    if (this.#outgoing.push(one) === 1) setImmediate(() => postParcels(this.#worker.worker, this.#outgoing))
   }
 
   #onMessage(message: Uint8Array): void {
-    if (!this.#isReady) {
-      this.#isReady = true
-      this.#events.onReady()
-    }
     for (const one of unpackParcels(message)) this.#onParcel(one)
   }
 

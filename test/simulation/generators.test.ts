@@ -13,11 +13,18 @@ const counting: ModuleFactory = ({ progressReporter }) => ({
 
 it('a simulated job streams its items and progress in order', async () => {
   await simulate(
-    { members: 2, seeds: 5, modules: { 'count.ts': counting }, program: async (system) => void (await system.offerRun()) },
+    {
+      members: 2,
+      seeds: 5,
+      modules: { 'count.ts': counting },
+      program: async (system) => void (await system.offerRun()),
+    },
     async (world) => {
       const seen: unknown[] = []
       await world.on('m1', async (system) => {
-        const { count } = system.import<{ count(this: void, end: number): Generator<number> }>('file:///count.ts', { on: 'm2' })
+        const { count } = system.import<{ count(this: void, end: number): Generator<number> }>('file:///count.ts', {
+          on: 'm2',
+        })
         await system.sleep(100)
         for await (const item of count.with({ onProgress: (progress) => seen.push(progress) })(100)) seen.push(item)
       })

@@ -14,7 +14,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { packParcels, parcel, unpackParcels } from '../../base/parcels.ts'
 import type { Parcel } from '../../base/parcels.ts'
 import { jobLabel, jobsPerMessageMax, wantedByLabel } from './interface.ts'
-import { encodeFailure } from './job-pool.ts'
+import { encodeFailure } from '../../platform/job-replies.ts'
 import type { JobPool, PoolJob } from './job-pool.ts'
 
 /** What both operations need. */

@@ -9,8 +9,8 @@
  */
 import type { Cancel, Clock } from '../../platform/clock.ts'
 import { type OutputKind, overtimeMs } from '../../platform/running-job.ts'
-import type { JobFailure, JobReply, JobStatus, WantedOutput, WorkerExit, Workers } from '../../platform/workers.ts'
-import { encode } from '../../base/codec.ts'
+import type { JobStatus, WantedOutput, WorkerExit, Workers } from '../../platform/workers.ts'
+import { encodeFailure } from '../../platform/job-replies.ts'
 import { modulesListedMax } from './interface.ts'
 import { PoolThread } from './pool-thread.ts'
 
@@ -294,11 +294,6 @@ export class JobPool {
     const latest = [...stalled.jobs.values()].slice(Math.floor(stalled.jobs.size / 2))
     for (const job of latest) if (stalled.takeBack(job)) this.#give(free, job)
   }
-}
-
-export function encodeFailure(failure: JobFailure): Uint8Array {
-  const reply: JobReply = [1, failure]
-  return encode(reply)
 }
 
 function exitText(reason: WorkerExit, options: PoolOptions): string {

@@ -1,5 +1,7 @@
 /**
  * One thread of a pool, with its unanswered jobs.
+ *
+ * It counts withdrawn and cancelled jobs too, because they still take up room in the thread.
  */
 import { type Instant, instant } from '../../base/identifiers.ts'
 import { jobsPerWorkerMax } from '../../platform/workers.ts'
@@ -40,7 +42,6 @@ export class PoolThread {
 
   constructor(start: (events: WorkerEvents) => JobWorker, events: PoolThreadEvents) {
     this.worker = start({
-      onReady: () => undefined,
       onModule: (url) => events.onModule(url),
       onOutput: (id, kind, value) => {
         const job = this.jobs.get(id)

@@ -15,9 +15,8 @@ import type { CallOptions } from '../../kernel/service.ts'
 import { answerOf, showCallSite } from '../../base/call-site.ts'
 import { CardumenError, type Executed } from '../../base/cardumen-error.ts'
 import type { Address, Instant } from '../../base/identifiers.ts'
-import type { CallGroup } from './call-group.ts'
 import type { JobItems, OutgoingJob } from './job-channel.ts'
-import { errorOfFailure } from './job-outcome.ts'
+import { errorOfFailure } from '../../platform/job-replies.ts'
 import type { Worksite } from './worksites.ts'
 
 /** The most members that one call is sent to, not counting those that had no room. */
@@ -43,8 +42,8 @@ export interface CallPlan {
   readonly options: CallOptions
   readonly counts: readonly Interruptions[]
   readonly group?: CallGroup
-  readonly wanted: WantedOutput | undefined
-  readonly onProgress: ((progress: unknown) => void) | undefined
+  readonly wanted?: WantedOutput | undefined
+  readonly onProgress?: ((progress: unknown) => void) | undefined
 }
 
 export interface CallSites {
@@ -280,3 +279,29 @@ async function collected(items: AsyncIterable<unknown>): Promise<unknown[]> {
 }
 
 const interruptions: ReadonlySet<string> = new Set(['member-died', 'worker-exited', 'unreachable'])
+
+/**
+ * Calls that must all run the same version of their module, such as those of one `map`.
+ *
+ * Each thread reports with its first result which files it has loaded, with a digest of each. The digests differ if a
+ * file was edited between two threads' loading it.
+ */
+export class CallGroup {
+  readonly id: string
+  readonly #digests = new Map<string, string>()
+
+  /** @param id - unique among all callers. */
+  constructor(id: string) {
+    this.id = id
+  }
+
+  /** Returns the path of a file that an earlier thread had loaded in another version, if any. */
+  conflictWith(code: Readonly<Record<string, string>>): string | undefined {
+    for (const [path, digest] of Object.entries(code)) {
+      const known = this.#digests.get(path)
+      if (known !== undefined && known !== digest) return path
+      this.#digests.set(path, digest)
+    }
+    return undefined
+  }
+}

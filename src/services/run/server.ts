@@ -20,7 +20,7 @@ import { capabilitiesText, capabilitiesVariable, capabilitySet } from '../enviro
 import { jobLabel, Process, processesListedMax, Run, runName } from './interface.ts'
 import { JobBatch, runOne } from './job-messages.ts'
 import { JobPool } from './job-pool.ts'
-import { errorOfFailure } from './job-outcome.ts'
+import { errorOfFailure } from '../../platform/job-replies.ts'
 import { ProgramTable } from './program-table.ts'
 import type { RunningProgram } from './running-program.ts'
 

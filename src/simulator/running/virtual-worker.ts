@@ -116,7 +116,6 @@ export class VirtualWorker implements JobWorker {
 
   #onStarted(): void {
     this.#isReady = true
-    this.#events.onReady()
     this.#takeTurn()
   }
 

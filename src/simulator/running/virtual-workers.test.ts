@@ -47,7 +47,6 @@ function newWorker(options: Partial<VirtualWorkersOptions> = {}) {
   const worker = workers.start(
     { name: 'thread', memoryMegabytesMax: 1 },
     {
-      onReady: () => undefined,
       onOutput: () => undefined,
       onModule: (module) => loaded.push(module),
       onExit: (reason, detail) => exits.push([reason, detail]),
@@ -89,7 +88,7 @@ describe('a virtual thread', () => {
     const counts: unknown[] = []
     for (const name of ['one', 'two']) {
       const events = {
-        onReady: () => undefined,
+        onOutput: () => undefined,
         onModule: () => undefined,
         onExit: () => undefined,
         onResult: (_: number, __: JobStatus, reply: Uint8Array) => counts.push(decode(reply)),

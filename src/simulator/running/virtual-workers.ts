@@ -59,7 +59,6 @@ export class VirtualWorkers implements Workers {
 
   start({ name }: WorkerOptions, events: WorkerEvents): JobWorker {
     const worker = new VirtualWorker(name, this.#options, {
-      onReady: () => events.onReady(),
       onResult: (id, status, reply) => events.onResult(id, status, reply),
       onOutput: (id, kind, value) => events.onOutput(id, kind, value),
       onModule: (url) => events.onModule(url),
