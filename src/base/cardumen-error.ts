@@ -14,7 +14,7 @@ export interface ErrorDetails {
   readonly executed?: Executed
   readonly cause?: unknown
   /** What to do next, in one sentence; the command line prints it. */
-  readonly hint?: string
+  readonly hint?: string | undefined
 }
 
 export class CardumenError extends Error {
@@ -34,4 +34,10 @@ export class CardumenError extends Error {
 
 export function isCardumenError(error: unknown, code?: ErrorCode): error is CardumenError {
   return isInstance(error, CardumenError) && (code === undefined || error.code === code)
+}
+
+/** A copy of the error with another message, or other details. */
+export function restated(error: CardumenError, changes: ErrorDetails & { readonly message?: string }): CardumenError {
+  const { code, message, executed, cause, hint } = error
+  return new CardumenError(code, changes.message ?? message, { executed, cause, hint, ...changes })
 }

@@ -1,48 +1,37 @@
 /**
- * The whole command line: its commands, and how each of them ends.
+ * The whole command line: its commands, their help, and how each of them ends.
  *
- * A command returns its exit code or throws. Command definitions load little; a command imports what it needs when it
- * runs, so that `--help` and mistyped words are answered quickly.
+ * Commander parses the words. Commands are plain definitions (`command.ts`), from which this file builds its objects.
  */
 import { readFileSync } from 'node:fs'
 import { findPackageJSON } from 'node:module'
 import process from 'node:process'
-import { Command, CommanderError } from 'commander'
-import type { CommandDefinition, CommandGroup, Operand } from './command.ts'
-import { addStandardOptions, examples } from './standard-options.ts'
+import { Argument, Command, CommanderError } from 'commander'
+import { type CommandDefinition, option, type StandardOptions } from './command.ts'
 import { auditCommand } from './commands/audit.ts'
-import { backupCommand } from './commands/backup.ts'
+import { backupCommand, restoreCommand } from './commands/backup.ts'
 import { callCommand } from './commands/call.ts'
 import { capCommand } from './commands/cap.ts'
 import { checkCommand } from './commands/check.ts'
-import { chmodCommand } from './commands/chmod.ts'
 import { completionCommand } from './commands/completion.ts'
+import { downCommand, upCommand } from './commands/daemons.ts'
 import { demoCommand } from './commands/demo.ts'
 import { doctorCommand } from './commands/doctor.ts'
-import { downCommand } from './commands/down.ts'
-import { enterCommand } from './commands/enter.ts'
 import { exploreCommand } from './commands/explore.ts'
-import { infoCommand } from './commands/info.ts'
-import { killCommand } from './commands/kill.ts'
 import { lsCommand } from './commands/ls.ts'
-import { mkdirCommand } from './commands/mkdir.ts'
-import { mvCommand } from './commands/mv.ts'
-import { paramsCommand } from './commands/params.ts'
-import { psCommand } from './commands/ps.ts'
-import { restoreCommand } from './commands/restore.ts'
-import { rmCommand } from './commands/rm.ts'
+import { chmodCommand, enterCommand, mkdirCommand, mvCommand, rmCommand } from './commands/names.ts'
+import { infoCommand, paramsCommand, touchCommand } from './commands/objects.ts'
+import { killCommand, psCommand } from './commands/programs.ts'
 import { runCommand } from './commands/run.ts'
 import { scheduleCommand } from './commands/schedule.ts'
 import { simulateCommand } from './commands/simulate.ts'
 import { statusCommand } from './commands/status.ts'
 import { tablesCommand } from './commands/tables.ts'
-import { touchCommand } from './commands/touch.ts'
 import { threadsCommand } from './commands/threads.ts'
 import { traceCommand } from './commands/trace.ts'
 import { treeCommand } from './commands/tree.ts'
-import { upCommand } from './commands/up.ts'
 import { exitCode, exitCodeOf } from './exit-code.ts'
-import { printFailure, printUsage } from './failure.ts'
+import { printError, printFailure } from './failure.ts'
 import { flushOutput, styled, styledError, watchOutput, withoutColour } from './terminal.ts'
 
 /** Runs one command and ends the process. */
@@ -76,22 +65,8 @@ export async function runToEnd(args: readonly string[]): Promise<number> {
   }
 }
 
-function commandLine(onEnd: (code: number) => void): Command {
-  const program = configured(new Command('cardumen'))
-  addStandardOptions(program)
-    .description('Your machines as one TypeScript program.')
-    .version(packageVersion(), '-V, --version', 'print the version')
-    .helpOption('-h, --help', 'print this help')
-    .helpCommand('help [command]', 'print the help of a command')
-    .enablePositionalOptions()
-    .addHelpText('after', help)
-    .addHelpText('beforeAll', ({ command }) => refuseUnknown(program, command))
-  for (const made of commands) program.addCommand(built(program, made(), onEnd))
-  return program
-}
-
 /** In the order of the help text. */
-const commands: readonly (() => CommandDefinition | CommandGroup)[] = [
+export const commands: readonly CommandDefinition[] = [
   upCommand,
   downCommand,
   statusCommand,
@@ -125,36 +100,65 @@ const commands: readonly (() => CommandDefinition | CommandGroup)[] = [
   completionCommand,
 ]
 
-function built(program: Command, definition: CommandDefinition | CommandGroup, onEnd: (code: number) => void): Command {
-  const { command } = definition
-  configured(addStandardOptions(command)).helpOption('-h, --help', 'print this help')
-  if ('parts' in definition) {
-    for (const part of definition.parts) command.addCommand(built(program, part, onEnd))
-    return command
-  }
-  command.action(async (...given: unknown[]) => {
-    // Commander passes the operands, the options and the command.
-    const operands = given.slice(0, -2) as Operand[]
-    onEnd(await definition.act({ ...program.opts(), ...command.parent?.opts(), ...command.opts() }, ...operands))
-  })
-  return command
+const programDefinition: CommandDefinition = {
+  name: 'cardumen',
+  summary: '',
+  description: 'Your machines as one TypeScript program.',
+  examples: [
+    ['cardumen up', 'start members on this machine'],
+    ['cardumen status', 'show the members and their state'],
+    ['cardumen run job.ts --depth 3', 'run a program on the most suitable member'],
+    ['cardumen down', 'stop the members'],
+  ],
+  exitCodes: '0 done, 1 failed, 2 wrong usage, 3 nothing is running; "run" ends with the code of its program.',
+  parts: commands,
 }
 
-const help = `${examples(
-  ['cardumen up', 'start members on this machine'],
-  ['cardumen status', 'show the members and their state'],
-  ['cardumen run job.ts --depth 3', 'run a program on the most suitable member'],
-  ['cardumen down', 'stop the members'],
-)}
+/** These may precede or follow the command: `cardumen --home X status` and `cardumen status --home X` are the same. */
+const standardOptions = [
+  option('--home <folder>', 'state folder (default: CARDUMEN_HOME, else .cardumen beside the nearest package.json)'),
+  option('--system <name>', 'name of the system in the state folder (default: main)'),
+  option('--no-color', 'print no colours; NO_COLOR does the same'),
+]
 
-Exit codes: 0 done, 1 failed, 2 wrong usage, 3 nothing is running; "run" ends with the code of its program.`
+function commandLine(onEnd: (code: number) => void): Command {
+  const program = new Command().enablePositionalOptions()
+  const build = (command: Command, definition: CommandDefinition): Command => {
+    const { name, summary, description, inputs = [], passesOptionsOn = false } = definition
+    configured(command).name(name).summary(summary).description(description).passThroughOptions(passesOptionsOn)
+    for (const input of [...inputs, ...standardOptions]) {
+      if (input instanceof Argument) command.addArgument(input)
+      else command.addOption(input)
+    }
+    command.helpOption('-h, --help', 'print this help').addHelpText('after', () => helpTextOf(definition))
+    if ('parts' in definition) {
+      for (const part of definition.parts) command.addCommand(build(new Command(), part))
+      return command.helpCommand('help [command]', 'print the help of a command')
+    }
+    return command.action(async () => {
+      const given = { ...program.opts(), ...command.parent?.opts(), ...command.opts() }
+      const options: StandardOptions = { ...given, command: program.args[0] ?? name, program }
+      onEnd((await definition.run(options as never, ...(command.processedArgs as never[]))) ?? exitCode.ok)
+    })
+  }
+  return build(program, programDefinition)
+    .version(packageVersion(), '-V, --version', 'print the version')
+    .addHelpText('beforeAll', ({ command }) => refuseUnknown(program, command))
+}
+
+function helpTextOf({ notes = [], examples, exitCodes }: CommandDefinition): string {
+  const width = Math.max(...examples.map(([line]) => line.length))
+  const lines = examples.map(([line, meaning]) => `  $ ${line.padEnd(width)}  ${meaning}`)
+  if (exitCodes !== undefined) lines.push(`\nExit codes: ${exitCodes}`)
+  return [...notes, '\nExamples:', ...lines].join('\n')
+}
 
 /** Makes Commander throw instead of ending the process, print errors in our format, and omit colours in a pipe. */
 function configured(command: Command): Command {
   return command
     .exitOverride()
     .configureOutput({
-      outputError: (text) => printUsage(firstLine(text), `${nameOf(command)} --help`),
+      outputError: (text) => printError('usage', firstLine(text), `${nameOf(command)} --help`),
       getOutHasColors: () => styled('bold', '') !== '',
       getErrHasColors: () => styledError('bold', '') !== '',
     })

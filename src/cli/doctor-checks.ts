@@ -10,16 +10,17 @@ import { availableParallelism, freemem, totalmem } from 'node:os'
 import { join as joinPath } from 'node:path'
 import process from 'node:process'
 import { setTimeout as delay } from 'node:timers/promises'
+import { isCardumenError } from '../base/cardumen-error.ts'
+import { messageOf } from '../base/thrown.ts'
 import { formatVersion } from '../engines/sqlite/schema.ts'
 import { openSqliteEngine } from '../engines/sqlite/sqlite-engine.ts'
-import { openSocketFolder } from '../node/socket-folder.ts'
-import { isCardumenError } from '../base/cardumen-error.ts'
 import { canRunMembers, isSqliteSound, nodeNeeded } from '../node-version.ts'
+import { openSocketFolder } from '../node/socket-folder.ts'
 import { networkFileSystem, stateFolderOf } from '../node/state-folder.ts'
-import type { StandardOptions } from './standard-options.ts'
+import type { StandardOptions } from './command.ts'
+import { nextStepOf } from './failure.ts'
 import { joinExisting } from './joined.ts'
 import { reportsOf } from './member-reports.ts'
-import { nextStepOf } from './next-step.ts'
 import { counted, size } from './units.ts'
 
 export interface Finding {
@@ -27,7 +28,7 @@ export interface Finding {
   readonly result: 'ok' | 'warn' | 'fail'
   readonly detail: string
   /** How to fix it. */
-  readonly next?: string
+  readonly next?: string | undefined
 }
 
 type Result = Omit<Finding, 'check'>
@@ -65,14 +66,8 @@ async function* checked(check: string, look: () => Result | Promise<Result>): As
   try {
     yield { check, ...(await look()) }
   } catch (error) {
-    const detail = error instanceof Error ? error.message : String(error)
-    const next = isCardumenError(error) ? nextStepOf(error) : undefined
-    yield {
-      check,
-      result: 'fail',
-      detail: isCardumenError(error) ? `[${error.code}] ${detail}` : detail,
-      ...(next !== undefined && { next }),
-    }
+    if (!isCardumenError(error)) yield { check, result: 'fail', detail: messageOf(error) }
+    else yield { check, result: 'fail', detail: `[${error.code}] ${error.message}`, next: nextStepOf(error) }
   }
 }
 
@@ -80,28 +75,28 @@ function ok(detail: string): Result {
   return { result: 'ok', detail }
 }
 
+function warn(detail: string, next: string): Result {
+  return { result: 'warn', detail, next }
+}
+
 function nodeVersion(): Result {
   const { node, sqlite = 'unknown' } = process.versions
   const detail = `${node}, with SQLite ${sqlite}`
   if (!canRunMembers(node)) return { result: 'fail', detail, next: `Install ${nodeNeeded}.` }
   if (isSqliteSound(sqlite)) return ok(detail)
-  return { result: 'warn', detail, next: 'This SQLite can damage the state file: use Node from https://nodejs.org.' }
+  return warn(detail, 'This SQLite can damage the state file: use Node from https://nodejs.org.')
 }
 
 function cores(): Result {
   const count = availableParallelism()
   if (count > 1) return ok(String(count))
-  return { result: 'warn', detail: 'only one', next: 'Jobs will take turns; more members will not make them faster.' }
+  return warn('only one', 'Jobs will take turns; more members will not make them faster.')
 }
 
 function memory(): Result {
   const detail = `${size(freemem())} free of ${size(totalmem())}`
   if (freemem() >= memoryBytesPerMember * availableParallelism()) return ok(detail)
-  return {
-    result: 'warn',
-    detail,
-    next: `Each member needs about ${size(memoryBytesPerMember)}; start fewer with "up --members".`,
-  }
+  return warn(detail, `Each member needs about ${size(memoryBytesPerMember)}; start fewer with "up --members".`)
 }
 
 /** Leases use the monotonic clock; logs and traces use the wall clock. */
@@ -110,11 +105,10 @@ async function clock(): Promise<Result> {
   await delay(clockWatchMs)
   const driftMs = Math.abs(Date.now() - performance.now() - before)
   if (driftMs <= clockDriftMsMax) return ok(`steady; the time is ${new Date().toISOString()}`)
-  return {
-    result: 'warn',
-    detail: `jumped by ${driftMs.toFixed(1)} ms within ${clockWatchMs} ms`,
-    next: 'Leases are not affected, but times in logs and traces are: check the time service.',
-  }
+  return warn(
+    `jumped by ${driftMs.toFixed(1)} ms within ${clockWatchMs} ms`,
+    'Leases are not affected, but times in logs and traces are: check the time service.',
+  )
 }
 
 function stateFolder(folder: string): Result {
@@ -124,16 +118,12 @@ function stateFolder(folder: string): Result {
     const network = networkFileSystem(statfsSync(folder).type)
     if (network !== undefined) {
       const next = 'The state may be damaged there: choose a folder on a local disk with --home or CARDUMEN_HOME.'
-      return { result: 'warn', detail: `${folder} is on a network file system (${network})`, next }
+      return warn(`${folder} is on a network file system (${network})`, next)
     }
     return ok(isNew ? `${folder} can be created` : folder)
   } catch (error) {
     const next = 'Choose another folder with --home or CARDUMEN_HOME.'
-    return {
-      result: 'fail',
-      detail: `${folder} cannot be written: ${error instanceof Error ? error.message : String(error)}`,
-      next,
-    }
+    return { result: 'fail', detail: `${folder} cannot be written: ${messageOf(error)}`, next }
   }
 }
 
@@ -141,11 +131,7 @@ function disk(folder: string): Result {
   const { bavail, bsize } = statfsSync(folder)
   const free = bavail * bsize
   if (free >= freeDiskBytesMin) return ok(`${size(free)} free`)
-  return {
-    result: 'warn',
-    detail: `only ${size(free)} free`,
-    next: 'Free some space; writes are refused on a full disk.',
-  }
+  return warn(`only ${size(free)} free`, 'Free some space; writes are refused on a full disk.')
 }
 
 async function engine(folder: string): Promise<Result> {
@@ -161,21 +147,17 @@ async function engine(folder: string): Promise<Result> {
   const medianMs = timesMs.toSorted((left, right) => left - right)[commitsMeasured / 2] ?? 0
   const detail = `format ${formatVersion}, a synced commit takes ${medianMs.toFixed(1)} ms`
   if (medianMs <= commitMsMax) return ok(detail)
-  return {
-    result: 'warn',
-    detail,
-    next: 'The disk syncs slowly; put the state folder on a faster one with --home.',
-  }
+  return warn(detail, 'The disk syncs slowly; put the state folder on a faster one with --home.')
 }
 
 async function members(options: StandardOptions): Promise<Result> {
-  await using system = await joinExisting(options, 'doctor')
+  await using system = await joinExisting(options)
   const reports = await reportsOf(system)
   const silent = reports.filter((report) => report.state === 'unresponsive')
   const [first] = silent
   if (first === undefined) return ok(reports.length === 0 ? 'none' : `${counted(reports.length, 'member')}, all answer`)
   const detail = `no answer from ${silent.map(({ name, pid, detail: why }) => `${name} (pid ${pid}: ${why})`).join(', ')}`
-  return { result: 'warn', detail, next: `Resume it, or end it: cardumen kill ${first.name} --member --signal KILL` }
+  return warn(detail, `Resume it, or end it: cardumen kill ${first.name} --member --signal KILL`)
 }
 
 function logs(folder: string): Result {
@@ -187,11 +169,7 @@ function logs(folder: string): Result {
   )
   const detail = `${counted(files.length, 'file')}, ${size(bytes)}, in ${logFolder}`
   if (bytes <= logBytesMax) return ok(files.length === 0 ? 'none' : detail)
-  return {
-    result: 'warn',
-    detail,
-    next: `The logs are large. Delete them when nothing is running: rm ${joinPath(logFolder, '*')}`,
-  }
+  return warn(detail, `The logs are large. Delete them when nothing is running: rm ${joinPath(logFolder, '*')}`)
 }
 
 /** The first folder that `mkdir -p` would create. */

@@ -4,7 +4,7 @@
  * `run` exits with the code of its program instead, or with 128 plus the number of the signal that ended it, as in a shell.
  */
 import { constants } from 'node:os'
-import { type CardumenError, isCardumenError } from '../base/cardumen-error.ts'
+import { isCardumenError } from '../base/cardumen-error.ts'
 import type { ErrorCode } from '../base/error-codes.ts'
 
 export const exitCode = { ok: 0, failed: 1, usage: 2, nothingRunning: 3 } as const
@@ -15,13 +15,9 @@ const usageCodes: readonly ErrorCode[] = ['option-invalid', 'name-invalid', 'cap
 export function exitCodeOf(error: unknown): number {
   if (!isCardumenError(error)) return exitCode.failed
   if (error.code === 'system-absent') return exitCode.nothingRunning
-  return isUsage(error) ? exitCode.usage : exitCode.failed
+  return usageCodes.includes(error.code) ? exitCode.usage : exitCode.failed
 }
 
 export function signalExitCode(signal: string): number {
   return 128 + ((constants.signals as Readonly<Record<string, number>>)[signal] ?? 0)
-}
-
-function isUsage(error: CardumenError): boolean {
-  return usageCodes.includes(error.code)
 }

@@ -6,26 +6,30 @@
  */
 import type { MemberEntry } from '../kernel/membership.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
-import { hasState, stateFolderOf } from '../node/state-folder.ts'
-import { join } from '../node/join.ts'
+import { hasState, stateFolderOf, locationOf } from '../node/state-folder.ts'
 import type { System } from '../services/system.ts'
-import type { StandardOptions } from './standard-options.ts'
+import type { StandardOptions } from './command.ts'
 
 export const commandTag = 'command'
 
 /** @throws CardumenError `system-absent`, `state-unwritable`, and the errors of `join`. */
-export function joinExisting(options: StandardOptions, command: string): Promise<System> {
+export function joinExisting(options: StandardOptions): Promise<System> {
   const folder = stateFolderOf(options)
   if (!hasState(folder)) throw absent(folder)
-  return joinAs(options, command)
+  return joinAs(options)
 }
 
-export function joinAs({ home, system }: StandardOptions, command: string): Promise<System> {
-  return join({
-    ...(home !== undefined && { home }),
-    ...(system !== undefined && { system }),
-    tags: { [commandTag]: command },
-  })
+/** Also throws `system-absent` if this command is the only member. */
+export async function joinRunning(options: StandardOptions): Promise<System> {
+  const system = await joinExisting(options)
+  if (membersOf(system).length > 0) return system
+  await system.close()
+  throw absent(system.stateFolder)
+}
+
+export async function joinAs(options: StandardOptions): Promise<System> {
+  const { join } = await import('../node/join.ts')
+  return await join({ ...locationOf(options), tags: { [commandTag]: options.command } })
 }
 
 /** The members that are not commands, sorted by name: m2 before m10. */
@@ -33,7 +37,7 @@ export function membersOf(system: System): readonly MemberEntry[] {
   return system
     .members()
     .filter((entry) => entry.tags[commandTag] === undefined)
-    .toSorted((left, right) => compareNames(left.id, right.id))
+    .toSorted((left, right) => byName({ name: left.id }, { name: right.id }))
 }
 
 /** The service names in use, except those that only short-lived commands serve. */
@@ -43,15 +47,14 @@ export function namesOf(system: System): readonly string[] {
   return member.names().filter((name) => member.servers(name).some((server) => lasting.has(server.address)))
 }
 
-/** @throws CardumenError `system-absent` if this command is the only member. */
-export function refuseIfEmpty(system: System): void {
-  if (membersOf(system).length === 0) throw absent(system.stateFolder)
+export function byName(left: { readonly name: string }, right: { readonly name: string }): number {
+  return left.name.localeCompare(right.name, 'en', { numeric: true })
 }
 
-export function compareNames(left: string, right: string): number {
-  return left.localeCompare(right, 'en', { numeric: true })
+export function unknownMember(name: string | undefined): CardumenError {
+  return new CardumenError('name-unknown', `No member is named "${name}".`, { hint: '"cardumen status" lists them.' })
 }
 
-function absent(folder: string): CardumenError {
+export function absent(folder: string): CardumenError {
   return new CardumenError('system-absent', `Nothing is running in ${folder}.`)
 }

@@ -5,13 +5,13 @@
  * their lease: they still take memory, and `down` will end them.
  */
 import { readFileSync } from 'node:fs'
-import { type DaemonRecord, livenessOf, livingDaemons } from '../node/daemons/daemon-records.ts'
-import type { MemberEntry } from '../kernel/membership.ts'
-import type { RefusalCounts } from '../kernel/capabilities/refusals.ts'
 import { isCardumenError } from '../base/cardumen-error.ts'
+import type { RefusalCounts } from '../kernel/capabilities/refusals.ts'
+import type { MemberEntry } from '../kernel/membership.ts'
+import { type DaemonRecord, livenessOf, livingDaemons } from '../node/daemons/daemon-records.ts'
 import { MemberService, memberServiceName, type ProcessStatus } from '../services/member/interface.ts'
 import type { System } from '../services/system.ts'
-import { compareNames, membersOf } from './joined.ts'
+import { byName, membersOf } from './joined.ts'
 
 export interface MemberReport {
   readonly name: string
@@ -19,20 +19,20 @@ export interface MemberReport {
   readonly host: string
   readonly state: 'live' | 'unresponsive' | 'starting'
   /** Why it does not answer, if known. */
-  readonly detail: string | undefined
+  readonly detail?: string
   readonly isDaemon: boolean
-  readonly threads: number | undefined
+  readonly threads?: number | undefined
   readonly joinedMs: number
-  readonly upMs: number | undefined
-  readonly residentBytes: number | undefined
-  readonly cpuMs: number | undefined
+  readonly upMs?: number
+  readonly residentBytes?: number
+  readonly cpuMs?: number
   /** Percentage of one core since the earlier report, or since the process started. */
-  readonly cpuPercent: number | undefined
-  readonly callsInFlight: number | undefined
+  readonly cpuPercent?: number
+  readonly callsInFlight?: number
   /** Calls that it has refused so far, by reason and by peer. */
-  readonly refusals: RefusalCounts | undefined
+  readonly refusals?: RefusalCounts
   readonly services: readonly string[]
-  readonly nodeVersion: string | undefined
+  readonly nodeVersion?: string
 }
 
 const answerTimeoutMs = 1_500
@@ -46,21 +46,12 @@ export async function reportsOf(
   earlier: readonly MemberReport[] = [],
 ): Promise<readonly MemberReport[]> {
   const entries = membersOf(system)
-  const reports = await Promise.all(
-    entries.map((entry) =>
-      reportOf(
-        system,
-        entry,
-        earlier.find((report) => report.pid === entry.pid),
-      ),
-    ),
-  )
+  const before = new Map(earlier.map((report) => [report.pid, report]))
+  const reports = await Promise.all(entries.map((entry) => reportOf(system, entry, before.get(entry.pid))))
   // The lease of a stopped member may have ended while it was asked; then it has no report, but its process exists.
   const reported = entries.filter((_, index) => reports[index] !== undefined)
   const strays = livingDaemons(system.stateFolder).filter((record) => isStray(record, reported))
-  return [...reports.filter((report) => report !== undefined), ...strays.map(strayReport)].toSorted((left, right) =>
-    compareNames(left.name, right.name),
-  )
+  return [...reports.filter((report) => report !== undefined), ...strays.map(strayReport)].toSorted(byName)
 }
 
 /** A daemon that starts under a live member's name exits on its own, so it is not reported beside that member. */
@@ -96,7 +87,7 @@ function liveReport(entry: MemberEntry, status: ProcessStatus, earlier: MemberRe
   const elapsedMs = upMs - (earlier?.upMs ?? 0)
   return {
     ...factsOf(entry),
-    ...{ state: 'live', detail: undefined, upMs, residentBytes, cpuMs, callsInFlight, refusals, nodeVersion },
+    ...{ state: 'live', upMs, residentBytes, cpuMs, callsInFlight, refusals, nodeVersion },
     cpuPercent: elapsedMs > 0 ? Math.round((usedMs / elapsedMs) * 1_000) / 10 : 0,
     services: [...new Set(status.services)].filter((name) => !standingServices.includes(name)).toSorted(),
   }
@@ -106,28 +97,17 @@ function silentReport(entry: MemberEntry, error: unknown): MemberReport {
   const reason = isCardumenError(error) && error.code !== 'timed-out' ? `: ${error.code}` : ''
   const stopped = `stopped; resume it with "kill -CONT ${entry.pid}"`
   const detail = isStopped(entry.pid) ? stopped : `it does not answer${reason}`
-  return { ...unknown, ...factsOf(entry), state: 'unresponsive', detail }
+  return { ...factsOf(entry), services: [], state: 'unresponsive', detail }
 }
 
 function strayReport(record: DaemonRecord): MemberReport {
   const { name, pid, startedMs } = record
-  const facts = { ...unknown, name, pid, host: '', isDaemon: true, threads: undefined, joinedMs: startedMs }
+  const facts = { name, pid, host: '', isDaemon: true, services: [], joinedMs: startedMs }
   if (livenessOf(record) === 'stopped')
     return { ...facts, state: 'unresponsive', detail: 'stopped, and no longer a member' }
-  if (isStarting(record)) return { ...facts, state: 'starting', detail: undefined }
+  if (isStarting(record)) return { ...facts, state: 'starting' }
   return { ...facts, state: 'unresponsive', detail: 'its process runs, but it is not a member' }
 }
-
-const unknown = {
-  upMs: undefined,
-  residentBytes: undefined,
-  cpuMs: undefined,
-  cpuPercent: undefined,
-  callsInFlight: undefined,
-  refusals: undefined,
-  services: [],
-  nodeVersion: undefined,
-} as const
 
 function factsOf(
   entry: MemberEntry,

@@ -2,7 +2,7 @@
  * Directory paths on the command line. They must begin with "/", so that they cannot be confused with service names. The
  * directory itself decides which names are valid.
  */
-import { CardumenError } from '../base/cardumen-error.ts'
+import { usageError } from './failure.ts'
 
 export function isPath(text: string): boolean {
   return text.startsWith('/')
@@ -10,11 +10,7 @@ export function isPath(text: string): boolean {
 
 /** Removes a slash at the end. @throws CardumenError `option-invalid` if the path does not begin with a slash. */
 export function checkedPath(text: string): string {
-  if (!isPath(text)) {
-    throw new CardumenError('option-invalid', 'A directory path must begin with "/".', {
-      hint: '"cardumen ls /" lists the root.',
-    })
-  }
+  if (!isPath(text)) throw usageError('A directory path must begin with "/".', '"cardumen ls /" lists the root.')
   return text.replace(/\/+$/, '') || '/'
 }
 

@@ -5,6 +5,7 @@
  */
 import { allRights, type RightName, rightsOf, rightsText } from '../kernel/capabilities/rights.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
+import { usageError } from './failure.ts'
 
 /** In the order in which a directory stores them. */
 export const columnNames = ['owner', 'group', 'other', 'fourth'] as const
@@ -58,7 +59,8 @@ function bitsOf(word: string): number {
 }
 
 function noMasks(what: string): CardumenError {
-  return new CardumenError('option-invalid', `${what} Masks look like owner=all,group=read+group,other=`, {
-    hint: `The columns are ${columnNames.join(', ')}; rights are joined by "+".`,
-  })
+  return usageError(
+    `${what} Masks look like owner=all,group=read+group,other=`,
+    `The columns are ${columnNames.join(', ')}; rights are joined by "+".`,
+  )
 }

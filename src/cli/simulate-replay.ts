@@ -4,25 +4,28 @@
  */
 import { writeFileSync } from 'node:fs'
 import process from 'node:process'
-import type { TraceEvent } from '../platform/trace.ts'
+import { createInterface, type Interface } from 'node:readline/promises'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
+import { messageOf } from '../base/thrown.ts'
 import { replaySchedule } from '../lab/saved-schedule.ts'
+import { scenarioNamed } from '../lab/scenarios.ts'
+import { traced } from '../node/simulation/failed-run.ts'
+import { installGuards } from '../node/simulation/guards/guards.ts'
+import { findScenario, isScenarioFile, moduleOfTrace } from '../node/simulation/scenario-files.ts'
+import { nodeSurroundings } from '../node/simulation/surroundings.ts'
+import type { TraceEvent } from '../platform/trace.ts'
 import type { Report } from '../simulator/scenario.ts'
 import { planOf } from '../simulator/search/plans.ts'
+import { describeEvent } from '../simulator/traces/describe-event.ts'
 import { exportTrace } from '../simulator/traces/export-trace.ts'
 import { decodeTrace, type SavedTrace } from '../simulator/traces/saved-trace.ts'
 import type { RunHeader, ScheduleHeader, TraceHeader } from '../simulator/traces/trace-header.ts'
-import { traced } from '../node/simulation/failed-run.ts'
-import { scenarioNamed } from '../lab/scenarios.ts'
-import { findScenario, isScenarioFile, moduleOfTrace } from '../node/simulation/scenario-files.ts'
-import { nodeSurroundings } from '../node/simulation/surroundings.ts'
-import { installGuards } from '../node/simulation/guards/guards.ts'
 import type { SimulateCommandOptions } from './commands/simulate.ts'
 import { exitCode } from './exit-code.ts'
-import { Stepper } from './stepper.ts'
-import { readText } from './text-file.ts'
+import { usageError } from './failure.ts'
 import { note, print, styled } from './terminal.ts'
-import { virtualTimeText } from './totals-text.ts'
+import { readText } from './text-file.ts'
+import { virtualTimeText } from './units.ts'
 
 /** Roughly the longest text that fits in a string. */
 const traceBytesMax = 500_000_000
@@ -30,10 +33,7 @@ const traceBytesMax = 500_000_000
 /** @param word - the file with the scenario, if it cannot be found through the trace. */
 export async function replay(file: string, options: SimulateCommandOptions, word?: string): Promise<number> {
   if (word !== undefined && !isScenarioFile(word))
-    throw new CardumenError(
-      'option-invalid',
-      '--replay runs the scenario of its trace; omit the scenario, or give the file that contains it.',
-    )
+    throw usageError('--replay runs the scenario of its trace; omit the scenario, or give the file that contains it.')
   const saved = decodeTrace(await readText(file, traceBytesMax))
   if (options.export !== undefined) return exportSaved(saved, options)
   if (options.step === true) return stepThrough(saved)
@@ -54,7 +54,7 @@ function writeExport(file: string, text: string): void {
   try {
     writeFileSync(file, text)
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause)
+    const why = messageOf(cause)
     throw new CardumenError('state-unwritable', `${file} cannot be written: ${why}`, {
       cause,
       hint: 'Give --output another path.',
@@ -62,17 +62,33 @@ function writeExport(file: string, text: string): void {
   }
 }
 
-async function stepThrough(saved: SavedTrace): Promise<number> {
-  print(titleOf(saved.header))
-  const steps = saved.header?.kind === 'schedule' ? scheduleSteps(saved.header) : eventSteps(saved.events)
-  using stepper = new Stepper(process.stdin, process.stdout)
-  await stepper.run(steps, saved.events.length)
-  tellViolation(saved.header)
+/** At a terminal, asks how many steps to show. A pipe gets all of them. A step has any number of events. */
+async function stepThrough({ header, events }: SavedTrace): Promise<number> {
+  print(titleOf(header))
+  using lines = process.stdin.isTTY ? createInterface({ input: process.stdin, output: process.stdout }) : undefined
+  let left = 1
+  let shown = 0
+  for (const step of header?.kind === 'schedule' ? scheduleSteps(header) : events.values().map((event) => [event])) {
+    if (left === 0) left = lines === undefined ? Number.POSITIVE_INFINITY : await askSteps(lines, shown, events.length)
+    if (left === 0) break
+    for (const event of step) print(describeEvent(event))
+    shown += step.length
+    left--
+  }
+  const violation = header?.violation
+  if (violation !== undefined) print(`${styled('red', 'broken')}  ${violation.claim}: ${violation.text}`)
   return exitCode.ok
 }
 
-function* eventSteps(events: readonly TraceEvent[]): Generator<readonly TraceEvent[]> {
-  for (const event of events) yield [event]
+/** Returns how many steps to show next; 0 to stop. */
+async function askSteps(lines: Interface, shown: number, total: number): Promise<number> {
+  for (;;) {
+    const answer = (await lines.question(`${shown}/${total} Enter, a number, c or q: `)).trim()
+    if (answer === '') return 1
+    if (answer === 'q') return 0
+    if (answer === 'c') return Number.POSITIVE_INFINITY
+    if (/^\d{1,7}$/.test(answer) && Number(answer) > 0) return Number(answer)
+  }
 }
 
 /** Runs the machines again, step by step. */
@@ -135,11 +151,6 @@ function runSchedule(header: ScheduleHeader): number {
   print(`${titleOf(header)}: ${count} steps`)
   print(broken === undefined ? styled('green', 'holds') : `${styled('red', 'broken')}  ${broken}`)
   return broken === undefined ? exitCode.ok : exitCode.failed
-}
-
-function tellViolation(header: TraceHeader | undefined): void {
-  if (header?.violation === undefined) return
-  print(`${styled('red', 'broken')}  ${header.violation.claim}: ${header.violation.text}`)
 }
 
 function titleOf(header: TraceHeader | undefined): string {

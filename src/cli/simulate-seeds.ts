@@ -3,26 +3,27 @@
  *
  * `src/node/simulation/failed-run.ts` shrinks, saves and describes a failing run, as it does for `simulate` in a test.
  */
-import { CardumenError } from '../base/cardumen-error.ts'
 import { parseExactJson } from '../base/exact-json.ts'
+import { messageOf } from '../base/thrown.ts'
+import { scenarioNamed } from '../lab/scenarios.ts'
+import { commandWord, shellWord } from '../node/simulation/command-word.ts'
+import { reportFailedRun, saveTrace, traced } from '../node/simulation/failed-run.ts'
+import { installGuards } from '../node/simulation/guards/guards.ts'
+import { findScenario } from '../node/simulation/scenario-files.ts'
+import { nodeSurroundings } from '../node/simulation/surroundings.ts'
 import type { Fault } from '../simulator/faults/fault.ts'
 import type { Scenario, Surroundings } from '../simulator/scenario.ts'
 import { planOf, type PlanOptions } from '../simulator/search/plans.ts'
 import { type Failure, runSeeds, type Totals } from '../simulator/search/seeds.ts'
 import { trialsMaxDefault } from '../simulator/search/shrink.ts'
-import { commandWord, shellWord } from '../node/simulation/command-word.ts'
-import { saveTrace, reportFailedRun, traced } from '../node/simulation/failed-run.ts'
-import { installGuards } from '../node/simulation/guards/guards.ts'
-import { scenarioNamed } from '../lab/scenarios.ts'
-import { findScenario } from '../node/simulation/scenario-files.ts'
-import { nodeSurroundings } from '../node/simulation/surroundings.ts'
 import type { SimulateCommandOptions } from './commands/simulate.ts'
 import { exitCode } from './exit-code.ts'
+import { usageError } from './failure.ts'
 import { Interruption } from './interruption.ts'
 import { ProgressBar } from './progress-bar.ts'
 import { note, print, styled } from './terminal.ts'
 import { readText } from './text-file.ts'
-import { totalsText } from './totals-text.ts'
+import { counted, virtualTimeText } from './units.ts'
 
 /** More than enough for ten thousand faults, the most that a run accepts. */
 const scriptBytesMax = 16_777_216
@@ -33,17 +34,27 @@ export async function runScenario(word: string, options: SimulateCommandOptions)
   // Built-in scenarios are checked by lint instead, and run faster without guards.
   using guards = module === undefined ? undefined : installGuards()
   const surroundings = nodeSurroundings(guards)
-  const planned = await plannedBy(options)
+  const planned: PlanOptions = {
+    ...(options.members !== undefined && { members: options.members }),
+    ...(options.duration !== undefined && { durationMs: options.duration }),
+    faults: await faultsOf(options.faults),
+  }
   const idle = { asked: 0, checked: 0 }
-  const { totals, failure } = await search(
-    counting(scenario, idle),
-    options,
-    planned,
-    surroundings,
-    interruption.signal,
-  )
+  using bar = new ProgressBar(scenario.name, options.seeds)
+  const onSeed = ({ seeds }: Totals): boolean => {
+    bar.advanceTo(seeds)
+    return interruption.signal.aborted
+  }
+  const search = { first: options.seed, count: options.seeds, ...planned, onSeed }
+  const { totals, failure } = await runSeeds(counting(scenario, idle), search, surroundings)
+  bar.clear()
   if (failure !== undefined) return reportFailure(word, options, { scenario, module, failure, surroundings })
-  if (options.save !== undefined) await saveRun(options.save, scenario, module, options, planned, surroundings)
+  if (options.save !== undefined) {
+    const plan = planOf(scenario, options.seed, planned)
+    const { events, report } = await traced(scenario, plan, surroundings)
+    saveTrace(options.save, { scenario, plan, report, module }, events)
+    note(`The trace of seed ${options.seed} is in ${options.save}`)
+  }
   const { asked: unasked, checked: unchecked } = idle
   if (options.json === true)
     print(JSON.stringify({ scenario: scenario.name, holds: true, ...totals, unasked, unchecked }))
@@ -79,21 +90,6 @@ function tellHolds(name: string, totals: Totals, { asked, checked }: Idle): void
   if (checked > 0) note(`${runs(checked)} no claim was checked: use world.expect, world.check or a history.`)
 }
 
-async function search(
-  scenario: Scenario,
-  options: SimulateCommandOptions,
-  planned: PlanOptions,
-  surroundings: Surroundings,
-  signal: AbortSignal,
-): Promise<{ readonly totals: Totals; readonly failure: Failure | undefined }> {
-  using bar = new ProgressBar(scenario.name, options.seeds)
-  const onSeed = (totals: Totals): boolean => {
-    bar.advanceTo(totals.seeds)
-    return signal.aborted
-  }
-  return await runSeeds(scenario, { first: options.seed, count: options.seeds, ...planned, onSeed }, surroundings)
-}
-
 async function reportFailure(
   word: string,
   options: SimulateCommandOptions,
@@ -102,26 +98,17 @@ async function reportFailure(
   using bar = new ProgressBar('shrinking', trialsMaxDefault)
   const told = await reportFailedRun({
     ...found,
-    ...{ isShrunk: options.shrink, traceFile: options.save },
+    isShrunk: options.shrink,
+    traceFile: options.save,
     seedCommand: seedCommand(word, found.failure.plan.seed, options),
     replayCommand: (traceFile) => `${commandWord} simulate --replay ${traceFile}`,
     onTrial: (trials) => bar.advanceTo(trials),
   })
   bar.clear()
   if (options.json === true) {
-    const { scenario, failure } = found
+    const { seed } = found.failure.plan
     const { plan, report, traceFile, again: replay } = told
-    print(
-      JSON.stringify({
-        scenario: scenario.name,
-        holds: false,
-        seed: failure.plan.seed,
-        plan,
-        report,
-        traceFile,
-        replay,
-      }),
-    )
+    print(JSON.stringify({ scenario: found.scenario.name, holds: false, seed, plan, report, traceFile, replay }))
   } else {
     print(told.text)
     if (told.traceFile !== undefined) note(`The trace is in ${told.traceFile}`)
@@ -138,28 +125,6 @@ function seedCommand(word: string, seed: number, options: SimulateCommandOptions
   return parts.join(' ')
 }
 
-async function saveRun(
-  file: string,
-  scenario: Scenario,
-  module: string | undefined,
-  options: SimulateCommandOptions,
-  planned: PlanOptions,
-  surroundings: Surroundings,
-): Promise<void> {
-  const plan = planOf(scenario, options.seed, planned)
-  const { events, report } = await traced(scenario, plan, surroundings)
-  saveTrace(file, { scenario, plan, report, module }, events)
-  note(`The trace of seed ${options.seed} is in ${file}`)
-}
-
-async function plannedBy(options: SimulateCommandOptions): Promise<PlanOptions> {
-  return {
-    ...(options.members !== undefined && { members: options.members }),
-    ...(options.duration !== undefined && { durationMs: options.duration }),
-    faults: await faultsOf(options.faults),
-  }
-}
-
 async function faultsOf(word: string): Promise<'swarm' | 'none' | Iterable<Fault>> {
   if (word === 'swarm' || word === 'none') return word
   const text = await readText(word, scriptBytesMax)
@@ -168,7 +133,17 @@ async function faultsOf(word: string): Promise<'swarm' | 'none' | Iterable<Fault
     if (Array.isArray(script)) return script as Fault[]
     throw new TypeError('it is not a list')
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause)
-    throw new CardumenError('option-invalid', `The fault script ${word} cannot be read: ${why}`, { cause })
+    throw usageError(`The fault script ${word} cannot be read: ${messageOf(cause)}`, undefined, cause)
   }
+}
+
+function totalsText(totals: Totals): string {
+  const faults = Object.values(totals.faults).reduce((sum, count) => sum + count, 0)
+  return [
+    counted(totals.seeds, 'seed'),
+    virtualTimeText(totals.virtualMs),
+    `${totals.events.toLocaleString('en')} events`,
+    counted(faults, 'fault'),
+    `${totals.checked.toLocaleString('en')} checks`,
+  ].join(', ')
 }

@@ -115,3 +115,9 @@ export function wrapped(text: string, width: number, indentation: string): strin
   }
   return lines.join(`\n${indentation}`)
 }
+
+/** For a list of built-in scenarios or models. */
+export const catalogueColumns: readonly Column<{ readonly name: string; readonly about: string }>[] = [
+  { title: '', isWhole: true, cell: ({ name }) => styled('bold', name) },
+  { title: '', isProse: true, cell: ({ about }) => about },
+]

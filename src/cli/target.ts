@@ -11,11 +11,10 @@ import { CardumenError } from '../base/cardumen-error.ts'
 import { isName } from '../base/name.ts'
 import type { System } from '../services/system.ts'
 import { checkedPath, isPath } from './path-text.ts'
-import type { StandardOptions } from './standard-options.ts'
+import { type StandardOptions, argument } from './command.ts'
 import { readText } from './text-file.ts'
-
-/** The argument of `system.open`: a path, a name, or a capability. */
-type Target = string | Capability
+import { joinExisting } from './joined.ts'
+import { usageError } from './failure.ts'
 
 /** Limit for stdin, which only has to contain a few texts. */
 const inputBytesMax = 64 * 1_024
@@ -24,21 +23,12 @@ const inputBytesMax = 64 * 1_024
  * For `system.open` and `system.standard`, which resolve paths and names themselves, and can switch to another replica.
  * @throws CardumenError `capability-invalid`, `option-invalid`.
  */
-export async function clientTargetOf(system: System, text: string): Promise<Target> {
+export async function clientTargetOf(system: System, text: string): Promise<string | Capability> {
   if (isPath(text)) return checkedPath(text) === '/' ? system.directory.capability : checkedPath(text)
   if (!isSecret(text)) return checkedName(text)
   const [capability, ...others] = await secretsOf(text)
-  if (capability === undefined || others.length > 0)
-    throw new CardumenError('option-invalid', 'Give exactly one capability.')
+  if (capability === undefined || others.length > 0) throw usageError('Give exactly one capability.')
   return capability
-}
-
-/**
- * Returns one capability: for a name, that of its first server; for a path, the first one of its row.
- * @throws CardumenError as `clientTargetOf`, and the errors of the look-up.
- */
-export async function capabilityOf(system: System, text: string): Promise<Capability> {
-  return firstOf(await capabilitiesOf(system, text))
 }
 
 /** Returns all capabilities: for a path, those of its row; for a name, one per server; for stdin, one per line. */
@@ -55,23 +45,13 @@ export async function capabilitiesOf(system: System, text: string): Promise<read
  * Returns all capabilities, for a command that does nothing else with the system. It joins a system only for a path or a
  * name, since the text of a capability is enough by itself.
  */
-export async function heldCapabilities(
-  options: StandardOptions,
-  command: string,
-  text: string,
-): Promise<readonly Capability[]> {
+export async function heldCapabilities(options: StandardOptions, text: string): Promise<readonly Capability[]> {
   if (isSecret(text)) return await secretsOf(text)
-  const { joinExisting } = await import('./joined.ts')
-  await using system = await joinExisting(options, command)
+  await using system = await joinExisting(options)
   return await capabilitiesOf(system, text)
 }
 
-/** Returns the first of them. @throws CardumenError as `capabilitiesOf`. */
-export async function heldCapability(options: StandardOptions, command: string, text: string): Promise<Capability> {
-  return firstOf(await heldCapabilities(options, command, text))
-}
-
-function firstOf([first]: readonly Capability[]): Capability {
+export function firstOf([first]: readonly Capability[]): Capability {
   if (first !== undefined) return first
   throw new CardumenError('name-unknown', 'There is no capability under this name.')
 }
@@ -108,3 +88,10 @@ function checkedName(text: string): string {
     { hint: 'See TARGET in the help of the command.' },
   )
 }
+
+export const targetArgument = argument('<target>', 'path, name or capability')
+export const targetHelp = `
+TARGET is a path (/services/mail), the name of a service (member.m1), or a capability:
+  cap:…     its text; other users can see it with "ps", so it is safer to use
+  env:NAME  the environment variable NAME, or
+  -         stdin`

@@ -9,7 +9,7 @@ import { createReadStream } from 'node:fs'
 import process from 'node:process'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { shellWord } from '../node/simulation/command-word.ts'
-import { systemErrorText } from './system-error.ts'
+import { systemErrorText, usageError } from './failure.ts'
 
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be'
 
@@ -35,7 +35,7 @@ export async function* textPieces(path: string, bytesMax = Number.POSITIVE_INFIN
   let sizeBytes = 0
   for await (const chunk of chunksOf(path)) {
     sizeBytes += chunk.length
-    if (sizeBytes > bytesMax) throw refused(`${nameOf(path)} is larger than ${bytesMax.toLocaleString('en')} bytes.`)
+    if (sizeBytes > bytesMax) throw usageError(`${nameOf(path)} is larger than ${bytesMax.toLocaleString('en')} bytes.`)
     yield decoder.decode(chunk)
   }
   yield decoder.end()
@@ -45,7 +45,7 @@ async function* chunksOf(path: string): AsyncGenerator<Buffer> {
   try {
     yield* (path === '-' ? process.stdin : createReadStream(path)) as AsyncIterable<Buffer>
   } catch (cause) {
-    throw refused(`${systemErrorText(cause, nameOf(path))}.`, undefined, cause)
+    throw usageError(`${systemErrorText(cause, nameOf(path))}.`, undefined, cause)
   }
 }
 
@@ -77,7 +77,7 @@ class PieceDecoder {
     const head = this.#rest.subarray(0, headBytes)
     const [encoding, markBytes] = markedEncoding(head) ?? [unmarkedEncoding(head), 0]
     if (encoding === undefined)
-      throw refused(`${nameOf(this.#path)} is not text: it contains zero bytes, as binary files do.`)
+      throw usageError(`${nameOf(this.#path)} is not text: it contains zero bytes, as binary files do.`)
     this.#rest = this.#rest.subarray(markBytes)
     return encoding
   }
@@ -94,14 +94,17 @@ class PieceDecoder {
   #refusal(block: Buffer): CardumenError {
     const name = nameOf(this.#path)
     if (this.#encoding !== 'utf-8')
-      return refused(`${name} is damaged: it begins as UTF-16, but does not continue as UTF-16.`)
+      return usageError(`${name} is damaged: it begins as UTF-16, but does not continue as UTF-16.`)
     let [start, end] = [0, 0]
     for (let line = this.#line; ; line++) {
       end = block.indexOf(newline, start) + 1 || block.length
       if (!isUtf8(block.subarray(start, end)) || end === block.length) {
         const likely = likelyEncoding(block.subarray(start))
         const what = likely === undefined ? 'an older encoding' : `probably ${likely}`
-        return refused(`${name} is not UTF-8: line ${line} is in another encoding, ${what}.`, this.#conversion(likely))
+        return usageError(
+          `${name} is not UTF-8: line ${line} is in another encoding, ${what}.`,
+          this.#conversion(likely),
+        )
       }
       start = end
     }
@@ -169,8 +172,4 @@ function likelyEncoding(bytes: Buffer): string | undefined {
 
 function nameOf(path: string): string {
   return path === '-' ? 'The standard input' : path
-}
-
-function refused(message: string, hint?: string, cause?: unknown): CardumenError {
-  return new CardumenError('option-invalid', message, { ...(hint !== undefined && { hint }), cause })
 }

@@ -34,3 +34,9 @@ export function size(bytes: number): string {
 export function counted(count: number, one: string, many = `${one}s`): string {
   return `${count} ${count === 1 ? one : many}`
 }
+
+export function virtualTimeText(virtualMs: number): string {
+  if (virtualMs < 60_000) return `${(virtualMs / 1_000).toFixed(1)} virtual seconds`
+  if (virtualMs < 3_600_000) return `${(virtualMs / 60_000).toFixed(1)} virtual minutes`
+  return `${(virtualMs / 3_600_000).toFixed(1)} virtual hours`
+}

@@ -12,7 +12,20 @@ import { checkName } from '../base/name.ts'
 
 export const defaultSystem = 'main'
 
-export function stateFolderOf(options: { readonly home?: string; readonly system?: string }): string {
+/** Selects a system on this machine. */
+export interface SystemLocation {
+  /** The state folder; default `CARDUMEN_HOME`, else `.cardumen/` beside the nearest package.json. */
+  readonly home?: string
+  /** The name of the system in the state folder; default `main`. */
+  readonly system?: string
+}
+
+/** Drops all other options. */
+export function locationOf({ home, system }: SystemLocation): SystemLocation {
+  return { ...(home !== undefined && { home }), ...(system !== undefined && { system }) }
+}
+
+export function stateFolderOf(options: SystemLocation): string {
   const system = options.system ?? defaultSystem
   checkName(system)
   return join(homeOf(options.home), system)

@@ -1,48 +1,39 @@
 /** `cardumen audit`: who entered, changed, revoked and destroyed what, and when; newest first. */
-import { Command } from 'commander'
 import type { AuditRecord } from '../../kernel/standard/audit.ts'
-import type { CommandDefinition } from '../command.ts'
-import { exitCode } from '../exit-code.ts'
-import { type StandardOptions, examples, wholeNumber } from '../standard-options.ts'
+import { type CommandDefinition, option, type StandardOptions, wholeNumber } from '../command.ts'
+import { joinExisting } from '../joined.ts'
 import { type Column, tableOf } from '../table.ts'
 import { note, print } from '../terminal.ts'
 
 interface Options extends StandardOptions {
-  readonly json?: boolean
   readonly limit: number
 }
 
 const limitDefault = 100
 const limitMax = 100_000
 
-export function auditCommand(): CommandDefinition<Options> {
-  const command = new Command('audit')
-    .summary('show who changed names and capabilities')
-    .description(
-      'Shows who entered, replaced, restricted, revoked and destroyed what, newest first.\nThe system keeps about the last 10,000 records.',
-    )
-    .option('-n, --limit <n>', 'how many records to show', wholeNumber(1, limitMax), limitDefault)
-    .option('--json', 'print JSON, one line per record')
-    .addHelpText(
-      'after',
-      examples(
-        ['cardumen audit', 'the last hundred records'],
-        ['cardumen audit --limit 10000 | grep revoked', 'everything that was revoked'],
-        [`cardumen audit --json | jq -r 'select(.user=="ada").name'`, 'what one user did'],
-      ),
-    )
-  return { command, act }
-}
-
-async function act(options: Options): Promise<number> {
-  const { joinExisting } = await import('../joined.ts')
-  await using system = await joinExisting(options, 'audit')
-  const records: AuditRecord[] = []
-  for await (const record of system.audit.read({ entriesMax: options.limit })) records.push(record)
-  if (options.json === true) for (const record of records) print(JSON.stringify(record))
-  else if (records.length === 0) note('There are no records yet.')
-  else print(tableOf(columns, records))
-  return exitCode.ok
+export const auditCommand: CommandDefinition = {
+  name: 'audit',
+  summary: 'show who changed names and capabilities',
+  description:
+    'Shows who entered, replaced, restricted, revoked and destroyed what, newest first.\nThe system keeps about the last 10,000 records.',
+  inputs: [
+    option('-n, --limit <n>', 'how many records to show', wholeNumber(1, limitMax), limitDefault),
+    option('--json', 'print JSON, one line per record'),
+  ],
+  examples: [
+    ['cardumen audit', 'the last hundred records'],
+    ['cardumen audit --limit 10000 | grep revoked', 'everything that was revoked'],
+    [`cardumen audit --json | jq -r 'select(.user=="ada").name'`, 'what one user did'],
+  ],
+  async run(options: Options) {
+    await using system = await joinExisting(options)
+    const records: AuditRecord[] = []
+    for await (const record of system.audit.read({ entriesMax: options.limit })) records.push(record)
+    if (options.json === true) for (const record of records) print(JSON.stringify(record))
+    else if (records.length === 0) note('There are no records yet.')
+    else print(tableOf(columns, records))
+  },
 }
 
 const columns: readonly Column<AuditRecord>[] = [

@@ -4,84 +4,66 @@
  * The checkers are in `src/simulator/checkers/`. This command reads the file in pieces, prints the verdict, and writes a
  * picture of a violation. It does not join a system.
  */
-import { Command, Option } from 'commander'
+import { writeFile } from 'node:fs/promises'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { exactJsonOf } from '../../base/exact-json.ts'
+import { messageOf } from '../../base/thrown.ts'
 import type { ConsistencyName } from '../../simulator/checkers/check-consistency.ts'
 import type { Model, ModelName } from '../../simulator/checkers/models/model.ts'
 import type { Operation } from '../../simulator/checkers/operation.ts'
 import type { Verdict } from '../../simulator/checkers/verdict.ts'
-import type { CommandDefinition, Operand } from '../command.ts'
+import { argument, type CommandDefinition, option, type StandardOptions } from '../command.ts'
 import { exitCode } from '../exit-code.ts'
-import { type StandardOptions, examples } from '../standard-options.ts'
+import { usageError } from '../failure.ts'
+import { ProgressBar } from '../progress-bar.ts'
 import { note, print, styled } from '../terminal.ts'
+import { textPieces } from '../text-file.ts'
 import { counted } from '../units.ts'
 
 interface Options extends StandardOptions {
   readonly model: ModelName
   readonly consistency: ConsistencyName
   readonly html?: string
-  readonly json?: boolean
 }
 
 const modelChoices: readonly ModelName[] = ['register', 'kv', 'queue', 'lock', 'fifo', 'counter']
 const consistencyChoices: readonly ConsistencyName[] = ['linearizable', 'sequential', 'causal', 'pram', 'eventual']
 
-export function checkCommand(): CommandDefinition<Options> {
-  const command = new Command('check')
-    .summary('check a recorded history against a model')
-    .description(
-      'Checks whether a model allows a history (one line of JSON per invocation and completion, as Jepsen’s tools write it).\nA violation is shown as its smallest part that is a violation by itself, as text and as an HTML picture.',
-    )
-    .argument('<file>', 'the history; - reads it from stdin')
-    .addOption(new Option('--model <name>', 'the kind of object').choices(modelChoices).makeOptionMandatory())
-    .addOption(
-      new Option('--consistency <name>', 'the promised consistency')
-        .choices(consistencyChoices)
-        .default('linearizable'),
-    )
-    .option('--html <file>', 'where to write the picture (default: beside the history, as <file>.violation.html)')
-    .option('--json', 'print the verdict as JSON')
-    .addHelpText(
-      'after',
-      `${examples(
-        ['cardumen check --model kv history.jsonl', 'is it linearizable?'],
-        ['cardumen check --model register --consistency causal -', 'read the history from stdin'],
-      )}\n\nExit codes: 0 it holds, 1 it is violated, 2 the history cannot be used, or no decision was reached.`,
-    )
-  return { command, act }
-}
-
-async function act(options: Options, file: Operand): Promise<number> {
-  const { modelNamed } = await import('../../simulator/checkers/models/model-named.ts')
-  const { checkConsistency } = await import('../../simulator/checkers/check-consistency.ts')
-  const { CardumenError } = await import('../../base/cardumen-error.ts')
-  const { exactJsonOf } = await import('../../base/exact-json.ts')
-  const path = String(file)
-  const model = modelNamed(options.model)
-  if (model === undefined) throw new CardumenError('option-invalid', `There is no model "${options.model}".`)
-  const history = await historyOf(path, model)
-  const verdict = await checked(options, history, (onProgress) =>
-    checkConsistency(options.consistency, history, model, { onProgress }),
-  )
-  const picture = await writePicture(verdict, options.html, path)
-  if (options.json === true) print(exactJsonOf(jsonOf(verdict, history, options, picture)))
-  else tell(verdict, history, options, picture)
-  return verdict.holds === true ? exitCode.ok : verdict.holds === false ? exitCode.failed : exitCode.usage
-}
-
-async function checked(
-  options: Options,
-  history: readonly Operation[],
-  check: (onProgress: (done: number) => void) => Verdict,
-): Promise<Verdict> {
-  const { ProgressBar } = await import('../progress-bar.ts')
-  using bar = new ProgressBar(`${options.consistency}?`, history.length)
-  return check((done) => bar.advanceTo(done))
+export const checkCommand: CommandDefinition = {
+  name: 'check',
+  summary: 'check a recorded history against a model',
+  description:
+    'Checks whether a model allows a history (one line of JSON per invocation and completion, as Jepsen’s tools write it).\nA violation is shown as its smallest part that is a violation by itself, as text and as an HTML picture.',
+  inputs: [
+    argument('<file>', 'the history; - reads it from stdin'),
+    option('--model <name>', 'the kind of object').choices(modelChoices).makeOptionMandatory(),
+    option('--consistency <name>', 'the promised consistency').choices(consistencyChoices).default('linearizable'),
+    option('--html <file>', 'where to write the picture (default: beside the history, as <file>.violation.html)'),
+    option('--json', 'print the verdict as JSON'),
+  ],
+  examples: [
+    ['cardumen check --model kv history.jsonl', 'is it linearizable?'],
+    ['cardumen check --model register --consistency causal -', 'read the history from stdin'],
+  ],
+  exitCodes: '0 it holds, 1 it is violated, 2 the history cannot be used, or no decision was reached.',
+  async run(options: Options, path: string) {
+    const { modelNamed } = await import('../../simulator/checkers/models/model-named.ts')
+    const { checkConsistency } = await import('../../simulator/checkers/check-consistency.ts')
+    const model = modelNamed(options.model)
+    if (model === undefined) throw usageError(`There is no model "${options.model}".`)
+    const history = await historyOf(path, model)
+    using bar = new ProgressBar(`${options.consistency}?`, history.length)
+    const verdict = checkConsistency(options.consistency, history, model, { onProgress: (done) => bar.advanceTo(done) })
+    bar.clear()
+    const picture = await writePicture(verdict, options.html, path)
+    if (options.json === true) print(exactJsonOf(jsonOf(verdict, history, options, picture)))
+    else tell(verdict, history, options, picture)
+    return verdict.holds === true ? exitCode.ok : verdict.holds === false ? exitCode.failed : exitCode.usage
+  },
 }
 
 async function historyOf(path: string, model: Model): Promise<readonly Operation[]> {
   const { HistoryReader } = await import('../../simulator/checkers/history.ts')
-  const { CardumenError } = await import('../../base/cardumen-error.ts')
-  const { textPieces } = await import('../text-file.ts')
   const reader = new HistoryReader(model)
   for await (const text of textPieces(path)) reader.addText(text)
   const history = reader.end()
@@ -97,12 +79,11 @@ async function writePicture(verdict: Verdict, asked: string | undefined, path: s
   const target = asked ?? (path === '-' ? undefined : `${path}.violation.html`)
   if (verdict.holds !== false || target === undefined) return undefined
   const { violationPicture } = await import('../../simulator/checkers/violation-picture.ts')
-  const { writeFile } = await import('node:fs/promises')
   try {
     await writeFile(target, violationPicture(verdict, path === '-' ? 'the input' : path))
     return target
   } catch (error) {
-    note(`The picture could not be written: ${error instanceof Error ? error.message : String(error)}`)
+    note(`The picture could not be written: ${messageOf(error)}`)
     return undefined
   }
 }

@@ -7,9 +7,7 @@ import { findPackageJSON } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
-import { Command } from 'commander'
-import type { CommandDefinition, Operand } from '../command.ts'
-import { examples, type StandardOptions, wholeNumber } from '../standard-options.ts'
+import { argument, type CommandDefinition, option, type StandardOptions, wholeNumber } from '../command.ts'
 
 interface Options extends StandardOptions {
   readonly query?: readonly string[]
@@ -22,35 +20,31 @@ const program = import.meta.url.endsWith('.ts')
   ? '../../../examples/index-files/main.ts'
   : '../../examples/index-files/main.js'
 
-export function demoCommand(): CommandDefinition<Options> {
-  const command = new Command('demo')
-    .summary('index your files on several members, and kill one')
-    .description(
-      'Indexes every text file under a folder on members that it starts, kills one of them half-way, and compares the index with that of a single process. It leaves nothing behind.',
-    )
-    .argument('[folder]', 'files to index (default: the installed packages)')
-    .option('--query <word>', 'show the files that contain the word most often; may be repeated', addWord)
-    .option('--members <number>', 'members to start', wholeNumber(2, 64), 4)
-    .option('--encoding <name>', 'encoding of files that are neither UTF-8 nor UTF-16, such as windows-1252')
-    .option('--quick', 'do not measure the speed-up')
-    .addHelpText(
-      'after',
-      examples(
-        ['cardumen demo', 'takes about ten seconds'],
-        ['cardumen demo ~/notes --query fish', 'index your files, and find "fish"'],
-      ),
-    )
-  return { command, act }
-}
-
-async function act({ query = [], members, encoding, quick }: Options, folder: Operand): Promise<number> {
-  const words = query.flatMap((word) => ['--query', word])
-  const list = [String(folder ?? installedPackages()), '--members', String(members), ...words]
-  process.argv = [process.argv0, fileURLToPath(new URL(program, import.meta.url)), ...list]
-  if (encoding !== undefined) process.argv.push('--encoding', encoding)
-  if (quick === true) process.argv.push('--quick')
-  await import(new URL(program, import.meta.url).href)
-  return Number(process.exitCode ?? 0)
+export const demoCommand: CommandDefinition = {
+  name: 'demo',
+  summary: 'index your files on several members, and kill one',
+  description:
+    'Indexes every text file under a folder on members that it starts, kills one of them half-way, and compares the index with that of a single process. It leaves nothing behind.',
+  inputs: [
+    argument('[folder]', 'files to index (default: the installed packages)'),
+    option('--query <word>', 'show the files that contain the word most often; may be repeated', addWord),
+    option('--members <number>', 'members to start', wholeNumber(2, 64), 4),
+    option('--encoding <name>', 'encoding of files that are neither UTF-8 nor UTF-16, such as windows-1252'),
+    option('--quick', 'do not measure the speed-up'),
+  ],
+  examples: [
+    ['cardumen demo', 'takes about ten seconds'],
+    ['cardumen demo ~/notes --query fish', 'index your files, and find "fish"'],
+  ],
+  async run({ query = [], members, encoding, quick }: Options, folder?: string) {
+    const words = query.flatMap((word) => ['--query', word])
+    const list = [folder ?? installedPackages(), '--members', String(members), ...words]
+    process.argv = [process.argv0, fileURLToPath(new URL(program, import.meta.url)), ...list]
+    if (encoding !== undefined) process.argv.push('--encoding', encoding)
+    if (quick === true) process.argv.push('--quick')
+    await import(new URL(program, import.meta.url).href)
+    return Number(process.exitCode ?? 0)
+  },
 }
 
 function addWord(word: string, words: readonly string[] = []): readonly string[] {

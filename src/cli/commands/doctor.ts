@@ -3,47 +3,35 @@
  *
  * The checks are in `doctor-checks.ts`. This command prints each result as soon as it is known, and fails if a check fails.
  */
-import { Command } from 'commander'
-import type { CommandDefinition } from '../command.ts'
-import { type StandardOptions, examples } from '../standard-options.ts'
+import { type CommandDefinition, jsonOption, type StandardOptions } from '../command.ts'
 import type { Finding } from '../doctor-checks.ts'
 import { exitCode } from '../exit-code.ts'
 import { wrapped } from '../table.ts'
 import { print, type Style, styled, terminalWidth } from '../terminal.ts'
 
-interface Options extends StandardOptions {
-  readonly json?: boolean
-}
-
 const indentation = '      '
 const styles: Readonly<Record<Finding['result'], Style>> = { ok: 'green', warn: 'yellow', fail: 'red' }
 
-export function doctorCommand(): CommandDefinition<Options> {
-  const command = new Command('doctor')
-    .summary('check this machine and the state folder')
-    .description(
-      'Checks Node, the state folder and its disk, sockets, members, logs, the clock, memory and cores.\nExits with 1 if a check fails; warnings do not count as failures.',
-    )
-    .option('--json', 'print JSON')
-    .addHelpText(
-      'after',
-      examples(
-        ['cardumen doctor', 'one line per check'],
-        ['cardumen doctor --home /mnt/fast/state', 'check another folder before you use it'],
-      ),
-    )
-  return { command, act }
-}
-
-async function act(options: Options): Promise<number> {
-  const { findings } = await import('../doctor-checks.ts')
-  const found: Finding[] = []
-  for await (const finding of findings(options)) {
-    found.push(finding)
-    if (options.json !== true) tell(finding)
-  }
-  if (options.json === true) print(JSON.stringify(found))
-  return found.some((finding) => finding.result === 'fail') ? exitCode.failed : exitCode.ok
+export const doctorCommand: CommandDefinition = {
+  name: 'doctor',
+  summary: 'check this machine and the state folder',
+  description:
+    'Checks Node, the state folder and its disk, sockets, members, logs, the clock, memory and cores.\nExits with 1 if a check fails; warnings do not count as failures.',
+  inputs: [jsonOption],
+  examples: [
+    ['cardumen doctor', 'one line per check'],
+    ['cardumen doctor --home /mnt/fast/state', 'check another folder before you use it'],
+  ],
+  async run(options: StandardOptions) {
+    const { findings } = await import('../doctor-checks.ts')
+    const found: Finding[] = []
+    for await (const finding of findings(options)) {
+      found.push(finding)
+      if (options.json !== true) tell(finding)
+    }
+    if (options.json === true) print(JSON.stringify(found))
+    return found.some((finding) => finding.result === 'fail') ? exitCode.failed : exitCode.ok
+  },
 }
 
 function tell({ check, result, detail, next }: Finding): void {

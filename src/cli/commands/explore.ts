@@ -5,15 +5,15 @@
  * of steps and as a diagram, and saved if a file is given.
  */
 import { writeFile } from 'node:fs/promises'
-import { performance } from 'node:perf_hooks'
 import process from 'node:process'
-import { Command } from 'commander'
-import type { Bounds, ExplorationResult } from '../../simulator/explorer/exploration.ts'
+import { messageOf } from '../../base/thrown.ts'
 import type { Settings } from '../../lab/saved-schedule.ts'
-import type { CommandDefinition, Operand } from '../command.ts'
+import type { Bounds, ExplorationResult } from '../../simulator/explorer/exploration.ts'
+import { argument, type CommandDefinition, jsonOption, option, type StandardOptions, wholeNumber } from '../command.ts'
 import { exitCode } from '../exit-code.ts'
-import { examples, type StandardOptions, wholeNumber } from '../standard-options.ts'
-import { type Column, tableOf } from '../table.ts'
+import { usageError } from '../failure.ts'
+import { ProgressBar } from '../progress-bar.ts'
+import { catalogueColumns, tableOf } from '../table.ts'
 import { note, print, styled } from '../terminal.ts'
 import { counted } from '../units.ts'
 
@@ -27,59 +27,55 @@ interface Options extends StandardOptions {
   readonly depth?: number
   readonly exact?: boolean
   readonly save?: string
-  readonly json?: boolean
 }
 
 const faultsMax = 100
 const statesMax = 50_000_000
 const diagramColumns = 120
+const faults = wholeNumber(0, faultsMax)
 
-export function exploreCommand(): CommandDefinition<Options> {
-  const faults = wholeNumber(0, faultsMax)
-  const command = new Command('explore')
-    .summary('search all possible runs of a protocol')
-    .description(
-      'Tries all orders of messages, timers, losses, duplicates and crashes within limits, and checks each state.\nPrints a shortest counterexample and exits with 1 if a claim is violated. Without MODEL, lists the models.',
-    )
-    .argument('[model]', 'name of the model')
-    .option('--members <number>', 'number of members', wholeNumber(1, faultsMax))
-    .option('--losses <number>', 'messages that may be lost', faults)
-    .option('--duplicates <number>', 'messages that may arrive twice', faults)
-    .option('--crashes <number>', 'members that may crash', faults)
-    .option('--timers <number>', 'timers that may fire', faults)
-    .option('--states <number>', 'stop after this many states', wholeNumber(1, statesMax))
-    .option('--depth <number>', 'search at most this many steps deep', wholeNumber(1, statesMax))
-    .option('--exact', 'compare whole states instead of 64-bit hashes')
-    .option('--save <file>', 'save a counterexample, for "cardumen simulate --replay"')
-    .option('--json', 'print JSON')
-    .addHelpText(
-      'after',
-      examples(
-        ['cardumen explore', 'list the models'],
-        ['cardumen explore token-ring --losses 2', 'allow one more loss than usual'],
-        ['cardumen explore broken-lock --save lock.jsonl', 'find a bug, and save the steps that lead to it'],
-      ),
-    )
-  return { command, act }
-}
-
-async function act(options: Options, name?: Operand): Promise<number> {
-  if (typeof name !== 'string') return await listModels(options)
-  const { builtInModel } = await import('../../lab/models/built-in-models.ts')
-  const { explore } = await import('../../simulator/explorer/explore.ts')
-  const { ProgressBar } = await import('../progress-bar.ts')
-  const builtIn = builtInModel(name)
-  const members = await checkedMembers(options, builtIn.members)
-  const bounds = boundsOf(builtIn.bounds, options)
-  using bar = new ProgressBar('exploring', bounds.statesMax)
-  const result = explore(builtIn.make(members, bounds), {
-    nowMs: () => performance.now(),
-    isExact: options.exact === true,
-    onProgress: (states, depth) => bar.advanceTo(states, `depth ${depth}`),
-  })
-  bar.clear()
-  await tell(name, { members, bounds }, result, options)
-  return result.verdict === 'violated' ? exitCode.failed : exitCode.ok
+export const exploreCommand: CommandDefinition = {
+  name: 'explore',
+  summary: 'search all possible runs of a protocol',
+  description:
+    'Tries all orders of messages, timers, losses, duplicates and crashes within limits, and checks each state.\nPrints a shortest counterexample and exits with 1 if a claim is violated. Without MODEL, lists the models.',
+  inputs: [
+    argument('[model]', 'name of the model'),
+    option('--members <number>', 'number of members', wholeNumber(1, faultsMax)),
+    option('--losses <number>', 'messages that may be lost', faults),
+    option('--duplicates <number>', 'messages that may arrive twice', faults),
+    option('--crashes <number>', 'members that may crash', faults),
+    option('--timers <number>', 'timers that may fire', faults),
+    option('--states <number>', 'stop after this many states', wholeNumber(1, statesMax)),
+    option('--depth <number>', 'search at most this many steps deep', wholeNumber(1, statesMax)),
+    option('--exact', 'compare whole states instead of 64-bit hashes'),
+    option('--save <file>', 'save a counterexample, for "cardumen simulate --replay"'),
+    jsonOption,
+  ],
+  examples: [
+    ['cardumen explore', 'list the models'],
+    ['cardumen explore token-ring --losses 2', 'allow one more loss than usual'],
+    ['cardumen explore broken-lock --save lock.jsonl', 'find a bug, and save the steps that lead to it'],
+  ],
+  async run(options: Options, name?: string) {
+    if (typeof name !== 'string') return await listModels(options)
+    const { builtInModel } = await import('../../lab/models/built-in-models.ts')
+    const { explore } = await import('../../simulator/explorer/explore.ts')
+    const builtIn = builtInModel(name)
+    const { min, usual, max } = builtIn.members
+    const { members = usual } = options
+    if (members < min || members > max) throw usageError(`This model has ${min} to ${max} members, not ${members}.`)
+    const bounds = boundsOf(builtIn.bounds, options)
+    using bar = new ProgressBar('exploring', bounds.statesMax)
+    const result = explore(builtIn.make(members, bounds), {
+      nowMs: () => performance.now(),
+      isExact: options.exact === true,
+      onProgress: (states, depth) => bar.advanceTo(states, `depth ${depth}`),
+    })
+    bar.clear()
+    await tell(name, { members, bounds }, result, options)
+    return result.verdict === 'violated' ? exitCode.failed : exitCode.ok
+  },
 }
 
 async function listModels(options: Options): Promise<number> {
@@ -88,23 +84,8 @@ async function listModels(options: Options): Promise<number> {
     return { name, about: make(members.usual, bounds).about, members: members.usual, bounds }
   })
   if (options.json === true) print(JSON.stringify(rows))
-  else print(tableOf(columns, rows))
+  else print(tableOf(catalogueColumns, rows))
   return exitCode.ok
-}
-
-const columns: readonly Column<{ readonly name: string; readonly about: string }>[] = [
-  { title: '', isWhole: true, cell: ({ name }) => styled('bold', name) },
-  { title: '', isProse: true, cell: ({ about }) => about },
-]
-
-async function checkedMembers(
-  { members }: Options,
-  range: { min: number; usual: number; max: number },
-): Promise<number> {
-  if (members === undefined) return range.usual
-  if (members >= range.min && members <= range.max) return members
-  const { CardumenError } = await import('../../base/cardumen-error.ts')
-  throw new CardumenError('option-invalid', `This model has ${range.min} to ${range.max} members, not ${members}.`)
 }
 
 function boundsOf(usual: Bounds, options: Options): Bounds {
@@ -170,6 +151,6 @@ async function save(file: string, model: string, settings: Settings, result: Exp
     await writeFile(file, encodeTrace(scheduleHeader(model, settings, counterexample), counterexample.events))
     return `Saved. Step through it: cardumen simulate --replay ${file} --step`
   } catch (error) {
-    return `The counterexample could not be saved: ${error instanceof Error ? error.message : String(error)}`
+    return `The counterexample could not be saved: ${messageOf(error)}`
   }
 }

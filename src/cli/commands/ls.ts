@@ -4,62 +4,47 @@
  * Names are printed as they arrive, one per line, so that a large directory takes no memory and the reader may stop early.
  * The long form is printed in pages, since a table must know its widest cell.
  */
-import { Command } from 'commander'
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import type { Capability } from '../../kernel/capabilities/capability.ts'
+import type { Row } from '../../services/directory/changes.ts'
 import type { System } from '../../services/system.ts'
-import type { CommandDefinition, Operand } from '../command.ts'
-import type { ListedRow } from '../directory-rows.ts'
-import { exitCode } from '../exit-code.ts'
-import { type StandardOptions, examples } from '../standard-options.ts'
+import { argument, type CommandDefinition, option, type StandardOptions } from '../command.ts'
+import { joinExisting } from '../joined.ts'
+import { checkedPath, lastName } from '../path-text.ts'
+import { masksText, plusJoined } from '../rights-text.ts'
 import { type Column, tableOf } from '../table.ts'
-import { print, outputDrained } from '../terminal.ts'
+import { outputDrained, print } from '../terminal.ts'
 
 interface Options extends StandardOptions {
   readonly long?: boolean
-  readonly json?: boolean
 }
 
-export function lsCommand(): CommandDefinition<Options> {
-  const command = new Command('ls')
-    .summary('list the names in a directory')
-    .description('Lists the names in a directory; by default in the root. Names of directories end with "/".')
-    .argument('[path]', 'a directory, or a single name', '/')
-    .option('-l, --long', 'also print rights, masks, and the description of each object')
-    .option('--json', 'print JSON, one line per name')
-    .addHelpText(
-      'after',
-      examples(
-        ['cardumen ls', 'the root'],
-        ['cardumen ls -l /services', 'with rights, masks and objects'],
-        ['cardumen ls /services --json | jq -r .name', 'for a script'],
-      ),
-    )
-  return { command, act }
-}
-
-async function act(options: Options, given: Operand): Promise<number> {
-  const { joinExisting } = await import('../joined.ts')
-  const { checkedPath } = await import('../path-text.ts')
-  const path = checkedPath(String(given))
-  await using system = await joinExisting(options, 'ls')
-  await list(system, path, options)
-  return exitCode.ok
-}
-
-async function list(system: System, path: string, { long, json }: Options): Promise<void> {
-  const { rowPagesOf } = await import('../directory-rows.ts')
-  let isFirst = true
-  for await (const rows of rowPagesOf(system, path, long === true)) {
-    if (json === true) for (const row of rows) print(JSON.stringify(row))
-    else if (long !== true) for (const row of rows) print(nameOf(row))
-    else if (rows.length > 0) printTable(rows, isFirst)
-    isFirst = false
-    await outputDrained()
-  }
-}
-
-/** Only the first page has a heading. */
-function printTable(rows: readonly ListedRow[], isFirst: boolean): void {
-  print(tableOf(columns, rows, { hasHeading: isFirst }))
+export const lsCommand: CommandDefinition = {
+  name: 'ls',
+  summary: 'list the names in a directory',
+  description: 'Lists the names in a directory; by default in the root. Names of directories end with "/".',
+  inputs: [
+    argument('[path]', 'a directory, or a single name', '/'),
+    option('-l, --long', 'also print rights, masks, and the description of each object'),
+    option('--json', 'print JSON, one line per name'),
+  ],
+  examples: [
+    ['cardumen ls', 'the root'],
+    ['cardumen ls -l /services', 'with rights, masks and objects'],
+    ['cardumen ls /services --json | jq -r .name', 'for a script'],
+  ],
+  async run(options: Options, given: string) {
+    const path = checkedPath(given)
+    await using system = await joinExisting(options)
+    let hasHeading = true
+    for await (const rows of rowPagesOf(system, path, options.long === true)) {
+      if (options.json === true) for (const row of rows) print(JSON.stringify(row))
+      else if (options.long !== true) for (const row of rows) print(nameOf(row))
+      else if (rows.length > 0) print(tableOf(columns, rows, { hasHeading }))
+      hasHeading = false
+      await outputDrained()
+    }
+  },
 }
 
 /** The cells before the name never contain spaces, so that scripts can split the lines. */
@@ -75,4 +60,95 @@ const columns: readonly Column<ListedRow>[] = [
 
 function nameOf({ name, isDirectory }: ListedRow): string {
   return isDirectory ? `${name}/` : name
+}
+
+interface ListedRow {
+  readonly name: string
+  readonly isDirectory: boolean
+  /** The rights that a look-up grants, joined by "+". */
+  readonly rights: string
+  /** Number of capabilities in the row. */
+  readonly count: number
+  readonly version: number
+  readonly enteredAt?: string
+  /** The member that entered the row. */
+  readonly enteredBy?: string
+  /** In the format of `chmod`. */
+  readonly masks?: string
+  /** The object's description, or the error code in parentheses. */
+  readonly object?: string
+}
+
+const rowsPerPage = 512
+/** Many objects are asked at once, with a short deadline, so that hanging servers delay the list only a little. */
+const askedAtOnceMax = 32
+const infoTimeoutMs = 1_000
+
+/** For a path that is not a directory, yields one page with one row. @throws CardumenError of the directory. */
+async function* rowPagesOf(system: System, path: string, isLong: boolean): AsyncGenerator<readonly ListedRow[]> {
+  let page: Row[] = []
+  let isDirectory = false
+  try {
+    for await (const row of system.directory.list(path, { columns: isLong, capabilities: isLong })) {
+      isDirectory = true
+      page.push(row)
+      if (page.length < rowsPerPage) continue
+      yield await listed(system, page, isLong)
+      page = []
+    }
+  } catch (error) {
+    if (!isCardumenError(error, 'not-a-directory') || isDirectory) throw error
+    yield [await onlyRow(system, path, isLong)]
+    return
+  }
+  yield await listed(system, page, isLong)
+}
+
+async function listed(system: System, rows: readonly Row[], isLong: boolean): Promise<readonly ListedRow[]> {
+  if (!isLong) return rows.map(rowOf)
+  const long: ListedRow[] = []
+  for (let at = 0; at < rows.length; at += askedAtOnceMax) {
+    const some = rows.slice(at, at + askedAtOnceMax)
+    const asked = some.map(async (row) => ({ ...rowOf(row), object: await lineOf(system, row.capabilities?.[0]) }))
+    long.push(...(await Promise.all(asked)))
+  }
+  return long
+}
+
+function rowOf(row: Row): ListedRow {
+  return {
+    name: row.name,
+    isDirectory: row.isDirectory,
+    rights: plusJoined(row.rights),
+    count: row.count,
+    version: row.version,
+    enteredAt: new Date(row.enteredMs).toISOString(),
+    enteredBy: row.enteredBy,
+    ...(row.masks !== undefined && { masks: masksText(row.masks) }),
+  }
+}
+
+async function onlyRow(system: System, path: string, isLong: boolean): Promise<ListedRow> {
+  const { capability, capabilities, version } = await system.directory.lookup(path)
+  return {
+    name: lastName(path),
+    isDirectory: false,
+    rights: plusJoined(capability.rights),
+    count: capabilities.length,
+    version,
+    ...(isLong && {
+      masks: masksText(await system.directory.getmasks(path)),
+      object: await lineOf(system, capability),
+    }),
+  }
+}
+
+async function lineOf(system: System, capability: Capability | undefined): Promise<string> {
+  if (capability === undefined) return '(access-refused)'
+  try {
+    return await system.standard(capability).info(undefined, { timeoutMs: infoTimeoutMs })
+  } catch (error) {
+    if (isCardumenError(error)) return `(${error.code})`
+    throw error
+  }
 }

@@ -6,11 +6,12 @@ import { once } from 'node:events'
 import { resolve } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
-import { Command, InvalidArgumentError } from 'commander'
+import { InvalidArgumentError } from 'commander'
+import { memberId } from '../../base/identifiers.ts'
 import type { ProgramOutput, RemoteProgram } from '../../services/run/remote-program.ts'
-import type { CommandDefinition, Operand } from '../command.ts'
-import { type StandardOptions, examples } from '../standard-options.ts'
+import { argument, type CommandDefinition, option, type StandardOptions } from '../command.ts'
 import { signalExitCode } from '../exit-code.ts'
+import { joinAs } from '../joined.ts'
 import { flushOutput, note, styledError } from '../terminal.ts'
 
 interface Options extends StandardOptions {
@@ -22,52 +23,46 @@ interface Options extends StandardOptions {
 const signalTimeoutMs = 2_000
 const forwarded = { SIGINT: 'SIGINT', SIGTERM: 'SIGTERM', SIGHUP: 'SIGTERM' } as const
 
-export function runCommand(): CommandDefinition<Options> {
-  const command = new Command('run')
-    .summary('run a program on a member')
-    .description(
-      'Runs a TypeScript or JavaScript file in a process of its own, on the most suitable member, in the current folder.\nInput, output, Ctrl-C and the exit code are passed on. Options after FILE belong to the program.',
-    )
-    .argument('<file>', 'file to run')
-    .argument('[args...]', 'its arguments')
-    .option('--on <member>', 'run it on this member')
-    .option('-e, --env <name=value>', 'add to its environment; may be repeated', addVariable, {})
-    .passThroughOptions()
-    .addHelpText(
-      'after',
-      examples(
-        ['cardumen run report.ts --month 3', '"--month 3" goes to report.ts'],
-        ['cardumen run --on m2 job.ts < input.txt', 'run it on the member m2'],
-        ['cardumen run --env LEVEL=debug job.ts', 'set an environment variable'],
-      ),
-    )
-  return { command, act }
-}
-
-async function act(options: Options, file: Operand, args: Operand): Promise<number> {
-  const { joinAs } = await import('../joined.ts')
-  const { memberId } = await import('../../base/identifiers.ts')
-  await using system = await joinAs(options, 'run')
-  const program = await system.run(moduleUrl(String(file)), {
-    args: Array.isArray(args) ? (args as readonly string[]) : [],
-    env: options.env,
-    stdin: process.stdin,
-    workingFolder: process.cwd(),
-    ...(options.on !== undefined && { on: memberId(options.on) }),
-  })
-  const stopForwarding = forwardSignals(program)
-  try {
-    const [{ code, signal }] = await Promise.all([
-      program.exit,
-      pass(program.stdout, process.stdout),
-      pass(program.stderr, process.stderr),
-    ])
-    if (signal === undefined) return code ?? 0
-    note(styledError('yellow', `The program was ended by ${signal}.`))
-    return signalExitCode(signal)
-  } finally {
-    stopForwarding()
-  }
+export const runCommand: CommandDefinition = {
+  name: 'run',
+  summary: 'run a program on a member',
+  description:
+    'Runs a TypeScript or JavaScript file in a process of its own, on the most suitable member, in the current folder.\nInput, output, Ctrl-C and the exit code are passed on. Options after FILE belong to the program.',
+  inputs: [
+    argument('<file>', 'file to run'),
+    argument('[args...]', 'its arguments'),
+    option('--on <member>', 'run it on this member'),
+    option('-e, --env <name=value>', 'add to its environment; may be repeated', addVariable, {}),
+  ],
+  passesOptionsOn: true,
+  examples: [
+    ['cardumen run report.ts --month 3', '"--month 3" goes to report.ts'],
+    ['cardumen run --on m2 job.ts < input.txt', 'run it on the member m2'],
+    ['cardumen run --env LEVEL=debug job.ts', 'set an environment variable'],
+  ],
+  async run(options: Options, file: string, args: readonly string[]) {
+    await using system = await joinAs(options)
+    const program = await system.run(moduleUrl(file), {
+      args,
+      env: options.env,
+      stdin: process.stdin,
+      workingFolder: process.cwd(),
+      ...(options.on !== undefined && { on: memberId(options.on) }),
+    })
+    const stopForwarding = forwardSignals(program)
+    try {
+      const [{ code, signal }] = await Promise.all([
+        program.exit,
+        pass(program.stdout, process.stdout),
+        pass(program.stderr, process.stderr),
+      ])
+      if (signal === undefined) return code ?? 0
+      note(styledError('yellow', `The program was ended by ${signal}.`))
+      return signalExitCode(signal)
+    } finally {
+      stopForwarding()
+    }
+  },
 }
 
 function moduleUrl(file: string): string {

@@ -3,13 +3,16 @@
  *
  * The workload is a built-in one, or a JSON file. No system is needed, and anything random is determined by the seed.
  */
-import { Argument, Command, Option } from 'commander'
+import process from 'node:process'
+import { stripVTControlCharacters } from 'node:util'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { parseExactJson } from '../../base/exact-json.ts'
+import { messageOf } from '../../base/thrown.ts'
 import type { Workload } from '../../simulator/scheduling/workload.ts'
-import type { CommandDefinition, Operand } from '../command.ts'
-import { exitCode } from '../exit-code.ts'
-import { examples, type StandardOptions, wholeNumber } from '../standard-options.ts'
+import { argument, type CommandDefinition, option, type StandardOptions, wholeNumber } from '../command.ts'
 import { wrapped } from '../table.ts'
 import { columnsDefault, print, terminalWidth } from '../terminal.ts'
+import { readText } from '../text-file.ts'
 
 interface Options extends StandardOptions {
   readonly rule?: string
@@ -17,64 +20,58 @@ interface Options extends StandardOptions {
   readonly quantum?: number
   readonly width?: number
   readonly seed: number
-  readonly json?: boolean
 }
 
 const ruleChoices = [
   ...['chorus', 'first-come', 'round-robin', 'priority', 'shortest', 'shortest-remaining'],
   ...['feedback', 'lottery', 'stride'],
 ]
-const ours = 'mixed'
 const fileBytesMax = 1_048_576
 
-export function scheduleCommand(): CommandDefinition<Options> {
-  const command = new Command('schedule')
-    .summary('draw how a scheduling rule runs a workload')
-    .description(
-      'Simulates tasks that compute and wait for devices, and draws a Gantt chart: when each task ran, waited and was blocked, and\nhow long it took. The workload is a built-in one (mixed, convoy, threads, shares), or a JSON file.',
+export const scheduleCommand: CommandDefinition = {
+  name: 'schedule',
+  summary: 'draw how a scheduling rule runs a workload',
+  description:
+    'Simulates tasks that compute and wait for devices, and draws a Gantt chart: when each task ran, waited and was blocked, and\nhow long it took. The workload is a built-in one (mixed, convoy, threads, shares), or a JSON file.',
+  inputs: [
+    argument('[workload]', 'name, or path of a JSON file; - reads stdin', 'mixed'),
+    option('--rule <name>', 'scheduling rule (default: from the workload)').choices(ruleChoices),
+    option('--cores <number>', 'number of cores (default: from the workload)', wholeNumber(1, 64)),
+    option('--quantum <ms>', 'length of a turn (default: from the workload)', quantum),
+    option('--width <columns>', 'width of the chart (default: width of the terminal)', wholeNumber(20, 10_000)),
+    option('--seed <number>', 'seed of the lottery', wholeNumber(0, 2 ** 32 - 1), 1),
+    option('--json', 'print the schedule as JSON'),
+  ],
+  examples: [
+    ['cardumen schedule', 'a mixed workload, as Chorus schedules it'],
+    ['cardumen schedule --rule first-come', 'the same workload, first come, first served'],
+    ['cardumen schedule convoy --rule round-robin', 'short tasks behind a long one'],
+    ['cardumen schedule my-tasks.json --cores 2', 'a workload of your own'],
+  ],
+  async run(options: Options, operand: string) {
+    const { playWorkload } = await import('../../simulator/scheduling/play-workload.ts')
+    const workload = await workloadOf(operand, options)
+    const schedule = playWorkload(workload, options.seed)
+    if (options.json === true) {
+      const { figuresOf } = await import('../../protocols/scheduling/figures.ts')
+      print(JSON.stringify({ rule: workload.rule, ...figuresOf(schedule), stretches: schedule.stretches }))
+      return
+    }
+    const { ganttOf } = await import('../../protocols/scheduling/gantt.ts')
+    const { rules } = await import('../../protocols/scheduling/rules.ts')
+    const { about, starvation } = rules[workload.rule]
+    const width = options.width ?? process.stdout.columns ?? columnsDefault
+    const tableWidth = terminalWidth()
+    const told = (text: string): string => wrapped(text, tableWidth, '')
+    print(
+      `${told(`${workload.rule}: ${about}.`)}\n\n${ganttOf(schedule, { width, tableWidth })}\n\n${told(starvation)}`,
     )
-    .addArgument(new Argument('[workload]', 'name, or path of a JSON file; - reads stdin').default(ours))
-    .addOption(new Option('--rule <name>', 'scheduling rule (default: from the workload)').choices(ruleChoices))
-    .option('--cores <number>', 'number of cores (default: from the workload)', wholeNumber(1, 64))
-    .option('--quantum <ms>', 'length of a turn (default: from the workload)', quantum)
-    .option('--width <columns>', 'width of the chart (default: width of the terminal)', wholeNumber(20, 10_000))
-    .option('--seed <number>', 'seed of the lottery', wholeNumber(0, 2 ** 32 - 1), 1)
-    .option('--json', 'print the schedule as JSON')
-    .addHelpText(
-      'after',
-      examples(
-        ['cardumen schedule', 'a mixed workload, as Chorus schedules it'],
-        ['cardumen schedule --rule first-come', 'the same workload, first come, first served'],
-        ['cardumen schedule convoy --rule round-robin', 'short tasks behind a long one'],
-        ['cardumen schedule my-tasks.json --cores 2', 'a workload of your own'],
-      ),
-    )
-  return { command, act }
+  },
 }
 
 /** Accepts milliseconds with or without their unit. */
 function quantum(text: string): number {
   return wholeNumber(1, 1_000_000)(text.replace(/ ?ms$/, ''))
-}
-
-async function act(options: Options, operand: Operand): Promise<number> {
-  const { playWorkload } = await import('../../simulator/scheduling/play-workload.ts')
-  const workload = await workloadOf(String(operand ?? ours), options)
-  const schedule = playWorkload(workload, options.seed)
-  if (options.json === true) {
-    const { figuresOf } = await import('../../protocols/scheduling/figures.ts')
-    print(JSON.stringify({ rule: workload.rule, ...figuresOf(schedule), stretches: schedule.stretches }))
-    return exitCode.ok
-  }
-  const { default: process } = await import('node:process')
-  const { ganttOf } = await import('../../protocols/scheduling/gantt.ts')
-  const { rules } = await import('../../protocols/scheduling/rules.ts')
-  const { about, starvation } = rules[workload.rule]
-  const width = options.width ?? process.stdout.columns ?? columnsDefault
-  const tableWidth = terminalWidth()
-  const told = (text: string): string => wrapped(text, tableWidth, '')
-  print(`${told(`${workload.rule}: ${about}.`)}\n\n${ganttOf(schedule, { width, tableWidth })}\n\n${told(starvation)}`)
-  return exitCode.ok
 }
 
 async function workloadOf(word: string, { rule, cores, quantum }: Options): Promise<Workload> {
@@ -93,15 +90,11 @@ async function workloadOf(word: string, { rule, cores, quantum }: Options): Prom
 }
 
 async function readJson(path: string): Promise<unknown> {
-  const { parseExactJson } = await import('../../base/exact-json.ts')
-  const { CardumenError } = await import('../../base/cardumen-error.ts')
-  const { readText } = await import('../text-file.ts')
   const text = await readText(path, fileBytesMax)
   try {
     return parseExactJson(text)
   } catch (error) {
-    const { stripVTControlCharacters } = await import('node:util')
-    const message = error instanceof Error ? error.message : String(error)
+    const message = messageOf(error)
     // The message quotes the file, which may contain control characters.
     const reason = stripVTControlCharacters(message).replaceAll(/\p{Cc}+/gu, ' ')
     throw new CardumenError('option-invalid', `The workload cannot be read: ${reason}.`, {

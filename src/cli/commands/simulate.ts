@@ -3,14 +3,19 @@
  *
  * This file defines the options; `simulate-seeds.ts` runs the seeds, `simulate-replay.ts` handles saved runs.
  */
-import { Command, Option } from 'commander'
-import { CardumenError } from '../../base/cardumen-error.ts'
-import type { Scenario } from '../../simulator/scenario.ts'
-import type { CommandDefinition } from '../command.ts'
+import {
+  argument,
+  type CommandDefinition,
+  jsonOption,
+  option,
+  type StandardOptions,
+  timeOption,
+  wholeNumber,
+} from '../command.ts'
 import { exitCode } from '../exit-code.ts'
-import { examples, type StandardOptions, timeOption, wholeNumber } from '../standard-options.ts'
-import { type Column, tableOf } from '../table.ts'
-import { print, styled } from '../terminal.ts'
+import { usageError } from '../failure.ts'
+import { catalogueColumns, tableOf } from '../table.ts'
+import { print } from '../terminal.ts'
 
 export interface SimulateCommandOptions extends StandardOptions {
   readonly seed: number
@@ -24,90 +29,76 @@ export interface SimulateCommandOptions extends StandardOptions {
   readonly step?: boolean
   readonly export?: 'shiviz' | 'perfetto' | 'html'
   readonly output?: string
-  readonly json?: boolean
 }
 
 const seedMax = 2 ** 32 - 1
 const seedsMax = 100_000_000
 const membersMax = 1_000
 
-export function simulateCommand(): CommandDefinition<SimulateCommandOptions> {
-  const command = new Command('simulate')
-    .summary('run a system in a virtual world, determined by a seed')
-    .description(
-      'Runs a scenario with one seed after another until a claim is broken. Then it shrinks that run, saves its trace, and prints\nthe command that repeats it. A scenario is a built-in one, or one that a file exports (defineScenario of\ncardumen/simulate). Without arguments, lists the built-in ones.',
-    )
-    .argument('[scenario]', 'name, or path of a .ts, .js or .mjs file')
-    .option('--seed <number>', 'the first seed', wholeNumber(0, seedMax), 1)
-    .option('--seeds <number>', 'number of consecutive seeds', wholeNumber(1, seedsMax), 1)
-    .option('--members <number>', 'number of members', wholeNumber(1, membersMax))
-    .addOption(timeOption('--duration <time>', 'virtual time of work and faults (default: set by the scenario)'))
-    .option('--faults <what>', 'swarm (drawn from the seed), none, or a file with a JSON list of faults', 'swarm')
-    .option('--no-shrink', 'do not shrink a failing run')
-    .option('--save <file>', 'where to save the trace of the run; by default, only failures are saved')
-    .option('--replay <file>', 'repeat a saved run')
-    .option('--step', 'with --replay: show the trace event by event')
-    .addOption(
-      new Option('--export <kind>', 'with --replay: convert the trace to another format').choices([
-        'shiviz',
-        'perfetto',
-        'html',
-      ]),
-    )
-    .option('--output <file>', 'with --export: file to write (default: stdout)')
-    .option('--json', 'print JSON')
-    .addHelpText(
-      'after',
-      examples(
-        ['cardumen simulate', 'list the scenarios'],
-        ['cardumen simulate calls --seeds 100', 'run one with a hundred seeds'],
-        ['cardumen simulate my-lock.ts --seeds 1000', 'run a scenario of your own'],
-        ['cardumen simulate --replay run.trace.jsonl', 'repeat a saved run'],
-        ['cardumen simulate --replay run.trace.jsonl --step', 'show it one event at a time'],
-        ['cardumen simulate --replay run.trace.jsonl --export html --output run.html', 'export it as a picture'],
-      ),
-    )
-  return { command, act }
-}
-
-async function act(options: SimulateCommandOptions, ...operands: readonly unknown[]): Promise<number> {
-  const [word] = operands
-  checkTogether(word, options)
-  if (options.replay !== undefined) {
-    const { replay } = await import('../simulate-replay.ts')
-    return replay(options.replay, options, typeof word === 'string' ? word : undefined)
-  }
-  if (typeof word === 'string') {
-    const { runScenario } = await import('../simulate-seeds.ts')
-    return runScenario(word, options)
-  }
-  return listScenarios(options)
+export const simulateCommand: CommandDefinition = {
+  name: 'simulate',
+  summary: 'run a system in a virtual world, determined by a seed',
+  description:
+    'Runs a scenario with one seed after another until a claim is broken. Then it shrinks that run, saves its trace, and prints\nthe command that repeats it. A scenario is a built-in one, or one that a file exports (defineScenario of\ncardumen/simulate). Without arguments, lists the built-in ones.',
+  inputs: [
+    argument('[scenario]', 'name, or path of a .ts, .js or .mjs file'),
+    option('--seed <number>', 'the first seed', wholeNumber(0, seedMax), 1),
+    option('--seeds <number>', 'number of consecutive seeds', wholeNumber(1, seedsMax), 1),
+    option('--members <number>', 'number of members', wholeNumber(1, membersMax)),
+    timeOption('--duration <time>', 'virtual time of work and faults (default: set by the scenario)'),
+    option('--faults <what>', 'swarm (drawn from the seed), none, or a file with a JSON list of faults').default(
+      'swarm',
+    ),
+    option('--no-shrink', 'do not shrink a failing run'),
+    option('--save <file>', 'where to save the trace of the run; by default, only failures are saved'),
+    option('--replay <file>', 'repeat a saved run'),
+    option('--step', 'with --replay: show the trace event by event'),
+    option('--export <kind>', 'with --replay: convert the trace to another format').choices([
+      'shiviz',
+      'perfetto',
+      'html',
+    ]),
+    option('--output <file>', 'with --export: file to write (default: stdout)'),
+    jsonOption,
+  ],
+  examples: [
+    ['cardumen simulate', 'list the scenarios'],
+    ['cardumen simulate calls --seeds 100', 'run one with a hundred seeds'],
+    ['cardumen simulate my-lock.ts --seeds 1000', 'run a scenario of your own'],
+    ['cardumen simulate --replay run.trace.jsonl', 'repeat a saved run'],
+    ['cardumen simulate --replay run.trace.jsonl --step', 'show it one event at a time'],
+    ['cardumen simulate --replay run.trace.jsonl --export html --output run.html', 'export it as a picture'],
+  ],
+  async run(options: SimulateCommandOptions, word?: string) {
+    checkTogether(options)
+    if (options.replay !== undefined) {
+      const { replay } = await import('../simulate-replay.ts')
+      return replay(options.replay, options, word)
+    }
+    if (typeof word === 'string') {
+      const { runScenario } = await import('../simulate-seeds.ts')
+      return runScenario(word, options)
+    }
+    return listScenarios(options)
+  },
 }
 
 /** Refuses options that would otherwise be ignored silently. */
-function checkTogether(word: unknown, options: SimulateCommandOptions): void {
+function checkTogether(options: SimulateCommandOptions): void {
   const { replay, step, export: form, output } = options
   const replayOnly = [step === true && '--step', form !== undefined && '--export'].filter((each) => each !== false)
-  if (replay === undefined && replayOnly.length > 0) throw refused(`${replayOnly.join(' and ')} needs --replay FILE.`)
-  if (replayOnly.length > 1) throw refused('--step shows a trace and --export converts it: give only one of them.')
-  if (output !== undefined && form === undefined) throw refused('--output needs --export KIND.')
-}
-
-function refused(why: string): CardumenError {
-  return new CardumenError('option-invalid', why)
+  if (replay === undefined && replayOnly.length > 0)
+    throw usageError(`${replayOnly.join(' and ')} needs --replay FILE.`)
+  if (replayOnly.length > 1) throw usageError('--step shows a trace and --export converts it: give only one of them.')
+  if (output !== undefined && form === undefined) throw usageError('--output needs --export KIND.')
 }
 
 async function listScenarios(options: SimulateCommandOptions): Promise<number> {
   const { scenarios } = await import('../../lab/scenarios.ts')
-  const rows = scenarios.map(({ name, about, members, durationMs, faultKinds }) => ({
-    ...{ name, about, members, durationMs, faultKinds },
-  }))
+  const rows = scenarios.map(({ name, about, members, durationMs, faultKinds }) => {
+    return { name, about, members, durationMs, faultKinds }
+  })
   if (options.json === true) print(JSON.stringify(rows))
-  else print(tableOf(columns, rows))
+  else print(tableOf(catalogueColumns, rows))
   return exitCode.ok
 }
-
-const columns: readonly Column<Pick<Scenario, 'name' | 'about'>>[] = [
-  { title: '', isWhole: true, cell: ({ name }) => styled('bold', name) },
-  { title: '', isProse: true, cell: ({ about }) => about },
-]

@@ -4,58 +4,52 @@
  * The data comes from the members themselves (`member-reports.ts`); this command prints it as a table or as JSON.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import { Command } from 'commander'
 import type { System } from '../../services/system.ts'
-import type { CommandDefinition } from '../command.ts'
-import { type StandardOptions, examples, timeOption } from '../standard-options.ts'
+import { type CommandDefinition, option, type StandardOptions, timeOption } from '../command.ts'
 import { exitCode } from '../exit-code.ts'
+import { Interruption } from '../interruption.ts'
+import { absent, joinExisting, membersOf } from '../joined.ts'
 import type { MemberReport } from '../member-reports.ts'
+import { Screen } from '../screen.ts'
 import { type Column, tableOf } from '../table.ts'
 import { print, styled } from '../terminal.ts'
 import { duration, size } from '../units.ts'
 
 interface Options extends StandardOptions {
-  readonly json?: boolean
   readonly watch?: boolean
   readonly interval: number
 }
 
 const intervalMsMin = 100
 
-export function statusCommand(): CommandDefinition<Options> {
-  const command = new Command('status')
-    .summary('show the members and their state')
-    .description('Shows the members of the system. One that does not answer is shown as unresponsive.')
-    .option('--json', 'print JSON (with --watch, one line per update)')
-    .option('-w, --watch', 'update the table until Ctrl-C')
-    .addOption(timeOption('--interval <time>', 'time between two updates with --watch', 1_000))
-    .addHelpText(
-      'after',
-      examples(
-        ['cardumen status', 'a table'],
-        ['cardumen status --watch', 'a table that stays up to date'],
-        ['cardumen status --json | jq .members[].pid', 'process ids for a script'],
-      ),
-    )
-  return { command, act }
-}
-
-async function act(options: Options): Promise<number> {
-  const { joinExisting, refuseIfEmpty } = await import('../joined.ts')
-  await using system = await joinExisting(options, 'status')
-  // Awaited here, because the system must stay open until then.
-  if (options.watch === true) return await watch(system, options)
-  const { reportsOf } = await import('../member-reports.ts')
-  const reports = await reportsOf(system)
-  if (reports.length === 0) refuseIfEmpty(system)
-  show(system, reports, options)
-  return exitCode.ok
+export const statusCommand: CommandDefinition = {
+  name: 'status',
+  summary: 'show the members and their state',
+  description: 'Shows the members of the system. One that does not answer is shown as unresponsive.',
+  inputs: [
+    option('--json', 'print JSON (with --watch, one line per update)'),
+    option('-w, --watch', 'update the table until Ctrl-C'),
+    timeOption('--interval <time>', 'time between two updates with --watch', 1_000),
+  ],
+  examples: [
+    ['cardumen status', 'a table'],
+    ['cardumen status --watch', 'a table that stays up to date'],
+    ['cardumen status --json | jq .members[].pid', 'process ids for a script'],
+  ],
+  async run(options: Options) {
+    await using system = await joinExisting(options)
+    // Awaited here, because the system must stay open until then.
+    if (options.watch === true) return await watch(system, options)
+    const { reportsOf } = await import('../member-reports.ts')
+    const reports = await reportsOf(system)
+    if (reports.length === 0 && membersOf(system).length === 0) throw absent(system.stateFolder)
+    show(system, reports, options)
+    return exitCode.ok
+  },
 }
 
 async function watch(system: System, options: Options): Promise<number> {
-  const { Interruption } = await import('../interruption.ts')
   const { reportsOf } = await import('../member-reports.ts')
-  const { Screen } = await import('../screen.ts')
   using interruption = new Interruption()
   using screen = new Screen()
   let reports: readonly MemberReport[] = []
@@ -97,21 +91,13 @@ const columns: readonly Column<MemberReport>[] = [
     title: 'STATE',
     cell: ({ state }) => styled(state === 'live' ? 'green' : state === 'starting' ? 'yellow' : 'red', state),
   },
-  { title: 'UP', align: 'right', cell: ({ upMs }) => (upMs === undefined ? '-' : duration(upMs)) },
-  {
-    title: 'MEMORY',
-    align: 'right',
-    cell: ({ residentBytes }) => (residentBytes === undefined ? '-' : size(residentBytes)),
-  },
-  {
-    title: 'CPU',
-    align: 'right',
-    cell: ({ cpuPercent }) => (cpuPercent === undefined ? '-' : `${Math.round(cpuPercent)} %`),
-  },
-  {
-    title: 'CALLS',
-    align: 'right',
-    cell: ({ callsInFlight }) => (callsInFlight === undefined ? '-' : String(callsInFlight)),
-  },
+  { title: 'UP', align: 'right', cell: ({ upMs }) => figure(upMs, duration) },
+  { title: 'MEMORY', align: 'right', cell: ({ residentBytes }) => figure(residentBytes, size) },
+  { title: 'CPU', align: 'right', cell: ({ cpuPercent }) => figure(cpuPercent, (share) => `${Math.round(share)} %`) },
+  { title: 'CALLS', align: 'right', cell: ({ callsInFlight }) => figure(callsInFlight, String) },
   { title: 'SERVICES', cell: ({ services, detail }) => detail ?? services.join(', ') },
 ]
+
+function figure(value: number | undefined, textOf: (value: number) => string): string {
+  return value === undefined ? '-' : textOf(value)
+}

@@ -4,55 +4,42 @@
  *
  * No system is needed, and the measurements are always the same. The command fails if one differs from its formula.
  */
-import { Argument, Command } from 'commander'
+import type { FormFigures } from '../../lab/call-forms/scenario.ts'
 import type { CostRow, TableName } from '../../lab/cost-tables.ts'
-import type { CommandDefinition, Operand } from '../command.ts'
+import { argument, type CommandDefinition, jsonOption, type StandardOptions } from '../command.ts'
 import { exitCode } from '../exit-code.ts'
-import { examples, type StandardOptions } from '../standard-options.ts'
 import { type Column, tableOf } from '../table.ts'
 import { note, print, styled, terminalWidth, widthOf } from '../terminal.ts'
-import type { FormFigures } from '../../lab/call-forms/scenario.ts'
-
-interface Options extends StandardOptions {
-  readonly json?: boolean
-}
 
 /** The table of calls is long, and printed only on request. */
 const callTable = 'calls'
 const callTerms = { seed: 1, lossRate: 0.05 }
 const names = ['token-ring', 'bully'] as const satisfies readonly TableName[]
 
-export function tablesCommand(): CommandDefinition<Options> {
-  const command = new Command('tables')
-    .summary('compare measured costs of algorithms with theory')
-    .description(
-      'Runs mutual exclusion (token ring) and leader election (bully) with 2 to 10 members in the simulator, counts messages and\ndelays (in message times), and prints them beside their formulas. Exits with 1 if one differs.',
-    )
-    .addArgument(new Argument('[table]', 'print only this table').choices([...names, callTable]))
-    .option('--json', 'print JSON')
-    .addHelpText(
-      'after',
-      examples(
-        ['cardumen tables', 'all tables that have a formula'],
-        ['cardumen tables bully', 'one of them'],
-        ['cardumen tables calls', 'the 81 forms of a call over a lossy network'],
-      ),
-    )
-  return { command, act }
+export const tablesCommand: CommandDefinition = {
+  name: 'tables',
+  summary: 'compare measured costs of algorithms with theory',
+  description:
+    'Runs mutual exclusion (token ring) and leader election (bully) with 2 to 10 members in the simulator, counts messages and\ndelays (in message times), and prints them beside their formulas. Exits with 1 if one differs.',
+  inputs: [argument('[table]', 'print only this table').choices([...names, callTable]), jsonOption],
+  examples: [
+    ['cardumen tables', 'all tables that have a formula'],
+    ['cardumen tables bully', 'one of them'],
+    ['cardumen tables calls', 'the 81 forms of a call over a lossy network'],
+  ],
+  async run(options: StandardOptions, table?: string) {
+    if (table === callTable) return printCallForms(options)
+    const { costRows } = await import('../../lab/cost-tables.ts')
+    const rows = names.filter((name) => name === (table ?? name)).flatMap(costRows)
+    print(options.json === true ? JSON.stringify(rows) : tableOf(columns, rows))
+    const differing = rows.filter((row) => !isEqual(row)).length
+    if (differing === 0) return exitCode.ok
+    note(`${differing} of ${rows.length} measurements differ from their formula.`)
+    return exitCode.failed
+  },
 }
 
-async function act(options: Options, table: Operand): Promise<number> {
-  if (table === callTable) return printCallForms(options)
-  const { costRows } = await import('../../lab/cost-tables.ts')
-  const rows = names.filter((name) => name === (table ?? name)).flatMap(costRows)
-  print(options.json === true ? JSON.stringify(rows) : tableOf(columns, rows))
-  const differing = rows.filter((row) => !isEqual(row)).length
-  if (differing === 0) return exitCode.ok
-  note(`${differing} of ${rows.length} measurements differ from their formula.`)
-  return exitCode.failed
-}
-
-async function printCallForms(options: Options): Promise<number> {
+async function printCallForms(options: StandardOptions): Promise<number> {
   const { callFormFigures } = await import('../../lab/call-forms/scenario.ts')
   const rows = callFormFigures(callTerms)
   print(options.json === true ? JSON.stringify(rows) : formsTable(rows))

@@ -4,45 +4,33 @@
  * It needs no member and no system: the service thread of the process answers, even if all other threads are stuck. Without
  * a process id, it lists the processes that can be inspected.
  */
-import { Argument, Command } from 'commander'
-import type { ListedProcess } from '../../threads/processes/home-report.ts'
 import type { Paint } from '../../threads/deadlock/threads-text.ts'
-import type { CommandDefinition, Operand } from '../command.ts'
+import type { ListedProcess } from '../../threads/processes/home-report.ts'
+import { argument, type CommandDefinition, jsonOption, type StandardOptions, wholeNumber } from '../command.ts'
 import { exitCode } from '../exit-code.ts'
-import { examples, type StandardOptions, wholeNumber } from '../standard-options.ts'
+import { type Column, tableOf } from '../table.ts'
 import { note, print, type Style, styled, styledError } from '../terminal.ts'
-
-interface Options extends StandardOptions {
-  readonly json?: boolean
-}
 
 const pidMax = 2 ** 31 - 1
 const styles: Readonly<Record<Parameters<Paint>[0], Style>> = { name: 'bold', bad: 'red', aside: 'dim' }
 
-export function threadsCommand(): CommandDefinition<Options> {
-  const command = new Command('threads')
-    .summary('show what the threads of a process hold and wait for')
-    .description(
-      'Prints each thread of a process that uses cardumen/threads: what it holds, what it waits for, since when and where, and the\ndeadlocks. Without PID, lists those of your processes that can be inspected.',
-    )
-    .addArgument(new Argument('[pid]', 'process id').argParser(wholeNumber(1, pidMax)))
-    .option('--json', 'print JSON')
-    .addHelpText(
-      'after',
-      examples(
-        ['cardumen threads', 'list the processes that can be inspected'],
-        ['cardumen threads 4711', 'inspect one of them'],
-        ['cardumen threads 4711 --json | jq .deadlocks', 'its deadlocks, for a script'],
-      ),
-    )
-  return { command, act }
+export const threadsCommand: CommandDefinition = {
+  name: 'threads',
+  summary: 'show what the threads of a process hold and wait for',
+  description:
+    'Prints each thread of a process that uses cardumen/threads: what it holds, what it waits for, since when and where, and the\ndeadlocks. Without PID, lists those of your processes that can be inspected.',
+  inputs: [argument('[pid]', 'process id').argParser(wholeNumber(1, pidMax)), jsonOption],
+  examples: [
+    ['cardumen threads', 'list the processes that can be inspected'],
+    ['cardumen threads 4711', 'inspect one of them'],
+    ['cardumen threads 4711 --json | jq .deadlocks', 'its deadlocks, for a script'],
+  ],
+  async run(options: StandardOptions, pid?: number) {
+    return pid === undefined ? list(options) : show(pid, options)
+  },
 }
 
-async function act(options: Options, operand: Operand): Promise<number> {
-  return operand === undefined ? list(options) : show(Number(operand), options)
-}
-
-async function show(pid: number, { json }: Options): Promise<number> {
+async function show(pid: number, { json }: StandardOptions): Promise<number> {
   const { reportOfProcess } = await import('../../threads/processes/home-report.ts')
   const report = await reportOfProcess(pid)
   if (json === true) print(JSON.stringify(report))
@@ -53,7 +41,7 @@ async function show(pid: number, { json }: Options): Promise<number> {
   return exitCode.ok
 }
 
-async function list({ json }: Options): Promise<number> {
+async function list({ json }: StandardOptions): Promise<number> {
   const { reportsOfProcesses } = await import('../../threads/processes/home-report.ts')
   const listed = await reportsOfProcesses()
   if (json === true) print(JSON.stringify(listed))
@@ -65,15 +53,14 @@ async function list({ json }: Options): Promise<number> {
 }
 
 async function printTable(listed: readonly ListedProcess[]): Promise<void> {
-  const { tableOf } = await import('../table.ts')
   const { countsOf } = await import('../../threads/deadlock/threads-text.ts')
   const { printable } = await import('../../protocols/deadlock/printable.ts')
-  const columns = [
-    { title: 'PID', align: 'right', cell: ({ pid }: ListedProcess) => String(pid) },
-    { title: 'THREADS', cell: ({ report }: ListedProcess) => (report === undefined ? '?' : countsOf(report.threads)) },
+  const columns: readonly Column<ListedProcess>[] = [
+    { title: 'PID', align: 'right', cell: ({ pid }) => String(pid) },
+    { title: 'THREADS', cell: ({ report }) => (report === undefined ? '?' : countsOf(report.threads)) },
     { title: 'DEADLOCKS', cell: deadlockCell },
-    { title: 'COMMAND', cell: ({ report }: ListedProcess) => printable(report?.command ?? '') },
-  ] as const
+    { title: 'COMMAND', cell: ({ report }) => printable(report?.command ?? '') },
+  ]
   print(tableOf(columns, listed))
 }
 

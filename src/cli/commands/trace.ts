@@ -1,16 +1,17 @@
 /**
  * `cardumen trace`: prints every step of the members' protocol machines, as lines of JSON in chronological order.
  *
- * Each member streams its own steps; `event-merge.ts` puts them in order. Nothing is recorded in advance: a trace begins
+ * Each member streams its own steps; `EventMerge` puts them in order. Nothing is recorded in advance: a trace begins
  * when the command starts.
  */
 import { once } from 'node:events'
-import { Command, Option } from 'commander'
+import { messageOf } from '../../base/thrown.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
+import type { TraceEvent } from '../../platform/trace.ts'
 import type { System } from '../../services/system.ts'
-import type { CommandDefinition } from '../command.ts'
-import { type StandardOptions, examples, timeOption } from '../standard-options.ts'
-import type { EventMerge } from '../event-merge.ts'
+import { type CommandDefinition, option, type StandardOptions, timeOption } from '../command.ts'
+import { Interruption } from '../interruption.ts'
+import { commandTag, joinRunning, membersOf, unknownMember } from '../joined.ts'
 import { note, print } from '../terminal.ts'
 import { counted, duration } from '../units.ts'
 
@@ -27,47 +28,39 @@ const giveIntervalMs = 100
 /** How long an event is held back, in case an earlier one is still on its way. */
 const holdMs = 250
 
-export function traceCommand(): CommandDefinition<Options> {
-  const command = new Command('trace')
-    .summary('follow every step of the members’ protocol machines')
-    .description(
-      'Prints one line of JSON for each step of each machine of each member, in chronological order: its input and its effects.\nMessage bodies are shown only by size.',
-    )
-    .option('-f, --follow', 'continue until Ctrl-C')
-    .addOption(timeOption('--for <time>', 'without --follow: how long to trace', 2_000))
-    .option('--member <member>', 'trace only this member')
-    .addOption(new Option('--machine <name>', 'trace only this machine').choices(machines))
-    .addHelpText(
-      'after',
-      examples(
-        ['cardumen trace --for 5s > trace.jsonl', 'save five seconds'],
-        ['cardumen trace --follow --member m1', 'one member, until Ctrl-C'],
-        [`cardumen trace -f | jq -c '[.member, .input.type]'`, 'only the inputs'],
-      ),
-    )
-  return { command, act }
-}
-
-async function act(options: Options): Promise<number> {
-  const { joinExisting, refuseIfEmpty } = await import('../joined.ts')
-  const { Interruption } = await import('../interruption.ts')
-  const { EventMerge } = await import('../event-merge.ts')
-  using interruption = new Interruption()
-  await using system = await joinExisting(options, 'trace')
-  refuseIfEmpty(system)
-  const merge = new EventMerge((event) => print(JSON.stringify(event)))
-  const signal =
-    options.follow === true
-      ? interruption.signal
-      : AbortSignal.any([interruption.signal, AbortSignal.timeout(options.for)])
-  const followed = await followMembers(system, merge, options, signal)
-  const timer = setInterval(() => merge.releaseUntil(Date.now() - holdMs), giveIntervalMs)
-  if (!signal.aborted) await once(signal, 'abort')
-  clearInterval(timer)
-  merge.releaseUntil(Number.POSITIVE_INFINITY)
-  if (options.follow !== true)
-    note(`${counted(merge.count, 'step')} of ${counted(followed(), 'member')} in ${duration(options.for)}.`)
-  return interruption.exitCode
+export const traceCommand: CommandDefinition = {
+  name: 'trace',
+  summary: 'follow every step of the members’ protocol machines',
+  description:
+    'Prints one line of JSON for each step of each machine of each member, in chronological order: its input and its effects.\nMessage bodies are shown only by size.',
+  inputs: [
+    option('-f, --follow', 'continue until Ctrl-C'),
+    timeOption('--for <time>', 'without --follow: how long to trace', 2_000),
+    option('--member <member>', 'trace only this member'),
+    option('--machine <name>', 'trace only this machine').choices(machines),
+  ],
+  examples: [
+    ['cardumen trace --for 5s > trace.jsonl', 'save five seconds'],
+    ['cardumen trace --follow --member m1', 'one member, until Ctrl-C'],
+    [`cardumen trace -f | jq -c '[.member, .input.type]'`, 'only the inputs'],
+  ],
+  async run(options: Options) {
+    using interruption = new Interruption()
+    await using system = await joinRunning(options)
+    const merge = new EventMerge((event) => print(JSON.stringify(event)))
+    const signal =
+      options.follow === true
+        ? interruption.signal
+        : AbortSignal.any([interruption.signal, AbortSignal.timeout(options.for)])
+    const followed = await followMembers(system, merge, options, signal)
+    const timer = setInterval(() => merge.releaseUntil(Date.now() - holdMs), giveIntervalMs)
+    if (!signal.aborted) await once(signal, 'abort')
+    clearInterval(timer)
+    merge.releaseUntil(Number.POSITIVE_INFINITY)
+    if (options.follow !== true)
+      note(`${counted(merge.count, 'step')} of ${counted(followed(), 'member')} in ${duration(options.for)}.`)
+    return interruption.exitCode
+  },
 }
 
 /** Follows the current members, and those that join later. Returns a function that counts them. */
@@ -77,7 +70,6 @@ async function followMembers(
   options: Options,
   signal: AbortSignal,
 ): Promise<() => number> {
-  const { commandTag, membersOf } = await import('../joined.ts')
   const { MemberService, memberServiceName } = await import('../../services/member/interface.ts')
   let count = 0
   const follow = async (entry: MemberEntry): Promise<void> => {
@@ -89,16 +81,56 @@ async function followMembers(
     try {
       for await (const event of steps) if ((options.machine ?? event.machine) === event.machine) merge.add(event)
     } catch (error) {
-      if (!signal.aborted) note(`${entry.id}: ${error instanceof Error ? error.message : String(error)}`)
+      if (!signal.aborted) note(`${entry.id}: ${messageOf(error)}`)
     }
   }
   for (const entry of membersOf(system)) void follow(entry)
-  if (count === 0) await refuseUnknown(options.member)
+  if (count === 0) throw unknownMember(options.member)
   system.onMemberJoined((entry) => void follow(entry))
   return () => count
 }
 
-async function refuseUnknown(name: string | undefined): Promise<never> {
-  const { CardumenError } = await import('../../base/cardumen-error.ts')
-  throw new CardumenError('name-unknown', `No member is named "${name}".`, { hint: '"cardumen status" lists them.' })
+/** Above this, the oldest half is passed on early. */
+const heldEventsMax = 65_536
+
+/**
+ * Merges the traces of several members into one, in chronological order.
+ *
+ * Events arrive with the delay of each member's link. So each event is held for a moment, and passed on when no earlier one
+ * is expected any more. Within one millisecond, Lamport time decides, so that a message is never received before it is
+ * sent.
+ */
+class EventMerge {
+  readonly #onEvent: (event: TraceEvent) => void
+  #held: TraceEvent[] = []
+  /** Number of events passed on so far. */
+  count = 0
+
+  constructor(onEvent: (event: TraceEvent) => void) {
+    this.#onEvent = onEvent
+  }
+
+  add(event: TraceEvent): void {
+    if (this.#held.push(event) <= heldEventsMax) return
+    this.#sort()
+    this.#release(heldEventsMax / 2)
+  }
+
+  /** Passes on all events up to this time; Infinity means all. */
+  releaseUntil(atMs: number): void {
+    this.#sort()
+    const later = this.#held.findIndex((event) => event.atMs > atMs)
+    this.#release(later === -1 ? this.#held.length : later)
+  }
+
+  #sort(): void {
+    this.#held.sort(
+      (left, right) => left.atMs - right.atMs || left.lamport - right.lamport || left.sequence - right.sequence,
+    )
+  }
+
+  #release(count: number): void {
+    for (const event of this.#held.splice(0, count)) this.#onEvent(event)
+    this.count += count
+  }
 }

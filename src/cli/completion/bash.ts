@@ -6,11 +6,11 @@
  * it offers no word with characters that the shell would interpret there: otherwise, a name in the directory could run a
  * command. Paths that contain quotation marks are not completed.
  */
-import { type CommandShape, commandsIn, formsOf, optionsAfter, valueOptionsOf } from './shape.ts'
+import { type CommandShape, commandsIn, formsOf, groupsOf, optionsAfter, valueOptionsOf } from './shape.ts'
 
 export function bashScript(program: CommandShape): string {
   const tables = commandsIn(program).map(([path, command]) => {
-    const options = command === program ? program.options : optionsAfter(program, command)
+    const options = optionsAfter(program, command)
     return `    '${path}') options='${options.flatMap(formsOf).join(' ')}' ;;`
   })
   return `# Completion of cardumen for bash, made by "cardumen completion bash".
@@ -58,7 +58,7 @@ const wordsPart = `\
 
 /** Fills `command`: the first word that is not an option, and also the second if the first is a group. */
 function commandPart(program: CommandShape): string {
-  const groups = program.parts.filter((part) => part.parts.length > 0).map((part) => part.name)
+  const groups = groupsOf(program)
   return `\
   for ((i = 1; i < \${#words[@]} - 1; i++)); do
     case \${words[i]} in

@@ -7,7 +7,9 @@
  */
 import { homedir } from 'node:os'
 import type { System } from '../../services/system.ts'
-import type { StandardOptions } from '../standard-options.ts'
+import type { StandardOptions } from '../command.ts'
+import { membersOf, namesOf, joinRunning } from '../joined.ts'
+import type { SystemLocation } from '../../node/state-folder.ts'
 import type { ValueKind } from './shape.ts'
 import type { Wanted } from './wanted.ts'
 
@@ -15,10 +17,14 @@ import type { Wanted } from './wanted.ts'
 const candidatesMax = 1_000
 const deadlineMs = 3_000
 
-export async function candidateLines({ value, start, before, given }: Wanted): Promise<readonly string[]> {
+export async function candidateLines(
+  { value, start, before, given }: Wanted,
+  options: StandardOptions,
+): Promise<readonly string[]> {
   if (value.kind === 'file') return ['files']
   if (value.kind === 'folder') return ['folders']
-  const words = value.kind === 'words' ? value.words : await foundIn(value.kind, start, optionsIn(given))
+  const words =
+    value.kind === 'words' ? value.words : await foundIn(value.kind, start, { ...options, ...locationIn(given) })
   const fitting = words.filter((word) => word.startsWith(start))
   return ['words', ...fitting.slice(0, candidatesMax).map((word) => before + word)]
 }
@@ -43,9 +49,7 @@ async function lookUp(
   options: StandardOptions,
   found: string[],
 ): Promise<void> {
-  const { joinExisting, membersOf, namesOf, refuseIfEmpty } = await import('../joined.ts')
-  const system = await joinExisting(options, 'completion')
-  refuseIfEmpty(system)
+  const system = await joinRunning(options)
   if (kind === 'member') found.push(...membersOf(system).map((entry) => entry.id))
   if (kind === 'name' || kind === 'target') found.push(...namesOf(system))
   const isPath = start === '' || start.startsWith('/')
@@ -62,7 +66,7 @@ async function addPaths(system: System, start: string, found: string[]): Promise
   }
 }
 
-function optionsIn(given: ReadonlyMap<string, string>): StandardOptions {
+function locationIn(given: ReadonlyMap<string, string>): SystemLocation {
   const home = given.get('--home')
   const system = given.get('--system')
   return {

@@ -1,12 +1,12 @@
 /** The fish completion script, with descriptions of commands and options. It calls `completion --words` for values. */
-import { type CommandShape, commandsIn, type OptionShape, optionsAfter, valueOptionsOf } from './shape.ts'
+import { type CommandShape, commandsIn, groupsOf, optionsAfter, type OptionShape, valueOptionsOf } from './shape.ts'
 
 export function fishScript(program: CommandShape): string {
-  const groups = program.parts.filter((part) => part.parts.length > 0).map((part) => part.name)
+  const groups = groupsOf(program)
   const commands = program.parts.map((part) => partLine('', part))
   const parts = program.parts.flatMap((group) => group.parts.map((part) => partLine(group.name, part)))
   const options = commandsIn(program).flatMap(([path, command]) =>
-    (command === program ? program.options : optionsAfter(program, command)).map((option) => optionLine(path, option)),
+    optionsAfter(program, command).map((option) => optionLine(path, option)),
   )
   return `# Completion of cardumen for fish, made by "cardumen completion fish".
 # For all shells: cardumen completion fish > ~/.config/fish/completions/cardumen.fish

@@ -12,8 +12,8 @@ export type ValueKind =
   | { readonly kind: 'path' | 'target' | 'name' | 'member' | 'file' | 'folder' | 'nothing' }
 
 export interface OptionShape {
-  readonly short?: string
-  readonly long?: string
+  readonly short?: string | undefined
+  readonly long?: string | undefined
   readonly description: string
   /** Absent if the option takes no value. */
   readonly value?: ValueKind
@@ -42,7 +42,6 @@ const kindsByName: Readonly<Record<string, ValueKind['kind']>> = {
   name: 'name',
   member: 'member',
   file: 'file',
-  history: 'file',
   folder: 'folder',
 }
 
@@ -51,7 +50,7 @@ export function shapeOf(command: Command): CommandShape {
   const help: OptionShape = { short: '-h', long: '--help', description: 'print this help' }
   return {
     name: command.name(),
-    summary: firstSentence(command.summary() || command.description()),
+    summary: command.summary(),
     options: [...command.options.filter((option) => !option.hidden).map(optionShape), help],
     arguments: command.registeredArguments.map(argumentShape),
     parts,
@@ -69,6 +68,7 @@ export function commandsIn(program: CommandShape): readonly (readonly [path: str
 
 /** The options that may follow a command: its own, and those of the program. */
 export function optionsAfter(program: CommandShape, command: CommandShape): readonly OptionShape[] {
+  if (command === program) return program.options
   const isOwn = ({ long }: OptionShape): boolean => command.options.some((option) => option.long === long)
   return [...command.options, ...program.options.filter((option) => !isOwn(option) && option.long !== '--version')]
 }
@@ -78,6 +78,11 @@ export function valueOptionsOf(program: CommandShape): readonly string[] {
   return program.options.filter((option) => option.value !== undefined).flatMap(formsOf)
 }
 
+/** The names of the commands that have subcommands. */
+export function groupsOf(program: CommandShape): readonly string[] {
+  return program.parts.filter((part) => part.parts.length > 0).map((part) => part.name)
+}
+
 export function formsOf({ short, long }: OptionShape): readonly string[] {
   return [short, long].filter((form) => form !== undefined)
 }
@@ -85,8 +90,8 @@ export function formsOf({ short, long }: OptionShape): readonly string[] {
 function optionShape(option: Option): OptionShape {
   const takesValue = option.required || option.optional
   return {
-    ...(option.short !== undefined && { short: option.short }),
-    ...(option.long !== undefined && { long: option.long }),
+    short: option.short,
+    long: option.long,
     description: option.description,
     ...(takesValue && { value: kindOf(/[<[]([^>\].]+)/.exec(option.flags)?.[1] ?? '', option.argChoices) }),
   }
@@ -100,8 +105,4 @@ function kindOf(name: string, choices: readonly string[] | undefined): ValueKind
   if (choices !== undefined) return { kind: 'words', words: choices }
   const kind = Object.hasOwn(kindsByName, name) ? kindsByName[name] : undefined
   return kind === undefined || kind === 'words' ? { kind: 'nothing' } : { kind }
-}
-
-function firstSentence(text: string): string {
-  return text.split('\n')[0] ?? ''
 }

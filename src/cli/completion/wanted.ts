@@ -2,7 +2,7 @@
  * Determines what kind of word is expected at the cursor: it parses the words of the line as the command line would, up to
  * the last one, which is to be completed.
  */
-import { type CommandShape, type OptionShape, optionsAfter, type ValueKind } from './shape.ts'
+import { type CommandShape, optionsAfter, type OptionShape, type ValueKind } from './shape.ts'
 
 export interface Wanted {
   readonly value: ValueKind
@@ -27,51 +27,36 @@ export function wantedBy(program: CommandShape, words: readonly string[]): Wante
       given.set(open.long ?? '', word)
       open = undefined
     } else if (word === '--') isOptionsOver = true
-    else if (!isOptionsOver && word.startsWith('-') && word !== '-') open = optionAt(program, command, word, given)
+    else if (!isOptionsOver && word.startsWith('-') && word !== '-')
+      open = optionAt(optionsAfter(program, command), word, given)
     else {
       const part = position === 0 ? command.parts.find((each) => each.name === word) : undefined
       if (part === undefined) position++
       else command = part
     }
   }
-  const option = open
-  if (option?.value !== undefined) return { value: option.value, start, before: '', given }
-  if (!isOptionsOver && start.startsWith('-')) return optionsAt(program, command, start, given)
+  if (open?.value !== undefined) return { value: open.value, start, before: '', given }
+  if (!isOptionsOver && start.startsWith('-')) return optionsAt(optionsAfter(program, command), start, given)
   return { value: valueAt(command, position), start, before: '', given }
 }
 
 /** Returns the option if the next word is its value. */
-function optionAt(
-  program: CommandShape,
-  command: CommandShape,
-  word: string,
-  given: Map<string, string>,
-): OptionShape | undefined {
+function optionAt(options: readonly OptionShape[], word: string, given: Map<string, string>): OptionShape | undefined {
   const [name = '', value] = word.split(/=(.*)/s)
-  const option = optionsOf(program, command).find((each) => each.long === name || each.short === name)
+  const option = options.find((each) => each.long === name || each.short === name)
   if (option?.value === undefined) return undefined
   if (value === undefined) return option
   given.set(option.long ?? name, value)
   return undefined
 }
 
-function optionsAt(
-  program: CommandShape,
-  command: CommandShape,
-  start: string,
-  given: ReadonlyMap<string, string>,
-): Wanted {
-  const options = optionsOf(program, command)
+function optionsAt(options: readonly OptionShape[], start: string, given: ReadonlyMap<string, string>): Wanted {
   const [name = '', value] = start.split(/=(.*)/s)
   const option = options.find((each) => each.long === name)
   if (value !== undefined && option?.value !== undefined)
     return { value: option.value, start: value, before: `${name}=`, given }
   const words = options.map(({ long, short }) => long ?? short ?? '')
   return { value: { kind: 'words', words }, start, before: '', given }
-}
-
-function optionsOf(program: CommandShape, command: CommandShape): readonly OptionShape[] {
-  return command === program ? program.options : optionsAfter(program, command)
 }
 
 function valueAt(command: CommandShape, position: number): ValueKind {

@@ -2,12 +2,12 @@
  * The zsh completion script, with descriptions of commands and options. It can be sourced, or saved as `_cardumen` in a
  * folder of `fpath`. It calls `completion --words` for values.
  */
-import { type CommandShape, commandsIn, formsOf, optionsAfter, valueOptionsOf } from './shape.ts'
+import { type CommandShape, commandsIn, formsOf, groupsOf, optionsAfter, valueOptionsOf } from './shape.ts'
 
 export function zshScript(program: CommandShape): string {
-  const groups = program.parts.filter((part) => part.parts.length > 0).map((part) => part.name)
+  const groups = groupsOf(program)
   const tables = commandsIn(program).map(([path, command]) => {
-    const options = command === program ? program.options : optionsAfter(program, command)
+    const options = optionsAfter(program, command)
     const items = options.flatMap((option) => formsOf(option).map((form) => item(form, option.description)))
     return `    ${quoted(path)}) options=(${items.join(' ')}) ;;`
   })

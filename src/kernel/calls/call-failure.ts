@@ -2,7 +2,7 @@
  * What a failed call means for its caller: the error, whether any try of the call ran, and whether it may be sent again.
  * Everything that repeats calls asks here.
  */
-import { CardumenError, type Executed } from '../../base/cardumen-error.ts'
+import { CardumenError, type Executed, restated } from '../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../base/error-codes.ts'
 import type { Outcome } from '../../protocols/rpc/messages.ts'
 
@@ -37,15 +37,6 @@ export function noServerFor(subject: string, name: string | undefined, isLeaving
   const nowhere = name === undefined ? 'no member serves it' : `no server is registered under the name "${name}"`
   const why = isLeaving ? 'this member is leaving, and no other member serves it' : nowhere
   return new CardumenError(code, `${subject}: ${why}; it did not run.`, { executed: 'no' })
-}
-
-/** The same error with another text, or with another answer to whether the call ran. */
-export function restated(
-  { code, message, executed, cause, hint }: CardumenError,
-  changes: { readonly message?: string; readonly executed?: Executed },
-): CardumenError {
-  const details = { executed: changes.executed ?? executed, cause, ...(hint !== undefined && { hint }) }
-  return new CardumenError(code, changes.message ?? message, details)
 }
 
 /** Combines two tries of one call: it ran if either ran, and may have run if either may have. */

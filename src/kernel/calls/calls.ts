@@ -8,11 +8,18 @@
  */
 import type { Cancel, Clock } from '../../platform/clock.ts'
 import { answerOf } from '../../base/call-site.ts'
-import { CardumenError, type Executed, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, type Executed, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import type { Address, Port } from '../../base/identifiers.ts'
 import { unlessPrinted } from '../../base/logged.ts'
 import type { Random } from '../../base/random.ts'
 import type { Call, Outcome } from '../../protocols/rpc/messages.ts'
+import type { Capability } from '../capabilities/capability.ts'
+import type { ServerEntry } from '../ports/names.ts'
+import type { Hosting } from '../ports/hosting.ts'
+import type { Ports } from '../ports/ports.ts'
+import type { Route } from '../ports/route.ts'
+import { checked } from '../schema-check.ts'
+import { type CallOptions, type Client, clientOf, type Operations, type Semantics, type Service } from '../service.ts'
 import { type Binding, bindingOf, checkOptions, decodeOutput, encodeInput, selectorOf } from './call-binding.ts'
 import {
   afterEarlierTries,
@@ -22,17 +29,9 @@ import {
   isServerGone,
   mayCallAgain,
   noServerFor,
-  restated,
 } from './call-failure.ts'
-import type { Capability } from '../capabilities/capability.ts'
 import { decodeError } from './errors-on-the-wire.ts'
 import { ItemStream } from './item-stream.ts'
-import type { ServerEntry } from '../ports/names.ts'
-import type { Hosting } from '../ports/hosting.ts'
-import type { Ports } from '../ports/ports.ts'
-import type { Route } from '../ports/route.ts'
-import { checked } from '../schema-check.ts'
-import { type CallOptions, type Client, clientOf, type Operations, type Semantics, type Service } from '../service.ts'
 
 export const defaultTimeoutMs = 30_000
 /** Items of a stream that may be in transit or wait here. */

@@ -7,9 +7,8 @@
  * Branches of earlier generations no longer matter and are forgotten, as is a branch some time after its own expiry.
  */
 import type { Condition, Engine, Operation } from '../../platform/engine.ts'
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import type { Port, Revision } from '../../base/identifiers.ts'
-import { restated } from '../calls/call-failure.ts'
 import { pagesOf } from '../engine-rows.ts'
 import { objectMax } from './capability.ts'
 import { identityRows } from './identity.ts'

@@ -6,10 +6,8 @@
  * argument are checked here. Every destruction and revocation is in the audit before it is acknowledged. A revocation
  * takes effect at once, even if recording it fails; the caller then gets an error that says so.
  */
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
-import { type Audit, type AuditAct, type AuditNote, recordBeside } from './audit.ts'
-import { restated } from '../calls/call-failure.ts'
 import type { Handler, ServedService } from '../calls/served-service.ts'
 import type { Grant } from '../capabilities/authority.ts'
 import { Capability } from '../capabilities/capability.ts'
@@ -17,6 +15,7 @@ import type { RefusalReason, Refusals } from '../capabilities/refusals.ts'
 import { branchesOfHoldersMax } from '../capabilities/revocations.ts'
 import { hasRights, rights, rightsText } from '../capabilities/rights.ts'
 import type { CallContext, Handlers, OperationDefinition } from '../service.ts'
+import { type Audit, type AuditAct, type AuditNote, recordBeside } from './audit.ts'
 import { Lives } from './standard-lives.ts'
 import { type ObjectHooks, type Parameter, type ParameterValue, UnknownObject } from './standard-objects.ts'
 import { infoCharactersMax, Standard } from './standard-service.ts'

@@ -5,12 +5,12 @@
  * only for callers that pass `maxAgeMs`; all others get the current state. A change is carried out at most once; if its
  * answer was lost, the error says `executed: 'unknown'`.
  */
-import { isServerGone, isTemporary, restated } from '../../kernel/calls/call-failure.ts'
+import { isServerGone, isTemporary } from '../../kernel/calls/call-failure.ts'
 import type { Capability, Restriction } from '../../kernel/capabilities/capability.ts'
 import { rightsOf } from '../../kernel/capabilities/rights.ts'
 import type { CallOptions } from '../../kernel/service.ts'
 import { sleep } from '../../kernel/sleep.ts'
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import type {
   Capabilities,

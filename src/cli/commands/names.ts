@@ -1,0 +1,173 @@
+/** The commands that change names in the directory: `chmod`, `enter`, `mkdir`, `rm` and `mv`. */
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import type { Capability } from '../../kernel/capabilities/capability.ts'
+import type { Row } from '../../services/directory/changes.ts'
+import type { System } from '../../services/system.ts'
+import { argument, type CommandDefinition, option, type StandardOptions } from '../command.ts'
+import { joinExisting } from '../joined.ts'
+import { checkedPath, folderOf, lastName, pathsTo, pathWithin } from '../path-text.ts'
+import { parseMasks, withMasks } from '../rights-text.ts'
+import { capabilitiesOf, targetHelp } from '../target.ts'
+
+const masksOption = option('--masks <masks>', 'rights of each column (default: chosen by the directory server)')
+const masksHelp = `
+MASKS set the most that the holders of each column get: owner=all,group=read+group,other=
+  columns: owner, group, other, fourth; rights: create, read, modify, destroy, admin, the columns
+  themselves (to see the rows of a directory under this name), all, or bits such as 0x10000.`
+
+export const chmodCommand: CommandDefinition = {
+  name: 'chmod',
+  summary: 'set the rights that each column gets for a name',
+  description:
+    'Sets the masks of a name. Only capabilities given out from now on change; "cap revoke" revokes older ones.',
+  inputs: [argument('<masks>', 'such as owner=all,group=read,other='), argument('<path>', 'the name')],
+  notes: [masksHelp],
+  examples: [
+    ['cardumen chmod other= /services/mail', 'hide it from holders of "other"'],
+    ['cardumen chmod group=read+group,other=read+other /services', 'let them look into a directory'],
+  ],
+  async run(options: StandardOptions, masks: string, given: string) {
+    const wanted = parseMasks(masks)
+    const path = checkedPath(given)
+    await using system = await joinExisting(options)
+    const present = await presentRow(system, path)
+    const { version: expected } = present
+    await system.directory.chmod(path, withMasks(present.masks ?? [], wanted), { expected })
+  },
+}
+
+/** Includes the version, so that two users who change different columns at once do not undo each other's change. */
+async function presentRow(system: System, path: string): Promise<Row> {
+  const name = lastName(path).normalize('NFC')
+  // The first listed name with this prefix is the name itself, if it exists.
+  for await (const row of system.directory.list(folderOf(path), { prefix: name, columns: true })) {
+    if (row.name === name) return row
+    break
+  }
+  await system.directory.getmasks(path)
+  throw new CardumenError('name-clash', 'The name was entered while this command ran; nothing was changed.')
+}
+
+interface EnterOptions extends StandardOptions {
+  readonly masks?: string
+  readonly replace?: boolean
+}
+
+export const enterCommand: CommandDefinition = {
+  name: 'enter',
+  summary: 'enter a capability under a name',
+  description:
+    'Enters the capabilities of TARGET under PATH: for a service, those of all its servers; for a path, those of its row.',
+  inputs: [
+    argument('<path>', 'the new name'),
+    argument('<target...>', 'what the name leads to; several are treated as replicas'),
+    masksOption,
+    option('--replace', 'replace what the name leads to now; its masks stay').conflicts('masks'),
+  ],
+  notes: [targetHelp, masksHelp],
+  examples: [
+    ['cardumen enter /services/mail mail', 'the servers of the name "mail"'],
+    ['cardumen enter /services/mail - < mail.cap', 'a capability from a file'],
+    ['cardumen enter /services/mail env:MAIL', 'a capability from a variable'],
+    ['cardumen enter /here/mail /services/mail', 'a second name for the same object'],
+  ],
+  async run(options: EnterOptions, given: string, targets: readonly string[]) {
+    const path = checkedPath(given)
+    const masks = masksOf(options.masks)
+    await using system = await joinExisting(options)
+    const capabilities: Capability[] = []
+    for (const target of targets) capabilities.push(...(await capabilitiesOf(system, target)))
+    if (options.replace === true) {
+      const { version } = await system.directory.lookup(path)
+      await system.directory.replace(path, capabilities, { expected: version })
+    } else {
+      await system.directory.enter(path, capabilities, masks)
+    }
+  },
+}
+
+interface MkdirOptions extends StandardOptions {
+  readonly masks?: string
+  readonly parents?: boolean
+}
+
+export const mkdirCommand: CommandDefinition = {
+  name: 'mkdir',
+  summary: 'create a directory',
+  description: 'Creates a directory and enters it under this name.',
+  inputs: [
+    argument('<path>', 'name of the new directory'),
+    option('-p, --parents', 'also create missing directories above it; no error if it exists'),
+    masksOption,
+  ],
+  notes: [masksHelp],
+  examples: [
+    ['cardumen mkdir /services', 'in the root'],
+    ['cardumen mkdir -p /services/mail/queues', 'with the directories above it'],
+    ['cardumen mkdir /private --masks owner=all,group=,other=', 'for holders of "owner" only'],
+  ],
+  async run(options: MkdirOptions, given: string) {
+    const path = checkedPath(given)
+    const masks = masksOf(options.masks)
+    await using system = await joinExisting(options)
+    if (options.parents !== true) await system.directory.create(path, masks)
+    else for (const each of pathsTo(path)) await system.directory.create(each, masks).catch(ignoreExisting)
+  },
+}
+
+interface RmOptions extends StandardOptions {
+  readonly destroy?: boolean
+}
+
+export const rmCommand: CommandDefinition = {
+  name: 'rm',
+  summary: 'remove a name from its directory',
+  description:
+    'Removes the name. The object stays: anyone who holds a capability for it can still use it.\nWith --destroy, the object is destroyed first, and the name is removed only if that succeeded.',
+  inputs: [
+    argument('<path>', 'name to remove'),
+    option('--destroy', 'destroy the object too; a directory must be empty'),
+  ],
+  examples: [
+    ['cardumen rm /services/mail', 'remove only the name'],
+    ['cardumen rm --destroy /old', 'remove an empty directory and its name'],
+  ],
+  async run(options: RmOptions, given: string) {
+    const path = checkedPath(given)
+    await using system = await joinExisting(options)
+    if (options.destroy !== true) {
+      await system.directory.remove(path)
+      return
+    }
+    const { capabilities, version } = await system.directory.lookup(path)
+    for (const capability of capabilities) await system.standard(capability).destroy()
+    await system.directory.remove(path, { expected: version })
+  },
+}
+
+export const mvCommand: CommandDefinition = {
+  name: 'mv',
+  summary: 'rename a name, or move it',
+  description:
+    'Moves a name, with its capabilities and masks, in one atomic step: readers always see exactly one of the two names.\nIf TO ends with "/", it is the directory to move the name into. An existing name is never replaced.',
+  inputs: [argument('<from>', 'existing name'), argument('<to>', 'new name')],
+  examples: [
+    ['cardumen mv /services/mail /services/post', 'rename it'],
+    ['cardumen mv /services/mail /old/', 'keep the name, in another directory'],
+  ],
+  async run(options: StandardOptions, givenSource: string, givenTarget: string) {
+    const source = checkedPath(givenSource)
+    const target = checkedPath(givenTarget)
+    const isInto = givenTarget.endsWith('/')
+    await using system = await joinExisting(options)
+    await system.directory.move(source, isInto ? pathWithin(target, lastName(source)) : target)
+  },
+}
+
+function masksOf(text: string | undefined): { readonly masks?: readonly number[] } {
+  return text === undefined ? {} : { masks: withMasks([], parseMasks(text)) }
+}
+
+function ignoreExisting(error: unknown): void {
+  if (!isCardumenError(error, 'name-exists')) throw error
+}
