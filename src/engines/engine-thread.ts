@@ -4,7 +4,7 @@
  *
  *     main   ── Request[] ──────────────►  thread     in the order of the calls
  *     main   ◄── answers ────────────────  thread     one per task, in the same order
- *     main   ◄── ready | open-failed | news | lease-ended | failed | closed ──  thread
+ *     main   ◄── ready | news | lease-ended | failed ──  thread
  *
  * The messages are plain data, copied by structured cloning; the values of a request were already copied when the call was
  * made. Requests made within one turn of the event loop are sent in one message. If the thread dies, unanswered requests
@@ -13,7 +13,7 @@
 import { Worker } from 'node:worker_threads'
 import type { Done } from '../platform/carried-out.ts'
 import type { LeaseId, Transaction } from '../platform/engine.ts'
-import { CardumenError, type Executed } from '../base/cardumen-error.ts'
+import { CardumenError, type Executed, restated } from '../base/cardumen-error.ts'
 import type { ErrorCode } from '../base/error-codes.ts'
 
 /** Unanswered requests that one engine object may have; above this, a call is refused with `try-again`. */
@@ -21,7 +21,7 @@ const outstandingRequestsMax = 65_536
 export const outstandingBytesMax = 256 * 1_048_576
 const closeWaitMsMax = 15_000
 
-/** `suspect` and `close` are not tasks: `suspect` gets no answer, `close` is answered by the report `closed`. */
+/** `suspect` and `close` are not tasks: they get no answer. After `close`, the thread exits. */
 export type Request = RequestedTask | { readonly kind: 'suspect'; readonly id: LeaseId } | { readonly kind: 'close' }
 
 export type RequestedTask =
@@ -34,14 +34,12 @@ export type Answer = Done | { readonly kind: 'failed'; readonly failure: Failure
 
 export type Report =
   | { readonly kind: 'ready'; readonly systemId: string }
-  | { readonly kind: 'open-failed'; readonly failure: Failure }
   | { readonly kind: 'answers'; readonly answers: readonly Answer[] }
   /** Other processes have committed. */
   | { readonly kind: 'news' }
   | { readonly kind: 'lease-ended'; readonly id: LeaseId }
-  /** The thread gives up, because it can no longer reach the state. */
+  /** The thread gives up, because it cannot open the state, or can no longer reach it. */
   | { readonly kind: 'failed'; readonly failure: Failure }
-  | { readonly kind: 'closed' }
 
 /** Becomes a CardumenError on the main thread. */
 export interface Failure {
@@ -52,12 +50,7 @@ export interface Failure {
 }
 
 export function errorOf({ code, message, executed, hint }: Failure): CardumenError {
-  return new CardumenError(code, message, hint === undefined ? { executed } : { executed, hint })
-}
-
-/** For calls made after the engine has failed: they did not run. */
-export function repeated({ code, message, cause, hint }: CardumenError): CardumenError {
-  return new CardumenError(code, message, hint === undefined ? { cause } : { cause, hint })
+  return new CardumenError(code, message, { executed, hint })
 }
 
 export interface EngineThreadEvents {
@@ -82,7 +75,6 @@ export class EngineThread {
   readonly #worker: Worker
   #events: EngineThreadEvents | undefined
   readonly #outstanding: Outstanding[] = []
-  #answered = 0
   #outstandingBytes = 0
   #outbox: Request[] = []
   #failure: CardumenError | undefined
@@ -109,16 +101,13 @@ export class EngineThread {
 
   /** The bytes in the task must not be changed afterwards. */
   ask<Result>(task: RequestedTask, sizeBytes: number, resultOf: (done: Done) => Result): Promise<Result> {
-    if (this.#failure !== undefined) return Promise.reject(repeated(this.#failure))
+    if (this.#failure !== undefined) return Promise.reject(restated(this.#failure, { executed: 'no' }))
     if (
-      this.#outstanding.length - this.#answered >= outstandingRequestsMax ||
+      this.#outstanding.length >= outstandingRequestsMax ||
       this.#outstandingBytes + sizeBytes > outstandingBytesMax
     ) {
-      return Promise.reject(
-        new CardumenError('try-again', 'too many writes are waiting for the engine', {
-          hint: 'Wait for earlier ones.',
-        }),
-      )
+      const hint = 'Wait for earlier ones.'
+      return Promise.reject(new CardumenError('try-again', 'too many writes are waiting for the engine', { hint }))
     }
     this.#outstandingBytes += sizeBytes
     return new Promise((resolve, reject) => {
@@ -158,8 +147,6 @@ export class EngineThread {
     switch (report.kind) {
       case 'ready':
         return this.#opening.resolve(report.systemId)
-      case 'open-failed':
-        return this.#opening.reject(errorOf(report.failure))
       case 'answers':
         return this.#onAnswers(report.answers)
       case 'news':
@@ -168,23 +155,21 @@ export class EngineThread {
         return this.#events?.onLeaseEnded(report.id)
       case 'failed':
         return this.#fail(errorOf(report.failure))
-      case 'closed':
-        return undefined // The exit follows.
     }
   }
 
   #onAnswers(answers: readonly Answer[]): void {
     let wrote = false
+    let answered = 0
     for (const answer of answers) {
-      const asked = this.#outstanding[this.#answered++]
+      const asked = this.#outstanding[answered++]
       if (asked === undefined) continue
       this.#outstandingBytes -= asked.sizeBytes
       if (answer.kind === 'failed') asked.reject(errorOf(answer.failure))
       else asked.onDone(answer)
       wrote ||= answer.kind === 'done' && answer.wrote
     }
-    this.#outstanding.splice(0, this.#answered)
-    this.#answered = 0
+    this.#outstanding.splice(0, answered)
     if (wrote) this.#events?.onCommitted()
   }
 

@@ -9,19 +9,16 @@ import { monotonicMs } from './monotonic.ts'
 
 export class HeldLease implements Lease {
   readonly id: LeaseId
-  readonly ended: Promise<void>
+  readonly #ending = Promise.withResolvers<void>()
+  readonly ended = this.#ending.promise
   readonly #deadline: BigInt64Array
   readonly #revoke: () => Promise<void>
-  #resolveEnded: () => void = () => undefined
   #isEnded = false
 
   constructor(id: LeaseId, deadline: SharedArrayBuffer, revoke: () => Promise<void>) {
     this.id = id
     this.#deadline = new BigInt64Array(deadline)
     this.#revoke = revoke
-    this.ended = new Promise((resolve) => {
-      this.#resolveEnded = resolve
-    })
   }
 
   isLive(): boolean {
@@ -36,6 +33,6 @@ export class HeldLease implements Lease {
   /** Called by the engine. */
   end(): void {
     this.#isEnded = true
-    this.#resolveEnded()
+    this.#ending.resolve()
   }
 }

@@ -11,11 +11,11 @@ import { pathToFileURL } from 'node:url'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import { messageOf } from '../../base/thrown.ts'
+import { errorOf } from '../engine-thread.ts'
 import { openWaitMsDefault } from './bounds.ts'
 import { backup, DatabaseSync } from './node-sqlite.ts'
 import { openState } from './open-state.ts'
 import { isRecognised } from './schema.ts'
-import { errorOf } from '../engine-thread.ts'
 import { isBusy, isDamaged, isDiskFull, isInputOutput, openFailureOf } from './sqlite-failure.ts'
 import { makeStateFolder, stateFiles, type StateFiles, syncFolder } from './state-folder.ts'
 
@@ -103,14 +103,14 @@ export async function restoreState(file: string, folder: string, options: CopyOp
   let present: DatabaseSync | undefined
   try {
     makeStateFolder(files)
-    present = await lockPresent(files)
+    present = await lockExisting(files)
     makeFile(partial, files.folder)
     await copy(source, partial, options)
     const own = checked(partial)
     const skipped = Math.max(1, Math.floor((revisionsMax - own.revision) * skippedShare))
     const revision = Math.max(own.revision + skipped, revisionOf(present, own.systemId))
-    beginAgain(partial, revision)
-    const replaced = keepPresent(files, present)
+    resetHistory(partial, revision)
+    const replaced = keepExisting(files, present)
     renameSync(partial, files.database)
     syncFolder(files.folder)
     return { folder: files.folder, revision, replaced }
@@ -162,15 +162,11 @@ async function copy(source: DatabaseSync, target: string, { onProgress, signal }
 
 /** Checks the database for damage. Also turns it into a single file, without a log beside it. */
 function checked(path: string): Counters {
-  const database = new DatabaseSync(path)
-  try {
-    database.exec('PRAGMA journal_mode = DELETE')
-    const found = database.prepare('PRAGMA quick_check(1)').get()?.['quick_check']
-    if (found !== 'ok') throw new CardumenError('state-damaged', String(found))
-    return countersOf(database)
-  } finally {
-    database.close()
-  }
+  using database = new DatabaseSync(path)
+  database.exec('PRAGMA journal_mode = DELETE')
+  const found = database.prepare('PRAGMA quick_check(1)').get()?.['quick_check']
+  if (found !== 'ok') throw new CardumenError('state-damaged', String(found))
+  return countersOf(database)
 }
 
 function openBackup(file: string): DatabaseSync {
@@ -197,7 +193,7 @@ function openBackup(file: string): DatabaseSync {
  * Locks every member out until the result is closed. Undefined if the existing state is too damaged to be used.
  * @throws CardumenError `state-in-use`
  */
-async function lockPresent(files: StateFiles): Promise<DatabaseSync | undefined> {
+async function lockExisting(files: StateFiles): Promise<DatabaseSync | undefined> {
   for (const deadline = performance.now() + lockWaitMs; ; ) {
     const database = new DatabaseSync(files.database, { timeout: 0 })
     try {
@@ -236,19 +232,15 @@ function countersOf(database: DatabaseSync): Counters {
  * Removes everything that belonged to members that are gone, and the log of changes. The history restarts here, so a watch
  * from an old revision must list again.
  */
-function beginAgain(path: string, revision: number): void {
-  const database = new DatabaseSync(path)
-  try {
-    database.exec(`BEGIN; DELETE FROM changes; DELETE FROM leases; DELETE FROM kv WHERE lease IS NOT NULL;
+function resetHistory(path: string, revision: number): void {
+  using database = new DatabaseSync(path)
+  database.exec(`BEGIN; DELETE FROM changes; DELETE FROM leases; DELETE FROM kv WHERE lease IS NOT NULL;
       UPDATE counters SET revision = ${revision}, compacted_revision = ${revision}, compacted_sequence = sequence, log_bytes = 0;
       COMMIT`)
-  } finally {
-    database.close()
-  }
 }
 
 /** Uses a hard link, so that a member that starts at this moment finds either the old state or the new one. */
-function keepPresent(files: StateFiles, present: DatabaseSync | undefined): string | undefined {
+function keepExisting(files: StateFiles, present: DatabaseSync | undefined): string | undefined {
   if (statSync(files.database).size === 0) return undefined
   const path = join(files.folder, `state-replaced-${new Date().toISOString().replaceAll(':', '-')}.db`)
   linkSync(files.database, path)

@@ -37,18 +37,18 @@ export const freeShareReserved = 1 / 32
 /** How often an engine checks for changes when nothing else is due and it was not notified. */
 export const tickMs = 500
 /** The same, while it watches a process whose death the operating system does not report. */
-export const lookingTickMs = 50
+export const pollingTickMs = 50
 export const tickMsMin = 10
 /** How often an engine checks that its file is still the one in the folder. */
 export const fileCheckMs = 1_000
 /** After a process was itself suspended for longer than this, it does not expire leases for `expiryHoldMs`. */
-export const heldUpMs = 500
+export const stalledMs = 500
 export const expiryHoldMs = 1_000
 
 /** Shortest interval between two notifications of other processes about commits. */
 export const ringIntervalMs = 2
 /** How often a watch polls where the operating system does not report changed files. */
-export const blindPollMs = 10
+export const watchPollMs = 10
 
 /** How long to wait for the file's write lock. No process holds it for longer, unless it is stopped or the disk hangs. */
 export const lockWaitMsMax = 10_000

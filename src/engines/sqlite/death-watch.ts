@@ -6,14 +6,20 @@
  *     A ──► B(stopped) ──► C           or stopped, since neither can watch
  *
  * The ring is ordered by process number. A process without a lease watches those that would follow it in the ring.
- * Deaths are reported by the operating system; `needsLooking` tells whether that is unavailable for one of the processes.
+ * Deaths are reported by the operating system; `needsPolling` tells whether that is unavailable for one of the processes.
  */
-import { ProcessProbe, isSameProcess, type ProcessIdentity, type Liveness } from '../../workers/process-life.ts'
+import type { FSWatcher } from 'node:fs'
+import { isSameProcess, type Liveness, type ProcessIdentity, ProcessProbe } from '../../workers/process-life.ts'
 import { watchLife } from './life-file.ts'
 
 /** A holder, and the file descriptor through which its death is reported. */
 export interface WatchedHolder extends ProcessIdentity {
   readonly lifeHandle: number
+}
+
+interface Watched {
+  readonly probe: ProcessProbe
+  readonly watcher: FSWatcher | undefined
 }
 
 /** Live processes that each process watches: two, so that a death is noticed even if one of its watchers was just stopped. */
@@ -60,8 +66,8 @@ export class DeathWatch {
   }
 
   /** Whether the death of some watched process is not reported by the operating system: then call `findDead` often. */
-  get needsLooking(): boolean {
-    return [...this.#watched.values()].some((watched) => watched.isBlind)
+  get needsPolling(): boolean {
+    return [...this.#watched.values()].some(({ watcher, probe }) => watcher === undefined && probe.isWithinSight)
   }
 
   close(): void {
@@ -72,39 +78,21 @@ export class DeathWatch {
     const name = nameOf(holder)
     let watched = this.#watched.get(name)
     if (watched === undefined) {
-      watched = new Watched(holder, this.#own, this.#onSign)
+      const probe = new ProcessProbe(holder, this.#own)
+      // Watched before the first look, so that a death in between is not missed.
+      watched = {
+        probe,
+        watcher: probe.isWithinSight ? watchLife(holder.pid, holder.lifeHandle, this.#onSign) : undefined,
+      }
       this.#watched.set(name, watched)
     }
-    return watched.look()
+    return watched.probe.look()
   }
 
   #forget(name: string, watched: Watched): void {
-    watched.close()
+    watched.probe.close()
+    watched.watcher?.close()
     this.#watched.delete(name)
-  }
-}
-
-class Watched {
-  readonly #probe: ProcessProbe
-  readonly #watcher: ReturnType<typeof watchLife>
-
-  constructor(holder: WatchedHolder, own: ProcessIdentity, onSign: () => void) {
-    this.#probe = new ProcessProbe(holder, own)
-    // Created before the first look, so that a death in between is not missed.
-    this.#watcher = this.#probe.isWithinSight ? watchLife(holder.pid, holder.lifeHandle, onSign) : undefined
-  }
-
-  get isBlind(): boolean {
-    return this.#watcher === undefined && this.#probe.isWithinSight
-  }
-
-  look(): Liveness {
-    return this.#probe.look()
-  }
-
-  close(): void {
-    this.#probe.close()
-    this.#watcher?.close()
   }
 }
 

@@ -5,9 +5,9 @@
  * (if the process dies between commit and ring), so the writer thread also checks from time to time. Where the file
  * cannot be watched at all, a listener polls frequently.
  */
-import { closeSync, openSync, watch, writeSync, type FSWatcher } from 'node:fs'
-import { ringIntervalMs } from './bounds.ts'
+import { closeSync, type FSWatcher, openSync, watch, writeSync } from 'node:fs'
 import { monotonicMs } from '../monotonic.ts'
+import { ringIntervalMs } from './bounds.ts'
 
 export class Doorbell {
   readonly #handle: number
@@ -43,33 +43,20 @@ export class Doorbell {
   }
 }
 
-/** Does not keep the process alive. */
-export class DoorbellListener {
-  readonly #onRing: () => void
-  readonly #blindPollMs: number
-  #watcher: FSWatcher | undefined
-  #poll: NodeJS.Timeout | undefined
-
-  constructor(path: string, onRing: () => void, blindPollMs: number) {
-    this.#onRing = onRing
-    this.#blindPollMs = blindPollMs
-    try {
-      this.#watcher = watch(path, { persistent: false }, onRing)
-      this.#watcher.on('error', () => this.#becomeBlind())
-    } catch {
-      this.#becomeBlind()
-    }
+/** Returns a function that stops listening. Does not keep the process alive. */
+export function listenToDoorbell(path: string, onRing: () => void, pollMs: number): () => void {
+  let watcher: FSWatcher | undefined
+  let poll: NodeJS.Timeout | undefined
+  const pollInstead = (): void => {
+    poll ??= setInterval(onRing, pollMs).unref()
   }
-
-  close(): void {
-    this.#watcher?.close()
-    this.#watcher = undefined
-    clearInterval(this.#poll)
+  try {
+    watcher = watch(path, { persistent: false }, onRing).on('error', pollInstead)
+  } catch {
+    pollInstead()
   }
-
-  #becomeBlind(): void {
-    this.close()
-    this.#poll = setInterval(this.#onRing, this.#blindPollMs)
-    this.#poll.unref()
+  return () => {
+    watcher?.close()
+    clearInterval(poll)
   }
 }

@@ -12,9 +12,9 @@
  *      checks every frame, and keeps everything that was acknowledged.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
+import type { Failure } from '../engine-thread.ts'
 import { DatabaseSync } from './node-sqlite.ts'
 import { openForReading } from './schema.ts'
-import type { Failure } from '../engine-thread.ts'
 import { checkDisk } from './sqlite-failure.ts'
 import type { StateFiles } from './state-folder.ts'
 
@@ -56,12 +56,8 @@ export function closeWithoutCopying(database: DatabaseSync, path: string): void 
 
 /** @throws SQLite's busy error while another process has the file open: then try again. */
 export function recoverFromFailedSync(files: StateFiles): void {
-  const database = new DatabaseSync(files.database, { timeout: 0 })
-  try {
-    // In this mode, SQLite locks the whole file, and rebuilds its index of the log from the log itself.
-    database.exec('PRAGMA locking_mode = EXCLUSIVE; PRAGMA synchronous = FULL; PRAGMA wal_checkpoint(TRUNCATE)')
-    rmSync(files.failedSync, { force: true })
-  } finally {
-    database.close()
-  }
+  using database = new DatabaseSync(files.database, { timeout: 0 })
+  // In this mode, SQLite locks the whole file, and rebuilds its index of the log from the log itself.
+  database.exec('PRAGMA locking_mode = EXCLUSIVE; PRAGMA synchronous = FULL; PRAGMA wal_checkpoint(TRUNCATE)')
+  rmSync(files.failedSync, { force: true })
 }

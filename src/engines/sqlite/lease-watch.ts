@@ -9,11 +9,11 @@
  */
 import type { DatabaseSync, StatementSync } from 'node:sqlite'
 import type { LeaseId } from '../../platform/engine.ts'
-import { heldUpMs, lookingTickMs, tickMs, tickMsMin } from './bounds.ts'
-import { DeathWatch } from './death-watch.ts'
 import { ProcessProbe } from '../../workers/process-life.ts'
-import type { LeaseRow, Leases } from './leases.ts'
 import { monotonicMs } from '../monotonic.ts'
+import { pollingTickMs, stalledMs, tickMs, tickMsMin } from './bounds.ts'
+import { DeathWatch } from './death-watch.ts'
+import type { LeaseRow, Leases } from './leases.ts'
 import { isBusy } from './sqlite-failure.ts'
 import type { Task } from './writer.ts'
 
@@ -47,15 +47,10 @@ export class LeaseWatch {
     this.#seenVersion = undefined
   }
 
-  /** Returns the leases of this process that must be renewed now. */
-  dueRenewals(): readonly LeaseId[] {
-    return this.#leases.takeDue(monotonicMs())
-  }
-
   /** Returns the tasks that end leases of other processes. */
   dueEndings(): readonly Task[] {
     const nowMs = monotonicMs()
-    if (nowMs - this.#expectedMs > heldUpMs) this.#leases.onHeldUp(nowMs)
+    if (nowMs - this.#expectedMs > stalledMs) this.#leases.onStalled(nowMs)
     const expired = this.#rows.filter((row) => !this.#leases.isHeld(row.id) && this.#leases.mayExpire(row, nowMs))
     const dead = this.#deaths.findDead()
     return [
@@ -67,10 +62,10 @@ export class LeaseWatch {
   /** Milliseconds until the next tick. */
   nextTickMs(): number {
     const nowMs = monotonicMs()
-    const calmMs = this.#isFileLocked ? tickMsMin : this.#deaths.needsLooking ? lookingTickMs : tickMs
+    const idleMs = this.#isFileLocked ? tickMsMin : this.#deaths.needsPolling ? pollingTickMs : tickMs
     const dueMs = Math.min(this.#leases.nextRenewalMs(), this.#nextExpiryMs()) - nowMs
     // Never immediately, even if something is overdue: it must have just failed.
-    const delayMs = Math.max(tickMsMin, Math.min(calmMs, dueMs))
+    const delayMs = Math.max(tickMsMin, Math.min(idleMs, dueMs))
     this.#expectedMs = nowMs + delayMs
     return delayMs
   }

@@ -8,9 +8,9 @@
  */
 import type { DatabaseSync, StatementSync } from 'node:sqlite'
 import type { LeaseId } from '../../platform/engine.ts'
+import { isSameProcess } from '../../workers/process-life.ts'
 import { expiryHoldMs, leasesMax } from './bounds.ts'
 import type { WatchedHolder } from './death-watch.ts'
-import { isSameProcess } from '../../workers/process-life.ts'
 import type { Store } from './store.ts'
 
 export interface LeaseRow extends WatchedHolder {
@@ -148,7 +148,7 @@ export class Leases {
   }
 
   /** This process, or the disk, was blocked. Other processes may have been blocked too, and get time to renew. */
-  onHeldUp(nowMs: number): void {
+  onStalled(nowMs: number): void {
     this.#noExpiryBeforeMs = nowMs + expiryHoldMs
   }
 

@@ -7,8 +7,8 @@
  */
 import { statSync, truncateSync } from 'node:fs'
 import type { StatementSync } from 'node:sqlite'
-import { emptyingPauseMs, walBytesMax, walPagesCopied } from './bounds.ts'
 import { monotonicMs } from '../monotonic.ts'
+import { emptyingPauseMs, walBytesMax, walPagesCopied } from './bounds.ts'
 import { DatabaseSync } from './node-sqlite.ts'
 
 /** Header sizes of the file and of each frame in it; see https://sqlite.org/fileformat2.html#the_write_ahead_log */
@@ -60,14 +60,10 @@ export class LogFile {
    * up all the space, including what SQLite needs to empty the file. Call it under the write lock.
    */
   cutTail(): void {
-    const second = new DatabaseSync(this.#databasePath, { timeout: 0 })
-    try {
-      const frames = Number(second.prepare('PRAGMA wal_checkpoint(NOOP)').get()?.['log'])
-      const endBytes = frames > 0 ? fileHeaderBytes + frames * (frameHeaderBytes + this.#pageBytes) : 0
-      if (frames >= 0 && this.#sizeBytes() > endBytes) truncateSync(this.#path, endBytes)
-    } finally {
-      second.close()
-    }
+    using second = new DatabaseSync(this.#databasePath, { timeout: 0 })
+    const frames = Number(second.prepare('PRAGMA wal_checkpoint(NOOP)').get()?.['log'])
+    const endBytes = frames > 0 ? fileHeaderBytes + frames * (frameHeaderBytes + this.#pageBytes) : 0
+    if (frames >= 0 && this.#sizeBytes() > endBytes) truncateSync(this.#path, endBytes)
   }
 
   #sizeBytes(): number {

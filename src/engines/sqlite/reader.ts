@@ -7,13 +7,13 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite'
 import type { Change, Entry, LeaseId, Listing, ListOptions, WatchBatch } from '../../platform/engine.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { revision as revisionOf, type Revision } from '../../base/identifiers.ts'
-import { passedChangesMax, pulledBytesMax, pulledChangesMax } from './bounds.ts'
-import { prefixRange, type KeyRange } from './key-range.ts'
-import { openForReading } from './schema.ts'
+import { type Revision, revision as revisionOf } from '../../base/identifiers.ts'
 import { errorOf } from '../engine-thread.ts'
+import { passedChangesMax, pulledBytesMax, pulledChangesMax } from './bounds.ts'
+import { type KeyRange, prefixRange } from './key-range.ts'
+import { openForReading } from './schema.ts'
 import { failureOf, isBusy } from './sqlite-failure.ts'
-import { entryOf, selectEntry } from './store.ts'
+import { countersOf, entryOf, selectCounters, selectEntry } from './store.ts'
 
 /** A reader has to wait only while another process repairs the file after a crash, which takes a few milliseconds. */
 const attemptsMax = 50
@@ -39,13 +39,11 @@ export class Reader {
   constructor(path: string) {
     this.#database = openForReading(path)
     // The first `prepare` reads the schema, and may have to wait; the others find it in memory.
-    this.#select = this.#patiently(() => this.#database.prepare(selectEntry))
+    this.#select = this.#retrying(() => this.#database.prepare(selectEntry))
     this.#list = this.#database.prepare(
       'SELECT key, value, revision, created_revision AS createdRevision, lease FROM kv WHERE key >= ? AND key < ? ORDER BY key LIMIT ?',
     )
-    this.#counters = this.#database.prepare(
-      'SELECT revision, sequence, compacted_revision AS compactedRevision, compacted_sequence AS compactedSequence FROM counters',
-    )
+    this.#counters = this.#database.prepare(selectCounters)
     this.#firstOf = this.#database.prepare(
       'SELECT sequence FROM changes WHERE sequence >= ? AND revision >= ? ORDER BY sequence LIMIT 1',
     )
@@ -56,25 +54,27 @@ export class Reader {
   }
 
   get(key: string): Entry | undefined {
-    return this.#patiently(() => entryOf(this.#select.get(key)))
+    return this.#retrying(() => entryOf(this.#select.get(key)))
   }
 
   list(prefix: string, options: ListOptions): Listing {
     const { low, high } = prefixRange(prefix, options.after)
     const countMax = options.entriesMax ?? Number.MAX_SAFE_INTEGER - 1
-    return this.#patiently(() =>
-      this.#atOneMoment(() => {
-        const rows = this.#list.all(low, high, countMax + 1)
-        const more = rows.length > countMax
-        if (more) rows.pop()
-        return { entries: rows.map((row) => entryOf(row) as Entry), revision: this.#readCounters().revision, more }
-      }),
-    )
+    return this.#inSnapshot(() => {
+      const rows = this.#list.all(low, high, countMax + 1)
+      const more = rows.length > countMax
+      if (more) rows.pop()
+      return {
+        entries: rows.map((row) => entryOf(row) as Entry),
+        revision: revisionOf(countersOf(this.#counters).revision),
+        more,
+      }
+    })
   }
 
   /** The sequence number of the last change, whatever its key. */
   lastSequence(): number {
-    return this.#patiently(() => this.#readCounters().sequence)
+    return this.#retrying(() => countersOf(this.#counters).sequence)
   }
 
   /**
@@ -82,14 +82,12 @@ export class Reader {
    * @throws CardumenError `compacted`.
    */
   sequenceOf(from: Revision): number {
-    return this.#patiently(() =>
-      this.#atOneMoment(() => {
-        const counters = this.#readCounters()
-        if (from > counters.revision) return counters.sequence + 1
-        if (counters.compactedRevision > 0 && from <= counters.compactedRevision) throw compacted()
-        return this.#searchFirst(from, counters.compactedSequence + 1, counters.sequence + 1)
-      }),
-    )
+    return this.#inSnapshot(() => {
+      const counters = countersOf(this.#counters)
+      if (from > counters.revision) return counters.sequence + 1
+      if (counters.compactedRevision > 0 && from <= counters.compactedRevision) throw compacted()
+      return this.#searchFirst(from, counters.compactedSequence + 1, counters.sequence + 1)
+    })
   }
 
   /**
@@ -97,16 +95,12 @@ export class Reader {
    * @throws CardumenError `compacted`.
    */
   pull(from: number, range: KeyRange): Pull {
-    return this.#patiently(() =>
-      this.#atOneMoment(() => {
-        const counters = this.#readCounters()
-        if (from <= counters.compactedSequence) throw compacted()
-        const end = this.#endOfSpan(from, counters.sequence)
-        const { batches, stoppedAt } = this.#collect(from, end, range)
-        const next = stoppedAt ?? end
-        return { batches, next, atEnd: next > counters.sequence }
-      }),
-    )
+    return this.#inSnapshot(() => {
+      const counters = countersOf(this.#counters)
+      if (from <= counters.compactedSequence) throw compacted()
+      const { batches, next } = this.#collect(from, this.#endOfSpan(from, counters.sequence), range)
+      return { batches, next, atEnd: next > counters.sequence }
+    })
   }
 
   close(): void {
@@ -117,15 +111,10 @@ export class Reader {
   #endOfSpan(from: number, last: number): number {
     const far = from + passedChangesMax
     if (far > last) return last + 1
-    const atEnd = this.#revisionAt(far - 1)
-    return this.#firstAtLeast(far, atEnd + 1) ?? last + 1
+    return Number(this.#firstOf.get(far, this.#revisionAt(far - 1) + 1)?.['sequence'] ?? last + 1)
   }
 
-  #collect(
-    from: number,
-    end: number,
-    range: KeyRange,
-  ): { batches: readonly WatchBatch[]; stoppedAt: number | undefined } {
+  #collect(from: number, end: number, range: KeyRange): Omit<Pull, 'atEnd'> {
     const batches: { revision: Revision; changes: Change[] }[] = []
     let count = 0
     let bytes = 0
@@ -133,8 +122,7 @@ export class Reader {
       const revision = row['revision'] as Revision
       let batch = batches.at(-1)
       if (batch?.revision !== revision) {
-        if (count >= pulledChangesMax || bytes >= pulledBytesMax)
-          return { batches, stoppedAt: row['sequence'] as number }
+        if (count >= pulledChangesMax || bytes >= pulledBytesMax) return { batches, next: row['sequence'] as number }
         batch = { revision, changes: [] }
         batches.push(batch)
       }
@@ -142,7 +130,7 @@ export class Reader {
       count++
       bytes += row['size'] as number
     }
-    return { batches, stoppedAt: undefined }
+    return { batches, next: end }
   }
 
   /** A binary search: sequence numbers have no gaps, and revisions grow with them. */
@@ -163,30 +151,18 @@ export class Reader {
     return found as number
   }
 
-  #firstAtLeast(sequence: number, revision: number): number | undefined {
-    return this.#firstOf.get(sequence, revision)?.['sequence'] as number | undefined
+  #inSnapshot<Result>(read: () => Result): Result {
+    return this.#retrying(() => {
+      this.#database.exec('BEGIN')
+      try {
+        return read()
+      } finally {
+        this.#database.exec('COMMIT')
+      }
+    })
   }
 
-  #readCounters(): { revision: Revision; sequence: number; compactedRevision: number; compactedSequence: number } {
-    const row = this.#counters.get() ?? {}
-    return {
-      revision: revisionOf(Number(row['revision'])),
-      sequence: Number(row['sequence']),
-      compactedRevision: Number(row['compactedRevision']),
-      compactedSequence: Number(row['compactedSequence']),
-    }
-  }
-
-  #atOneMoment<Result>(read: () => Result): Result {
-    this.#database.exec('BEGIN')
-    try {
-      return read()
-    } finally {
-      this.#database.exec('COMMIT')
-    }
-  }
-
-  #patiently<Result>(read: () => Result): Result {
+  #retrying<Result>(read: () => Result): Result {
     for (let attempt = 1; ; attempt++) {
       try {
         return read()

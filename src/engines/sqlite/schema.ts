@@ -65,8 +65,9 @@ export function readSystemId(database: DatabaseSync): string {
 export function isRecognised(database: DatabaseSync, path: string): boolean {
   const found = identify(database)
   if (found.application === applicationId) {
-    if (found.version > formatVersion) throw newerFormat(path, found.version)
-    return true
+    if (found.version <= formatVersion) return true
+    const text = `${path} has format ${found.version}; this version of cardumen supports formats up to ${formatVersion}`
+    throw new CardumenError('state-newer', text, { hint: 'Upgrade cardumen, or choose another state folder.' })
   }
   if (found.application !== 0 || found.version !== 0 || found.objects !== 0) {
     throw new CardumenError('state-damaged', `${path} is a database of another program`)
@@ -116,16 +117,6 @@ function create(database: DatabaseSync, path: string): void {
     if (database.isTransaction) database.exec('ROLLBACK')
     throw error
   }
-}
-
-function newerFormat(path: string, version: number): CardumenError {
-  return new CardumenError(
-    'state-newer',
-    `${path} has format ${version}; this version of cardumen supports formats up to ${formatVersion}`,
-    {
-      hint: 'Upgrade cardumen, or choose another state folder.',
-    },
-  )
 }
 
 function numberOf(database: DatabaseSync, sql: string): number {

@@ -20,35 +20,33 @@ import type {
 } from '../../platform/engine.ts'
 import type { Done } from '../../platform/carried-out.ts'
 import {
+  type CheckedTransaction,
   checkKey,
   checkLeaseTtl,
   checkOperation,
   checkTransaction,
-  type CheckedTransaction,
 } from '../../platform/checked-transaction.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
-import { revision as toRevision, type Revision } from '../../base/identifiers.ts'
+import { CardumenError, restated } from '../../base/cardumen-error.ts'
+import type { Revision } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
-import { openWaitMsDefault } from './bounds.ts'
 import { siblingModule } from '../../workers/sibling-module.ts'
-import { EngineThread, errorOf, repeated } from '../engine-thread.ts'
+import { EngineThread, errorOf } from '../engine-thread.ts'
 import { HeldLease } from '../held-lease.ts'
+import { openWaitMsDefault } from './bounds.ts'
 import { prefixRange } from './key-range.ts'
 import { Reader } from './reader.ts'
 import { openFailureOf } from './sqlite-failure.ts'
 import { stateFiles, type StateFiles } from './state-folder.ts'
-import { Watches, type WatchStart } from './watches.ts'
+import { Watches } from './watches.ts'
 import type { WriterData } from './writer-thread.ts'
 
 /** How long the thread may take to start and to say that it could not open the state in time. */
 const threadStartMsMax = 1_000
-/** Lower than every real revision. */
-const noRevision = toRevision(0)
 
 export interface OpenOptions {
   /** The state folder; created if it does not exist, with access only for this user. */
   readonly folder: string
-  readonly signal?: Signal
+  readonly signal?: Signal | undefined
   readonly openTimeoutMs?: number
 }
 
@@ -134,16 +132,12 @@ export class SqliteEngine implements Engine {
   }
 
   watch(prefix: string, options: WatchOptions = {}): AsyncIterable<WatchBatch> {
-    const { from, signal } = options
-    const locate = (): WatchStart => {
+    const { from } = options
+    const locate = (): number => {
       this.#checkOpen()
-      const isFromNow = from === undefined
-      return {
-        sequence: isFromNow ? this.#reader.lastSequence() + 1 : this.#reader.sequenceOf(from),
-        revision: from ?? noRevision,
-      }
+      return from === undefined ? this.#reader.lastSequence() + 1 : this.#reader.sequenceOf(from)
     }
-    return this.#watches.open(locate, prefixRange(prefix), signal)
+    return this.#watches.open(locate, prefixRange(prefix), options)
   }
 
   async grantLease({ ttlMs }: { readonly ttlMs: number }): Promise<Lease> {
@@ -151,11 +145,7 @@ export class SqliteEngine implements Engine {
     checkLeaseTtl(ttlMs)
     const id = randomBytes(16).toString('hex')
     const deadline = new SharedArrayBuffer(8)
-    const lease = new HeldLease(
-      id,
-      deadline,
-      async () => void (await this.#thread.ask({ kind: 'revoke-lease', id }, 0, revisionOf)),
-    )
+    const lease = new HeldLease(id, deadline, () => this.#thread.ask({ kind: 'revoke-lease', id }, 0, () => undefined))
     // Registered first: the lease may end before this call's answer is read.
     this.#leases.set(id, lease)
     try {
@@ -206,7 +196,7 @@ export class SqliteEngine implements Engine {
   }
 
   #checkOpen(): void {
-    if (this.#failure !== undefined) throw repeated(this.#failure)
+    if (this.#failure !== undefined) throw restated(this.#failure, { executed: 'no' })
     if (this.#isClosed) throw new CardumenError('closed', 'the engine was closed')
   }
 

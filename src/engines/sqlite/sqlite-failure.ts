@@ -18,6 +18,13 @@ const unopenableCodes = new Set([8, 14, 23]) // SQLITE_READONLY, SQLITE_CANTOPEN
 const inputOutputCode = 10
 const failedSyncCodes = new Set([1034, 1290]) // SQLITE_IOERR_FSYNC, SQLITE_IOERR_DIR_FSYNC
 
+export const diskFull = refusal('disk-full', 'the disk of the state folder is full')
+
+/** The failure of a request that did not run. */
+export function refusal(code: Failure['code'], message: string, hint?: string): Failure {
+  return { code, message, executed: 'no', hint }
+}
+
 export function isBusy(error: unknown): boolean {
   return busyCodes.has(sqliteCode(error))
 }
@@ -42,24 +49,18 @@ export function isFailedSync(error: unknown): boolean {
 export function failureOf(error: unknown, executed: Executed): Failure {
   if (error instanceof CardumenError)
     return { code: error.code, message: error.message, executed: error.executed, hint: error.hint }
-  if (isDiskFull(error)) return diskFull()
+  if (isDiskFull(error)) return diskFull
   if (isDamaged(error)) return { code: 'state-damaged', message: `the state file ${damage(error)}`, executed }
   return { code: 'engine-failed', message: `the state file: ${messageOf(error)}`, executed }
 }
 
 /** Like `failureOf`, for errors while the file is being opened, which concern the folder. */
 export function openFailureOf(error: unknown, path: string): Failure {
-  if (isDamaged(error)) return { code: 'state-damaged', message: `${path} ${damage(error)}`, executed: 'no' }
+  if (isDamaged(error)) return refusal('state-damaged', `${path} ${damage(error)}`)
   if (unopenableCodes.has(sqliteCode(error)))
-    return { code: 'state-unwritable', message: `${path} cannot be opened: ${messageOf(error)}`, executed: 'no' }
-  if (isBusy(error)) return { code: 'timed-out', message: `${path} is locked by another process`, executed: 'no' }
-  if (isInputOutput(error))
-    return {
-      code: 'engine-failed',
-      message: `the disk could not read or write ${path}`,
-      executed: 'no',
-      hint: checkDisk,
-    }
+    return refusal('state-unwritable', `${path} cannot be opened: ${messageOf(error)}`)
+  if (isBusy(error)) return refusal('timed-out', `${path} is locked by another process`)
+  if (isInputOutput(error)) return refusal('engine-failed', `the disk could not read or write ${path}`, checkDisk)
   return failureOf(error, 'no')
 }
 
@@ -67,10 +68,6 @@ export function openFailureOf(error: unknown, path: string): Failure {
 function damage(error: unknown): string {
   const what = sqliteCode(error) === notDatabaseCode ? 'is not a state file of cardumen' : 'is damaged or unreadable'
   return `${what}: ${messageOf(error)}`
-}
-
-export function diskFull(): Failure {
-  return { code: 'disk-full', message: 'the disk of the state folder is full', executed: 'no' }
 }
 
 /** The primary result code: the low byte of an extended code. */

@@ -8,22 +8,21 @@
 import * as nodeModule from 'node:module'
 import { setPriority } from 'node:os'
 import type { DatabaseSync } from 'node:sqlite'
-import { parentPort, receiveMessageOnPort, workerData, type MessagePort } from 'node:worker_threads'
-import { groupBytesMax, groupRequestsMax, lookingTickMs, writerNiceness } from './bounds.ts'
-import { Doorbell, DoorbellListener } from './doorbell.ts'
-import { closeWithoutCopying, isFailedSyncMarked, markFailedSync, syncFailure } from './failed-sync.ts'
+import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
 import { ownIdentity } from '../../workers/process-life.ts'
+import type { Failure, Report, Request, RequestedTask } from '../engine-thread.ts'
+import { monotonicMs } from '../monotonic.ts'
+import { groupBytesMax, groupRequestsMax, pollingTickMs, writerNiceness } from './bounds.ts'
+import { Doorbell, listenToDoorbell } from './doorbell.ts'
+import { closeWithoutCopying, isFailedSyncMarked, markFailedSync, syncFailure } from './failed-sync.ts'
 import { LeaseWatch } from './lease-watch.ts'
 import { Leases } from './leases.ts'
 import { closeLifeFile, openLifeFile } from './life-file.ts'
-import type { Failure, Report, Request, RequestedTask } from '../engine-thread.ts'
-import { monotonicMs } from '../monotonic.ts'
 import { openFailureOf } from './sqlite-failure.ts'
-import type { OpenFile } from './open-file.ts'
-import { openState, type OpenState } from './open-state.ts'
+import { type OpenFile, openState, type OpenState } from './open-state.ts'
 import { makeStateFolder, stateFiles, type StateFiles } from './state-folder.ts'
 import { Turn } from './turn.ts'
-import { Writer, type Task } from './writer.ts'
+import { type Task, Writer } from './writer.ts'
 
 export interface WriterData {
   readonly folder: string
@@ -39,7 +38,7 @@ class WriterThread {
   readonly #turn: Turn
   readonly #bell: Doorbell
   readonly #leaseBell: Doorbell
-  readonly #leaseBellListener: DoorbellListener
+  readonly #stopListening: () => void
   readonly #lifeHandle: number
   readonly #files: StateFiles
   readonly #file: OpenFile
@@ -65,7 +64,7 @@ class WriterThread {
     this.#leases = new Leases(database, own, (id) => this.#report({ kind: 'lease-ended', id }))
     this.#writer = new Writer(database, this.#leases, this.#turn, files)
     this.#leaseWatch = new LeaseWatch(database, this.#leases, () => this.#tick())
-    this.#leaseBellListener = new DoorbellListener(files.leaseBell, () => this.#tick(), lookingTickMs)
+    this.#stopListening = listenToDoorbell(files.leaseBell, () => this.#tick(), pollingTickMs)
     port.on('message', (requests: readonly Request[]) => this.#onRequests(requests))
     this.#report({ kind: 'ready', systemId })
     this.#tick()
@@ -86,7 +85,7 @@ class WriterThread {
     if (this.#file.isLost()) return this.#giveUp(this.#file.failure)
     if (isFailedSyncMarked(this.#files)) return this.#onFailedSync()
     if (this.#leaseWatch.hasNews()) this.#report({ kind: 'news' })
-    const due = this.#leaseWatch.dueRenewals()
+    const due = this.#leases.takeDue(monotonicMs())
     if (due.length > 0) this.#writer.renew(due)
     if (this.#hasFailed()) return
     const { failure } = this.#writer
@@ -180,8 +179,6 @@ class WriterThread {
     if (revocations.length > 0 && this.#writer.commit(revocations, () => []).changed) this.#bell.ring()
     if (this.#hasFailed()) return
     this.#release()
-    this.#report({ kind: 'closed' })
-    this.#port.close()
   }
 
   /** True if the disk could not sync; the engine has then ended. */
@@ -201,19 +198,19 @@ class WriterThread {
   #giveUp(failure: Failure): void {
     this.#report({ kind: 'failed', failure })
     this.#release()
-    this.#port.close()
   }
 
   #release(): void {
     this.#isClosed = true
     clearTimeout(this.#ticker)
     this.#leaseWatch.close()
-    this.#leaseBellListener.close()
+    this.#stopListening()
     this.#leaseBell.close()
     this.#bell.close()
     this.#turn.close()
     closeLifeFile(this.#lifeHandle)
     if (this.#database.isOpen) this.#database.close()
+    this.#port.close()
   }
 
   #report(report: Report): void {
@@ -234,7 +231,7 @@ async function main(port: MessagePort, { folder, openWaitMs }: WriterData): Prom
     // Saves the next processes compiling this thread's code again. Does nothing if the compile cache is off.
     nodeModule.flushCompileCache()
   } catch (error) {
-    port.postMessage({ kind: 'open-failed', failure: openFailureOf(error, files.database) } satisfies Report)
+    port.postMessage({ kind: 'failed', failure: openFailureOf(error, files.database) } satisfies Report)
     port.close()
   }
 }

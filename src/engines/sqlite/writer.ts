@@ -8,14 +8,14 @@
 import type { DatabaseSync } from 'node:sqlite'
 import { carryOut, putsAnything } from '../../platform/carried-out.ts'
 import type { LeaseId } from '../../platform/engine.ts'
-import { heldUpMs, lockWaitMsMax, logFileWaitMsMax } from './bounds.ts'
-import { syncFailure } from './failed-sync.ts'
 import { isSameProcess, type ProcessIdentity } from '../../workers/process-life.ts'
-import type { Leases } from './leases.ts'
-import { LogFile } from './log-file.ts'
 import { monotonicMs } from '../monotonic.ts'
 import type { Answer, Failure, RequestedTask } from '../engine-thread.ts'
-import { diskFull, failureOf, isBusy, isFailedSync, isInputOutput } from './sqlite-failure.ts'
+import { lockWaitMsMax, logFileWaitMsMax, stalledMs } from './bounds.ts'
+import { syncFailure } from './failed-sync.ts'
+import type { Leases } from './leases.ts'
+import { LogFile } from './log-file.ts'
+import { diskFull, failureOf, isBusy, isFailedSync, isInputOutput, refusal } from './sqlite-failure.ts'
 import { Room } from './room.ts'
 import type { StateFiles } from './state-folder.ts'
 import { Store } from './store.ts'
@@ -37,6 +37,10 @@ export interface Committed {
   /** Whether keys changed. */
   readonly changed: boolean
 }
+
+const lockHeld = refusal('engine-failed', `another process held the state file for over ${lockWaitMsMax} ms`)
+const tooManyLeases = refusal('try-again', 'the system has too many leases')
+const leaseLost = refusal('lease-lost', 'the lease has ended')
 
 export class Writer {
   readonly #database: DatabaseSync
@@ -81,11 +85,8 @@ export class Writer {
    * The next synced commit writes it to disk.
    */
   renew(ids: readonly LeaseId[]): void {
-    this.#commit(
-      ids.map((id): Task => ({ kind: 'renew-lease', id })),
-      () => [],
-      'NORMAL',
-    )
+    const tasks = ids.map((id): Task => ({ kind: 'renew-lease', id }))
+    this.#commit(tasks, () => [], 'NORMAL')
   }
 
   #commit(first: readonly Task[], more: () => readonly Task[], synchronous: Synchronous): Committed {
@@ -95,26 +96,24 @@ export class Writer {
     if ('code' in outcome && outcome.code === 'disk-full' && this.#room.dropBallast())
       outcome = this.#attempt(tasks, () => [], synchronous)
     const endedMs = monotonicMs()
-    if (endedMs - startedMs > heldUpMs) this.#leases.onHeldUp(endedMs)
+    if (endedMs - startedMs > stalledMs) this.#leases.onStalled(endedMs)
     return 'code' in outcome ? this.#fail(tasks, outcome) : outcome
   }
 
   /** Adds the tasks from `more` to `tasks`. */
   #attempt(tasks: Task[], more: () => readonly Task[], synchronous: Synchronous): Committed | Failure {
     try {
-      this.#become(synchronous)
-      if (!this.#turn.take(() => this.#tryBegin(), lockWaitMsMax)) return lockHeld()
+      this.#setSynchronous(synchronous)
+      if (!this.#turn.take(() => this.#tryBegin(), lockWaitMsMax)) return lockHeld
       tasks.push(...more())
       return this.#carryOutAll(tasks)
     } catch (error) {
-      const failure = this.#explain(error, 'no')
-      this.#rollBack(failure)
-      return failure
+      return this.#rollBack(this.#explain(error, 'no'))
     }
   }
 
   /** Called before every commit, so that each uses the right mode, whatever failed before. */
-  #become(synchronous: Synchronous): void {
+  #setSynchronous(synchronous: Synchronous): void {
     if (this.#synchronous === synchronous) return
     this.#synchronous = undefined
     this.#database.exec(`PRAGMA synchronous = ${synchronous}`)
@@ -127,8 +126,11 @@ export class Writer {
     this.#store.begin()
     const answers = tasks.map((task) => this.#carryOut(task, nowMs, hasRoom))
     const changed = this.#store.finish()
-    const failure = this.#commitNow()
-    if (failure !== undefined) return failure
+    try {
+      this.#database.exec('COMMIT')
+    } catch (error) {
+      return this.#rollBack(this.#explain(error, 'unknown'))
+    }
     this.#failure = undefined
     tasks.forEach((task, index) => this.#onCommitted(task, answers[index], nowMs))
     this.#shortenLogFile()
@@ -150,14 +152,14 @@ export class Writer {
     const store = this.#store
     switch (task.kind) {
       case 'transact':
-        if (!hasRoom && putsAnything(task.transaction)) return { kind: 'failed', failure: diskFull() }
+        if (!hasRoom && putsAnything(task.transaction)) return { kind: 'failed', failure: diskFull }
         return carryOut(task.transaction, store, (id) => this.#leases.row(id) !== undefined)
       case 'grant-lease':
         return this.#leases.grant(task.id, task.ttlMs, nowMs)
           ? this.#done()
-          : { kind: 'failed', failure: tooManyLeases() }
+          : { kind: 'failed', failure: tooManyLeases }
       case 'renew-lease':
-        return this.#leases.renew(task.id, nowMs) ? this.#done() : { kind: 'failed', failure: leaseLost() }
+        return this.#leases.renew(task.id, nowMs) ? this.#done() : { kind: 'failed', failure: leaseLost }
       case 'revoke-lease':
         this.#leases.end(task.id, store)
         return this.#done()
@@ -199,24 +201,14 @@ export class Writer {
     }
   }
 
-  #commitNow(): Failure | undefined {
-    try {
-      this.#database.exec('COMMIT')
-      return undefined
-    } catch (error) {
-      const failure = this.#explain(error, 'unknown')
-      this.#rollBack(failure)
-      return failure
-    }
-  }
-
-  #rollBack(failure: Failure): void {
+  #rollBack(failure: Failure): Failure {
     try {
       if (this.#database.isTransaction) this.#database.exec('ROLLBACK')
       if (failure.code === 'disk-full' && this.#tryBegin()) this.#freeLogFile()
     } catch {
       // Report the failure that led here, not this one.
     }
+    return failure
   }
 
   #freeLogFile(): void {
@@ -233,24 +225,8 @@ export class Writer {
       this.#hasFailedSync = true
       return syncFailure(this.#path)
     }
-    const failure = isInputOutput(error) && this.#room.isUsedUp() ? diskFull() : failureOf(error, executed)
+    const failure = isInputOutput(error) && this.#room.isUsedUp() ? diskFull : failureOf(error, executed)
     this.#failure = failure.code === 'disk-full' ? undefined : failure
     return failure
   }
-}
-
-function lockHeld(): Failure {
-  return {
-    code: 'engine-failed',
-    message: `another process held the state file for over ${lockWaitMsMax} ms`,
-    executed: 'no',
-  }
-}
-
-function tooManyLeases(): Failure {
-  return { code: 'try-again', message: 'the system has too many leases', executed: 'no' }
-}
-
-function leaseLost(): Failure {
-  return { code: 'lease-lost', message: 'the lease has ended', executed: 'no' }
 }
