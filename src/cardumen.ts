@@ -7,7 +7,7 @@ import './check-node.ts'
 
 export { type DaemonInfo, up, type UpOptions } from './node/daemons/up.ts'
 export { down, type Downed, type DownOptions } from './node/daemons/down.ts'
-export type { FleetOptions } from './node/daemons/daemons.ts'
+export type { FleetOptions, SystemLocation } from './node/state-folder.ts'
 export { join, type JoinOptions } from './node/join.ts'
 export { type AuditReader, type OfferOptions, type RevokeOptions, System } from './services/system.ts'
 export type { Cancel, Clock } from './platform/clock.ts'

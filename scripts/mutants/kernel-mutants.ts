@@ -14,7 +14,7 @@ const ofMembers: readonly Mutant[] = [
     name: 'member-lease-trusted-after-its-end',
     breaks: 'A member continues after its lease has ended, for example after a long pause.',
     file: member,
-    find: "    void this.#lease.ended.then(() => this.#leave(edges.engine.failure === undefined ? 'expelled' : 'engine-failed'))\n",
+    find: "    void this.#lease.ended.then(() => this.#leave(platform.engine.failure === undefined ? 'expelled' : 'engine-failed'))\n",
     replace: '',
     scenarios: ['calls', 'lease-lock'],
   },

@@ -33,7 +33,7 @@ import { LocateDriver } from './ports/locate-driver.ts'
 import { Names, type ServerEntry } from './ports/names.ts'
 import { Ports } from './ports/ports.ts'
 import { ServerEntries } from './ports/server-entries.ts'
-import { type Lookup, routeByName, RouteByCapability } from './ports/route.ts'
+import { type Lookup, RouteByCapability, routeByName } from './ports/route.ts'
 import { RpcDriver } from './calls/rpc-driver.ts'
 import { type RefusalCounts, Refusals } from './capabilities/refusals.ts'
 import type { KernelServeOptions, Served } from './serving.ts'
@@ -45,7 +45,7 @@ const leaseTtlMsDefault = 10_000
 export const farewellMsMax = 3_000
 
 /** What a member needs from its platform. */
-export interface MemberEdges {
+export interface MemberPlatform {
   readonly engine: Engine
   readonly network: Network
   readonly clock: Clock
@@ -134,13 +134,13 @@ export class Member implements AsyncDisposable {
   #eventsTraced = 0
 
   /** @throws CardumenError `name-taken`, `name-invalid`, and any error of the engine or the network. */
-  static async join(edges: MemberEdges, options: MemberOptions = {}): Promise<Member> {
-    const id = memberId(options.name ?? `member-${toHex(edges.crypto.randomBytes(4))}`)
+  static async join(platform: MemberPlatform, options: MemberOptions = {}): Promise<Member> {
+    const id = memberId(options.name ?? `member-${toHex(platform.crypto.randomBytes(4))}`)
     checkName(id)
-    const lease = await edges.engine.grantLease({ ttlMs: options.leaseTtlMs ?? leaseTtlMsDefault })
+    const lease = await platform.engine.grantLease({ ttlMs: options.leaseTtlMs ?? leaseTtlMsDefault })
     try {
-      const member = new Member(edges, address(id, await drawIncarnation(edges.engine)), lease)
-      await member.#start(edges, options.tags ?? {})
+      const member = new Member(platform, address(id, await drawIncarnation(platform.engine)), lease)
+      await member.#start(platform, options.tags ?? {})
       return member
     } catch (error) {
       await lease.revoke().catch(() => undefined)
@@ -148,8 +148,8 @@ export class Member implements AsyncDisposable {
     }
   }
 
-  private constructor(edges: MemberEdges, self: Address, lease: Lease) {
-    const { engine, network, clock, crypto, random } = edges
+  private constructor(platform: MemberPlatform, self: Address, lease: Lease) {
+    const { engine, network, clock, crypto, random } = platform
     this.address = self
     this.id = memberOf(self)
     this.clock = clock
@@ -208,7 +208,7 @@ export class Member implements AsyncDisposable {
     })
     this.traces = new Traces(clock, (hook) => this.#setTraceHook(hook))
     this.#dispatch = new Dispatch({
-      ...{ clock, refusals: this.#refusals, publicKeyOf, scope: edges.scope, submit },
+      ...{ clock, refusals: this.#refusals, publicKeyOf, scope: platform.scope, submit },
       onLate: (operations) => this.late.tell(operations),
       isBackedUp: (caller) => this.#links.isBackedUp(caller),
       onBroken: (error) => this.#onBroken(error),
@@ -226,11 +226,11 @@ export class Member implements AsyncDisposable {
     })
   }
 
-  async #start(edges: MemberEdges, tags: Tags): Promise<void> {
+  async #start(platform: MemberPlatform, tags: Tags): Promise<void> {
     const onMoved = this.#membership.move.bind(this.#membership, this.address, this.#lease)
     const endpoints = await this.#links.listen(`${this.id}.${incarnationOf(this.address)}`, onMoved)
     try {
-      const { pid, host, user } = edges.process
+      const { pid, host, user } = platform.process
       const { publicKey } = this.#signer
       const incarnation = incarnationOf(this.address)
       await this.#membership.enter(
@@ -242,7 +242,7 @@ export class Member implements AsyncDisposable {
       await Promise.allSettled([this.#links.close(), this.#membership.close(), this.#names.close()])
       throw error
     }
-    void this.#lease.ended.then(() => this.#leave(edges.engine.failure === undefined ? 'expelled' : 'engine-failed'))
+    void this.#lease.ended.then(() => this.#leave(platform.engine.failure === undefined ? 'expelled' : 'engine-failed'))
   }
 
   /** The error that every further request to this member fails with; undefined while the member is live. */

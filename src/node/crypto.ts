@@ -2,15 +2,6 @@
  * Node's cryptography, used synchronously. Public keys are 32 raw bytes; Node reads and writes them as JWK.
  */
 import * as nodeCrypto from 'node:crypto'
-import {
-  createPrivateKey,
-  createPublicKey,
-  generateKeyPairSync,
-  type KeyObject,
-  randomBytes,
-  sign,
-  verify,
-} from 'node:crypto'
 import type { Crypto, Signer } from '../platform/crypto.ts'
 
 const keyBytes = 32
@@ -19,7 +10,7 @@ const privateKeyPrefix = Buffer.from('302e020100300506032b657004220420', 'hex')
 
 export const hostCrypto: Crypto = {
   randomBytes(sizeBytes: number): Uint8Array {
-    return plain(randomBytes(sizeBytes))
+    return plain(nodeCrypto.randomBytes(sizeBytes))
   },
 
   sha256(bytes: Uint8Array): Uint8Array {
@@ -27,37 +18,37 @@ export const hostCrypto: Crypto = {
   },
 
   newSigner(): Signer {
-    return signerWith(generateKeyPairSync('ed25519').privateKey)
+    return signerWith(nodeCrypto.generateKeyPairSync('ed25519').privateKey)
   },
 
   signerOf(seed: Uint8Array): Signer {
     const key = Buffer.concat([privateKeyPrefix, seed])
-    return signerWith(createPrivateKey({ key, format: 'der', type: 'pkcs8' }))
+    return signerWith(nodeCrypto.createPrivateKey({ key, format: 'der', type: 'pkcs8' }))
   },
 
   verify(publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean {
     if (publicKey.length !== keyBytes) return false
     try {
-      return verify(undefined, message, keyOf(publicKey), signature)
+      return nodeCrypto.verify(undefined, message, keyOf(publicKey), signature)
     } catch {
       return false
     }
   },
 }
 
-function signerWith(privateKey: KeyObject): Signer {
+function signerWith(privateKey: nodeCrypto.KeyObject): Signer {
   return {
-    publicKey: rawKey(createPublicKey(privateKey)),
-    sign: (message) => plain(sign(undefined, message, privateKey)),
+    publicKey: rawKey(nodeCrypto.createPublicKey(privateKey)),
+    sign: (message) => plain(nodeCrypto.sign(undefined, message, privateKey)),
   }
 }
 
-function rawKey(key: KeyObject): Uint8Array {
+function rawKey(key: nodeCrypto.KeyObject): Uint8Array {
   return plain(Buffer.from(key.export({ format: 'jwk' }).x ?? '', 'base64url'))
 }
 
-function keyOf(raw: Uint8Array): KeyObject {
-  return createPublicKey({
+function keyOf(raw: Uint8Array): nodeCrypto.KeyObject {
+  return nodeCrypto.createPublicKey({
     key: { kty: 'OKP', crv: 'Ed25519', x: Buffer.from(raw).toString('base64url') },
     format: 'jwk',
   })

@@ -4,13 +4,7 @@
  */
 import { availableParallelism, freemem, hostname, userInfo } from 'node:os'
 import { openSqliteEngine } from '../engines/sqlite/sqlite-engine.ts'
-import { hostCallScope } from './call-scope.ts'
-import { hostClock } from './clock.ts'
-import { hostCrypto } from './crypto.ts'
 import { outsideRequests } from '../workers/outside-requests.ts'
-import { childProcesses } from './processes.ts'
-import { openSocketFolder } from './socket-folder.ts'
-import { UnixTcpNetwork } from './unix-tcp-network.ts'
 import { workerThreads } from '../workers/workers.ts'
 import type { Capability } from '../kernel/capabilities/capability.ts'
 import { Member } from '../kernel/member.ts'
@@ -19,13 +13,15 @@ import { seededRandom } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
 import { capabilitiesVariable, parseCapabilities } from '../services/environment.ts'
 import { System, type SystemEnvironment } from '../services/system.ts'
-import { stateFolderOf } from './state-folder.ts'
+import { hostCallScope } from './call-scope.ts'
+import { hostClock } from './clock.ts'
+import { hostCrypto } from './crypto.ts'
+import { childProcesses } from './processes.ts'
+import { openSocketFolder } from './socket-folder.ts'
+import { UnixTcpNetwork } from './unix-tcp-network.ts'
+import { stateFolderOf, type SystemLocation } from './state-folder.ts'
 
-export interface JoinOptions {
-  /** The name of the system in the state folder; default `main`. */
-  readonly system?: string
-  /** The state folder; default `CARDUMEN_HOME`, else `.cardumen/` beside the nearest package.json. */
-  readonly home?: string
+export interface JoinOptions extends SystemLocation {
   /** This member's name, unique among live members; random by default. */
   readonly name?: string
   /** Cancels joining. */
@@ -54,8 +50,10 @@ export function join(options: JoinOptions = {}): Promise<System> {
 
 async function joinNow(options: JoinOptions): Promise<System> {
   const folder = stateFolderOf(options)
-  const capabilities = givenCapabilities(options)
-  const engine = await openSqliteEngine({ folder, ...(options.signal && { signal: options.signal }) })
+  // If the system started this process, the variable is set, possibly empty, and contains all of its capabilities.
+  const text = process.env[capabilitiesVariable]
+  const { capabilities = text === undefined ? undefined : parseCapabilities(text) } = options
+  const engine = await openSqliteEngine({ folder, signal: options.signal })
   try {
     const reopen = (): Promise<string> => openSocketFolder(folder)
     const network = new UnixTcpNetwork(
@@ -63,24 +61,21 @@ async function joinNow(options: JoinOptions): Promise<System> {
     )
     const random = seededRandom(new DataView(hostCrypto.randomBytes(4).buffer).getUint32(0))
     const host = { pid: process.pid, host: hostname(), user: userName() }
-    const edges = { engine, network, clock: hostClock, crypto: hostCrypto, random, scope: hostCallScope, process: host }
-    const member = await Member.join(edges, {
-      ...(options.name !== undefined && { name: options.name }),
-      ...(options.tags && { tags: options.tags }),
-      ...(options.leaseTtlMs !== undefined && { leaseTtlMs: options.leaseTtlMs }),
-    })
-    return await System.start(member, { ...hostEnvironment(folder), ...capabilities }, options.signal)
+    const platform = {
+      engine,
+      network,
+      clock: hostClock,
+      crypto: hostCrypto,
+      random,
+      scope: hostCallScope,
+      process: host,
+    }
+    const member = await Member.join(platform, options)
+    return await System.start(member, { ...hostEnvironment(folder), capabilities }, options.signal)
   } catch (error) {
     await engine.close()
     throw error
   }
-}
-
-/** If the system started this process, the variable is set, possibly empty, and contains all of its capabilities. */
-function givenCapabilities({ capabilities }: JoinOptions): Pick<SystemEnvironment, 'capabilities'> {
-  if (capabilities !== undefined) return { capabilities }
-  const text = process.env[capabilitiesVariable]
-  return text === undefined ? {} : { capabilities: parseCapabilities(text) }
 }
 
 /** Returns the number of a user that has no entry in the user database. */

@@ -34,16 +34,11 @@ const sharedMemory = '/dev/shm'
  * @throws CardumenError `state-unwritable`
  */
 export async function openSocketFolder(stateFolder: string): Promise<string> {
-  const name = shortHash(await canonical(stateFolder))
-  const runtime = process.env['XDG_RUNTIME_DIR']
-  if (
-    runtime !== undefined &&
-    runtime !== '' &&
-    fits(join(runtime, `cardumen-${name}`)) &&
-    (await isPrivate(runtime))
-  ) {
-    return privateFolder(join(runtime, `cardumen-${name}`))
-  }
+  // Resolves links, so that a state folder has the same socket folder whichever path leads to it.
+  const name = shortHash(await realpath(stateFolder).catch(() => resolve(stateFolder)))
+  const runtime = process.env['XDG_RUNTIME_DIR'] ?? ''
+  const inRuntime = join(runtime, `cardumen-${name}`)
+  if (runtime !== '' && fits(inRuntime) && (await isPrivate(runtime))) return privateFolder(inRuntime)
   const user = `cardumen-${process.getuid?.() ?? 'user'}`
   let failure: unknown = new CardumenError(
     'state-unwritable',
@@ -94,14 +89,14 @@ export async function removeStaleSockets(folder: string): Promise<void> {
 async function removeIfStale(path: string): Promise<void> {
   try {
     const { mtimeMs } = await stat(path)
-    if (Date.now() - mtimeMs >= staleAgeMsMin && (await isDeserted(path))) await unlink(path)
+    if (Date.now() - mtimeMs >= staleAgeMsMin && (await hasNoListener(path))) await unlink(path)
   } catch {
     // Another process has removed it, or it belongs to another user and does no harm.
   }
 }
 
 /** True only if the connection is refused: there is no listener, and there will never be one with this name. */
-function isDeserted(path: string): Promise<boolean> {
+function hasNoListener(path: string): Promise<boolean> {
   return new Promise((settle) => {
     const socket = connect(path)
     socket.setTimeout(probeTimeoutMs)
@@ -138,15 +133,6 @@ async function isPrivate(path: string): Promise<boolean> {
     return found.isDirectory() && isOwn && (process.platform === 'win32' || (found.mode & 0o077) === 0)
   } catch {
     return false
-  }
-}
-
-/** Resolves links, so that a state folder has the same socket folder whichever path leads to it. */
-async function canonical(stateFolder: string): Promise<string> {
-  try {
-    return await realpath(stateFolder)
-  } catch {
-    return resolve(stateFolder)
   }
 }
 

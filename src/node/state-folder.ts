@@ -20,6 +20,9 @@ export interface SystemLocation {
   readonly system?: string
 }
 
+/** @deprecated Use `SystemLocation`. */
+export type FleetOptions = SystemLocation
+
 /** Drops all other options. */
 export function locationOf({ home, system }: SystemLocation): SystemLocation {
   return { ...(home !== undefined && { home }), ...(system !== undefined && { system }) }

@@ -5,7 +5,15 @@
  * not depend on the transport. Every user of the machine can connect to it, so only the handshake protects it.
  */
 import { unlink } from 'node:fs/promises'
-import { type AddressInfo, connect, createServer, type NetConnectOpts, type Server, type Socket } from 'node:net'
+import {
+  type AddressInfo,
+  connect,
+  createServer,
+  type ListenOptions,
+  type NetConnectOpts,
+  type Server,
+  type Socket,
+} from 'node:net'
 import type { Connection, ConnectionEvents, Endpoint, Listener, Network } from '../platform/network.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { outsideRequests } from '../workers/outside-requests.ts'
@@ -117,10 +125,7 @@ async function listenAt(server: Server, folder: string, path: string): Promise<v
   await listening(server, { path, backlog })
 }
 
-function listening(
-  server: Server,
-  where: { readonly host?: string; readonly port?: number; readonly path?: string; readonly backlog: number },
-): Promise<void> {
+function listening(server: Server, where: ListenOptions): Promise<void> {
   return new Promise((settle, fail) => {
     server.once('error', (cause) =>
       fail(new CardumenError('state-unwritable', `The socket could not be created: ${cause.message}.`, { cause })),

@@ -21,6 +21,8 @@ import { Standard } from '../kernel/standard/standard-service.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
 import type { Random } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
+import { sleep } from '../kernel/sleep.ts'
+import { messageOf } from '../base/thrown.ts'
 import type { Directory } from './directory/client.ts'
 import { DirectoryHost } from './directory/host.ts'
 import { directoryIdentity } from './directory/interface.ts'
@@ -31,7 +33,6 @@ import { RunClient } from './run/client.ts'
 import type { ImportOptions, RemoteModule } from './run/remote-module.ts'
 import type { ProgramOptions, RemoteProgram } from './run/remote-program.ts'
 import { RunServer } from './run/server.ts'
-import { sleep } from '../kernel/sleep.ts'
 
 /** What the member's machine provides in addition to the platform interfaces of the kernel. */
 export interface SystemEnvironment {
@@ -44,7 +45,7 @@ export interface SystemEnvironment {
   freeMegabytes(): number
   processStatus: ServeMemberOptions['processStatus']
   /** The capabilities that this process was given. Left out: the root directory, with all rights. */
-  readonly capabilities?: Readonly<Record<string, Capability>>
+  readonly capabilities?: CapabilitySet | undefined
   /** Shows people an error that no caller could catch. */
   warn(text: string): void
 }
@@ -346,8 +347,7 @@ export class System implements AsyncDisposable {
 
   /** The program did not start this close and does not await it, so it could not catch the error. */
   #warnOfClosing(error: unknown): void {
-    const text = error instanceof Error ? error.message : String(error)
-    this.#machine.warn(`This member was asked to stop and left, but closing failed: ${text}`)
+    this.#machine.warn(`This member was asked to stop and left, but closing failed: ${messageOf(error)}`)
   }
 }
 

@@ -25,7 +25,7 @@ const certainty: readonly Executed[] = ['no', 'unknown', 'yes']
 export function errorOfFailure(failure: Failure, subject: string, cause?: unknown): CardumenError {
   const { code, executed } = failure
   const message = `${subject}: ${happened[code]}; ${ran[executed]}.`
-  return new CardumenError(code, message, cause === undefined ? { executed } : { executed, cause })
+  return new CardumenError(code, message, { executed, cause })
 }
 
 /**

@@ -35,12 +35,10 @@ export function decodeError(body: Uint8Array): CardumenError {
   const fields = fieldsOf(body)
   const code = received(fields['code'])
   const executed = received(fields['executed'])
-  const hint = received(fields['hint'])
-  const cause = causeOf(fields['cause'])
   return new CardumenError(isErrorCode(code) ? code : 'handler-failed', received(fields['message']), {
     executed: isExecuted(executed) ? executed : 'unknown',
-    ...(hint !== '' && { hint }),
-    ...(cause !== undefined && { cause }),
+    hint: received(fields['hint']) || undefined,
+    cause: causeOf(fields['cause']),
   })
 }
 

@@ -116,33 +116,18 @@ export function enqueue(
     throw new CardumenError('too-large', `A message of ${sizeBytes} bytes; the limit is ${messageBytesMax}.`)
   const ownHeader = header.slice(0, headerBytes)
   if (sizeBytes > wholeBytesMax) {
-    return enqueueStream(queue, priority, {
-      kind,
-      lamport,
-      header: ownHeader,
-      body: body ?? new Uint8Array(0),
-      sizeBytes,
-      id: 0,
-      sentBytes: 0,
-    })
+    if (queue.streams >= streamsMax || queue.streamBytes + sizeBytes > streamBytesMax) return false
+    const stream = { kind, lamport, header: ownHeader, body: body ?? new Uint8Array(0), sizeBytes, id: 0, sentBytes: 0 }
+    queue.lanes[priority]?.waiting.push(stream)
+    queue.streamBytes += sizeBytes
+    queue.streams++
+    return true
   }
+  if (queue.smallMessages >= smallMessagesMax || queue.smallBytes + sizeBytes > smallBytesMax) return false
   const ownBody = body !== undefined && body.length <= copiedBytesMax ? body.slice() : body
-  return enqueueSmall(queue, priority, { kind, lamport, header: ownHeader, body: ownBody, sizeBytes })
-}
-
-function enqueueSmall(queue: LinkQueue, priority: Priority, message: SmallMessage): boolean {
-  if (queue.smallMessages >= smallMessagesMax || queue.smallBytes + message.sizeBytes > smallBytesMax) return false
-  queue.lanes[priority]?.smalls.push(message)
-  queue.smallBytes += message.sizeBytes
+  queue.lanes[priority]?.smalls.push({ kind, lamport, header: ownHeader, body: ownBody, sizeBytes })
+  queue.smallBytes += sizeBytes
   queue.smallMessages++
-  return true
-}
-
-function enqueueStream(queue: LinkQueue, priority: Priority, stream: Stream): boolean {
-  if (queue.streams >= streamsMax || queue.streamBytes + stream.sizeBytes > streamBytesMax) return false
-  queue.lanes[priority]?.waiting.push(stream)
-  queue.streamBytes += stream.sizeBytes
-  queue.streams++
   return true
 }
 

@@ -11,7 +11,7 @@
  */
 import type { Clock } from '../../platform/clock.ts'
 import { type Engine, type Operation, operationsPerTransactionMax } from '../../platform/engine.ts'
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { isCardumenError, restated } from '../../base/cardumen-error.ts'
 import type { Address, Port } from '../../base/identifiers.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
 import { pagesOf } from '../engine-rows.ts'
@@ -183,15 +183,11 @@ export async function recordBeside(audit: Pick<Audit, 'record'>, note: AuditNote
     if (recorded.status === 'fulfilled') await recorded.value.failed(code)
     throw done.reason
   }
-  if (recorded.status === 'rejected') throw unrecorded(recorded.reason)
-}
-
-function unrecorded(error: unknown): unknown {
-  if (!isCardumenError(error)) return error
-  return new CardumenError(error.code, `It was done, but the audit may not show it: ${error.message}`, {
-    executed: 'yes',
-    cause: error,
-  })
+  if (recorded.status === 'fulfilled') return
+  const cause: unknown = recorded.reason
+  if (!isCardumenError(cause)) throw cause
+  const message = `It was done, but the audit may not show it: ${cause.message}`
+  throw restated(cause, { message, executed: 'yes', cause })
 }
 
 /** Returns no record if the row is malformed. A record of a newer version may have more fields than this one knows. */

@@ -173,7 +173,9 @@ class StandardServer {
         await set(object)
         done++
       } catch (error) {
-        throw done > 0 && isCardumenError(error) && error.executed === 'no' ? asExecuted(error) : error
+        if (done === 0 || !isCardumenError(error) || error.executed !== 'no') throw error
+        const message = `Some parameters were already set when this one failed: ${error.message}`
+        throw restated(error, { message, executed: 'yes' })
       }
     }
   }
@@ -187,7 +189,7 @@ class StandardServer {
     }
     if (parameter.set === undefined) throw this.#unsupported(`setting "${name}", which can only be read`)
     if (typeof value !== typeNames[parameter.type])
-      throw new CardumenError('input-refused', `The parameter "${name}" is a ${parameter.type}.`)
+      throw new CardumenError('input-refused', `The parameter "${name}" must be a ${typeNames[parameter.type]}.`)
     return (object) => parameter.set?.(object, value)
   }
 
@@ -289,19 +291,11 @@ function refuseWithout(needed: number, held: number, what: string): void {
   throw new CardumenError('right-missing', text)
 }
 
-function asExecuted(error: CardumenError): CardumenError {
-  const message = `Some parameters were already set when this one failed: ${error.message}`
-  return restated(error, { message, executed: 'yes' })
-}
-
 /** The object is destroyed even though revoking its capabilities failed, so `executed` must say "yes". */
 function throwAsDestroyed(cause: unknown): never {
   if (!isCardumenError(cause)) throw cause
-  throw new CardumenError(
-    cause.code,
-    `The object is destroyed, but revoking its capabilities failed: ${cause.message}`,
-    { executed: 'yes', cause },
-  )
+  const message = `The object is destroyed, but revoking its capabilities failed: ${cause.message}`
+  throw restated(cause, { message, executed: 'yes', cause })
 }
 
 /** Removes control characters, which could move a terminal's cursor. */

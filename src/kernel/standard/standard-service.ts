@@ -1,5 +1,5 @@
 /**
- * The operations that every object answers, whatever service it is of.
+ * The operations that every object answers, whatever its service.
  *
  * They are Amoeba's standard operations, with the rights that it required, and two more for revoking. Their names begin
  * with `std.`, so that none clashes with a service's own operations. This file is the contract, which also gives the
@@ -7,15 +7,14 @@
  */
 import { allRights } from '../capabilities/rights.ts'
 import {
-  type Schema,
   anyCapability,
   checked,
-  finiteNumber,
   listOf,
   objectOf,
   oneOf,
   optional,
   recordOf,
+  type Schema,
   text,
   truth,
   wholeNumber,
@@ -39,14 +38,12 @@ const branch: Schema<string> = checked(
 )
 const pass = text(passCharactersMax)
 const parameterValue: Schema<ParameterValue> = checked(
-  'a text, a number or a truth',
-  (value): value is ParameterValue => [text(valueCharactersMax), finiteNumber(), truth()].some((of) => fits(of, value)),
+  'a string, a number or a boolean',
+  (value): value is ParameterValue =>
+    typeof value === 'string'
+      ? value.length <= valueCharactersMax
+      : typeof value === 'boolean' || Number.isFinite(value),
 )
-
-function fits(of: Schema<ParameterValue> | Schema<string> | Schema<number> | Schema<boolean>, value: unknown): boolean {
-  const result = of['~standard'].validate(value)
-  return !(result instanceof Promise) && result.issues === undefined
-}
 
 const touchInput = objectOf({
   objects: optional(listOf(capability, touchObjectsMax)),

@@ -14,10 +14,9 @@ import { compileCacheFolder } from '../../workers/compile-cache.ts'
 import { siblingModule } from '../../workers/sibling-module.ts'
 import { leaveRemovedFolder } from '../../workers/working-folder.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { defaultSystem, stateFolderOf } from '../state-folder.ts'
-import type { FleetOptions } from './daemons.ts'
+import { defaultSystem, stateFolderOf, type SystemLocation } from '../state-folder.ts'
 
-export interface DaemonStart extends FleetOptions {
+export interface DaemonStart extends SystemLocation {
   /** Worker threads. */
   readonly threads: number
   /** Whether the daemon ends with this process. */
@@ -41,18 +40,10 @@ export async function compileDaemon(): Promise<void> {
 export function startDaemon(name: string, { threads, tied, ...place }: DaemonStart): Promise<never> {
   const { promise, reject } = Promise.withResolvers<never>()
   const stateFolder = stateFolderOf(place)
-  const logPath = daemonLog(stateFolder, name)
-  const given = [
-    '--name',
-    name,
-    '--threads',
-    String(threads),
-    '--home',
-    resolve(stateFolder, '..'),
-    '--system',
-    place.system ?? defaultSystem,
-    ...(tied ? ['--tied'] : []),
-  ]
+  const logPath = join(stateFolder, 'logs', `${name}.log`)
+  const values = { name, threads, home: resolve(stateFolder, '..'), system: place.system ?? defaultSystem }
+  const given = Object.entries(values).flatMap(([option, value]) => [`--${option}`, String(value)])
+  if (tied) given.push('--tied')
   const log = openLog(logPath)
   leaveRemovedFolder()
   const child = spawn(process.execPath, [...nodeFlags, fileURLToPath(daemonEntry()), ...given], {
@@ -69,17 +60,10 @@ export function startDaemon(name: string, { threads, tied, ...place }: DaemonSta
   )
   child.once('exit', (code, signal) => {
     if (code === 0) return // The name is taken: another `up` was faster.
-    reject(
-      new CardumenError('process-failed', `Daemon ${name} ended immediately (${signal ?? code}).`, {
-        hint: `Its log is ${logPath}`,
-      }),
-    )
+    const hint = `Its log is ${logPath}`
+    reject(new CardumenError('process-failed', `Daemon ${name} ended immediately (${signal ?? code}).`, { hint }))
   })
   return promise
-}
-
-export function daemonLog(stateFolder: string, name: string): string {
-  return join(stateFolder, 'logs', `${name}.log`)
 }
 
 /** @throws CardumenError `state-unwritable`. */

@@ -7,7 +7,9 @@
  */
 import { mkdirSync, readdirSync, readFileSync, unlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type ProcessIdentity, ProcessProbe, type Liveness, ownIdentity } from '../../workers/process-life.ts'
+import { type Liveness, ownIdentity, type ProcessIdentity, ProcessProbe } from '../../workers/process-life.ts'
+import type { MemberEntry } from '../../kernel/membership.ts'
+import type { System } from '../../services/system.ts'
 
 export interface DaemonRecord {
   readonly name: string
@@ -80,4 +82,9 @@ function removeQuietly(path: string): void {
   } catch {
     // Another process has already removed it.
   }
+}
+
+/** A daemon is an ordinary member. A tag distinguishes it from programs that joined on their own. */
+export function daemonsOf(system: System): readonly MemberEntry[] {
+  return system.members().filter((entry) => entry.tags['daemon'] === 1)
 }

@@ -5,15 +5,14 @@
  * Daemons are found both as members and by their own records, because one that was stopped for longer than its lease is
  * no longer a member.
  */
-import { type DaemonRecord, leaveMsMax, livenessOf, livingDaemons } from './daemon-records.ts'
 import { closeTimeoutMsDefault } from '../../kernel/closing-time.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { MemberService, memberServiceName } from '../../services/member/interface.ts'
-import { hasState, stateFolderOf } from '../state-folder.ts'
+import { hasState, locationOf, stateFolderOf, type SystemLocation } from '../state-folder.ts'
 import { join } from '../join.ts'
 import type { System } from '../../services/system.ts'
-import { daemonsOf, type FleetOptions, placeOf } from './daemons.ts'
+import { type DaemonRecord, daemonsOf, leaveMsMax, livenessOf, livingDaemons } from './daemon-records.ts'
 
 export interface Downed {
   readonly name: string
@@ -21,7 +20,7 @@ export interface Downed {
   readonly how: 'asked' | 'SIGTERM' | 'SIGKILL'
 }
 
-export interface DownOptions extends FleetOptions {
+export interface DownOptions extends SystemLocation {
   /** How long running calls and jobs may take to finish before they are interrupted. Default 10,000. */
   readonly timeoutMs?: number
   /** Called repeatedly while a member finishes its work, with the names of the running operations. */
@@ -41,7 +40,7 @@ export async function down(options: DownOptions = {}): Promise<readonly Downed[]
   const folder = stateFolderOf(options)
   const records = livingDaemons(folder)
   if (!hasState(folder)) return Promise.all(records.map((record) => end(undefined, recorded(record), options)))
-  const system = await join({ ...placeOf(options), tags: { command: 'down' } }).catch((error: unknown) => {
+  const system = await join({ ...locationOf(options), tags: { command: 'down' } }).catch((error: unknown) => {
     // The processes can be ended even if the state cannot be opened.
     if (records.length === 0) throw error
     return undefined
@@ -75,11 +74,7 @@ async function end(system: System | undefined, target: Target, options: DownOpti
   const { name, pid, record } = target
   const ended = (how: Downed['how']): Downed => ({ name, pid, how })
   const isStopped = record !== undefined && livenessOf(record) === 'stopped'
-  if (system !== undefined && !isStopped && (await ask(system, target, options))) {
-    using _progress = followProgress(system, target, options)
-    const { timeoutMs = closeTimeoutMsDefault } = options
-    if (await until(() => isGone(system, target), timeoutMs + leaveMsMax)) return ended('asked')
-  }
+  if (system !== undefined && !isStopped && (await askToLeave(system, target, options))) return ended('asked')
   for (const how of ['SIGTERM', 'SIGKILL'] as const) {
     if (!isGone(system, target)) sendSignal(target, how)
     // A stopped process handles SIGTERM only after it continues.
@@ -91,32 +86,21 @@ async function end(system: System | undefined, target: Target, options: DownOpti
   })
 }
 
-async function ask(
-  system: System,
-  { entry }: Target,
-  { timeoutMs = closeTimeoutMsDefault }: DownOptions,
-): Promise<boolean> {
-  if (entry === undefined) return false
-  const client = system.open(MemberService, memberServiceName(entry.id))
-  return client
-    .stop({ timeoutMs: Math.min(Math.round(timeoutMs), Number.MAX_SAFE_INTEGER) }, { timeoutMs: askTimeoutMs })
-    .then(
-      () => true,
-      () => false,
+/** True if the daemon has left in time. */
+async function askToLeave(system: System, target: Target, options: DownOptions): Promise<boolean> {
+  const { timeoutMs = closeTimeoutMsDefault, onProgress } = options
+  if (target.entry === undefined) return false
+  const client = system.open(MemberService, memberServiceName(target.entry.id))
+  const request = { timeoutMs: Math.min(Math.round(timeoutMs), Number.MAX_SAFE_INTEGER) }
+  const [asked] = await Promise.allSettled([client.stop(request, { timeoutMs: askTimeoutMs })])
+  if (asked.status === 'rejected') return false
+  const report = (): void =>
+    void client.status(undefined, { timeoutMs: progressMs, semantics: 'at-most-once' }).then(
+      ({ operationsRunning }) => onProgress?.(target.name, operationsRunning),
+      () => undefined, // A member that does not answer is about to exit.
     )
-}
-
-/** Errors are ignored: a member that does not answer is about to exit. */
-function followProgress(system: System, { name, entry }: Target, { onProgress }: DownOptions): Disposable {
-  if (entry === undefined || onProgress === undefined) return { [Symbol.dispose]: () => undefined }
-  const client = system.open(MemberService, memberServiceName(entry.id))
-  const timer = setInterval(() => {
-    client.status(undefined, { timeoutMs: progressMs, semantics: 'at-most-once' }).then(
-      ({ operationsRunning }) => onProgress(name, operationsRunning),
-      () => undefined,
-    )
-  }, progressMs)
-  return { [Symbol.dispose]: () => clearInterval(timer) }
+  using _timer = onProgress && setInterval(report, progressMs)
+  return await until(() => isGone(system, target), timeoutMs + leaveMsMax)
 }
 
 function isGone(system: System | undefined, { entry, record }: Target): boolean {

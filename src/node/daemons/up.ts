@@ -12,10 +12,11 @@ import { MemberService, memberServiceName } from '../../services/member/interfac
 import { runName } from '../../services/run/interface.ts'
 import { join } from '../join.ts'
 import type { System } from '../../services/system.ts'
+import { locationOf, type SystemLocation } from '../state-folder.ts'
 import { compileDaemon, startDaemon } from './daemon-process.ts'
-import { daemonsOf, type FleetOptions, placeOf } from './daemons.ts'
+import { daemonsOf } from './daemon-records.ts'
 
-export interface UpOptions extends FleetOptions {
+export interface UpOptions extends SystemLocation {
   /** Number of daemons afterwards, named m1, m2, …; default: one per core, at least 2 and at most 8. */
   readonly members?: number
   /** Worker threads of each daemon; default: the cores divided among the daemons, at least one each. */
@@ -56,7 +57,7 @@ export async function up(options: UpOptions = {}): Promise<readonly DaemonInfo[]
   const members = checkedMembers(options.members ?? membersDefault())
   const threads = options.threads ?? Math.max(1, Math.floor(availableParallelism() / members))
   const names = Array.from({ length: members }, (_, index) => `m${index + 1}`)
-  await using system = await join({ ...placeOf(options), tags: { command: 'up' } })
+  await using system = await join({ ...locationOf(options), tags: { command: 'up' } })
   await compileDaemon()
   const before = new Set(daemonsOf(system).map((entry) => entry.address))
   const known = new Set(daemonsOf(system).map((entry) => entry.id as string))
@@ -65,7 +66,7 @@ export async function up(options: UpOptions = {}): Promise<readonly DaemonInfo[]
   const start = (name: string): void => {
     starts.set(name, (starts.get(name) ?? 0) + 1)
     if ((starts.get(name) ?? 0) <= startsMax)
-      startDaemon(name, { ...placeOf(options), threads, tied: options.tied === true }).catch(reject)
+      startDaemon(name, { ...locationOf(options), threads, tied: options.tied === true }).catch(reject)
   }
   // A daemon that was killed a moment ago may still be listed; start it again once its name is free.
   const stopListening = system.onMemberParted((entry) => {
@@ -106,12 +107,8 @@ async function untilAllServe(system: System, names: readonly string[], options: 
   }
   const stops = [system.member.onServersChanged(runName, look), system.onMemberJoined(look)]
   const timer = setTimeout(() => {
-    const logs = joinPath(system.stateFolder, 'logs')
-    reject(
-      new CardumenError('process-failed', `Not ready within ${timeoutMs} ms: ${missing().join(', ')}.`, {
-        hint: `Their logs are in ${logs}`,
-      }),
-    )
+    const hint = `Their logs are in ${joinPath(system.stateFolder, 'logs')}`
+    reject(new CardumenError('process-failed', `Not ready within ${timeoutMs} ms: ${missing().join(', ')}.`, { hint }))
   }, timeoutMs)
   look()
   try {
@@ -127,19 +124,13 @@ async function refuseUnresponsive(
   daemons: readonly MemberEntry[],
   timeoutOf: (daemon: MemberEntry) => number,
 ): Promise<void> {
-  const silent = await Promise.all(
-    daemons.map(async (entry) => {
-      const client = system.open(MemberService, memberServiceName(entry.id))
-      const answers = await client.status(undefined, { timeoutMs: timeoutOf(entry) }).then(
-        () => true,
-        () => false,
-      )
-      return answers ? [] : [entry]
-    }),
-  )
-  const [first, ...rest] = silent.flat()
+  const ask = (entry: MemberEntry): Promise<unknown> =>
+    system.open(MemberService, memberServiceName(entry.id)).status(undefined, { timeoutMs: timeoutOf(entry) })
+  const answers = await Promise.allSettled(daemons.map(ask))
+  const silent = daemons.filter((_, at) => answers[at]?.status === 'rejected')
+  const [first] = silent
   if (first === undefined) return
-  const named = [first, ...rest].map((entry) => `${entry.id} (pid ${entry.pid})`).join(', ')
+  const named = silent.map((entry) => `${entry.id} (pid ${entry.pid})`).join(', ')
   throw new CardumenError('timed-out', `Running, but no answer within ${timeoutOf(first)} ms: ${named}.`, {
     executed: 'yes',
     hint: `If it was stopped, resume it with "kill -CONT ${first.pid}"; otherwise end it with "cardumen kill ${first.id} --member --signal KILL".`,

@@ -47,13 +47,12 @@ export class Directory {
    */
   readonly capability: Capability
   readonly #connection: DirectoryConnection
-  readonly #cache: FoundCache
+  readonly #cache = new FoundCache()
 
   /** Programs use `system.directory`, and `open` for other directories. Nothing is sent before the first call. */
   constructor(connection: DirectoryConnection, capability: Capability) {
     this.capability = capability
     this.#connection = connection
-    this.#cache = new FoundCache()
   }
 
   /**
@@ -79,7 +78,7 @@ export class Directory {
    */
   async *list(path = '/', options: ListOptions = {}): AsyncGenerator<Row> {
     const { columns = false, capabilities = false, prefix, signal } = options
-    const at = await this.#capabilityOf(path, { ...(signal !== undefined && { signal }) })
+    const at = await this.#capabilityOf(path, signal === undefined ? {} : { signal })
     const wanted = { columns, capabilities, prefix, rowsMax: rowsPerPageMax }
     const page = (from: PageStart): ReturnType<DirectoryClient['list']> =>
       about(
@@ -212,7 +211,7 @@ export class Directory {
    */
   async *watch(path = '/', options: WatchOptions = {}): AsyncGenerator<DirectoryEvent> {
     const { signal } = options
-    const at = await this.#capabilityOf(path, { ...(signal !== undefined && { signal }) })
+    const at = await this.#capabilityOf(path, signal === undefined ? {} : { signal })
     yield* watchDirectory(this.#connection, at, options)
   }
 

@@ -20,25 +20,20 @@ export interface ProcessStatus extends MemberStatus {
   readonly nodeVersion: string
 }
 
-const status: Schema<ProcessStatus> = checked(
-  'the status of a member',
-  (value): value is ProcessStatus => typeof value === 'object' && value !== null,
-)
-const traceEvent: Schema<TraceEvent> = checked(
-  'a trace event',
-  (value): value is TraceEvent => typeof value === 'object' && value !== null,
-)
-const nothing = objectOf({})
+/** Accepts any object: these values are only shown to people. */
+function report<Value extends object>(what: string): Schema<Value> {
+  return checked(what, (value): value is Value => typeof value === 'object' && value !== null)
+}
 
 export const MemberService = defineService('member', {
-  status: { right: 'read', output: status, idempotent: true },
+  status: { right: 'read', output: report<ProcessStatus>('the status of a member'), idempotent: true },
   /** Streams every step of the member's machines from now on. */
-  trace: { right: 'read', output: traceEvent, stream: true, endless: true },
+  trace: { right: 'read', output: report<TraceEvent>('a trace event'), stream: true, endless: true },
   /** Answers first, then leaves the system as `System.close` does. The process of a daemon then ends. */
   stop: {
     right: 'admin',
     input: optional(objectOf({ timeoutMs: optional(wholeNumber()) })),
-    output: nothing,
+    output: objectOf({}),
     idempotent: true,
   },
 })

@@ -11,7 +11,7 @@ import type { Engine } from '../../platform/engine.ts'
 import type { Processes } from '../../platform/processes.ts'
 import type { Workers } from '../../platform/workers.ts'
 import { Member } from '../../kernel/member.ts'
-import type { MemberEdges } from '../../kernel/member.ts'
+import type { MemberPlatform } from '../../kernel/member.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { System } from '../../services/system.ts'
 import type { VirtualProcess } from './virtual-process.ts'
@@ -24,7 +24,7 @@ export interface LifeParts {
   readonly disk: Disk
   /** Returns a new engine client for each attempt to join, as a restarted process would have. */
   connectEngine(): Engine
-  readonly edges: Omit<MemberEdges, 'engine'>
+  readonly edges: Omit<MemberPlatform, 'engine'>
   readonly workers: Workers
   readonly processes: Processes
 }
