@@ -47,7 +47,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Rows of a directory', 'src/services/directory/interface.ts', 'rowsPerDirectoryMax'],
   ['Capabilities in a row', 'src/services/directory/interface.ts', 'capabilitiesPerRowMax'],
   ['Changes in one `install`', 'src/services/directory/interface.ts', 'changesPerInstallMax'],
-  ['Paths in one `setlookup`', 'src/services/directory/interface.ts', 'pathsPerLookupMax'],
+  ['Paths in one `lookupMany`', 'src/services/directory/interface.ts', 'pathsPerLookupMax'],
   ['Time for a function', 'src/services/run/client.ts', 'jobTimeoutMsDefault'],
   ['Functions that wait at one member', 'src/services/run/job-pool.ts', 'jobsQueuedMax'],
   ['Calls of a `map` in flight', 'src/services/run/remote-map.ts', 'concurrencyMax'],

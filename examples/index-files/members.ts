@@ -50,7 +50,7 @@ export class Members implements AsyncDisposable {
 
   /** Calls `listener` when a member dies. Returns a function that unsubscribes. */
   onDied(listener: (who: NamedProcess) => void): () => void {
-    return this.system.onMemberParted((entry: MemberEntry) => {
+    return this.system.onMemberLeft((entry: MemberEntry) => {
       if (this.#names.has(entry.id)) listener({ name: entry.id, pid: entry.pid })
     })
   }

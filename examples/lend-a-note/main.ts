@@ -33,7 +33,7 @@ async function lend(): Promise<void> {
   server = await startServer()
   const mine = (await system.directory.lookup('/note')).capability
   await system.directory.create('/lent')
-  await system.directory.enter('/lent/note', mine.restrict({ rights: 'read', expiresAt: Date.now() + 60_000 }))
+  await system.directory.enter('/lent/note', mine.restrict({ rights: 'read', expiresAtMs: Date.now() + 60_000 }))
   const lent = (await system.directory.lookup('/lent/note')).capability
   console.log(`Lent as /lent/note: ${String(lent)}`)
 

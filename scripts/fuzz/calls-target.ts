@@ -62,7 +62,7 @@ function seeds(): readonly Uint8Array[] {
   const number = { slot: 0, sequence: 1 }
   const body = encode({ name: 'a name', count: 3 })
   const operations = ['echo', 'later', 'checked', 'raw', 'throwing', 'none', 'constructor']
-  const narrow = served.capabilityFor(2, 'read').restrict({ operations: ['echo', 'later'], expiresAt: 5_000 })
+  const narrow = served.capabilityFor(2, 'read').restrict({ operations: ['echo', 'later'], expiresAtMs: 5_000 })
   const control: Message[] = [
     { kind: 'ACK', ...number },
     { kind: 'AYA', ...number },

@@ -56,7 +56,7 @@ function narrowingFlaw(capability: Capability): Verdict {
 
 function seeds(): readonly Uint8Array[] {
   const wide = someCapability(1)
-  const narrow = wide.restrict({ rights: 3, operations: ['read', 'std.info'], expiresAt: 5_000 })
+  const narrow = wide.restrict({ rights: 3, operations: ['read', 'std.info'], expiresAtMs: 5_000 })
   const bound = narrow.restrict({ holder: new Uint8Array(32).fill(9) })
   const all = [
     wide,

@@ -114,7 +114,7 @@ export type Client<Ops extends Operations> = {
 /** Makes a client from its functions, one for each operation. */
 export function clientOf<Ops extends Operations>(
   { name }: Service<Ops>,
-  functions: readonly (readonly [operation: string, call: (input: unknown, options?: CallOptions) => unknown])[],
+  functions: readonly (readonly [operation: string, call: (input: never, options?: CallOptions) => unknown])[],
 ): Client<Ops> {
   const client: object = Object.create(null, loggedAs(`client of ${name}`))
   return Object.freeze(Object.assign(client, Object.fromEntries(functions))) as Client<Ops>

@@ -15,9 +15,9 @@ import type { CloseOptions } from '../kernel/closing-time.ts'
 import { type Ending, refusalAfter, withCauseOf } from '../kernel/ending.ts'
 import type { Member } from '../kernel/member.ts'
 import type { MemberEntry } from '../kernel/membership.ts'
-import type { Client, Handlers, Operations, Service } from '../kernel/service.ts'
+import { type Client, clientOf, type Handlers, type Operations, type Service } from '../kernel/service.ts'
 import type { Served, ServeOptions } from '../kernel/serving.ts'
-import { Standard } from '../kernel/standard/standard-service.ts'
+import { Standard, type StandardClient } from '../kernel/standard/standard-service.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
 import type { Random } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
@@ -64,22 +64,21 @@ export interface RevokeOptions {
 export interface OfferOptions {
   /** Worker threads; default: one per core. They start when there is work and end when there is none. */
   readonly threads?: number
-  /** Heap limit of each thread. A thread that needs more ends, and its jobs fail. Default 1,024. */
+  /** Memory limit of each thread, for its heap and buffers. A thread that needs more ends, and its jobs fail. Default 1,024. */
+  readonly memoryMegabytesMax?: number
+  /** @deprecated Use `memoryMegabytesMax`. */
   readonly heapMegabytesMax?: number
 }
 
 export class System implements AsyncDisposable {
-  /** The kernel, for Cardumen's own tools; not part of the public interface. */
-  readonly member: Member
-  /** For Cardumen's own tools, like `member`. */
-  readonly runs: RunClient
-  /** For Cardumen's own tools, like `member`. */
-  readonly directories: DirectoryHost
   /**
    * The capabilities that this process started with, by name. `root`, if present, is the directory where `directory`
    * and all paths begin.
    */
   readonly environment: CapabilitySet
+  readonly #member: Member
+  readonly #runs: RunClient
+  readonly #directories: DirectoryHost
   readonly #machine: SystemEnvironment
   #onStopAsked: (options: CloseOptions) => void = (options) =>
     void this.close(options).catch((error: unknown) => this.#warnOfClosing(error))
@@ -114,17 +113,27 @@ export class System implements AsyncDisposable {
   }
 
   private constructor(member: Member, machine: SystemEnvironment, capabilities: CapabilitySet) {
-    this.member = member
+    this.#member = member
     this.environment = capabilities
     this.#machine = machine
-    this.directories = new DirectoryHost(member)
-    this.runs = new RunClient(member, { startLocal: () => this.#startRun({ isPublic: false }) })
+    this.#directories = new DirectoryHost(member)
+    this.#runs = new RunClient(member, { startLocal: () => this.#startRun({ isPublic: false }) })
     void member.ended.then(() => this.close().catch(() => undefined))
     member.late.add((operations) => machine.warn(lateText(operations)))
   }
 
+  /** @internal The kernel, for Cardumen's own tools. A getter, so that logging a system does not show it. */
+  get member(): Member {
+    return this.#member
+  }
+
+  /** @internal For Cardumen's own tools, like `member`. */
+  get directories(): DirectoryHost {
+    return this.#directories
+  }
+
   get name(): string {
-    return this.member.id
+    return this.#member.id
   }
 
   get stateFolder(): string {
@@ -133,12 +142,12 @@ export class System implements AsyncDisposable {
 
   /** This member's clock: the machine's on a host, a virtual one in a simulation. */
   get clock(): Clock {
-    return this.member.clock
+    return this.#member.clock
   }
 
   /** Random numbers; in a simulation they follow from the seed. Do not use them for secrets. */
   get random(): Random {
-    return this.member.random
+    return this.#member.random
   }
 
   /**
@@ -154,7 +163,7 @@ export class System implements AsyncDisposable {
    * failed, or Cardumen found a bug in itself. All its calls have failed by then.
    */
   get ended(): Promise<Ending> {
-    return this.member.ended
+    return this.#member.ended
   }
 
   /**
@@ -172,7 +181,7 @@ export class System implements AsyncDisposable {
         'name-invalid',
         `The identity "${directoryIdentity}" is reserved for the system; choose another.`,
       )
-    return await this.member.serve(service, handlers, options)
+    return await this.#member.serve(service, handlers, options)
   }
 
   /**
@@ -182,8 +191,8 @@ export class System implements AsyncDisposable {
   open<Ops extends Operations>(service: Service<Ops>, ...given: readonly [target?: string | Capability]): Client<Ops> {
     // An `undefined` that is given, such as a missing capability, must not open a name.
     const target = given.length === 0 ? service.name : (given[0] as string | Capability)
-    if (typeof target !== 'string' || !target.startsWith('/')) return this.member.open(service, target)
-    return this.member.openFound(
+    if (typeof target !== 'string' || !target.startsWith('/')) return this.#member.open(service, target)
+    return this.#member.openFound(
       service,
       async (options) => (await this.directory.lookup(target, options)).capabilities,
     )
@@ -191,10 +200,12 @@ export class System implements AsyncDisposable {
 
   /**
    * A client for the operations that every object has, whatever its service: `info`, `status`, `touch`, `destroy`,
-   * `getparams`…
+   * `getParams`…
    */
-  standard(target: string | Capability): Client<(typeof Standard)['operations']> {
-    return this.open(Standard, target)
+  standard(target: string | Capability): StandardClient {
+    const client = this.open(Standard, target)
+    const functions = { ...client, getParams: client.getparams, setParams: client.setparams }
+    return clientOf(Standard, Object.entries(functions)) as StandardClient
   }
 
   /**
@@ -221,7 +232,7 @@ export class System implements AsyncDisposable {
       throw new CardumenError('root-absent', 'This process was given no root directory.', {
         hint: 'Pass one where the process is started: run(module, { capabilities: { root } }).',
       })
-    this.#directory ??= this.directories.directory(root)
+    this.#directory ??= this.#directories.directory(root)
     return this.#directory
   }
 
@@ -237,7 +248,7 @@ export class System implements AsyncDisposable {
    * @param module - `new URL('./job.ts', import.meta.url)`
    */
   import<Module>(module: string | { readonly href: string }, options?: ImportOptions): RemoteModule<Module> {
-    return this.runs.importModule<Module>(module, options)
+    return this.#runs.importModule<Module>(module, options)
   }
 
   /**
@@ -245,7 +256,7 @@ export class System implements AsyncDisposable {
    * else with those of this process. Resolves when it has started.
    */
   run(module: string | { readonly href: string }, options?: ProgramOptions): Promise<RemoteProgram> {
-    return this.runs.runProgram(module, { capabilities: this.environment, ...options })
+    return this.#runs.runProgram(module, { capabilities: this.environment, ...options })
   }
 
   /**
@@ -261,7 +272,7 @@ export class System implements AsyncDisposable {
    * the directory and finds no server serves it itself.
    */
   offerDirectory(): Promise<void> {
-    return this.directories.offer()
+    return this.#directories.offer()
   }
 
   /**
@@ -269,21 +280,26 @@ export class System implements AsyncDisposable {
    * its first call.
    */
   openDirectory(capability: Capability): Directory {
-    return this.directories.directory(capability)
+    return this.#directories.directory(capability)
   }
 
   /** The live members, as last seen. */
   members(): readonly MemberEntry[] {
-    return this.member.members()
+    return this.#member.members()
   }
 
   /** Calls `listener` whenever a member has died or left. Returns a function that removes the listener. */
+  onMemberLeft(listener: (entry: MemberEntry) => void): () => void {
+    return this.#member.parted.add(listener)
+  }
+
+  /** @deprecated Use `onMemberLeft`. */
   onMemberParted(listener: (entry: MemberEntry) => void): () => void {
-    return this.member.parted.add(listener)
+    return this.onMemberLeft(listener)
   }
 
   onMemberJoined(listener: (entry: MemberEntry) => void): () => void {
-    return this.member.joined.add(listener)
+    return this.#member.joined.add(listener)
   }
 
   /**
@@ -304,7 +320,7 @@ export class System implements AsyncDisposable {
    * `close`, it does not wait for that handler's own call. Calling `close` again with `timeoutMs: 0` ends the wait.
    */
   async close(options: CloseOptions = {}): Promise<void> {
-    const drained = this.member.drain(options)
+    const drained = this.#member.drain(options)
     this.#closed ??= this.#close(drained)
     await this.#closed
   }
@@ -315,21 +331,22 @@ export class System implements AsyncDisposable {
 
   async *#readAudit(options: Parameters<AuditReader['read']>[0]): AsyncGenerator<AuditRecord> {
     // The engine closes a moment after its member has ended.
-    if (this.member.farewell !== undefined) throw refusalAfter(this.member.farewell, 'audit')
+    if (this.#member.farewell !== undefined) throw refusalAfter(this.#member.farewell, 'audit')
     try {
-      yield* this.member.audit.read(options)
+      yield* this.#member.audit.read(options)
     } catch (error) {
-      throw withCauseOf(this.member.farewell, 'audit', error)
+      throw withCauseOf(this.#member.farewell, 'audit', error)
     }
   }
 
   async #startRun(options: OfferOptions & { readonly isPublic: boolean }): Promise<RunServer> {
-    const server = await RunServer.start(this.member, {
+    const { memoryMegabytesMax = options.heapMegabytesMax } = options
+    const server = await RunServer.start(this.#member, {
       workers: this.#machine.workers,
       processes: this.#machine.processes,
       threadsMax: options.threads ?? this.#machine.threadsDefault,
       freeMegabytes: () => this.#machine.freeMegabytes(),
-      ...(options.heapMegabytesMax !== undefined && { heapMegabytesMax: options.heapMegabytesMax }),
+      ...(memoryMegabytesMax !== undefined && { heapMegabytesMax: memoryMegabytesMax }),
       isPublic: options.isPublic,
     })
     this.#offers.push(server)
@@ -339,7 +356,7 @@ export class System implements AsyncDisposable {
   /** Closes every part even if others fail, and throws the first error at the end. */
   async #close(drained: Promise<void>): Promise<void> {
     await drained
-    const parts = [this.runs, ...this.#offers, this.directories, this.member, this.member.engine]
+    const parts = [this.#runs, ...this.#offers, this.#directories, this.#member, this.#member.engine]
     const errors: unknown[] = []
     for (const part of parts) await part.close().catch((error: unknown) => errors.push(error))
     if (errors.length > 0) throw errors[0]

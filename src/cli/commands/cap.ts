@@ -1,4 +1,8 @@
-/** `cardumen cap`: shows, restricts and revokes capabilities. */
+/**
+ * `cardumen cap`: shows, restricts and revokes capabilities.
+ *
+ * `show` and `restrict` ask no server, and need no system for a capability that is given as text. `revoke` asks the server.
+ */
 import { InvalidArgumentError } from 'commander'
 import { Capability, type Restriction } from '../../kernel/capabilities/capability.ts'
 import type { System } from '../../services/system.ts'
@@ -76,7 +80,7 @@ function restrictionOf({ rights, operations, expires }: RestrictOptions): Restri
   return {
     ...(rights !== undefined && { rights: parseRights(rights) }),
     ...(operations !== undefined && { operations: operations.split(/[,\s]+/).filter((name) => name !== '') }),
-    ...(expires !== undefined && { expiresAt: expires }),
+    ...(expires !== undefined && { expiresAtMs: expires }),
   }
 }
 

@@ -137,7 +137,7 @@ async function onlyRow(system: System, path: string, isLong: boolean): Promise<L
     count: capabilities.length,
     version,
     ...(isLong && {
-      masks: masksText(await system.directory.getmasks(path)),
+      masks: masksText(await system.directory.getMasks(path)),
       object: await lineOf(system, capability),
     }),
   }

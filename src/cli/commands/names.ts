@@ -1,4 +1,8 @@
-/** The commands that change names in the directory: `chmod`, `enter`, `mkdir`, `rm` and `mv`. */
+/**
+ * The commands that change names in the directory: `chmod`, `enter`, `mkdir`, `rm` and `mv`.
+ *
+ * Each checks its arguments before it joins the system, and prints nothing if it succeeds.
+ */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Row } from '../../services/directory/changes.ts'
@@ -44,7 +48,7 @@ async function presentRow(system: System, path: string): Promise<Row> {
     if (row.name === name) return row
     break
   }
-  await system.directory.getmasks(path)
+  await system.directory.getMasks(path)
   throw new CardumenError('name-clash', 'The name was entered while this command ran; nothing was changed.')
 }
 

@@ -1,4 +1,8 @@
-/** The commands for the standard operations that every object answers: `info`, `touch` and `params`. */
+/**
+ * The commands for the standard operations that every object answers: `info`, `touch` and `params`.
+ *
+ * The server gives the type of each parameter. Values are parsed accordingly, and the server checks all before it sets any.
+ */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Parameter, ParameterValue } from '../../kernel/standard/standard-objects.ts'
 import type { System } from '../../services/system.ts'
@@ -58,7 +62,7 @@ export const touchCommand: CommandDefinition = {
   },
 }
 
-type Found = Awaited<ReturnType<ReturnType<System['standard']>['getparams']>>
+type Found = Awaited<ReturnType<ReturnType<System['standard']>['getParams']>>
 type FoundRow = Found[string] & { readonly name: string }
 
 export const paramsCommand: CommandDefinition = {
@@ -75,8 +79,8 @@ export const paramsCommand: CommandDefinition = {
     const texts = parseSettings(settings)
     await using system = await joinExisting(options)
     const standard = system.standard(await clientTargetOf(system, given))
-    if (texts.size > 0) await standard.setparams(valuesOf(texts, await standard.getparams()))
-    const found = await standard.getparams()
+    if (texts.size > 0) await standard.setParams(valuesOf(texts, await standard.getParams()))
+    const found = await standard.getParams()
     const rows = Object.entries(found).map(([name, parameter]) => ({ name, ...parameter }))
     if (options.json === true) print(JSON.stringify(found))
     else if (rows.length === 0) note('It has no parameters.')

@@ -9,15 +9,15 @@ import type { Address } from '../../base/identifiers.ts'
 import { type Signal, type SignalSource, signalSource } from '../../base/signal.ts'
 import type { Served } from '../../protocols/rpc/messages.ts'
 import type { Capability } from '../capabilities/capability.ts'
-import type { ServedService, Target } from './served-service.ts'
 import type { CallContext } from '../service.ts'
 import { timerMsMax } from '../sleep.ts'
+import type { ServedService, Target } from './served-service.ts'
 
 export class ServedCall implements CallContext {
   readonly caller: Address
-  readonly slot: number
-  readonly sequence: number
   readonly remainingMs: number
+  readonly #slot: number
+  readonly #sequence: number
   #target: Target | undefined
   #service: ServedService | undefined
   readonly #clock: Clock
@@ -28,8 +28,8 @@ export class ServedCall implements CallContext {
 
   constructor(of: Served, deadline: number, clock: Clock) {
     this.caller = of.caller
-    this.slot = of.slot
-    this.sequence = of.sequence
+    this.#slot = of.slot
+    this.#sequence = of.sequence
     this.remainingMs = deadline - clock.now()
     this.#deadline = deadline
     this.#clock = clock
@@ -39,6 +39,15 @@ export class ServedCall implements CallContext {
   admitted(target: Target, service: ServedService): void {
     this.#target = target
     this.#service = service
+  }
+
+  /** For the kernel, like `sequence`. A getter, so that logging a context does not show it. */
+  get slot(): number {
+    return this.#slot
+  }
+
+  get sequence(): number {
+    return this.#sequence
   }
 
   get object(): number {

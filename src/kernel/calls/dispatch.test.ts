@@ -254,7 +254,7 @@ describe('a call that is refused', () => {
     const capability = stage.served.capabilityFor(0, 'read')
     stage.deliver('act', { selector: forgery })
     assert.equal(stage.codeOfReply(), 'capability-refused, no')
-    stage.deliver('act', { selector: encodeSelector(capability.restrict({ expiresAt: 1 }), 'act') })
+    stage.deliver('act', { selector: encodeSelector(capability.restrict({ expiresAtMs: 1 }), 'act') })
     assert.equal(stage.codeOfReply(), 'capability-expired, no')
     stage.deliver('act', { selector: encodeSelector(capability.restrict({ holder: new Uint8Array(32) }), 'act') })
     assert.equal(stage.codeOfReply(), 'capability-refused, no')

@@ -59,7 +59,7 @@ describe('an operation', () => {
     const genuine = guarded.service.capabilityFor(0)
     assert.equal(guarded.verdict(genuine, 'nothing'), 'operation-unknown')
     assert.equal(guarded.verdict(genuine, ''), 'operation-unknown')
-    assert.equal(guarded.verdict(genuine.restrict({ expiresAt: 1 }), 'nothing'), 'capability-expired')
+    assert.equal(guarded.verdict(genuine.restrict({ expiresAtMs: 1 }), 'nothing'), 'capability-expired')
     assert.equal(guarded.verdict(genuine.restrict({ holder: new Uint8Array(32) }), 'nothing'), 'capability-refused')
     const stranger = encodeSelector(new GuardedService().service.capabilityFor(0), 'nothing')
     assert.equal(guarded.verdictOfSelector(stranger), 'capability-refused')
@@ -124,7 +124,7 @@ describe('a request', () => {
 describe('a revocation', () => {
   const guarded = new GuardedService()
   const wide = guarded.service.capabilityFor(1)
-  const [left, right] = [wide.restrict({ rights: 'read' }), wide.restrict({ rights: 'all', expiresAt: 9_999_999 })]
+  const [left, right] = [wide.restrict({ rights: 'read' }), wide.restrict({ rights: 'all', expiresAtMs: 9_999_999 })]
   const below = left.restrict({ operations: ['look'] })
   const works = (...all: readonly (typeof wide)[]): readonly boolean[] =>
     all.map((capability) => guarded.verdict(capability).startsWith('object'))
@@ -162,7 +162,7 @@ describe('what a server opens for itself', () => {
   })
 
   it('is nothing that has expired or was revoked since it was opened first', () => {
-    const [soon, branch] = [capability.restrict({ expiresAt: 2_000_000 }), capability.restrict({ rights: 'read' })]
+    const [soon, branch] = [capability.restrict({ expiresAtMs: 2_000_000 }), capability.restrict({ rights: 'read' })]
     assert.ok(service.opens(soon) !== undefined && service.opens(branch) !== undefined)
     guarded.nowMs = 2_000_000
     assert.equal(service.opens(soon), undefined)

@@ -24,7 +24,7 @@ function ofEveryLength(guarded: GuardedService): readonly Capability[] {
   const kinds: readonly Restriction[] = [
     { rights: 0xff },
     { operations: ['hello', 'look'] },
-    { expiresAt: 2_000_000 },
+    { expiresAtMs: 2_000_000 },
     { holder: holders[0] ?? new Uint8Array(32) },
   ]
   guarded.publicKey = holders[0]
@@ -154,13 +154,16 @@ describe('a server', () => {
 
   it('refuses a capability from the moment on at which it expires, also when it was used before', () => {
     const guarded = new GuardedService()
-    const capability = guarded.service.capabilityFor(1).restrict({ expiresAt: 1_000_500 }).restrict({ rights: 'read' })
+    const capability = guarded.service
+      .capabilityFor(1)
+      .restrict({ expiresAtMs: 1_000_500 })
+      .restrict({ rights: 'read' })
     assert.equal(guarded.verdict(capability), 'object 1 rights 2')
     guarded.nowMs = 1_000_499
     assert.equal(guarded.verdict(capability), 'object 1 rights 2')
     guarded.nowMs = 1_000_500
     assert.equal(guarded.verdict(capability), 'capability-expired')
-    assert.equal(guarded.verdict(capability.restrict({ expiresAt: 2_000_000 })), 'capability-expired')
+    assert.equal(guarded.verdict(capability.restrict({ expiresAtMs: 2_000_000 })), 'capability-expired')
   })
 
   it('agrees with the definition on every chain, for every use', () => {
@@ -230,7 +233,7 @@ describe('a server', () => {
     const { service } = new GuardedService()
     const wide = service.capabilityFor(1)
     const narrow = wide.restrict({ rights: 'read' })
-    const narrower = narrow.restrict({ expiresAt: 5 })
+    const narrower = narrow.restrict({ expiresAtMs: 5 })
     const sibling = wide.restrict({ rights: 'modify' })
     assert.ok(service.descends(narrow, wide) && service.descends(narrower, narrow) && service.descends(wide, wide))
     for (const [one, other] of [

@@ -41,9 +41,9 @@ describe('a capability', () => {
   })
 
   it('tells what is left of it', () => {
-    const left = capability.restrict({ rights: ['read', 'modify'], expiresAt: new Date(5_000) }).restrict({
+    const left = capability.restrict({ rights: ['read', 'modify'], expiresAtMs: new Date(5_000) }).restrict({
       rights: ['modify', 'destroy'],
-      expiresAt: 9_000,
+      expiresAtMs: 9_000,
       operations: ['b', 'a', 'b'],
     })
     assert.deepEqual([left.rights, left.expiresAtMs], [4, 5_000])
@@ -68,17 +68,17 @@ describe('a capability', () => {
     { operations: [] },
     { operations: ['two words'] },
     { operations: ['std.std.info'] },
-    { expiresAt: Number.NaN },
-    { expiresAt: -1 },
-    { expiresAt: 2 ** 48 },
-    { expiresAt: new Date('never') },
+    { expiresAtMs: Number.NaN },
+    { expiresAtMs: -1 },
+    { expiresAtMs: 2 ** 48 },
+    { expiresAtMs: new Date('never') },
     { holder: new Uint8Array(31) },
     { holder: 'k'.repeat(32) as unknown as Uint8Array },
     { rights: null as unknown as 'read' },
     { rights: [7] as unknown as 'read' },
     { operations: 'look' as unknown as string[] },
     { operations: [1n] as unknown as string[] },
-    { expiresAt: '2030-01-01' as unknown as Date },
+    { expiresAtMs: '2030-01-01' as unknown as Date },
     { right: 'read' } as Restriction,
     { rights: 'read', expires: 5 } as Restriction,
     undefined as unknown as Restriction,
@@ -190,7 +190,7 @@ describe('the secret of a capability', () => {
       Capability.fromBytes(changed) ?? wide,
       wide.restrict({ rights: 'modify' }),
       wide.restrict({ operations: ['change'] }),
-      wide.restrict({ expiresAt: 1 }),
+      wide.restrict({ expiresAtMs: 1 }),
       wide.restrict({ holder: new Uint8Array(32) }),
       wide.restrict({ rights: 8 }),
       wide.restrict({ rights: 8 }).restrict({ rights: 8 }),

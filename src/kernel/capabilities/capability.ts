@@ -14,8 +14,7 @@ import { fromBase64Url, toBase64Url } from '../../base/base64url.ts'
 import { concatBytes, equalBytes, packBytes, toHex, unpackBytes } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { crc32 } from '../../base/crc32.ts'
-import type { Port } from '../../base/identifiers.ts'
-import { port } from '../../base/identifiers.ts'
+import { type Port, port } from '../../base/identifiers.ts'
 import { registerTravelling } from '../../base/codec.ts'
 import { type Caveat, caveatEnd, decodeCaveat, encodeCaveat, expiryMsMax, holderBytes } from './caveats.ts'
 import { branchOf, nextTail, tailBytes } from './chain.ts'
@@ -35,12 +34,7 @@ const travellingTag = 1
 const textStart = 'cap:'
 /** The text form ends with a checksum, so that a mistyped capability can be told from a refused one. */
 const checksumBytes = 4
-const restrictionKeys: readonly string[] = [
-  'rights',
-  'operations',
-  'expiresAt',
-  'holder',
-] satisfies (keyof Restriction)[]
+const restrictionKeys: readonly (keyof Restriction)[] = ['rights', 'operations', 'expiresAtMs', 'holder']
 /** Limit for an invalid value that is quoted in an error message. */
 const shownCharactersMax = 80
 /** Tells the constructor that the bytes were already checked. */
@@ -52,6 +46,8 @@ export interface Restriction {
   /** Only these operations, by name; standard operations are written as `std.info`. */
   readonly operations?: readonly string[]
   /** The capability is refused from this time on, by the server's clock: milliseconds of Unix time, or a Date. */
+  readonly expiresAtMs?: number | { getTime(): number }
+  /** @deprecated Use `expiresAtMs`. If both are given, both apply. */
   readonly expiresAt?: number | { getTime(): number }
   /**
    * Only the member with this Ed25519 public key (`MemberEntry.publicKey`) can use it. A member has a new key each time
@@ -87,7 +83,7 @@ export class Capability {
     this.#packed = packBytes(bytes)
   }
 
-  /** For the kernel: a capability without caveats. `tail` must belong to `header`. */
+  /** @internal A capability without caveats. `tail` must belong to `header`. */
   static fromHeader(header: Uint8Array, tail: Uint8Array): Capability {
     return new Capability(concatBytes([header, Uint8Array.of(0), tail]), wellFormed)
   }
@@ -277,11 +273,12 @@ function isCapability(bytes: Uint8Array): boolean {
 /** An unknown restriction must be refused: ignoring it would return a capability that allows more than intended. */
 function caveatsOf(restriction: Restriction): readonly Caveat[] {
   checkIsRestriction(restriction)
-  const { rights, operations, expiresAt, holder } = restriction
+  const { rights, operations, holder } = restriction
   const caveats: Caveat[] = []
   if (rights !== undefined && rightsOf(rights) !== allRights) caveats.push({ kind: 'rights', mask: rightsOf(rights) })
   if (operations !== undefined) caveats.push({ kind: 'operations', names: checkedNames(operations) })
-  if (expiresAt !== undefined) caveats.push({ kind: 'expiry', atMs: checkedExpiry(expiresAt) })
+  for (const key of ['expiresAtMs', 'expiresAt'] as const)
+    if (restriction[key] !== undefined) caveats.push({ kind: 'expiry', atMs: checkedExpiry(key, restriction[key]) })
   if (holder !== undefined) caveats.push({ kind: 'holder', publicKey: checkedHolder(holder) })
   return caveats
 }
@@ -302,8 +299,9 @@ function withCaveat(bytes: Uint8Array, caveat: Caveat): Uint8Array {
 }
 
 function checkIsRestriction(given: unknown): void {
+  const known: readonly string[] = [...restrictionKeys, 'expiresAt']
   const isObject = typeof given === 'object' && given !== null
-  const unknown = isObject ? Object.keys(given).find((key) => !restrictionKeys.includes(key)) : undefined
+  const unknown = isObject ? Object.keys(given).find((key) => !known.includes(key)) : undefined
   if (isObject && unknown === undefined) return
   const what =
     unknown === undefined ? 'is not an object' : `has ${JSON.stringify(unknown.slice(0, shownCharactersMax))}`
@@ -321,11 +319,11 @@ function isOperationName(name: unknown): boolean {
   return typeof name === 'string' && /^(std\.)?[A-Za-z][A-Za-z0-9_]{0,63}$/.test(name)
 }
 
-function checkedExpiry(given: unknown): number {
+function checkedExpiry(key: string, given: unknown): number {
   const atMs = given instanceof Object && 'getTime' in given ? (given as { getTime(): unknown }).getTime() : given
   if (typeof atMs === 'number' && atMs >= 0 && atMs <= expiryMsMax) return Math.floor(atMs)
   const what = typeof atMs === 'number' ? String(atMs) : `a ${typeof atMs}`
-  throw new CardumenError('option-invalid', `expiresAt is ${what}; it must be a Date or milliseconds of Unix time.`)
+  throw new CardumenError('option-invalid', `${key} is ${what}; it must be a Date or milliseconds of Unix time.`)
 }
 
 function checkedHolder(publicKey: unknown): Uint8Array {

@@ -85,7 +85,7 @@ describe('a server that starts again', () => {
     const lives = new Lives()
     const { service } = await lives.serve()
     const [gone, kept] = [service.capabilityFor(2), service.capabilityFor(1)]
-    const [branch, sibling] = [kept.restrict({ rights: 'read' }), kept.restrict({ rights: 'all', expiresAt: 2e6 })]
+    const [branch, sibling] = [kept.restrict({ rights: 'read' }), kept.restrict({ rights: 'all', expiresAtMs: 2e6 })]
     await service.revokeAll(2)
     await service.revokeBranch(1, branch.branch)
     const later = await lives.serve()

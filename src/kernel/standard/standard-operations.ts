@@ -276,7 +276,7 @@ function withCaveatsOf(old: Capability, fresh: Capability): Capability {
       case 'rights':
         return capability.restrict({ rights: caveat.mask })
       case 'expiry':
-        return capability.restrict({ expiresAt: caveat.atMs })
+        return capability.restrict({ expiresAtMs: caveat.atMs })
       case 'holder':
         return capability.restrict({ holder: caveat.publicKey })
       case 'operations':

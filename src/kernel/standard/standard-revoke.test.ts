@@ -9,7 +9,7 @@ describe('std.revoke', () => {
   it('of everything leaves one capability, which allows no more than the one that it was asked with', async () => {
     const server = serverOf({})
     const full = server.service.capabilityFor(1)
-    const held = full.restrict({ rights: ['admin', 'read'], operations: ['std.revoke', 'std.info'], expiresAt: 9e12 })
+    const held = full.restrict({ rights: ['admin', 'read'], operations: ['std.revoke', 'std.info'], expiresAtMs: 9e12 })
     const fresh = (await server.call('revoke', held, {})) as Capability
     for (const old of [full, held]) assert.equal(server.refusalOf('info', old), 'capability-revoked')
     assert.equal(server.refusalOf('info', fresh), undefined)
@@ -61,7 +61,7 @@ describe('std.revoke', () => {
     const server = serverOf({})
     const owner = server.service.capabilityFor(1)
     const held = owner.restrict({ rights: 'read' })
-    const drawn = (number: number): Capability => held.restrict({ expiresAt: 9e12 + number })
+    const drawn = (number: number): Capability => held.restrict({ expiresAtMs: 9e12 + number })
     for (let number = 0; number < 512; number++) await server.call('revoke', held, { capability: drawn(number) })
     await assert.rejects(server.call('revoke', held, { capability: drawn(512) }), { code: 'too-large', executed: 'no' })
     assert.equal(server.notes.length, 512)

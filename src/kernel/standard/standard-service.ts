@@ -19,7 +19,7 @@ import {
   truth,
   wholeNumber,
 } from '../schemas.ts'
-import { defineService } from '../service.ts'
+import { type Client, defineService } from '../service.ts'
 import type { ParameterValue } from './standard-objects.ts'
 
 export const infoCharactersMax = 1_024
@@ -103,3 +103,15 @@ export const Standard = {
   }),
   prefix: 'std.',
 } as const
+
+type WireClient = Client<(typeof Standard)['operations']>
+
+/** The client of `system.standard`. On the wire, and so in restrictions, the names of operations are in lower case. */
+export interface StandardClient extends WireClient {
+  readonly getParams: WireClient['getparams']
+  readonly setParams: WireClient['setparams']
+  /** @deprecated Use `getParams`. */
+  readonly getparams: WireClient['getparams']
+  /** @deprecated Use `setParams`. */
+  readonly setparams: WireClient['setparams']
+}

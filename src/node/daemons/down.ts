@@ -14,11 +14,14 @@ import { join } from '../join.ts'
 import type { System } from '../../services/system.ts'
 import { type DaemonRecord, daemonsOf, leaveMsMax, livenessOf, livingDaemons } from './daemon-records.ts'
 
-export interface Downed {
+export interface StoppedDaemon {
   readonly name: string
   readonly pid: number
   readonly how: 'asked' | 'SIGTERM' | 'SIGKILL'
 }
+
+/** @deprecated Use `StoppedDaemon`. */
+export type Downed = StoppedDaemon
 
 export interface DownOptions extends SystemLocation {
   /** How long running calls and jobs may take to finish before they are interrupted. Default 10,000. */
@@ -36,7 +39,7 @@ const lookIntervalMs = 15
  * Ends all daemons of the state folder: asks, then signals, then kills. Also finds those that are stopped, or no longer
  * members. The result is empty if none were running.
  */
-export async function down(options: DownOptions = {}): Promise<readonly Downed[]> {
+export async function down(options: DownOptions = {}): Promise<readonly StoppedDaemon[]> {
   const folder = stateFolderOf(options)
   const records = livingDaemons(folder)
   if (!hasState(folder)) return Promise.all(records.map((record) => end(undefined, recorded(record), options)))
@@ -70,9 +73,9 @@ function recorded(record: DaemonRecord): Target {
   return { name: record.name, pid: record.pid, entry: undefined, record }
 }
 
-async function end(system: System | undefined, target: Target, options: DownOptions): Promise<Downed> {
+async function end(system: System | undefined, target: Target, options: DownOptions): Promise<StoppedDaemon> {
   const { name, pid, record } = target
-  const ended = (how: Downed['how']): Downed => ({ name, pid, how })
+  const ended = (how: StoppedDaemon['how']): StoppedDaemon => ({ name, pid, how })
   const isStopped = record !== undefined && livenessOf(record) === 'stopped'
   if (system !== undefined && !isStopped && (await askToLeave(system, target, options))) return ended('asked')
   for (const how of ['SIGTERM', 'SIGKILL'] as const) {

@@ -69,7 +69,7 @@ export async function up(options: UpOptions = {}): Promise<readonly DaemonInfo[]
       startDaemon(name, { ...locationOf(options), threads, tied: options.tied === true }).catch(reject)
   }
   // A daemon that was killed a moment ago may still be listed; start it again once its name is free.
-  const stopListening = system.onMemberParted((entry) => {
+  const stopListening = system.onMemberLeft((entry) => {
     if (names.includes(entry.id)) start(entry.id)
   })
   try {

@@ -74,7 +74,7 @@ async function attempt(
       for await (const { name } of directory.list()) assert.ok(name !== '')
       return undefined
     case 'getmasks':
-      return await directory.getmasks('row')
+      return await directory.getMasks('row')
     case 'sequence':
       return await directory.sequence()
     case 'enter':

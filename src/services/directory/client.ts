@@ -130,7 +130,7 @@ export class Directory {
     return this.#write(path, (client, names, call) => client.chmod({ path: names, masks, expected }, call))
   }
 
-  async getmasks(path: string): Promise<Masks> {
+  async getMasks(path: string): Promise<Masks> {
     const { masks } = await about(
       path,
       this.#ask('read', namesToRow(path), {}, (client, names, call) => client.getmasks({ path: names }, call)),
@@ -173,7 +173,7 @@ export class Directory {
    * Looks up at most 64 names, all at one moment. An item is undefined if the name did not exist or the caller may not
    * see it.
    */
-  async setlookup(paths: readonly string[]): Promise<readonly (Found | undefined)[]> {
+  async lookupMany(paths: readonly string[]): Promise<readonly (Found | undefined)[]> {
     atMost('paths', paths.length, pathsPerLookupMax)
     const names = paths.map(namesToRow)
     const items = await this.#connection.read(this.capability, {}, (client, call) =>
@@ -218,6 +218,16 @@ export class Directory {
   /** The same directory with fewer rights, to pass on. No message is sent. */
   restrict(restriction: Restriction): Directory {
     return this.#at(this.capability.restrict(restriction))
+  }
+
+  /** @deprecated Use `getMasks`. */
+  getmasks(path: string): Promise<Masks> {
+    return this.getMasks(path)
+  }
+
+  /** @deprecated Use `lookupMany`. */
+  setlookup(paths: readonly string[]): Promise<readonly (Found | undefined)[]> {
+    return this.lookupMany(paths)
   }
 
   #at(capability: Capability): Directory {

@@ -74,7 +74,7 @@ export class Reads {
   }
 
   /** Looks up all paths at one moment. `found` is undefined if the name does not exist for the caller. */
-  async setlookup(
+  async lookupMany(
     start: Start,
     paths: readonly (readonly string[])[],
   ): Promise<readonly { readonly found: FoundRow | undefined }[]> {

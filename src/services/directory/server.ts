@@ -103,7 +103,7 @@ export class DirectoryServer {
         const answer = await this.#parts.reads.masks({ operation: 'getmasks', context }, path)
         return 'kind' in answer ? { on: onOf(answer) } : { masks: answer.masks }
       },
-      setlookup: ({ paths }, context) => this.#parts.reads.setlookup({ operation: 'setlookup', context }, paths),
+      setlookup: ({ paths }, context) => this.#parts.reads.lookupMany({ operation: 'setlookup', context }, paths),
       sequence: async (_, { object, rights: held }) => {
         needColumn(held)
         const { version, value } = await this.#parts.store.knownHead(object)

@@ -139,7 +139,7 @@ describe('a row', () => {
     playDirectory(async ({ on }) => {
       await on('m2', async (root) => {
         let full = root.capability
-        for (let caveats = 0; caveats < 16; caveats++) full = full.restrict({ expiresAt: 2 ** 47 + caveats })
+        for (let caveats = 0; caveats < 16; caveats++) full = full.restrict({ expiresAtMs: 2 ** 47 + caveats })
         await refusedAs('too-large', () => root.enter('full', full))
         await root.enter('other', root.capability)
         assert.deepEqual(await namesIn(root), ['other'])
@@ -170,7 +170,7 @@ describe('a row', () => {
         await refusedAs('name-clash', () => root.remove('row', { expected: version }))
         await refusedAs('name-exists', () => root.enter('row', root.capability))
         assert.ok((await root.replace('row', root.capability, { expected: later })) > later)
-        assert.deepEqual(await root.getmasks('row'), [allRights, 0, 0, 0])
+        assert.deepEqual(await root.getMasks('row'), [allRights, 0, 0, 0])
       })
     }))
 
@@ -249,7 +249,7 @@ describe('a row', () => {
       const counts = await on('m3', async (root) => {
         const seen: number[] = []
         while (!isOver) {
-          const found = await root.setlookup(['a/token', 'b/token'])
+          const found = await root.lookupMany(['a/token', 'b/token'])
           seen.push(found.filter(Boolean).length)
           await world.sleep(1)
         }

@@ -149,7 +149,7 @@ class WatchRun {
   }
 
   #capability(root: Directory): Capability {
-    return root.capability.restrict({ expiresAt: expiryBaseMs + ++this.#drawn })
+    return root.capability.restrict({ expiresAtMs: expiryBaseMs + ++this.#drawn })
   }
 
   #open(system: System, directory: string): Directory {

@@ -194,7 +194,7 @@ class DirectoryRun {
   async #lookUp(client: string, member: string, paths: readonly string[]): Promise<void> {
     const run = async ({ directory: root }: { readonly directory: Directory }): Promise<string[]> => {
       const [only = ''] = paths
-      const found = paths.length === 1 ? [await lookUpOne(root, only)] : await root.setlookup(paths)
+      const found = paths.length === 1 ? [await lookUpOne(root, only)] : await root.lookupMany(paths)
       return found.map((each, at) => this.#shown(paths[at] ?? '', each))
     }
     const asked = { f: 'lookup', value: paths }
@@ -291,7 +291,7 @@ class DirectoryRun {
   #capability(number: number, place = 0): Capability {
     const root = this.#root
     if (root === undefined) throw new CardumenError('root-absent', 'The scenario has not begun.')
-    return root.restrict({ expiresAt: expiryBaseMs + 2 * number + place })
+    return root.restrict({ expiresAtMs: expiryBaseMs + 2 * number + place })
   }
 
   #shown(path: string, found: Found | undefined): string {

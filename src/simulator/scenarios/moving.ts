@@ -240,7 +240,7 @@ class MovingRun {
 
   /** Returns a capability with its own branch, made by a unique expiry in the far future. */
   #narrowed(capability: Capability): Capability {
-    return capability.restrict({ expiresAt: 2 ** 42 + ++this.#drawn })
+    return capability.restrict({ expiresAtMs: 2 ** 42 + ++this.#drawn })
   }
 
   async #revoke(): Promise<void> {

@@ -243,7 +243,7 @@ class RevokingRun {
           ...known,
           parent,
           revoked: 'no',
-          capability: parent.capability.restrict(restriction).restrict({ expiresAt: expiresAtMs }),
+          capability: parent.capability.restrict(restriction).restrict({ expiresAtMs }),
         })
       this.#count(`narrowed ${kind}`)
       switch (kind) {
@@ -256,8 +256,8 @@ class RevokingRun {
           return narrower({ operations: [operation, 'std.revoke'] }, { operations })
         }
         case 'expiry': {
-          const expiresAt = Math.floor(system.clock.wallMs() + this.#world.random.next() * 4_000)
-          return narrower({ expiresAt }, { expiresAtMs: Math.min(parent.expiresAtMs, expiresAt) })
+          const expiresAtMs = Math.floor(system.clock.wallMs() + this.#world.random.next() * 4_000)
+          return narrower({ expiresAtMs }, { expiresAtMs: Math.min(parent.expiresAtMs, expiresAtMs) })
         }
         case 'holder': {
           const own = system.members().find(({ address }) => address === system.member.address)
