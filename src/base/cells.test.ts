@@ -50,7 +50,7 @@ test('a message of several megabytes is built whole', () => {
   for (let cell = 0; cell < 48; cell++) assert.equal(message.bytes[cell * part.length + 7], cell)
 })
 
-test('a great size that is declared costs no more than a first part before bytes back it', () => {
+test('a large declared size allocates only the first part until the bytes arrive', () => {
   const assembly = new Assembly()
   const before = process.memoryUsage().arrayBuffers
   give(assembly, 1, messageBytesMax, new Uint8Array(5_000))

@@ -83,7 +83,7 @@ test('every value that travels arrives equal', () => {
   fc.assert(fc.property(travelling, (value) => assert.deepStrictEqual(decode(encode(value)), value)))
 })
 
-test('text that was cut inside an emoji arrives as it was sent, wherever it stands', () => {
+test('text that was cut inside an emoji arrives unchanged, in any position', () => {
   fc.assert(
     fc.property(cutText, cutText, (text, other) => {
       const value = [text, { [text]: 1, [other]: [text] }, new Map([[text, other]]), new Set([text, other])]
@@ -277,14 +277,14 @@ test('the tagged form is refused where it is nested deeper than a value may be',
   assert.throws(() => decode(nested(129)), { code: 'frame-refused' })
 })
 
-test('what was encoded is not changed by what is encoded later', () => {
+test('encoded bytes are not changed by later encoding', () => {
   const first = encode({ text: 'first' })
   const copy = first.slice()
   for (let round = 0; round < 5_000; round++) encode({ round, text: 'x'.repeat(round % 100) })
   assert.deepEqual(first, copy)
 })
 
-test("what is decoded is plain bytes, also where Node's Buffers went in", () => {
+test('bytes are decoded as a plain Uint8Array, even if a Buffer was encoded', () => {
   const bytes = decode(Buffer.from(encode(Buffer.from('hola')))) as Uint8Array
   assert.equal(bytes.constructor, Uint8Array)
 })

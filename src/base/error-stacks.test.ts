@@ -16,7 +16,7 @@ function arrived(error: Error): Error {
   return value
 }
 
-/** What `look` gives while a world runs. */
+/** The result of `look` while a world runs. */
 function inWorld<Result>(look: () => Result): Result {
   const end = keepStacksAside()
   try {

@@ -116,7 +116,7 @@ test('the longest frame is taken, and a cell must not be empty', () => {
   assert.equal(readerInto([]).push(concatBytes(empty.take())), 'a cell that is empty or has flags')
 })
 
-test('what the writer gives out is not changed by frames that come later', () => {
+test('the output of the writer is not changed by later frames', () => {
   const writer = new FrameWriter()
   writer.append(20, 1, Uint8Array.of(1, 2, 3), 3, new Uint8Array(2_000).fill(9))
   const chunks = writer.take()

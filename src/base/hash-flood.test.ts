@@ -6,7 +6,7 @@ import { decode, encode } from './codec.ts'
 import { isFlood } from './hash-flood.ts'
 
 const count = 300
-/** Of the hash, as many bits as a table of so many keys looks at. */
+/** The bits of the hash that a table with this many keys uses. */
 const bucketMask = 0xff
 
 /** V8's functions once more, as they are written there: ComputeUnseededHash and ComputeLongHash. */

@@ -12,7 +12,7 @@ test('an event after a receipt is later than what was received', () => {
   assert.equal(clock.tick(), 44)
 })
 
-test('a peer that claims the greatest time stops the clock there and does no more', () => {
+test('a peer that claims the greatest time only stops the clock there', () => {
   const clock = new LamportClock()
   clock.witness(lamportMax)
   assert.equal(clock.tick(), lamportMax)

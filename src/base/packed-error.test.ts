@@ -115,7 +115,7 @@ test('an error that is unpacked twice is the same twice', () => {
   assert.deepEqual(unpackError(packed), unpackError(packed))
 })
 
-test('what an AggregateError holds arrives with it', () => {
+test('an AggregateError arrives with its errors', () => {
   const arrived = sent(new AggregateError([new RangeError('far'), 'text'], 'many'))
   assert.ok(arrived instanceof AggregateError)
   assert.deepEqual(

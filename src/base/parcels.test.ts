@@ -21,7 +21,7 @@ describe('parcels', () => {
     assert.deepEqual(unpackParcels(larger.subarray(3, 3 + packed.length)), three)
   })
 
-  it('of nothing are no bytes', () => {
+  it('take no bytes if there are none', () => {
     assert.equal(packParcels([]).length, 0)
     assert.deepEqual(unpackParcels(new Uint8Array(0)), [])
   })

@@ -82,7 +82,7 @@ describe('a follower of a prefix', () => {
     assert.equal(engine.listed, 1)
   })
 
-  it('bears no fault of ours: a broken invariant escapes', async () => {
+  it('does not catch a broken invariant', async () => {
     const engine = new ToldEngine()
     const broken: Follower = {
       onListing: () => undefined,

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { HandClock } from './fixtures/hand-clock.ts'
 import { Listeners } from './listeners.ts'
 
-test('a listener that throws is reported in a turn of its own, and keeps nobody from hearing', async () => {
+test('a listener that throws is reported in a separate turn, and the other listeners still run', async () => {
   const clock = new HandClock()
   const heard: number[] = []
   const listeners = new Listeners<number>(clock)

@@ -1,4 +1,4 @@
-/** What the compiler refuses of a client and of handlers; `tsc -b` runs this file. */
+/** The uses of clients and handlers that the compiler refuses; `tsc -b` runs this file. */
 import { z } from 'zod'
 import type { Member } from './member.ts'
 import { type Client, defineService, type Handlers } from './service.ts'
@@ -35,13 +35,13 @@ export async function clients(member: Member, shop: Client<ShopOperations>): Pro
   const closed: boolean = await shop.close()
   // @ts-expect-error an operation that is not there
   await shop.rename('fish')
-  // @ts-expect-error a stream is no promise
+  // @ts-expect-error a stream is not a promise
   shop.articles('fish').then(() => undefined)
-  // @ts-expect-error a promise is no stream
+  // @ts-expect-error a promise is not a stream
   void shop.open()[Symbol.asyncIterator]
   // @ts-expect-error text where bytes are passed
   await shop.picture('fish')
-  // @ts-expect-error semantics that nobody offers
+  // @ts-expect-error unknown semantics
   await shop.open(undefined, { semantics: 'exactly-once' })
   // @ts-expect-error a priority that there is not
   await shop.open(undefined, { priority: 9 })

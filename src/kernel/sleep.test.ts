@@ -6,7 +6,7 @@ import { isCardumenError } from '../base/cardumen-error.ts'
 import { instant } from '../base/identifiers.ts'
 import { sleep, timerMsMax } from './sleep.ts'
 
-/** A clock that stands still until it is told to go on. */
+/** A clock that only advances when the test says so. */
 class HandClock implements Clock {
   readonly timers = new Map<number, { readonly at: number; readonly run: () => void }>()
   #now = 0

@@ -25,7 +25,7 @@ afterEach(async () => {
   await rm(place, { recursive: true, force: true })
 })
 
-test('the folder lies in the runtime folder of the user and nobody else can enter it', async () => {
+test('the folder is in the runtime folder of the user, and no other user can enter it', async () => {
   const folder = await openSocketFolder(join(place, 'state'))
   assert.equal(join(folder, '..'), join(place, 'run'))
   assert.equal((await stat(folder)).mode & 0o777, 0o700)
@@ -87,7 +87,7 @@ test('a listener whose folder was removed listens there again', async () => {
   assert.deepEqual(await readdir(folder), [])
 })
 
-test('a listener whose folder cannot be made again listens elsewhere, and tells that until it is heard', async () => {
+test('a listener whose folder cannot be restored listens elsewhere, and reports that until it succeeds', async () => {
   const folder = await openSocketFolder(join(place, 'state'))
   const elsewhere = join(place, 'elsewhere')
   await mkdir(elsewhere, { mode: 0o700 })
@@ -111,7 +111,7 @@ test('a listener whose folder cannot be made again listens elsewhere, and tells 
   assert.deepEqual(await readdir(elsewhere), [])
 })
 
-/** Dials until somebody answers. */
+/** Dials until a listener answers. */
 async function reachable(network: UnixTcpNetwork, endpoint = ''): Promise<void> {
   for (;;) {
     const connection = await network.dial(endpoint, { timeoutMs: 1_000 }).catch(() => undefined)
@@ -120,7 +120,7 @@ async function reachable(network: UnixTcpNetwork, endpoint = ''): Promise<void> 
   }
 }
 
-test('sockets that nobody listens on are removed, others are left', async () => {
+test('sockets without a listener are removed, and others stay', async () => {
   const folder = await openSocketFolder(join(place, 'state'))
   const network = new UnixTcpNetwork({ kind: 'unix', folder })
   const live = await network.listen('live', (connection) => connection.destroy())

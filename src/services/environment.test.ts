@@ -23,7 +23,7 @@ describe('the capabilities of a process', () => {
     )
   })
 
-  it('are none where the variable is empty', () => {
+  it('are empty if the variable is empty', () => {
     assert.deepEqual(Object.keys(parseCapabilities('')), [])
     assert.equal(capabilitiesText(capabilitySet({})), '')
   })
@@ -49,7 +49,7 @@ describe('the capabilities of a process', () => {
     }
   })
 
-  it('are not taken for left out, which means everything, where they are no set at all', () => {
+  it('are refused if they are not an object, since leaving them out means all of them', () => {
     for (const given of [null, undefined, 5, 'cap:', [capabilityOf(1)]])
       assert.throws(() => capabilitySet(given as never), { code: 'option-invalid' })
   })

@@ -124,7 +124,7 @@ describe('a call that is tried again', () => {
     ['maybe', 'unknown', 'no', 'member-died, unknown'],
   ]
   for (const [semantics, first, last, told] of endings) {
-    it(`${semantics}, whose first try says ${first} and the second ${last}, is told: ${told}`, async () => {
+    it(`${semantics}, whose first try says ${first} and the second ${last}, reports: ${told}`, async () => {
       const stage = new Stage(server(1), server(2))
       const call = stage.call({ semantics, timeoutMs: 5_000 })
       await stage.try(1)
@@ -138,7 +138,7 @@ describe('a call that is tried again', () => {
     })
   }
 
-  it('and then refused by a server that knows nothing of the first is told that it may have run', async () => {
+  it('and then refused by a server that knows nothing of the first reports that it may have run', async () => {
     const stage = new Stage(server(1), server(2))
     const call = stage.call({ semantics: 'at-least-once' })
     await stage.try(1)
@@ -147,7 +147,7 @@ describe('a call that is tried again', () => {
     assert.equal(await call, 'input-refused, unknown')
   })
 
-  it('and was known to have run is told so whatever comes after', async () => {
+  it('and was known to have run reports that, whatever happens later', async () => {
     const stage = new Stage(server(1))
     const call = stage.call({ semantics: 'at-least-once', timeoutMs: 5_000 })
     await stage.try(1)
@@ -169,7 +169,7 @@ describe('a call that is tried again', () => {
     assert.equal(await call, 'answered')
   })
 
-  it('is given up while it waits, and tells what the first try may have done', async () => {
+  it('is cancelled while it waits, and reports what the first try may have done', async () => {
     const stage = new Stage(server(1))
     const giveUp = new AbortController()
     const call = stage.call({ semantics: 'at-least-once', signal: giveUp.signal })
@@ -195,7 +195,7 @@ describe('a call that is tried again', () => {
 })
 
 describe('a call of a server that moves', () => {
-  it('waits while it is worth waiting for, and goes to where the server comes back', async () => {
+  it('waits while its server is expected back, and follows it to its new address', async () => {
     const stage = new Stage(server(1))
     const call = stage.call()
     await stage.try(1)
@@ -266,7 +266,7 @@ describe('a call', () => {
     assert.equal(await call, 'timed-out, no')
   })
 
-  it('goes to a member that answers nothing only where there is no other', () => {
+  it('goes to an unresponsive member only if there is no other', () => {
     const stage = new Stage(server(1), server(2))
     stage.silent.add('m1#1' as Address)
     for (let count = 0; count < 20; count++) void stage.call()
@@ -305,7 +305,7 @@ describe('a call', () => {
     assert.equal(await stage.call(), 'name-unknown, no')
   })
 
-  it('goes to the server with the fewest of ours', () => {
+  it('goes to the server with the fewest of our calls', () => {
     const stage = new Stage(server(1), server(2), server(3))
     for (let count = 0; count < 30; count++) void stage.call()
     for (const digit of [1, 2, 3]) assert.equal(stage.sent.filter(({ to }) => to === `m${digit}#1`).length, 10)
@@ -333,7 +333,7 @@ describe('a call', () => {
     }
   })
 
-  it('whose reply is none is refused, and ran', async () => {
+  it('whose reply is malformed is refused, and counts as executed', async () => {
     const stage = new Stage(server(1))
     const call = stage.call()
     stage.replies('ok', Uint8Array.of(0xc1))
@@ -355,7 +355,7 @@ describe('a stream', () => {
     assert.equal(stage.calls.inFlight, 0)
   })
 
-  it('of which items have come is not begun again', async () => {
+  it('is not restarted once items have arrived', async () => {
     const stage = new Stage(server(1), server(2))
     const items = stage.calls
       .client(Service, stage.route)

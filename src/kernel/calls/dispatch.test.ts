@@ -1,4 +1,4 @@
-/** What handlers are told of their calls, and what the machine is told of handlers. */
+/** The context that handlers get, and what dispatch reports about them to the rpc machine. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { hostCrypto } from '../../node/crypto.ts'
@@ -108,7 +108,7 @@ describe('a handler', () => {
     assert.equal(stage.clock.timers, 0)
   })
 
-  it('that breaks an invariant of ours is not answered: that stops the member', () => {
+  it('that breaks an internal invariant stops the member, without an answer', () => {
     const stage = new Stage({
       act: () => {
         throw new BrokenInvariant('one and one is two')
@@ -118,7 +118,7 @@ describe('a handler', () => {
     assert.equal(stage.replies.length, 0)
   })
 
-  it('that breaks an invariant of ours later is not answered either: the member is stopped', async () => {
+  it('that breaks an internal invariant later also stops the member, without an answer', async () => {
     const stage = new Stage({ act: () => Promise.reject(new BrokenInvariant('one and one is two')) })
     stage.deliver('act')
     await stage.clock.advance(0)
@@ -126,7 +126,7 @@ describe('a handler', () => {
     assert.equal(stage.replies.length, 0)
   })
 
-  it('is told of each call by the right signal, though its slot was used again', async () => {
+  it('gets the right signal for each call, even if its slot was reused', async () => {
     const signals: Signal[] = []
     const stage = new Stage({
       act: (_, context) => {
@@ -202,7 +202,7 @@ describe('a handler that returns what cannot even be asked whether it is a promi
 })
 
 describe('a delivered call', () => {
-  it('with a selector that is none, or an argument that cannot be read, is refused', () => {
+  it('with a malformed selector or an unreadable argument is refused', () => {
     const stage = new Stage({})
     stage.deliver('act', { selector: new Uint8Array(3) })
     assert.equal(stage.codeOfReply(), 'capability-refused, no')
@@ -269,7 +269,7 @@ describe('a call that is refused', () => {
     )
   })
 
-  it('by a server that may have been replaced says that nobody serves it here, whatever the capability', () => {
+  it('by a server that may have been replaced says that it is not served here, whatever the capability', () => {
     let ran = 0
     const stage = new Stage({ act: () => void ran++ })
     stage.deliver('act')
@@ -282,7 +282,7 @@ describe('a call that is refused', () => {
     assert.deepEqual(stage.refusals, [])
   })
 
-  it('after its service was taken away is told that nobody serves it', () => {
+  it('after its service was removed is told that it is not served', () => {
     const stage = new Stage({})
     stage.dispatch.remove(stage.served)
     stage.deliver('act')
@@ -291,7 +291,7 @@ describe('a call that is refused', () => {
 })
 
 describe('a handler that was called with a capability', () => {
-  it('is told what it grants, and given it, also after what it waited for', async () => {
+  it('gets the capability and its rights, even after an await', async () => {
     const told: unknown[] = []
     const stage = new Stage({
       act: async (_, context) => {

@@ -8,7 +8,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec.ts'
 import { decodeError, encodeError } from './errors-on-the-wire.ts'
 
-test('an error of ours keeps its code, what it says of execution, its hint and its causes', () => {
+test('a CardumenError keeps its code, executed, hint and causes', () => {
   const cause = Object.assign(new TypeError('inner'), { code: 'E_INNER' })
   const sent = new CardumenError('disk-full', 'outer', { executed: 'unknown', hint: 'make room', cause })
   const read = decodeError(encodeError(sent))
@@ -27,12 +27,12 @@ test('whatever else a handler throws becomes handler-failed, with the stack of w
   assert.match(read.cause.stack ?? '', /errors-on-the-wire\.test/)
 })
 
-test('a thrown value that is no error is told as text', () => {
+test('a thrown value that is not an error is reported as text', () => {
   assert.match(decodeError(encodeError('just text')).message, /just text/)
   assert.match(decodeError(encodeError(undefined)).message, /undefined/)
 })
 
-test('a thrown object without a text is told by its fields', () => {
+test('a thrown object without a text is reported with its fields', () => {
   assert.match(
     decodeError(encodeError(Object.assign(Object.create(null), { error: 'declined' }))).message,
     /"declined"/,

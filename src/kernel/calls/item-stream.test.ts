@@ -150,7 +150,7 @@ for (const [what, giveBack] of [
   })
 }
 
-test('an invariant that a generator breaks is handed to whoever stops the member', async () => {
+test('an invariant that a generator breaks is reported, so that the member stops', async () => {
   const breaks = (): never => {
     throw new BrokenInvariant('one and one is two')
   }

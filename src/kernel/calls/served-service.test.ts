@@ -1,4 +1,4 @@
-/** What a service asks of those who call it, in which order, and what it remembers of them. */
+/** What a service checks about its callers, in which order, and what it caches. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -54,7 +54,7 @@ describe('an operation', () => {
     }
   })
 
-  it('that does not exist is told to holders of a capability that is in force, and to nobody else', () => {
+  it('that does not exist is reported only to holders of a valid capability', () => {
     const guarded = new GuardedService()
     const genuine = guarded.service.capabilityFor(0)
     assert.equal(guarded.verdict(genuine, 'nothing'), 'operation-unknown')
@@ -82,7 +82,7 @@ describe('a request', () => {
     assert.equal(bare.verdictOfSelector(encodeBareSelector('nothing')), 'operation-unknown')
   })
 
-  it('whose selector says more bytes than it has, or is none, is refused', () => {
+  it('whose selector is truncated or malformed is refused', () => {
     const guarded = new GuardedService()
     const selector = encodeSelector(guarded.service.capabilityFor(0), 'look')
     for (const bytes of [new Uint8Array(0), new Uint8Array(1), Uint8Array.of(255, 255), selector.subarray(0, 60)])
@@ -104,7 +104,7 @@ describe('a request', () => {
     assert.deepEqual([useOne, useOther, useOne].map(looksOf), [1, 0, 0])
   })
 
-  it('of a caller that is throttled is not looked at, unless it is known to be right', () => {
+  it('of a throttled caller is not checked, unless it is known to be valid', () => {
     const guarded = new GuardedService()
     const [known, unknown] = [guarded.service.capabilityFor(1), guarded.service.capabilityFor(2)]
     guarded.verdict(known)
@@ -148,7 +148,7 @@ describe('a revocation', () => {
   })
 })
 
-describe('what a server opens for itself', () => {
+describe('a capability that a server opens for itself', () => {
   const guarded = new GuardedService()
   const { service } = guarded
   const capability = service.capabilityFor(4).restrict({ rights: ['read', 'group'] })

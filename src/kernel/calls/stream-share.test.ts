@@ -8,7 +8,7 @@ import { itemsPerTurn, StreamShare } from './stream-share.ts'
 interface Turns {
   readonly share: StreamShare
   isBackedUp: boolean
-  /** Lets the next turn come, and what waited for it go on. */
+  /** Advances to the next turn, and resumes the streams that waited for it. */
   readonly next: () => Promise<void>
 }
 

@@ -1,4 +1,4 @@
-/** What a server takes for its own capabilities, compared with the definition, and what nobody can make of one. */
+/** Which capabilities a server accepts as its own, compared with the definition, and what cannot be derived from one. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -134,7 +134,7 @@ describe('a server', () => {
       assert.equal(now.verdict(other.service.capabilityFor(0)), 'capability-refused')
   })
 
-  it('lets a bound capability be used by its holder alone, and one bound to two by nobody', () => {
+  it('accepts a bound capability only from its holder, and never one that is bound to two', () => {
     const guarded = new GuardedService()
     const [ours = new Uint8Array(32), theirs = new Uint8Array(32)] = holders
     const bound = guarded.service.capabilityFor(1).restrict({ holder: ours })

@@ -18,7 +18,7 @@ function derived(steps: readonly Restriction[]): Capability {
 }
 
 describe('a capability', () => {
-  it('stays as it is when it is narrowed, and is none but itself', () => {
+  it('does not change when it is narrowed, and equals only itself', () => {
     const before = Capability.toText(capability)
     const narrow = capability.restrict({ rights: 'read' })
     assert.equal(Capability.toText(capability), before)
@@ -40,7 +40,7 @@ describe('a capability', () => {
     assert.equal(capability.restrict({ rights: 'all' }), capability)
   })
 
-  it('tells what is left of it', () => {
+  it('reports what it still allows', () => {
     const left = capability.restrict({ rights: ['read', 'modify'], expiresAtMs: new Date(5_000) }).restrict({
       rights: ['modify', 'destroy'],
       expiresAtMs: 9_000,

@@ -56,7 +56,7 @@ describe('a caveat', () => {
     )
   })
 
-  it('of a kind that is not known is none', () => {
+  it('of an unknown kind is invalid', () => {
     for (const kind of [0, 5, 255]) assert.equal(decodeCaveat(Uint8Array.of(kind, 4, 0, 0, 0, 0)), undefined)
   })
 

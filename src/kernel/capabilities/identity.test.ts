@@ -13,7 +13,7 @@ import { allRights } from './rights.ts'
 
 const opened = `object 1 rights ${allRights}`
 
-/** An engine in memory, of which every life has its own connection. */
+/** An engine in memory, with a separate connection for each incarnation. */
 class Lives {
   readonly #time = new TestTime(1, { drivesItself: true })
   readonly #store = new VirtualEngineStore({ time: this.#time, seed: 1 })
@@ -45,7 +45,7 @@ describe('an identity', () => {
     assert.equal(one.keptAs, undefined)
   })
 
-  it('that is kept is the same in a later life, and another under another name', async () => {
+  it('that is kept is the same after a restart, and differs under another name', async () => {
     const lives = new Lives()
     const first = await keptIdentity(lives.engine(), hostCrypto, 'keeper')
     const second = await keptIdentity(lives.engine(), hostCrypto, 'keeper')
@@ -63,7 +63,7 @@ describe('an identity', () => {
     assert.deepEqual(one?.getPort, other?.getPort)
   })
 
-  it('is not taken from a row that is none, nor kept under a name that is none', async () => {
+  it('is not read from a malformed row, nor kept under an invalid name', async () => {
     const engine = new Lives().engine()
     await engine.put('identity/damaged', new Uint8Array(3))
     await assert.rejects(keptIdentity(engine, hostCrypto, 'damaged'), { code: 'engine-failed' })
@@ -73,7 +73,7 @@ describe('an identity', () => {
 })
 
 describe('a server that starts again', () => {
-  it('takes the capabilities that its earlier life gave out, and those narrowed from them', async () => {
+  it('accepts the capabilities issued before its restart, and those narrowed from them', async () => {
     const lives = new Lives()
     const capability = (await lives.serve()).service.capabilityFor(1)
     const later = await lives.serve()
@@ -169,13 +169,13 @@ describe('a revocation', () => {
     await service.revokeBranch(1, branch(1_024))
   })
 
-  it('of what is no branch is refused', async () => {
+  it('of an invalid branch is refused', async () => {
     const { service } = new GuardedService()
     for (const branch of ['', 'x'.repeat(32), '0'.repeat(31), `${'0'.repeat(32)}/..`])
       await assert.rejects(service.revokeBranch(1, branch), { code: 'option-invalid' })
   })
 
-  it('of what is no number of an object is refused', async () => {
+  it('of an invalid object number is refused', async () => {
     const { service } = new GuardedService()
     for (const object of [-1, 1.5, Number.NaN, 2 ** 53, '1' as unknown as number]) {
       await assert.rejects(service.revokeAll(object), { code: 'option-invalid' })

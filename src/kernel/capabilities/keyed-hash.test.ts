@@ -1,4 +1,4 @@
-/** The keyed hash of ours beside the HMAC of Node. */
+/** Compares our keyed hash with Node's HMAC. */
 import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { it } from 'node:test'

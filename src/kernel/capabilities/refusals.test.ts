@@ -1,4 +1,4 @@
-/** What is counted of refusals, when they are told, and whom they throttle. */
+/** How refusals are counted, when they are reported, and which peers they throttle. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { address, type Address, incarnation, memberId } from '../../base/identifiers.ts'
@@ -33,7 +33,7 @@ it('refusals are counted by reason and by peer, the peers with the most first', 
   })
 })
 
-it('a reason is told when it first comes, then once in ten seconds with the number meanwhile', async () => {
+it('a reason is reported at once, then every ten seconds with its count', async () => {
   const { clock, told, refusals } = begun()
   refuse(refusals, ana, 1)
   assert.deepEqual(told, ['Refused once: a capability that this member did not issue; the last from ana#1.'])
@@ -44,7 +44,7 @@ it('a reason is told when it first comes, then once in ten seconds with the numb
   assert.equal(told[1], 'Refused 5000 times: a capability that this member did not issue; the last from bruno#2.')
 })
 
-it('a reason that came no more is not told again, and at once when it comes after that', async () => {
+it('a reason that has stopped is not reported again until it returns, and then at once', async () => {
   const { clock, told, refusals } = begun()
   refuse(refusals, ana, 1)
   await clock.advance(3 * summaryMs)
@@ -54,7 +54,7 @@ it('a reason that came no more is not told again, and at once when it comes afte
   assert.equal(told.length, 2)
 })
 
-it('each reason is told by itself', () => {
+it('each reason is reported separately', () => {
   const { told, refusals } = begun()
   refuse(refusals, ana, 1)
   refusals.onRefused(ana, 'right')
@@ -84,7 +84,7 @@ it('a throttled peer may have its capabilities verified again as time passes, ne
   assert.equal(refusals.mayVerify(ana), false)
 })
 
-it('calls that were throttled, and inputs and frames that were refused, throttle nobody', () => {
+it('throttled calls, refused inputs and refused frames do not throttle a peer', () => {
   const { refusals } = begun()
   for (let made = 0; made < 2 * refusedBurstMax; made++) {
     for (const reason of ['throttled', 'input', 'frame'] as const) refusals.onRefused(ana, reason)
@@ -104,7 +104,7 @@ it('more peers than its bound are not remembered: the one refused longest ago go
   assert.equal(refusals.counts().byReason.forged, 2 * refusedBurstMax + refusedPeersMax)
 })
 
-it('a dead peer is forgotten, and nothing is told after the end', async () => {
+it('a dead peer is forgotten, and nothing is reported after closing', async () => {
   const { clock, told, refusals } = begun()
   refuse(refusals, ana, refusedBurstMax)
   refusals.forget(ana)

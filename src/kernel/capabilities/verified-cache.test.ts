@@ -1,4 +1,4 @@
-/** What was verified is found by all of its bytes; the number that it is looked up by decides nothing. */
+/** A verified selector is matched by all of its bytes; its hash alone decides nothing. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { keyOfSelector } from '../calls/selector.ts'
@@ -15,7 +15,7 @@ function selectorWith(fill: number, end: number): Uint8Array {
   return bytes
 }
 
-describe('what was verified', () => {
+describe('a verified selector', () => {
   it('is not found by other bytes that have the same number', () => {
     const cache = new VerifiedCache()
     const [known, forged] = [selectorWith(1, 7), selectorWith(2, 7)]

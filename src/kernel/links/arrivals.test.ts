@@ -1,4 +1,4 @@
-/** How connections come in: a few in a turn, and slowly while strangers speak another language. */
+/** How connections are admitted: a few in each turn, and slowly while unknown peers speak another protocol. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Clock } from '../../platform/clock.ts'
@@ -64,7 +64,7 @@ function connection(): Connection {
   }
 }
 
-test('of a crowd some come in at once, and the others in the turns that follow', () => {
+test('of many connections, some are admitted at once and the others in later turns', () => {
   const door = new Door()
   door.arrive(100)
   assert.equal(door.admitted, 4)
@@ -72,13 +72,13 @@ test('of a crowd some come in at once, and the others in the turns that follow',
   assert.deepEqual([door.admitted, door.turnedAway], [100, 0])
 })
 
-test('of more than may wait, those that have waited longest are turned away', () => {
+test('if too many connections wait, the oldest are refused', () => {
   const door = new Door()
   door.arrive(4 + 256 + 10)
   assert.deepEqual([door.admitted, door.turnedAway], [4, 10])
 })
 
-test('once too many have spoken another language, connections come in at the rate of those that may', () => {
+test('after too many have spoken another protocol, connections are admitted at a limited rate', () => {
   const door = new Door()
   for (let strange = 0; strange < strangeBurstMax + 50; strange++) door.arrivals.onStrange()
   door.arrive(1)

@@ -1,4 +1,4 @@
-/** What the two halves of a handshake say, and what is refused of it. */
+/** The messages of both sides of a handshake, and which of them are refused. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -32,7 +32,7 @@ test('a HELLO arrives as it was sent, and later versions may add to its end', ()
   assert.deepEqual(decodeHello(Uint8Array.of(...encodeHello(hello), 1, 2, 3)), hello)
 })
 
-test('a HELLO that is cut off, or has another magic, is none', () => {
+test('a HELLO that is truncated or has another magic number is invalid', () => {
   const bytes = encodeHello(hello)
   for (let end = 0; end < bytes.length; end++) assert.equal(decodeHello(bytes.subarray(0, end)), undefined)
   bytes[0] = 0
@@ -74,7 +74,7 @@ for (const [what, said, refusal] of cases) {
   })
 }
 
-test('of another version only the version is read', () => {
+test('only the version is read from a HELLO of another version', () => {
   const bytes = encodeHello(hello)
   bytes[9] = 77
   assert.equal(decodeHello(bytes.subarray(0, 12))?.version, 77)

@@ -77,7 +77,7 @@ function send(link: Link, mark: number, priority: Priority, sizeBytes = 1): bool
   return link.send(16, priority, noBytes, 0, new Uint8Array(sizeBytes).fill(mark))
 }
 
-test('what a turn sends leaves in one write at its end', () => {
+test('the messages of a turn are sent in one write at its end', () => {
   const { link, written, turn } = bench()
   for (const mark of [1, 2, 3]) send(link, mark, 1)
   assert.deepEqual(written, [])
@@ -104,7 +104,7 @@ test('a full socket stops what is written, and what waited leaves by priority on
   assert.deepEqual(made.written, ['1', '4', '3', '5', '2'])
 })
 
-test('cells stop where the credit ends, and go on as it is granted', () => {
+test('cells stop when the credit ends, and continue as it is granted', () => {
   const { link, reader, written, turn } = bench()
   send(link, 1, 1, 1_000_000)
   turn()
@@ -118,7 +118,7 @@ test('cells stop where the credit ends, and go on as it is granted', () => {
   assert.equal(written.length, before + 2)
 })
 
-test('a link that is not the one to send on leaves what waits to the other, whatever comes over it', () => {
+test('a link that is not the sender leaves the queue to the other link, whatever it receives', () => {
   const made = bench()
   made.isSender = false
   send(made.link, 1, 1, 1_000_000)

@@ -22,7 +22,7 @@ function serveOn(system: System, options: ServeOptions): Promise<Served> {
   return system.serve(Echo, { say: (said) => said }, { name: 'echo', ...options })
 }
 
-it('a kept identity goes on being served when an earlier serving of it here is closed once more', () =>
+it('a kept identity is still served when its earlier server on this member is closed again', () =>
   inWorld((world) =>
     world.on('m1', async (system) => {
       const first = await serveOn(system, { identity: 'echo' })
@@ -39,7 +39,7 @@ for (const [kind, options] of [
   ['kept', { identity: 'echo', nameRights: 'read' }],
   ['drawn', { nameRights: 'read' }],
 ] as const)
-  it(`a name of a ${kind} server goes on leading to it for everybody when the service itself is revoked`, () =>
+  it(`the name of a ${kind} server still leads to it on all members after the service itself is revoked`, () =>
     inWorld((world) =>
       world.on('m1', async (system) => {
         const served = await serveOn(system, options)

@@ -1,4 +1,4 @@
-/** How a member guards its locate machine: whose answers count, what is taken back, and what nobody can make it do. */
+/** How a member guards its locate machine: whose answers count, what is withdrawn, and what no peer can make it do. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { hostCrypto } from '../../node/crypto.ts'
@@ -23,7 +23,7 @@ interface Sent {
   readonly bytes: Uint8Array
 }
 
-/** Members that hear each other at once when the test says so. */
+/** Members whose messages are delivered when the test says so. */
 class Site {
   readonly clock = new HandClock()
   readonly drivers = new Map<string, LocateDriver>()
@@ -44,7 +44,7 @@ class Site {
     return driver
   }
 
-  /** As the true server at this address, unless the proof is another. */
+  /** Acts as the real server at this address, unless another proof is given. */
   serve(name: string, changes: Partial<ServedPort> = {}): void {
     const proof = provePort(signer, itsPlace(name), testMemberKey)
     this.at(name).serve(its, { proof, isKept: true, isOurs: () => true, ...changes })
@@ -131,7 +131,7 @@ describe('a port', () => {
     assert.deepEqual(site.refused, [])
   })
 
-  it('that is withdrawn is told to those who were told where it is', async () => {
+  it('that is withdrawn is reported to the members that were given its address', async () => {
     const site = new Site('a#1', 'b#1', 'c#1')
     site.serve('c#1')
     assert.equal(await site.find('a#1'), 'c#1')
@@ -142,7 +142,7 @@ describe('a port', () => {
   })
 })
 
-describe('an answer that nobody asked for', () => {
+describe('an unsolicited answer', () => {
   it('costs no look at its proof', async () => {
     const site = new Site('a#1', 'b#1')
     site.serve('b#1')
@@ -153,7 +153,7 @@ describe('an answer that nobody asked for', () => {
     assert.equal(site.verified, verified)
   })
 
-  it('of a kind that is none of the machine is not taken', () => {
+  it('of a kind that the machine does not know is refused', () => {
     const site = new Site('a#1')
     assert.equal(site.at('a#1').onMessage('b#1' as Address, 200, new Uint8Array(30), 0, 30, 1), false)
   })

@@ -23,7 +23,7 @@ const notes = fc.record(
 )
 
 describe('a message of the locate machine', () => {
-  it('is read as it was written, wherever it stands in what was read', () => {
+  it('is read as it was written, at any offset', () => {
     fc.assert(
       fc.property(messages, notes, fc.nat(9), (message, noted, before) => {
         const { kind, payload } = encodeLocate(message, message.kind === 'HEREIS' ? noted : undefined)

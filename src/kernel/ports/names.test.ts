@@ -21,7 +21,7 @@ interface Started {
   readonly refused: () => number
 }
 
-/** Two servers of one name; what the next listings come to is the test's affair. */
+/** Two servers of one name; the test decides the results of the next listings. */
 async function started(listings: (Listing | CardumenError)[]): Promise<Started> {
   const entries = [entryOf(1), entryOf(2)]
   const whole: Listing = { entries, revision: revision(5), more: false }

@@ -45,7 +45,7 @@ describe('the proof of a port', () => {
     }
   })
 
-  it('is none of any bytes, of whatever length', () => {
+  it('cannot be made of arbitrary bytes, of any length', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) =>
         assert.equal(isPortProof(hostCrypto, place, testMemberKey, bytes), false),

@@ -22,7 +22,7 @@ const portOf = (digit: number): Port => port(String(digit).repeat(32))
 /** Servers 1 to 9, each of which answers with its number or fails. */
 class Site {
   readonly clock = new HandClock()
-  /** What each look-up had left of the caller's time. */
+  /** The time that the caller had left at each look-up. */
   readonly lookups: (number | undefined)[] = []
   readonly called: number[] = []
   readonly gone = new Set<number>()

@@ -133,7 +133,7 @@ describe('a kept identity', () => {
 })
 
 // Found by the scenario `names`: what such rows named had no server as long as their member lived.
-describe('rows that stand for nobody', () => {
+describe('rows without a server', () => {
   it('go later where the engine could not take them away, or may have entered them', async () => {
     const stage = new Stage()
     const entries = stage.entriesOf('m1#1')

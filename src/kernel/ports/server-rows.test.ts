@@ -1,4 +1,4 @@
-/** Rows of servers as text: what was written is read, and whatever else stands there is no row. */
+/** Rows of servers as text: they are read as they were written, and anything else is invalid. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -31,7 +31,7 @@ describe('the row of a server', () => {
     )
   })
 
-  it('is none where anything else stands there', () => {
+  it('is invalid if it contains anything else', () => {
     fc.assert(
       fc.property(fc.oneof(fc.uint8Array(), fc.string().map(toUtf8)), (bytes) => {
         assert.equal(decodePortRow(bytes), undefined)
@@ -40,7 +40,7 @@ describe('the row of a server', () => {
     )
   })
 
-  it('is none with a part missing, added or changed in kind', () => {
+  it('is invalid if a part is missing, added or of another type', () => {
     const text = Buffer.from(
       encodePortRow({ address: 'm1#1' as Address, proof: new Uint8Array(96), isKept: true, serial: 3 }),
     ).toString()
@@ -53,7 +53,7 @@ describe('the row of a server', () => {
     for (const each of damaged) assert.equal(decodePortRow(toUtf8(each.join(' '))), undefined, each.join(' '))
   })
 
-  it('holds no capability that is none', () => {
+  it('cannot contain an invalid capability', () => {
     const { portValue, capability } = namedServer('probe', 'm1#1')
     const hex = Buffer.from(Capability.toBytes(capability)).toString('hex').slice(2)
     assert.equal(decodeNameRow(toUtf8(`${hex} ${Buffer.from(portValue).toString()}`)), undefined)

@@ -36,14 +36,14 @@ describe('the audit', () => {
     await rm(folder, { recursive: true, force: true })
   })
 
-  it('tells who did what to which object, as which user, when', async () => {
+  it('records who did what to which object, as which user, and when', async () => {
     await auditOf('server').record({ ...note('/mail'), what: 'revoked', object: 3, branch: 'ab' })
     assert.deepEqual(await read(), [
       { what: 'revoked', who: caller, user: 'ada', name: '/mail', object: 3, branch: 'ab', atMs: clock.wallMs() },
     ])
   })
 
-  it('tells the newest first, of all writers', async () => {
+  it('lists the records of all writers, newest first', async () => {
     const [one, other] = [auditOf('one'), auditOf('other')]
     await one.record(note('/1'))
     await clock.advance(5)
@@ -99,7 +99,7 @@ describe('the audit', () => {
     assert.equal(records.filter(({ name }) => name?.startsWith('/writer')).length, 2 * each)
   })
 
-  it('is trimmed by the first act of a new writer, so that many short lives do not fill it', async () => {
+  it('is trimmed by the first act of a new writer, so that short-lived members do not fill it', async () => {
     await fill(auditRowsMax + 300)
     const audit = auditOf('short')
     await audit.record(note('/one act'))
@@ -108,7 +108,7 @@ describe('the audit', () => {
     assert.ok(length <= auditRowsMax + 1, `${length} rows`)
   })
 
-  it('passes over rows that are none', async () => {
+  it('skips malformed rows', async () => {
     for (const [index, text] of ['', 'null', '[]', '{"what":1}', 'not json'].entries())
       await engine.put(`audit/000000000000${index}/x#1/0`, new TextEncoder().encode(text))
     await auditOf('server').record(note('/real'))
@@ -141,7 +141,7 @@ describe('the audit', () => {
   }
 })
 
-/** Some at once, as calls come. */
+/** Several at once, like concurrent calls. */
 async function writeMany(audit: Audit, name: string, count: number): Promise<void> {
   for (let written = 0; written < count; written += atOnce)
     await Promise.all(Array.from({ length: atOnce }, () => audit.record(note(name))))

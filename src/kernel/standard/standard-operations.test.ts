@@ -65,7 +65,7 @@ describe('a standard operation', () => {
 })
 
 describe('every object', () => {
-  it('has a line of info, also where the service says nothing of it', async () => {
+  it('has a line of info, even if the service provides none', async () => {
     const server = serverOf({})
     assert.equal(await server.call('info', server.service.capabilityFor(0)), 'service things')
     assert.equal(await server.call('info', server.service.capabilityFor(5)), 'object of things')
@@ -78,7 +78,7 @@ describe('every object', () => {
     assert.equal(line.length, 1_024)
   })
 
-  it('is unknown to all of them once the service has it no more', async () => {
+  it('is unknown to all operations once the service no longer has it', async () => {
     const server = serverOf({ has: (object) => object === 1, destroy: () => undefined })
     for (const [operation, input] of Object.entries({
       info: undefined,
@@ -240,7 +240,7 @@ describe('parameters', () => {
     age: { type: 'number', description: 'How old', get: () => 9 },
   }
 
-  it('tell their type, description and value, and whether they can be set', async () => {
+  it('report their type, description and value, and whether they can be set', async () => {
     const server = serverOf({ parameters })
     const found = await server.call('getparams', server.service.capabilityFor(1))
     assert.deepEqual(found, {
@@ -263,7 +263,7 @@ describe('parameters', () => {
     assert.equal(values.get('level'), 3)
   })
 
-  it('that were set before one that refused are told of in the error', async () => {
+  it('that were set before one failed are mentioned in the error', async () => {
     const server = serverOf({ parameters })
     const set = server.call('setparams', server.service.capabilityFor(1), { level: 5, label: 'b' })
     await assert.rejects(set, { code: 'option-invalid', executed: 'yes' })

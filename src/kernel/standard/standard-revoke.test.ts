@@ -1,4 +1,4 @@
-/** Taking capabilities back by `std.revoke`: who may, what is refused afterwards, and what the audit has of it. */
+/** Revoking by `std.revoke`: who may do it, what is refused afterwards, and what the audit records. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Capability } from '../capabilities/capability.ts'
@@ -26,7 +26,7 @@ describe('std.revoke', () => {
     assert.deepEqual(server.notes, [])
   })
 
-  it('of a branch refuses it and all narrowed from it, and leaves what it was made of', async () => {
+  it('of a branch refuses it and all narrowed from it, but not its parent', async () => {
     const server = serverOf({})
     const full = server.service.capabilityFor(1)
     const given = full.restrict({ rights: ['read'] })
@@ -40,7 +40,7 @@ describe('std.revoke', () => {
     )
   })
 
-  it('of the branch that all others are of is refused, since nothing would open the object any more', async () => {
+  it('of the root branch is refused, since nothing would open the object any more', async () => {
     const server = serverOf({})
     const full = server.service.capabilityFor(1)
     await assert.rejects(server.call('revoke', full, { branch: full.branch }), { code: 'option-invalid' })
@@ -48,7 +48,7 @@ describe('std.revoke', () => {
     assert.deepEqual(server.notes, [])
   })
 
-  it('by whoever made a narrower capability needs no right', async () => {
+  it('by the holder that made a narrower capability needs no right', async () => {
     const server = serverOf({})
     const held = server.service.capabilityFor(1, 'read')
     const given = held.restrict({ operations: ['std.info'] })

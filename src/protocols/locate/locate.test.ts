@@ -1,4 +1,4 @@
-/** What looking for a port does, one fact a test: plain state in, effects out. */
+/** The locate protocol, one fact per test: plain state in, effects out. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Port } from '../../base/identifiers.ts'
@@ -35,7 +35,7 @@ function found(): Seekers {
 }
 
 describe('a search', () => {
-  it('asks a few, then twice as many, until it has asked everybody twice', () => {
+  it('asks a few, then twice as many, until it has asked every member twice', () => {
     const seekers = seekersOf(names, { firstRoundPeers: 2 })
     ask(seekers, 1)
     const asked = [0, 1, 2, 3].map((number) => {
@@ -63,7 +63,7 @@ describe('a search', () => {
     assert.deepEqual(ends(seekers), ['a#1 1: b#1', 'a#1 2: b#1', 'a#1 3: b#1'])
   })
 
-  it('ends at once where the port is here, or comes to be', () => {
+  it('ends at once if the port is served here, or starts to be', () => {
     const seekers = seekersOf(['a', 'b'])
     ask(seekers, 1)
     seekers.submit('a', { kind: 'serve', port: one })
@@ -71,13 +71,13 @@ describe('a search', () => {
     assert.deepEqual(ends(seekers), ['a#1 1: a#1', 'a#1 2: a#1'])
   })
 
-  it('finds nothing at once where there is nobody to ask', () => {
+  it('fails at once if there is no member to ask', () => {
     const seekers = seekersOf(['a'])
     ask(seekers, 1)
     assert.deepEqual(ends(seekers), ['a#1 1: not-found'])
   })
 
-  it('also asks who joins while it goes on', () => {
+  it('also asks members that join meanwhile', () => {
     const seekers = seekersOf(['a', 'b'])
     seekers.crash('b')
     seekers.restart('b')
@@ -91,7 +91,7 @@ describe('a search', () => {
     assert.deepEqual(ends(seekers), ['a#1 1: b#3'])
   })
 
-  it('that nobody waits for any more ends without a word', () => {
+  it('that no caller waits for any more ends silently', () => {
     const seekers = seekersOf(['a', 'b'])
     for (const request of [1, 2]) ask(seekers, request)
     for (const request of [1, 2, 3]) seekers.submit('a', { kind: 'cancel', request, port: one })
@@ -172,7 +172,7 @@ describe('a port', () => {
     assert.deepEqual(ends(seekers), [])
   })
 
-  it('is announced to nobody who has not asked', () => {
+  it('is announced only to members that have asked', () => {
     const seekers = seekersOf(['a', 'b'])
     for (const kind of ['serve', 'withdraw'] as const) seekers.submit('a', { kind, port: one })
     assert.equal(seekers.sent.length, 0)

@@ -53,7 +53,7 @@ describe('the duplicate filter', () => {
     assert.equal(stage.runs, 1)
   })
 
-  it('does not run a request that comes after its cancelling', () => {
+  it('does not run a request that arrives after its cancellation', () => {
     const stage = callee()
     stage.inject('a', 'b', { kind: 'CAN', slot: 0, sequence: 1 })
     stage.inject('a', 'b', req({ slot: 0, sequence: 1 }))
@@ -70,7 +70,7 @@ describe('the duplicate filter', () => {
     assert.equal(stage.sent('TA'), 2)
   })
 
-  it('does not run a request that was refused because nobody listened, though somebody does when it is repeated', () => {
+  it('does not run a request that was refused for lack of a listener, even if there is one when it is repeated', () => {
     const stage = callee()
     stage.tell('b', { kind: 'deafen', port: stagePort })
     stage.inject('a', 'b', req({ slot: 0, sequence: 1 }))
@@ -79,7 +79,7 @@ describe('the duplicate filter', () => {
     assert.equal(stage.runs, 0)
   })
 
-  it('does not run a request that was meant for an earlier life', () => {
+  it('does not run a request that was meant for an earlier incarnation', () => {
     const stage = callee()
     stage.crash('b')
     stage.start('b', {})
@@ -133,7 +133,7 @@ describe('the mailbox', () => {
     assert.doesNotMatch(stage.text, /TA 1\/1/)
   })
 
-  it('gives the place of a handler that nobody waits for to the next call only when it has ended', () => {
+  it('gives the place of an abandoned handler to the next call only when it has ended', () => {
     const stage = callee({ concurrency: 1, handlerMs: 50 })
     stage.inject('a', 'b', req({ slot: 0, sequence: 1 }))
     stage.inject('a', 'b', { kind: 'ACK', slot: 0, sequence: 1 })
@@ -155,7 +155,7 @@ describe('the mailbox', () => {
     assert.equal(stage.runs, 2)
   })
 
-  it('tells each handler of a dead caller that nobody waits', () => {
+  it('aborts each handler of a dead caller', () => {
     const stage = callsTogether(3, { concurrency: 2, handlerMs: 50 })
     stage.at(10, () => stage.tell('b', { kind: 'parted', peer: stage.address('a') }))
     stage.run(100)
@@ -165,7 +165,7 @@ describe('the mailbox', () => {
   })
 })
 
-describe('what is kept for a caller', () => {
+describe('the data kept for a caller', () => {
   it('goes when the caller acknowledges it', () => {
     const stage = callsTogether(1, {}, { body: 'x'.repeat(100) })
     stage.run(50)
@@ -250,7 +250,7 @@ describe('a stream', () => {
     assert.equal(stage.sent('ITM'), 8)
   })
 
-  it('is asked for no item while too much is kept for its caller, and goes on when that has what it has', () => {
+  it('is not asked for items while too much is kept for its caller, and continues when the caller has caught up', () => {
     const stage = callee({ items }, { retainedBytesMax: 10 })
     stage.inject('a', 'b', req({ slot: 0, sequence: 1, window: 4 }))
     stage.inject('a', 'b', cre({ slot: 0, sequence: 1, received: 0, limit: 8 }))

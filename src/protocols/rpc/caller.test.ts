@@ -1,4 +1,4 @@
-/** What a caller is told of its calls, and what it sends for them. */
+/** The outcomes that a caller gets for its calls, and the messages that it sends. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { itm, rep } from './fixtures/messages.ts'
@@ -113,7 +113,7 @@ describe('executed is truthful', () => {
     assert.equal(stage.stateOf('a').callees.size, 0)
   })
 
-  it('a later life that answers for an earlier one proves it dead: member-died, unknown', () => {
+  it('a later incarnation that answers for an earlier one proves it dead: member-died, unknown', () => {
     const stage = openUnlinked({}, onlyRequests)
     const token = stage.call('a', 'b')
     stage.crash('b')
@@ -286,7 +286,7 @@ describe('a caller', () => {
     assert.equal(stage.stateOf('b').callers.get(stage.address('a'))?.retainedBytes, 0)
   })
 
-  it('asks nothing when the first link stands: nothing can have been lost', () => {
+  it('asks nothing when the first link is established: nothing can have been lost', () => {
     const stage = openUnlinked({ handlerMs: 100 })
     stage.call('a', 'b')
     stage.link('a', 'b')

@@ -1,4 +1,4 @@
-/** A member that leaves hears from every peer that can have called it, and no call is lost or told a lie by it. */
+/** A member that leaves hears from every peer that may have called it, so no call is lost or gets a wrong outcome. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { Stage, stagePort } from './fixtures/stage.ts'
@@ -36,7 +36,7 @@ it('a member goes only when the reply to its last call has arrived', () => {
   assert.deepEqual([hasDeparted(stage), stage.end(token)], [true, 'completed ok'])
 })
 
-it('a farewell that was lost is said again when the link stands', () => {
+it('a lost farewell is repeated when the link is back', () => {
   const stage = twoMembers((message, nth) => (message.kind === 'AU' && nth === 1 ? [] : undefined))
   leave(stage, 'b')
   stage.run(100)

@@ -1,4 +1,4 @@
-/** What callers of one service owe each other: turns in its mailbox, places in it, and handlers. */
+/** Fairness among the callers of one service: turns and places in its mailbox, and handlers. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'

@@ -10,7 +10,7 @@ import { playDirectory } from './fixtures/directory-world.ts'
 import type { Directory } from './client.ts'
 
 const { read, modify, other } = rights
-/** Of the row that the tables are about: owners everything, the group may read, others nothing, the fourth modify. */
+/** Masks of the row in these tables: owners get everything, the group read, others nothing, the fourth modify. */
 const masks = [allRights, read, 0, modify]
 
 type Outcome = 'done' | ErrorCode
@@ -109,7 +109,7 @@ describe('rights in a directory', () => {
       })
     }))
 
-  it('give of a row the union of the masks of the columns held, and no more than its capability grants', () =>
+  it('grant the union of the masks of the columns held, and no more than the capability of the row', () =>
     playDirectory(async ({ on }) => {
       await on('m2', async (root) => {
         const entered = root.capability.restrict({ rights: ['read', 'modify', 'other'] })
@@ -141,7 +141,7 @@ describe('masks', () => {
   const mask = fc.integer({ min: 0, max: allRights }).map((bits) => bits >>> 0)
   const fourMasks = fc.array(mask, { minLength: 0, maxLength: 4 })
 
-  it('never give more to whoever changes them without the column of the owner', () => {
+  it('never give more to a caller that changes them without the column of the owner', () => {
     fc.assert(
       fc.property(fourMasks, fourMasks, mask, (before, wanted, anyHeld) => {
         const held = (anyHeld & ~rights.owner) >>> 0
@@ -155,7 +155,7 @@ describe('masks', () => {
     )
   })
 
-  it('give more to whoever holds more columns, and never less', () => {
+  it('give more to a holder of more columns, and never less', () => {
     fc.assert(
       fc.property(fourMasks, mask, mask, (row, fewer, more) => {
         assert.ok(hasRights(grantedBy(row, (fewer | more) >>> 0), grantedBy(row, fewer)))

@@ -72,7 +72,7 @@ describe('the directory', () => {
       })
     }))
 
-  it('tells watchers of each change once, also over a server that moves', () =>
+  it('reports each change to watchers once, even if the server moves', () =>
     playDirectory(async ({ on, world }) => {
       const seen: string[] = []
       const watched = on('m3', async (root) => {

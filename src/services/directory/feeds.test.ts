@@ -75,14 +75,14 @@ describe('a watcher', () => {
     await slow.return(undefined)
   })
 
-  it('hears that what it asks for is kept no more', async () => {
+  it('is told if the changes that it asks for are no longer kept', async () => {
     const all = parts()
     all.engine.enter(directory, 9)
     all.engine.compact(5)
     await assert.rejects(sequences(all, 2, 9, 1), (error) => isCardumenError(error, 'compacted'))
   })
 
-  it('hears of the end of its directory', async () => {
+  it('is told when its directory is destroyed', async () => {
     const all = parts()
     const seen = sequences(all, 1, 1, 5)
     await turns()

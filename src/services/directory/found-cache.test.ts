@@ -1,4 +1,4 @@
-/** What is remembered of look-ups: how old an answer may be, how many are kept, and that our own changes show. */
+/** The cache of look-ups: how old an answer may be, how many are kept, and that a client sees its own changes. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Found } from './changes.ts'
@@ -7,8 +7,8 @@ import { playDirectory, refusedAs } from './fixtures/directory-world.ts'
 
 const found = { name: 'a' } as Found
 
-describe('what was looked up', () => {
-  it('answers whoever takes an answer of that age, and nobody else', async () => {
+describe('a cached look-up', () => {
+  it('answers only callers that accept an answer of that age', async () => {
     const cache = new FoundCache()
     cache.keep('a', found, 100, cache.epoch)
     assert.equal(await cache.find('a', 100), found)
@@ -23,7 +23,7 @@ describe('what was looked up', () => {
     assert.ok(cache.find('name1', 0) !== undefined)
   })
 
-  it('before a change of ours is not kept when it comes after it', () => {
+  it('that began before a change by this client is dropped if it arrives after it', () => {
     const cache = new FoundCache()
     const { epoch } = cache
     cache.clear()

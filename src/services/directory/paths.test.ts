@@ -1,4 +1,4 @@
-/** Paths: how they are read, and what is none. */
+/** How paths are parsed, and which are invalid. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'

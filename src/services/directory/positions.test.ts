@@ -1,4 +1,4 @@
-/** Sealed positions: they come back as they were, tell nothing, and are of their directory and server only. */
+/** Sealed positions open to the same name, reveal nothing, and are valid only for their directory and server. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'

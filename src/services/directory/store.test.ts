@@ -24,7 +24,7 @@ describe('a directory server that another has replaced', () => {
       })
     }))
 
-  it('is told apart from one whose rows have changed, which decides anew', () =>
+  it('is told apart from one whose rows have changed, which is planned again', () =>
     playDirectory(async ({ on }) => {
       await on('m2', async (root, { member: { engine } }) => {
         const key = portKeyOf(Capability.portOf(root.capability))

@@ -1,4 +1,4 @@
-/** What directories are as a graph, and what moves, hides, ends and crosses between servers in it. */
+/** Directories as a graph: moving, hiding and destroying, and paths across servers. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { allRights, rights } from '../../kernel/capabilities/rights.ts'
@@ -90,7 +90,7 @@ describe('a tree of directories', () => {
       })
     }))
 
-  it('says of a path through something else that it is no directory', () =>
+  it('reports a path through another kind of object as not a directory', () =>
     playDirectory(async ({ on }) => {
       await on('m2', async (root, system) => {
         const lamp = await system.serve(Lamp, { light: () => undefined })
@@ -135,7 +135,7 @@ describe('a row', () => {
       })
     }))
 
-  it('can be narrowed by everybody who looks it up: a capability at its bound cannot be entered', () =>
+  it('can be narrowed at every look-up: a capability at its limit cannot be entered', () =>
     playDirectory(async ({ on }) => {
       await on('m2', async (root) => {
         let full = root.capability
@@ -146,7 +146,7 @@ describe('a row', () => {
       })
     }))
 
-  it('carries no more to another directory than whoever moves it could look up', () =>
+  it('carries no more rights to another directory than its mover could look up', () =>
     playDirectory(async ({ on }) => {
       await on('m2', async (root) => {
         const ofTheGroup = [allRights, read | modify | rights.group]
@@ -265,7 +265,7 @@ describe('a row', () => {
 })
 
 describe('the directory server', () => {
-  it('refuses names and numbers of rows that no client of ours would send', () =>
+  it('refuses names and row counts that our client would never send', () =>
     playDirectory(async ({ on }) => {
       await on('m2', async (root, system) => {
         const client = system.member.open(DirectoryService, root.capability)
@@ -295,7 +295,7 @@ describe('the directory server', () => {
       })
     }))
 
-  it('is not believed where it is not ours and lists what no row can be called', () =>
+  it('is not trusted if it is foreign and lists an invalid name', () =>
     playDirectory(async ({ on }) => {
       await on('m2', async (root, system) => {
         const listed = { version: 1, rights: 0, count: 1, enteredMs: 0, enteredBy: 'm1#1' }
@@ -315,7 +315,7 @@ describe('the directory server', () => {
       })
     }))
 
-  it('has object 0 as itself, which is no directory', () =>
+  it('has object 0 for itself, which is not a directory', () =>
     playDirectory(async ({ on }) => {
       await on('m1', async (root, system) => {
         const { capability } = await system.member.keptCapability('directory', 0).then((zero) => ({ capability: zero }))
@@ -329,7 +329,7 @@ describe('the directory server', () => {
       })
     }))
 
-  it('tells the audit of each change, with who asked, and no secret', () =>
+  it('records each change in the audit, with its caller and without secrets', () =>
     playDirectory(async ({ on }) => {
       await on('m2', async (root, system) => {
         await root.enter('row', root.capability)
