@@ -4,12 +4,18 @@
 import { CardumenError } from '../base/cardumen-error.ts'
 import type { Scenario } from '../simulator/scenario.ts'
 import { productScenarios } from '../simulator/scenarios/registry.ts'
-import { bully } from './bully/scenario.ts'
+import { bullyScenario } from './bully/scenario.ts'
 import { callFormsScenario } from './call-forms/scenario.ts'
 import { recordLog } from './record-log/scenario.ts'
-import { tokenRing } from './token-ring/scenario.ts'
+import { tokenRingScenario } from './token-ring/scenario.ts'
 
-export const scenarios: readonly Scenario[] = [...productScenarios, callFormsScenario, tokenRing, bully, recordLog]
+export const scenarios: readonly Scenario[] = [
+  ...productScenarios,
+  callFormsScenario,
+  tokenRingScenario(),
+  bullyScenario(),
+  recordLog,
+]
 
 /** @throws CardumenError `scenario-unknown`. */
 export function scenarioNamed(name: string): Scenario {

@@ -1,11 +1,10 @@
 /** Election by bullying under faults, and that each of its claims can fail. SEEDS=5000 runs so many seeds. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { type Bully, BullyRun } from './scenario-run.ts'
-import { bully, bullyScenario } from './scenario.ts'
-import * as broken from './fixtures/broken.ts'
 import { only } from '../../simulator/scenarios/fixtures/only.ts'
-import { assertFound, assertHolds, assertMet, assertRepeats } from '../../simulator/scenarios/fixtures/swarm.ts'
+import { assertFound, assertHolds, assertMet } from '../../simulator/scenarios/fixtures/swarm.ts'
+import * as broken from './fixtures/broken.ts'
+import { type Bully, BullyRun, bullyScenario } from './scenario.ts'
 
 const cases: readonly (readonly [what: string, claim: string, machine: Bully, seedsMax: number])[] = [
   ['leads in an epoch that is not on its disk', 'persisted-first', broken.neverWrites, 5],
@@ -20,21 +19,18 @@ const cases: readonly (readonly [what: string, claim: string, machine: Bully, se
 describe('election by bullying', () => {
   it('keeps its promises under every fault', async () => {
     const outcomes = new Map<string, number>()
-    await assertHolds(bullyScenario({ outcomes }), 400)
+    await assertHolds(bullyScenario({ counts: outcomes }), 400)
     assertMet(outcomes, ['elected', 'deposed', 'led', 'claim-failed'])
   })
 
-  it('goes the same way in two runs of one seed', () => assertRepeats(bully))
-
   it('costs no more memory after an hour in which nothing happens than after a minute', () => {
     const [minute, hour] = [60_000, 3_600_000].map((quietMs) => {
-      const run = new BullyRun({ seed: 3, members: 4, durationMs: 1_000, faults: [] }, { suspicions: 0, quietMs })
-      run.play()
-      assert.deepEqual(run.report().violations, [])
-      return run.sizes
+      const run = new BullyRun({ seed: 3, members: 4, durationMs: 1_000, faults: [] }, { quietMs })
+      assert.deepEqual(run.play().violations, [])
+      return { agenda: run.world.agendaSize, states: run.states().map(({ peers }) => peers.size) }
     })
     assert.ok((hour?.agenda ?? 99) <= 8, `${hour?.agenda} things are still to happen`)
-    assert.equal(hour?.states, minute?.states)
+    assert.deepEqual(hour?.states, minute?.states)
   })
 })
 

@@ -9,11 +9,10 @@
  */
 import type { Address } from '../../base/identifiers.ts'
 import type { Random } from '../../base/random.ts'
-import type { CallForm } from './form.ts'
-import type { ServerFinder } from './addressing.ts'
+import type { CallForm } from './rpc-in-form.ts'
 
 /** What a client needs from its world. */
-export interface ClientGround {
+export interface ClientHost {
   /** The client's own stream, so that its pauses are the same in every form. */
   readonly random: Random
   nowMs(): number
@@ -21,6 +20,7 @@ export interface ClientGround {
   after(delayMs: number, run: () => void): void
   /** Opens a call and returns its number. `isOver` is called when it has ended, whatever the result. */
   open(isOver: () => void): number
+  find(found: (server: Address | undefined) => void): void
   submit(id: number, to: Address | undefined): void
 }
 
@@ -49,8 +49,7 @@ const transmitMs = requestBytes / linkBytesPerMs
 
 export class CallingClient {
   readonly #blocking: CallForm['blocking']
-  readonly #finder: ServerFinder
-  readonly #ground: ClientGround
+  readonly #host: ClientHost
   readonly #figures: ClientFigures
   readonly #bounds: ClientBounds
   /** Whether the client will not start another round. */
@@ -64,26 +63,19 @@ export class CallingClient {
   /** The number of interrupts that will delay the current computation. */
   #interrupts = 0
 
-  constructor(
-    blocking: CallForm['blocking'],
-    finder: ServerFinder,
-    ground: ClientGround,
-    figures: ClientFigures,
-    bounds: ClientBounds,
-  ) {
+  constructor(blocking: CallForm['blocking'], host: ClientHost, figures: ClientFigures, bounds: ClientBounds) {
     this.#blocking = blocking
-    this.#finder = finder
-    this.#ground = ground
+    this.#host = host
     this.#figures = figures
     this.#bounds = bounds
   }
 
   begin(): void {
-    this.#ground.after(this.#pauseMs(), () => this.#beginRound())
+    this.#host.after(this.#pauseMs(), () => this.#beginRound())
   }
 
   #beginRound(): void {
-    const nowMs = this.#ground.nowMs()
+    const nowMs = this.#host.nowMs()
     if (nowMs >= this.#bounds.untilMs || this.#rounds >= this.#bounds.roundsMax) {
       this.isDone = true
       return
@@ -93,9 +85,9 @@ export class CallingClient {
     this.#interrupts = 0
     this.#pending = callsARound
     this.#isWaiting = false
-    const ids = Array.from({ length: callsARound }, () => this.#ground.open(() => this.#onOver()))
-    this.#finder.find((at) => {
-      this.#figures.idleMs += this.#ground.nowMs() - nowMs
+    const ids = Array.from({ length: callsARound }, () => this.#host.open(() => this.#onOver()))
+    this.#host.find((at) => {
+      this.#figures.idleMs += this.#host.nowMs() - nowMs
       this.#sendAll(ids, at)
     })
   }
@@ -107,7 +99,7 @@ export class CallingClient {
   }
 
   #send(id: number, at: Address | undefined, sent: () => void): void {
-    const submit = (): void => this.#ground.submit(id, at)
+    const submit = (): void => this.#host.submit(id, at)
     if (at === undefined) {
       submit()
       return sent()
@@ -119,14 +111,14 @@ export class CallingClient {
       case 'copied': {
         const copyMs = requestBytes / copyBytesPerMs
         this.#figures.overheadMs += copyMs
-        return this.#ground.after(copyMs, () => {
+        return this.#host.after(copyMs, () => {
           submit()
           sent()
         })
       }
       case 'interrupting':
-        return this.#idle(Math.max(0, this.#bufferFreeAtMs - this.#ground.nowMs()), () => {
-          this.#bufferFreeAtMs = this.#ground.nowMs() + transmitMs
+        return this.#idle(Math.max(0, this.#bufferFreeAtMs - this.#host.nowMs()), () => {
+          this.#bufferFreeAtMs = this.#host.nowMs() + transmitMs
           this.#figures.overheadMs += interruptMs
           this.#interrupts++
           submit()
@@ -136,9 +128,9 @@ export class CallingClient {
   }
 
   #compute(): void {
-    this.#ground.after(computeMs + this.#interrupts * interruptMs, () => {
+    this.#host.after(computeMs + this.#interrupts * interruptMs, () => {
       this.#isWaiting = true
-      this.#waitsSinceMs = this.#ground.nowMs()
+      this.#waitsSinceMs = this.#host.nowMs()
       if (this.#pending === 0) this.#endRound()
     })
   }
@@ -149,18 +141,18 @@ export class CallingClient {
   }
 
   #endRound(): void {
-    const nowMs = this.#ground.nowMs()
+    const nowMs = this.#host.nowMs()
     this.#isWaiting = false
     this.#figures.idleMs += nowMs - this.#waitsSinceMs
-    this.#ground.after(Math.max(0, this.#nextAtMs - nowMs), () => this.#beginRound())
+    this.#host.after(Math.max(0, this.#nextAtMs - nowMs), () => this.#beginRound())
   }
 
   #pauseMs(): number {
-    return roundMs.min + this.#ground.random.next() * (roundMs.max - roundMs.min)
+    return roundMs.min + this.#host.random.next() * (roundMs.max - roundMs.min)
   }
 
   #idle(forMs: number, then: () => void): void {
     this.#figures.idleMs += forMs
-    this.#ground.after(forMs, then)
+    this.#host.after(forMs, then)
   }
 }

@@ -8,7 +8,7 @@ import type { Executed } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
 import type { Semantics } from '../../protocols/rpc/messages.ts'
 import { checkExecutions } from '../../simulator/checkers/executions.ts'
-import type { Violation } from '../../simulator/scenario.ts'
+import type { ViolationList } from '../../simulator/scenarios/machine-run.ts'
 
 export interface Asked {
   readonly id: number
@@ -27,22 +27,19 @@ export interface Asked {
   end: { readonly atMs: number; readonly code: string; readonly executed: Executed } | undefined
 }
 
-const violationsMax = 100
-
 export class FormLedger {
-  readonly violations: Violation[] = []
+  readonly #violations: ViolationList
   readonly calls = new Map<number, Asked>()
   readonly #semantics: Semantics
-  readonly #nowMs: () => number
 
-  constructor(semantics: Semantics, nowMs: () => number) {
+  constructor(semantics: Semantics, violations: ViolationList) {
     this.#semantics = semantics
-    this.#nowMs = nowMs
+    this.#violations = violations
   }
 
   open(id: number, client: Address, timeoutMs: number): Asked {
     const asked: Asked = {
-      ...{ id, client, timeoutMs, isIdempotent: id % 2 === 0, wishedMs: this.#nowMs(), sentTo: new Set() },
+      ...{ id, client, timeoutMs, isIdempotent: id % 2 === 0, wishedMs: this.#violations.nowMs(), sentTo: new Set() },
       ...{ attempts: 0, begun: 0, ended: 0, isDoubtful: false, end: undefined },
     }
     this.calls.set(id, asked)
@@ -51,12 +48,15 @@ export class FormLedger {
 
   onBegun(id: number, member: Address): void {
     const asked = this.calls.get(id)
-    if (asked === undefined) return this.violated('reply', `call ${id} runs but was never made`)
+    if (asked === undefined) return this.#violations.add('reply', `call ${id} runs but was never made`)
     asked.begun++
-    if (!asked.sentTo.has(member)) this.violated('right-life', `call ${id} runs at ${member}, where it was not sent`)
+    if (!asked.sentTo.has(member))
+      this.#violations.add('right-life', `call ${id} runs at ${member}, where it was not sent`)
     if (asked.begun === 1) return
-    if (this.#semantics !== 'at-least-once') this.violated(this.#semantics, `call ${id} runs ${asked.begun} times`)
-    else if (!asked.isIdempotent) this.violated('idempotent', `call ${id}, which must not, runs ${asked.begun} times`)
+    if (this.#semantics !== 'at-least-once')
+      this.#violations.add(this.#semantics, `call ${id} runs ${asked.begun} times`)
+    else if (!asked.isIdempotent)
+      this.#violations.add('idempotent', `call ${id}, which must not, runs ${asked.begun} times`)
   }
 
   onEnded(id: number): void {
@@ -65,10 +65,10 @@ export class FormLedger {
   }
 
   close(asked: Asked, code: string, executed: Executed): void {
-    if (asked.end !== undefined) return this.violated('reply', `call ${asked.id} ends twice`)
-    asked.end = { atMs: this.#nowMs(), code, executed }
+    if (asked.end !== undefined) return this.#violations.add('reply', `call ${asked.id} ends twice`)
+    asked.end = { atMs: this.#violations.nowMs(), code, executed }
     if (executed === 'yes' && asked.ended === 0)
-      this.violated('truthful', `call ${asked.id} is said to have run (${code}) before it has`)
+      this.#violations.add('truthful', `call ${asked.id} is said to have run (${code}) before it has`)
   }
 
   /** Checks the semantics of all calls after the run. */
@@ -77,12 +77,6 @@ export class FormLedger {
       const executed = end?.executed ?? 'unknown'
       return { call: `call ${id}`, executions: executed === 'yes' ? Math.min(begun, ended) : begun, executed }
     })
-    const verdict = checkExecutions(this.#semantics, records)
-    if (!verdict.holds) this.violated(verdict.claim, verdict.text)
-  }
-
-  violated(claim: string, text: string): void {
-    if (this.violations.length >= violationsMax) return
-    this.violations.push({ claim, text: `${this.#nowMs().toFixed(1)} ms: ${text}` })
+    this.#violations.check(checkExecutions(this.#semantics, records))
   }
 }

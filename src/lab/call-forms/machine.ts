@@ -35,8 +35,9 @@ function step(state: State, input: Input<Message, Timer, Call>, context: Context
     case 'message':
       return onMessage(state, input.from, input.message, context, effects)
     case 'timer':
-      if (input.timer.kind === 'round') return toLocate(state, { kind: 'timer', timer: input.timer }, context, effects)
-      return toRpc(state, { kind: 'timer', timer: input.timer }, context, effects)
+      if (input.timer.kind === 'round')
+        return locate.step(state.places, { kind: 'timer', timer: input.timer }, context, effects)
+      return rpcInForm.step(state.calls, { kind: 'timer', timer: input.timer }, context, effects)
     case 'call':
       return onCall(state, input.call, context, effects)
     case 'persisted':
@@ -51,9 +52,9 @@ function onMessage(state: State, from: Address, message: Message, context: Conte
     case 'LOCATE':
     case 'HEREIS':
     case 'NOTHERE':
-      return toLocate(state, { kind: 'message', from, message }, context, effects)
+      return locate.step(state.places, { kind: 'message', from, message }, context, effects)
     default:
-      return toRpc(state, { kind: 'message', from, message }, context, effects)
+      return rpcInForm.step(state.calls, { kind: 'message', from, message }, context, effects)
   }
 }
 
@@ -64,29 +65,11 @@ function onCall(state: State, call: Call, context: Context, effects: Sink): void
     case 'withdraw':
     case 'not-here':
     case 'joined':
-      return toLocate(state, { kind: 'call', call }, context, effects)
+      return locate.step(state.places, { kind: 'call', call }, context, effects)
     case 'parted':
-      toLocate(state, { kind: 'call', call }, context, effects)
-      return toRpc(state, { kind: 'call', call }, context, effects)
+      locate.step(state.places, { kind: 'call', call }, context, effects)
+      return rpcInForm.step(state.calls, { kind: 'call', call }, context, effects)
     default:
-      return toRpc(state, { kind: 'call', call }, context, effects)
+      return rpcInForm.step(state.calls, { kind: 'call', call }, context, effects)
   }
-}
-
-function toLocate(
-  state: State,
-  input: Input<finding.Message, finding.Timer, finding.Call>,
-  context: Context,
-  effects: Sink,
-): void {
-  locate.step(state.places, input, context, effects)
-}
-
-function toRpc(
-  state: State,
-  input: Input<calling.Message, calling.Timer, calling.Call>,
-  context: Context,
-  effects: Sink,
-): void {
-  rpcInForm.step(state.calls, input, context, effects)
 }

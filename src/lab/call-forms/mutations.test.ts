@@ -9,16 +9,16 @@ import type { Semantics } from '../../protocols/rpc/messages.ts'
 import type { Fault } from '../../simulator/faults/fault.ts'
 import { swarmFaults } from '../../simulator/faults/swarm.ts'
 import { memberNames, type Plan, type Violation } from '../../simulator/scenario.ts'
-import { callForms } from './form.ts'
-import { callsWithLocate, type CallsWithLocate } from './machine.ts'
-import { FormRun } from './scenario-run.ts'
-import { callFormsScenario, formRunOptions } from './scenario.ts'
 import {
   forgetsItsReply,
   repliesBeforeItRuns,
   withoutDuplicateFilter,
   withoutIncarnationCheck,
 } from './fixtures/unguarded.ts'
+import { callsWithLocate, type CallsWithLocate } from './machine.ts'
+import { callForms } from './rpc-in-form.ts'
+import { FormRun } from './scenario-run.ts'
+import { callFormsScenario, formRunOptions } from './scenario.ts'
 
 const seeds = Number(process.env['SEEDS'] ?? 200)
 /** A guard's absence is found by one of these. */
@@ -109,8 +109,7 @@ function violationsOf(
 ): readonly Violation[] {
   const options = formRunOptions(planOf(seed))
   const run = new FormRun({ ...options, machine, semantics, faults: faults ?? options.faults })
-  run.play()
-  return run.report().violations
+  return run.play().violations
 }
 
 function planOf(seed: number): Plan {

@@ -6,31 +6,58 @@
  * reports deaths and new links) and implements at-least-once calls, because only a program can send a call to another
  * server.
  */
-import { assert } from '../../base/assert.ts'
-import { type Address, memberOf } from '../../base/identifiers.ts'
-import type { Random } from '../../base/random.ts'
+import { type Address, address, incarnation, incarnationOf, memberId, memberOf, port } from '../../base/identifiers.ts'
 import { brokenInvariants as brokenPlaces } from '../../protocols/locate/invariants.ts'
+import * as places from '../../protocols/locate/state.ts'
 import { brokenInvariants as brokenCalls } from '../../protocols/rpc/invariants.ts'
-import type { MessageOf, Outcome as CallOutcome, Served } from '../../protocols/rpc/messages.ts'
-import { MachineWorld } from '../../simulator/machines/machine-world.ts'
+import type { Outcome as CallOutcome, Semantics, Served } from '../../protocols/rpc/messages.ts'
+import { defaultLimits, type Limits } from '../../protocols/rpc/state.ts'
+import { countIn } from '../../simulator/counts.ts'
+import { usualNetwork } from '../../simulator/faults/network-options.ts'
 import type { Sight } from '../../simulator/machines/sight.ts'
 import { randomStream } from '../../simulator/random-streams.ts'
-import type { Report } from '../../simulator/scenario.ts'
-import { type Found, ServerFinder } from './addressing.ts'
+import type { Plan } from '../../simulator/scenario.ts'
+import { callTraffic, numberedBody, numberIn, relink } from '../../simulator/scenarios/call-links.ts'
+import { MachineRun, type RunOptions } from '../../simulator/scenarios/machine-run.ts'
 import { CallingClient, linkBytesPerMs, requestBytes } from './client.ts'
 import { type Asked, FormLedger } from './ledger.ts'
-import type { Call, Message, Outcome, State, Timer } from './machine.ts'
-import { type FormRunOptions, initialState } from './options.ts'
-import { addressBody, addressIn, namesPort, nothing, numberedBody, numberIn, servicePort } from './wire.ts'
-import { played, reportOf } from '../../simulator/scenarios/machine-run.ts'
+import type { Call, CallsWithLocate, Message, Outcome, State, Timer } from './machine.ts'
+import type { CallForm } from './rpc-in-form.ts'
+import * as calls from './rpc-in-form.ts'
 
+type Found = (at: Address | undefined) => void
 type End = Extract<CallOutcome, { readonly kind: 'completed' | 'failed' }>
 type Deliver = Extract<CallOutcome, { readonly kind: 'deliver' }>
 
+export interface FormRunOptions extends Plan, RunOptions<CallsWithLocate> {
+  readonly form: CallForm
+  readonly semantics: Semantics
+  readonly moveAtMs: number
+  /**
+   * The most rounds in each client's life. The run ends when all clients have finished them; Infinity runs until the
+   * end of the duration.
+   */
+  readonly roundsMax: number
+  readonly timeoutsMs: readonly number[]
+  readonly machine: CallsWithLocate
+  /** Checks invariants after each step, and progress at the end. */
+  readonly isChecked: boolean
+}
+
+/** The times are short, so that a run reaches them. */
+const limits: Limits = {
+  ...{ ...defaultLimits, enquireAfterMs: 40, enquiriesUntilSilent: 3, enquireMsMax: 320 },
+  ...{ backOffMinMs: 5, backOffMaxMs: 80, cancelGraceMs: 30, acknowledgeAfterMs: 60, wakeGrainMs: 1 },
+}
+const placeLimits: places.Limits = { ...places.defaultLimits, roundMs: 10, firstRoundPeers: 4 }
+const holdMs = 4
+
+const servicePort = port('0123456789abcdef0123456789abcdef')
+const namesPort = port('fedcba9876543210fedcba9876543210')
+const nothing = new Uint8Array(0)
 const mailboxMax = 3
 const handlerMs = 3
 const replyBytes = 200
-const headBytes = 40
 /** How often the service registers again, because the name server's knowledge dies with it. */
 const registerEveryMs = 250
 const registerTimeoutMs = 200
@@ -45,84 +72,66 @@ const answeredWithinMs = 3_000
 const stragglingMs = 4_000
 const quietMs = 20_000
 
-export class FormRun {
+export class FormRun extends MachineRun<State, Message, Timer, Call, Outcome> {
   readonly ledger: FormLedger
   /** The number of messages sent, by kind. */
   readonly sent = new Map<Message['kind'], number>()
   readonly clientFigures = { idleMs: 0, overheadMs: 0 }
   /** The number of duplicate requests that were not executed again. */
   duplicatesFiltered = 0
-  readonly #options: FormRunOptions
-  readonly #world: MachineWorld<State, Message, Timer, Call, Outcome>
-  readonly #kernel: Random
-  /** The address of each member's latest life. */
-  readonly #addresses = new Map<string, Address>()
+  readonly #terms: FormRunOptions
+  readonly #kernel = randomStream(this.plan.seed, 'kernel')
   readonly #delivered = new Set<string>()
   readonly #ends = new Map<number, (end: End) => void>()
   readonly #located = new Map<number, Found>()
   readonly #isOver = new Map<number, () => void>()
   readonly #clients: CallingClient[] = []
-  readonly #finders = new Map<Address, ServerFinder>()
+  /** What the name server last told each client. */
+  readonly #named = new Map<Address, Address | undefined>()
   #registered: Address | undefined
-  #home: string
-  #numbered: string
+  #home = 'm2'
+  #numbered = this.#home
   #ids = 0
   #tokens = 0
   #healedMs = Number.POSITIVE_INFINITY
-  #statesChecked = 0
 
   constructor(options: FormRunOptions) {
-    this.#options = options
-    const { seed, names, faults, machine, form, onTrace } = options
-    this.#home = names[1] ?? ''
-    this.#numbered = this.#home
-    this.#kernel = randomStream(seed, 'kernel')
-    this.ledger = new FormLedger(options.semantics, () => this.#world.nowMs)
-    this.#world = new MachineWorld({
-      ...{ machine, seed, names, faults },
-      network: { delay: { kind: 'uniform', minMs: 0.2, maxMs: 0.6 }, bytesPerMs: linkBytesPerMs },
-      initial: (self, life) => initialState(form, self, life, this.#running()),
-      onOutcome: (member, outcome) => this.#onOutcome(member, outcome),
-      onStarted: (member) => this.#onStarted(member),
-      onCrashed: (member, how) => this.#onCrashed(member, how),
-      onBreak: (one, other) => this.#world.after(this.#kernel.next() * 50, () => this.#link(one, other)),
-      onSight: (sight) => this.#onSight(sight),
-      ...(onTrace === undefined ? {} : { onTrace }),
-      sizeOf: (message) => headBytes + ('body' in message ? message.body.length : 0),
-      strays: (message) => message.kind === 'REQ',
-    })
+    super(options, options, { ...callTraffic, network: { ...usualNetwork, bytesPerMs: linkBytesPerMs } })
+    this.#terms = options
+    this.ledger = new FormLedger(options.semantics, this.violations)
   }
 
-  /** Runs until nothing is left to happen. */
-  play(): void {
-    played(
-      () => this.#play(),
-      (claim, text) => this.ledger.violated(claim, text),
-    )
+  protected initial(self: Address, life: number): State {
+    const { reliability, buffering } = this.#terms.form
+    return {
+      calls: calls.initialState(self, life, limits, { reliability, buffering, holdMs }),
+      places: places.initialState(self, this.running(), placeLimits),
+    }
   }
 
-  report(): Report {
-    return reportOf(this.#world, this.ledger.violations, this.ledger.calls.size + this.#statesChecked)
+  protected override onBreak(one: Address, other: Address): void {
+    this.world.after(this.#kernel.next() * 50, () => relink(this.world, one, other))
   }
 
-  #play(): void {
-    const { names, durationMs, moveAtMs } = this.#options
-    for (const name of names) this.#world.start(name)
-    this.#world.at(moveAtMs, () => this.#move())
-    while (this.#world.nowMs < durationMs && !this.#isDone()) this.#world.run(this.#world.nowMs + 10)
-    if (!this.#options.isChecked) return
-    this.#world.heal()
+  protected work(): number {
+    const { durationMs, moveAtMs } = this.#terms
+    this.world.at(moveAtMs, () => this.#move())
+    while (this.world.nowMs < durationMs && !this.#isDone()) this.world.run(this.world.nowMs + 10)
+    if (!this.#terms.isChecked) return 0
+    this.world.heal()
     this.#healedMs = durationMs
     // In reality, messages in transit are lost with their link. The final links are therefore made only after
     // everything has arrived.
-    this.#world.run(durationMs + stragglingMs)
-    for (const one of this.#running()) for (const other of this.#running()) this.#link(one, other)
-    this.#world.run(durationMs + stragglingMs + quietMs)
+    this.world.run(durationMs + stragglingMs)
+    for (const one of this.running())
+      for (const other of this.running()) if (one !== other) relink(this.world, one, other)
+    this.world.run(durationMs + stragglingMs + quietMs)
     this.ledger.checkEnd()
     for (const asked of this.ledger.calls.values()) {
-      if (asked.end === undefined && this.#world.isRunning(asked.client))
-        this.ledger.violated('progress', `call ${asked.id} never ends`)
+      if (asked.end === undefined && this.world.isRunning(asked.client))
+        this.violations.add('progress', `call ${asked.id} never ends`)
     }
+    return this.ledger.calls.size
   }
 
   #isDone(): boolean {
@@ -131,82 +140,72 @@ export class FormRun {
 
   /** The service's machine dies for good, and the service starts on another. */
   #move(): void {
-    const gone = this.#addresses.get(this.#home)
-    this.#home = this.#options.names[2] ?? ''
-    if (gone !== undefined) this.#world.crash(gone)
-    this.#world.after(moveMs, () => this.#serve(this.#latest(this.#home)))
-    this.#world.after(operatorMs, () => {
+    const gone = this.latest(this.#home)
+    this.#home = this.names[2] ?? ''
+    this.world.crash(gone)
+    this.world.after(moveMs, () => this.#serve(this.latest(this.#home)))
+    this.world.after(operatorMs, () => {
       this.#numbered = this.#home
     })
   }
 
-  #onStarted(self: Address): void {
-    this.#addresses.set(memberOf(self), self)
-    for (const peer of this.#running()) {
+  protected onStarted(self: Address): void {
+    for (const peer of this.running()) {
       if (peer === self) continue
-      this.#world.submit(peer, { kind: 'joined', address: self })
-      this.#link(self, peer)
+      this.world.submit(peer, { kind: 'joined', address: self })
+      relink(this.world, self, peer)
     }
-    const index = this.#options.names.indexOf(memberOf(self))
+    const index = this.names.indexOf(memberOf(self))
     if (index === 0) this.#becomeNameServer(self)
     else if (memberOf(self) === this.#home) this.#serve(self)
     else if (index > 2) this.#becomeClient(self)
   }
 
-  #onCrashed(gone: Address, how: 'process' | 'machine'): void {
-    this.#world.after(this.#kernel.next() * deathSeenMsMax[how], () => {
-      for (const peer of this.#addresses.values()) this.#world.submit(peer, { kind: 'parted', peer: gone })
+  protected onCrashed(gone: Address, how: 'process' | 'machine'): void {
+    this.world.after(this.#kernel.next() * deathSeenMsMax[how], () => {
+      for (const peer of this.running()) this.world.submit(peer, { kind: 'parted', peer: gone })
     })
   }
 
   #becomeNameServer(self: Address): void {
     this.#registered = undefined
-    this.#world.submit(self, { kind: 'listen', port: namesPort, concurrency: 16, mailboxMax: 64 })
+    this.world.submit(self, { kind: 'listen', port: namesPort, concurrency: 16, mailboxMax: 64 })
   }
 
   #serve(self: Address): void {
-    if (memberOf(self) !== this.#home || !this.#world.isRunning(self)) return
-    this.#world.submit(self, { kind: 'listen', port: servicePort, concurrency: 1, mailboxMax })
-    const { addressing } = this.#options.form
-    if (addressing === 'sparse-address') this.#world.submit(self, { kind: 'serve', port: servicePort })
+    if (memberOf(self) !== this.#home || !this.world.isRunning(self)) return
+    this.world.submit(self, { kind: 'listen', port: servicePort, concurrency: 1, mailboxMax })
+    const { addressing } = this.#terms.form
+    if (addressing === 'sparse-address') this.world.submit(self, { kind: 'serve', port: servicePort })
     if (addressing === 'name-server') this.#register(self)
   }
 
   #register(self: Address): void {
-    if (!this.#world.isRunning(self) || this.#world.nowMs > this.#options.durationMs) return
+    if (!this.world.isRunning(self) || this.world.nowMs > this.#terms.durationMs) return
     this.#callNameServer(self, addressBody(self), registerTimeoutMs, () => {})
-    this.#world.after(registerEveryMs, () => this.#register(self))
+    this.world.after(registerEveryMs, () => this.#register(self))
   }
 
   #becomeClient(self: Address): void {
-    const { seed, form, durationMs, roundsMax } = this.#options
-    const finder = new ServerFinder(form.addressing, self, {
-      numbered: () => this.#latest(this.#numbered),
-      locate: (client, found) => this.#locate(client, found),
-      notHere: (client, at) => this.#world.submit(client, { kind: 'not-here', port: servicePort, at }),
-      askNameServer: (client, found) =>
-        this.#callNameServer(client, nothing, lookupTimeoutMs, (end) =>
-          found(end.kind === 'completed' ? addressIn(end.body) : undefined),
-        ),
-    })
-    this.#finders.set(self, finder)
+    const { seed, form, durationMs, roundsMax } = this.#terms
     const after = (delayMs: number, run: () => void): void =>
-      this.#world.after(delayMs, () => {
-        if (this.#world.isRunning(self)) run()
+      this.world.after(delayMs, () => {
+        if (this.world.isRunning(self)) run()
       })
-    const ground = {
-      ...{ nowMs: () => this.#world.nowMs, after, random: randomStream(seed, `client ${self}`) },
+    const host = {
+      ...{ nowMs: () => this.world.nowMs, after, random: randomStream(seed, `client ${self}`) },
+      find: (found: Found) => this.#find(self, found),
       open: (isOver: () => void) => this.#open(self, isOver),
       submit: (id: number, to: Address | undefined) => this.#send(id, to),
     }
     const bounds = { roundsMax, untilMs: durationMs }
-    const client = new CallingClient(form.blocking, finder, ground, this.clientFigures, bounds)
+    const client = new CallingClient(form.blocking, host, this.clientFigures, bounds)
     this.#clients.push(client)
     client.begin()
   }
 
   #open(client: Address, isOver: () => void): number {
-    const { timeoutsMs } = this.#options
+    const { timeoutsMs } = this.#terms
     const id = ++this.#ids
     this.ledger.open(id, client, timeoutsMs[this.#kernel.below(timeoutsMs.length)] ?? 500)
     this.#isOver.set(id, isOver)
@@ -222,14 +221,16 @@ export class FormRun {
     const { client, timeoutMs } = asked
     this.#call(client, to, servicePort, numberedBody(id, requestBytes), timeoutMs, (end) => {
       if (end.kind === 'completed') return this.#onReply(asked, end.body)
-      this.#finders.get(client)?.doubt(to)
+      if (this.#terms.form.addressing === 'sparse-address')
+        this.world.submit(client, { kind: 'not-here', port: servicePort, at: to })
+      if (this.#named.get(client) === to) this.#named.delete(client)
       this.#checkAnswered(asked, to, end)
       this.#sendElsewhere(asked, end.code, end.executed)
     })
   }
 
   #onReply(asked: Asked, body: Uint8Array): void {
-    if (numberIn(body) !== asked.id) this.ledger.violated('reply', `call ${asked.id} has another call's reply`)
+    if (numberIn(body) !== asked.id) this.violations.add('reply', `call ${asked.id} has another call's reply`)
     this.#close(asked, 'completed', 'yes')
   }
 
@@ -237,12 +238,12 @@ export class FormRun {
   #sendElsewhere(asked: Asked, code: string, executed: 'no' | 'yes' | 'unknown'): void {
     if (executed === 'unknown') asked.isDoubtful = true
     const mayRunAgain = executed === 'no' ? !asked.isDoubtful || asked.isIdempotent : asked.isIdempotent
-    const isRepeated = this.#options.semantics === 'at-least-once' && executed !== 'yes' && mayRunAgain
+    const isRepeated = this.#terms.semantics === 'at-least-once' && executed !== 'yes' && mayRunAgain
     if (!isRepeated || asked.attempts >= sendsMax) {
       return this.#close(asked, code, executed === 'no' && asked.isDoubtful ? 'unknown' : executed)
     }
-    this.#world.after(moveMs, () => {
-      if (this.#world.isRunning(asked.client)) this.#finders.get(asked.client)?.find((at) => this.#send(asked.id, at))
+    this.world.after(moveMs, () => {
+      if (this.world.isRunning(asked.client)) this.#find(asked.client, (at) => this.#send(asked.id, at))
     })
   }
 
@@ -254,15 +255,15 @@ export class FormRun {
 
   /** Checks that no call to a live server times out long after the last fault, if the form lets callers enquire. */
   #checkAnswered(asked: Asked, to: Address, end: End): void {
-    const { isChecked, form, semantics } = this.#options
+    const { isChecked, form, semantics } = this.#terms
     if (!isChecked || form.reliability === 'none' || semantics === 'maybe') return
     if (end.kind !== 'failed' || end.code !== 'timed-out' || end.executed !== 'unknown') return
-    if (this.#world.nowMs < this.#healedMs + answeredWithinMs || !this.#world.isRunning(to)) return
-    this.ledger.violated('answered', `call ${asked.id} times out although ${to} lives and nothing is lost any more`)
+    if (this.world.nowMs < this.#healedMs + answeredWithinMs || !this.world.isRunning(to)) return
+    this.violations.add('answered', `call ${asked.id} times out although ${to} lives and nothing is lost any more`)
   }
 
   #callNameServer(from: Address, body: Uint8Array, timeoutMs: number, ended: (end: End) => void): void {
-    this.#call(from, this.#latest(this.#options.names[0] ?? ''), namesPort, body, timeoutMs, ended)
+    this.#call(from, this.latest(this.names[0] ?? ''), namesPort, body, timeoutMs, ended)
   }
 
   #call(
@@ -274,26 +275,40 @@ export class FormRun {
     ended: (end: End) => void,
   ): void {
     const token = ++this.#tokens
-    const { semantics } = this.#options
+    const { semantics } = this.#terms
     this.#ends.set(token, ended)
-    this.#world.submit(from, {
+    this.world.submit(from, {
       ...{ kind: 'call', token, to, port, semantics, priority: 1, timeoutMs, window: 0, selector: nothing, body },
     })
   }
 
-  #locate(client: Address, found: Found): void {
-    const request = ++this.#tokens
-    this.#located.set(request, found)
-    this.#world.submit(client, { kind: 'locate', request, port: servicePort })
+  /**
+   * A machine number is fixed in the client's program until an operator changes it. A sparse address is a port that the
+   * client locates by broadcast. A name server is asked by a call. The result is kept until a call to it fails.
+   */
+  #find(client: Address, found: Found): void {
+    switch (this.#terms.form.addressing) {
+      case 'machine-number':
+        return found(this.latest(this.#numbered))
+      case 'sparse-address':
+        this.#located.set(++this.#tokens, found)
+        return this.world.submit(client, { kind: 'locate', request: this.#tokens, port: servicePort })
+      case 'name-server':
+        if (this.#named.get(client) !== undefined) return found(this.#named.get(client))
+        return this.#callNameServer(client, nothing, lookupTimeoutMs, (end) => {
+          this.#named.set(client, end.kind === 'completed' ? addressIn(end.body) : undefined)
+          found(this.#named.get(client))
+        })
+    }
   }
 
-  #onOutcome(member: Address, outcome: Outcome): void {
+  protected onOutcome(member: Address, outcome: Outcome): void {
     switch (outcome.kind) {
       case 'completed':
       case 'failed': {
         const ended = this.#ends.get(outcome.token)
         this.#ends.delete(outcome.token)
-        if (ended === undefined) this.ledger.violated('reply', `the unknown call ${outcome.token} has ended`)
+        if (ended === undefined) this.violations.add('reply', `the unknown call ${outcome.token} has ended`)
         return ended?.(outcome)
       }
       case 'located':
@@ -315,60 +330,52 @@ export class FormRun {
     const { body } = deliver
     if (body.length > 0) this.#registered = addressIn(body)
     const known = body.length === 0 ? this.#registered : undefined
-    this.#world.after(0.1, () => this.#reply(member, deliver, known === undefined ? nothing : addressBody(known)))
+    this.world.after(0.1, () => this.#reply(member, deliver, known === undefined ? nothing : addressBody(known)))
   }
 
   #onServiceCall(member: Address, deliver: Deliver): void {
     const id = numberIn(deliver.body)
     this.#delivered.add(keyOf(member, deliver.caller, deliver))
     this.ledger.onBegun(id, member)
-    this.#world.after(handlerMs, () => {
-      if (!this.#world.isRunning(member)) return
+    this.world.after(handlerMs, () => {
+      if (!this.world.isRunning(member)) return
       this.ledger.onEnded(id)
       this.#reply(member, deliver, numberedBody(id, replyBytes))
     })
   }
 
   #reply(member: Address, { caller, slot, sequence, port }: Deliver, body: Uint8Array): void {
-    this.#world.submit(member, { kind: 'reply', caller, slot, sequence, port, status: 'ok', body })
+    this.world.submit(member, { kind: 'reply', caller, slot, sequence, port, status: 'ok', body })
   }
 
-  #onSight(sight: Sight<Message, Timer, Call, Outcome>): void {
-    if (sight.kind === 'sent') this.sent.set(sight.message.kind, (this.sent.get(sight.message.kind) ?? 0) + 1)
-    if (sight.kind === 'input' && sight.input.kind === 'message' && sight.input.message.kind === 'REQ')
-      this.#onRequest(sight.member, sight.input.from, sight.input.message)
-    if (sight.kind === 'stepped' && this.#options.isChecked) this.#checkState(sight.member)
+  protected override onSight(sight: Sight<Message, Timer, Call, Outcome>): void {
+    if (sight.kind === 'sent') countIn(this.sent, sight.message.kind)
+    if (sight.kind !== 'input' || sight.input.kind !== 'message') return
+    const { from, message } = sight.input
+    if (message.kind === 'REQ' && this.#delivered.has(keyOf(sight.member, from, message))) this.duplicatesFiltered++
   }
 
-  #onRequest(member: Address, from: Address, request: MessageOf<'REQ'>): void {
-    if (this.#delivered.has(keyOf(member, from, request))) this.duplicatesFiltered++
-  }
-
-  #checkState(member: Address): void {
-    const state = this.#world.stateOf(member)
-    if (state === undefined || this.ledger.violations.length > 0) return
-    this.#statesChecked++
-    for (const broken of brokenCalls(state.calls)) this.ledger.violated('invariant', broken)
-    for (const broken of brokenPlaces(state.places)) this.ledger.violated('invariant', broken)
-  }
-
-  #link(one: Address, other: Address): void {
-    if (one === other || !this.#world.isRunning(one) || !this.#world.isRunning(other)) return
-    this.#world.submit(one, { kind: 'relinked', peer: other })
-    this.#world.submit(other, { kind: 'relinked', peer: one })
-  }
-
-  #running(): Address[] {
-    return [...this.#addresses.values()].filter((address) => this.#world.isRunning(address))
-  }
-
-  #latest(name: string): Address {
-    const found = this.#addresses.get(name)
-    assert(found !== undefined, `${name} has been started`)
-    return found
+  protected checkState(state: State): void {
+    if (!this.#terms.isChecked) return
+    for (const broken of brokenCalls(state.calls)) this.violations.add('invariant', broken)
+    for (const broken of brokenPlaces(state.places)) this.violations.add('invariant', broken)
   }
 }
 
 function keyOf(member: Address, from: Address, { slot, sequence }: Omit<Served, 'caller'>): string {
   return `${member} ${from} ${slot} ${sequence}`
+}
+
+function addressBody(of: Address): Uint8Array {
+  const text = memberOf(of)
+  const body = new Uint8Array(4 + text.length)
+  new DataView(body.buffer).setUint32(0, incarnationOf(of))
+  for (let index = 0; index < text.length; index++) body[4 + index] = text.charCodeAt(index)
+  return body
+}
+
+/** Returns the address, or undefined if the body has none. */
+function addressIn(body: Uint8Array): Address | undefined {
+  if (body.length <= 4) return undefined
+  return address(memberId(String.fromCharCode(...body.subarray(4))), incarnation(numberIn(body)))
 }

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
 import { swarmFaults } from '../../simulator/faults/swarm.ts'
 import { memberNames } from '../../simulator/scenario.ts'
-import { type CallForm, callForms } from './form.ts'
+import { type CallForm, callForms } from './rpc-in-form.ts'
 import { callFormFigures, callFormsScenario, type FormFigures, runForm } from './scenario.ts'
 
 const terms = { seed: 1, lossRate: 0.05 }

@@ -2,12 +2,12 @@
  * Remote calls in all their classical forms: measures the cost of each over a lossy network and, as a scenario, checks
  * that the call semantics hold in each form, whatever goes wrong.
  */
-import { randomStream } from '../../simulator/random-streams.ts'
-import { memberNames, type Plan, type Scenario } from '../../simulator/scenario.ts'
-import { type CallForm, callForms } from './form.ts'
+import { pick, randomStream } from '../../simulator/random-streams.ts'
+import type { Plan } from '../../simulator/scenario.ts'
+import { machineScenario } from '../../simulator/scenarios/machine-run.ts'
 import { callsWithLocate } from './machine.ts'
-import type { FormRunOptions } from './options.ts'
-import { FormRun } from './scenario-run.ts'
+import { type CallForm, callForms } from './rpc-in-form.ts'
+import { FormRun, type FormRunOptions } from './scenario-run.ts'
 
 export interface FormFigures {
   readonly form: CallForm
@@ -56,7 +56,7 @@ export function callFormFigures(terms: FormTerms): readonly FormFigures[] {
 
 export function runForm(form: CallForm, { seed, lossRate }: FormTerms): FormFigures {
   const run = new FormRun({
-    ...{ seed, form, semantics: 'at-most-once', names: memberNames(tableMembers) },
+    ...{ seed, form, semantics: 'at-most-once', members: tableMembers },
     ...{ durationMs: tableMsMax, moveAtMs: tableMoveMs, roundsMax: tableRounds },
     faults: [
       { kind: 'loss', atMs: 0, rate: lossRate },
@@ -69,35 +69,26 @@ export function runForm(form: CallForm, { seed, lossRate }: FormTerms): FormFigu
 }
 
 /** Derives the options of a run from its plan; the form and the semantics follow from the seed. */
-export function formRunOptions({ seed, members, durationMs, faults }: Plan): FormRunOptions {
-  const random = randomStream(seed, 'form')
-  const form = callForms[random.below(callForms.length)]
-  const semantics = everyTerm[random.below(everyTerm.length)]
-  if (form === undefined || semantics === undefined) throw new Error('there are forms and semantics')
+export function formRunOptions(plan: Plan): FormRunOptions {
+  const random = randomStream(plan.seed, 'form')
   return {
-    ...{ seed, form, semantics, names: memberNames(members), faults },
-    ...{ durationMs, moveAtMs: durationMs / 2, roundsMax: Number.POSITIVE_INFINITY },
+    ...plan,
+    form: pick(random, callForms),
+    semantics: pick(random, everyTerm),
+    ...{ moveAtMs: plan.durationMs / 2, roundsMax: Number.POSITIVE_INFINITY },
     ...{ timeoutsMs: [100, 500, 8_000], machine: callsWithLocate, isChecked: true },
   }
 }
 
-export const callFormsScenario: Scenario = {
-  name: 'call-forms',
-  about: 'calls in one of the 81 classical forms, to a service that moves: the three semantics keep their promises',
-  members: { min: 4, usual: 5, max: 8 },
-  durationMs: 3_000,
-  faultKinds: [
-    ...(['loss', 'duplicate', 'reorder', 'delay', 'bandwidth', 'break', 'partition'] as const),
-    ...(['crash', 'pause', 'slow', 'clock-offset', 'clock-drift', 'clock-jump'] as const),
-  ],
-  // Runs in a promise, so that an impossible plan rejects instead of throwing.
-  run: (plan, { onTrace }) =>
-    Promise.resolve().then(() => {
-      const run = new FormRun({ ...formRunOptions(plan), ...(onTrace === undefined ? {} : { onTrace }) })
-      run.play()
-      return run.report()
-    }),
-}
+export const callFormsScenario = machineScenario(
+  {
+    name: 'call-forms',
+    about: 'calls in one of the 81 classical forms, to a service that moves: the three semantics keep their promises',
+    members: { min: 4, usual: 5, max: 8 },
+    durationMs: 3_000,
+  },
+  (plan, tracing) => new FormRun({ ...formRunOptions(plan), ...tracing }),
+)
 
 function figuresOf(form: CallForm, run: FormRun): FormFigures {
   const calls = [...run.ledger.calls.values()]

@@ -1,14 +1,12 @@
 /** A log of records on failing disks, under faults. SEEDS=5000 runs so many seeds. */
 import { describe, it } from 'node:test'
 import type { Disk } from '../../platform/disk.ts'
-import { assertFound, assertHolds, assertRepeats } from '../../simulator/scenarios/fixtures/swarm.ts'
+import { assertFound, assertHolds } from '../../simulator/scenarios/fixtures/swarm.ts'
 import { recordLog, recordLogOn } from './scenario.ts'
 
 describe('a log of records', () => {
   it('loses nothing that it acknowledged and makes nothing up, whatever becomes of disks and machines', () =>
     assertHolds(recordLog, 15))
-
-  it('goes the same way in two runs of one seed', () => assertRepeats(recordLog))
 
   it('is found broken on a disk that only says that it has synced', () =>
     assertFound(recordLogOn(withoutSync), ['durability', 'order'], 10))

@@ -5,19 +5,21 @@
  * the store keeps them apart. Fairness is checked only if no member died and no second token was created.
  */
 import { type Address, memberOf } from '../../base/identifiers.ts'
-import type { FencingToken } from './messages.ts'
-import { checkExclusion, type Tenure } from '../../simulator/checkers/exclusion.ts'
+import { checkExclusion } from '../../simulator/checkers/exclusion.ts'
 import { checkProgress, type ProgressBounds } from '../../simulator/checkers/progress.ts'
+import { countIn } from '../../simulator/counts.ts'
+import type { ViolationList } from '../../simulator/scenarios/machine-run.ts'
+import type { FencingToken } from './messages.ts'
 import { isOlder } from './store.ts'
-import type { ViolationList } from '../../simulator/scenarios/violation-list.ts'
 
-interface Wish {
+interface Request {
   readonly request: number
   readonly member: Address
+  readonly operation: string
   readonly invokedMs: number
-  completedMs: number | undefined
+  completedMs?: number
   /** The number of entries there had been when the member handled the request. */
-  entriesBefore: number | undefined
+  entriesBefore?: number
 }
 
 interface Entry {
@@ -25,42 +27,40 @@ interface Entry {
   readonly member: Address
   readonly token: FencingToken
   readonly fromMs: number
-  untilMs: number | undefined
+  untilMs?: number
 }
 
 export class RingLedger {
   readonly entries: Entry[] = []
-  readonly #wishes = new Map<number, Wish>()
+  readonly #requests = new Map<number, Request>()
   readonly #inside = new Map<number, Entry>()
   readonly #newest = new Map<Address, FencingToken>()
   readonly #violations: ViolationList
-  readonly #nowMs: () => number
 
-  constructor(violations: ViolationList, nowMs: () => number) {
+  constructor(violations: ViolationList) {
     this.#violations = violations
-    this.#nowMs = nowMs
   }
 
   get size(): number {
-    return this.#wishes.size + this.entries.length
+    return this.#requests.size + this.entries.length
   }
 
   open(request: number, member: Address): void {
-    const unknownYet = { completedMs: undefined, entriesBefore: undefined }
-    this.#wishes.set(request, { request, member, invokedMs: this.#nowMs(), ...unknownYet })
+    const operation = `request ${request} of ${member} to enter`
+    this.#requests.set(request, { request, member, invokedMs: this.#violations.nowMs(), operation })
   }
 
   /** The member has handled the request. */
   onTaken(request: number): void {
-    const wish = this.#wishes.get(request)
-    if (wish !== undefined) wish.entriesBefore ??= this.entries.length
+    const asked = this.#requests.get(request)
+    if (asked !== undefined) asked.entriesBefore ??= this.entries.length
   }
 
   onEntered(member: Address, request: number, token: FencingToken): void {
-    const wish = this.#wishes.get(request)
-    const isAwaited = wish !== undefined && wish.completedMs === undefined && wish.member === member
+    const asked = this.#requests.get(request)
+    const isAwaited = asked !== undefined && asked.completedMs === undefined && asked.member === member
     this.#violations.expect(isAwaited, 'entered-once', `${member} enters for request ${request}, which does not wait`)
-    if (wish !== undefined) wish.completedMs = this.#nowMs()
+    if (asked !== undefined) asked.completedMs = this.#violations.nowMs()
     const newest = this.#newest.get(member)
     this.#violations.expect(
       newest === undefined || isOlder(newest, token),
@@ -68,59 +68,39 @@ export class RingLedger {
       `${member} is given fencing token ${token.join('/')} after ${newest?.join('/')}`,
     )
     this.#newest.set(member, token)
-    const entry: Entry = { request, member, token, fromMs: this.#nowMs(), untilMs: undefined }
+    const entry: Entry = { request, member, token, fromMs: this.#violations.nowMs() }
     this.entries.push(entry)
     this.#inside.set(request, entry)
   }
 
   /** The request has left, or was withdrawn or refused. */
   onOver(request: number): void {
-    const wish = this.#wishes.get(request)
-    if (wish !== undefined) wish.completedMs ??= this.#nowMs()
+    const asked = this.#requests.get(request)
+    if (asked !== undefined) asked.completedMs ??= this.#violations.nowMs()
     const entry = this.#inside.get(request)
-    if (entry !== undefined) entry.untilMs = this.#nowMs()
+    if (entry !== undefined) entry.untilMs = this.#violations.nowMs()
     this.#inside.delete(request)
   }
 
   onCrashed(member: Address): void {
-    for (const wish of this.#wishes.values()) if (wish.member === member) this.onOver(wish.request)
+    for (const asked of this.#requests.values()) if (asked.member === member) this.onOver(asked.request)
   }
 
   checkEnd(bounds: ProgressBounds, isQuiet: boolean): void {
-    const attempts = [...this.#wishes.values()].map(({ request, member, invokedMs, completedMs }) => ({
-      operation: `request ${request} of ${member} to enter`,
-      invokedMs,
-      ...(completedMs === undefined ? {} : { completedMs }),
-    }))
-    const progress = checkProgress(attempts, bounds)
-    if (!progress.holds) this.#violations.add('progress', progress.text)
-    for (const tenures of this.#tenures().values()) {
-      const exclusion = checkExclusion({ tenures })
-      if (!exclusion.holds) this.#violations.add('exclusion', exclusion.text)
+    this.#violations.check(checkProgress([...this.#requests.values()], bounds))
+    for (const entries of Map.groupBy(this.entries, ({ token }) => token[0]).values()) {
+      const tenures = entries.map((entry) => ({ ...entry, holder: entry.member, token: entry.token[1] }))
+      this.#violations.check(checkExclusion({ tenures }))
     }
-    if (isQuiet) for (const wish of this.#wishes.values()) this.#checkFairness(wish)
-  }
-
-  /** The tenures of each generation. */
-  #tenures(): ReadonlyMap<number, readonly Tenure[]> {
-    const all = new Map<number, Tenure[]>()
-    for (const { member, token, fromMs, untilMs } of this.entries) {
-      const [generation, entry] = token
-      const tenure = { holder: member, token: entry, fromMs, ...(untilMs === undefined ? {} : { untilMs }) }
-      const known = all.get(generation)
-      if (known === undefined) all.set(generation, [tenure])
-      else known.push(tenure)
-    }
-    return all
+    if (isQuiet) for (const asked of this.#requests.values()) this.#checkFairness(asked)
   }
 
   /** While a request waits, no other member may enter more often than the token reaches the request's own member. */
-  #checkFairness({ request, member, entriesBefore }: Wish): void {
+  #checkFairness({ request, member, entriesBefore }: Request): void {
     const at = this.entries.findIndex((entry) => entry.request === request)
     if (at === -1 || entriesBefore === undefined) return
     const between = new Map<string, number>()
-    for (const entry of this.entries.slice(entriesBefore, at))
-      between.set(memberOf(entry.member), (between.get(memberOf(entry.member)) ?? 0) + 1)
+    for (const entry of this.entries.slice(entriesBefore, at)) countIn(between, memberOf(entry.member))
     const own = between.get(memberOf(member)) ?? 0
     for (const [other, count] of between) {
       const isFair = other === memberOf(member) || count <= own + 1

@@ -2,10 +2,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { only } from '../../simulator/scenarios/fixtures/only.ts'
-import { assertFound, assertHolds, assertMet, assertRepeats } from '../../simulator/scenarios/fixtures/swarm.ts'
+import { assertFound, assertHolds, assertMet } from '../../simulator/scenarios/fixtures/swarm.ts'
 import * as broken from './fixtures/broken.ts'
-import { type TokenRingOptions, TokenRingRun } from './scenario-run.ts'
-import { tokenRing, tokenRingScenario } from './scenario.ts'
+import { type TokenRingOptions, TokenRingRun, tokenRingScenario } from './scenario.ts'
 
 const cases: readonly (readonly [what: string, claim: string, options: TokenRingOptions, seedsMax: number])[] = [
   ['takes a copy of the token for the token', 'one-holder', { machine: broken.takesCopies }, 50],
@@ -24,21 +23,21 @@ const cases: readonly (readonly [what: string, claim: string, options: TokenRing
 describe('the token ring', () => {
   it('keeps its promises under every fault', async () => {
     const outcomes = new Map<string, number>()
-    await assertHolds(tokenRingScenario({ outcomes }), 150)
+    await assertHolds(tokenRingScenario({ counts: outcomes }), 150)
     assertMet(outcomes, ['entered', 'left', 'overtaken', 'lost', 'refused'])
   })
 
-  it('goes the same way in two runs of one seed', () => assertRepeats(tokenRing))
-
   it('costs no more memory after an hour in which nobody enters than after a minute', () => {
     const [minute, hour] = [60_000, 3_600_000].map((quietMs) => {
-      const run = new TokenRingRun({ seed: 3, members: 4, durationMs: 1_000, faults: [] }, { wishes: 0, quietMs })
-      run.play()
-      assert.deepEqual(run.report().violations, [])
-      return run.sizes
+      const run = new TokenRingRun({ seed: 3, members: 4, durationMs: 1_000, faults: [] }, { quietMs })
+      assert.deepEqual(run.play().violations, [])
+      return {
+        agenda: run.world.agendaSize,
+        states: run.states().map(({ alive, waiting }) => alive.size + waiting.length),
+      }
     })
     assert.ok((hour?.agenda ?? 99) <= 8, `${hour?.agenda} things are still to happen`)
-    assert.equal(hour?.states, minute?.states)
+    assert.deepEqual(hour?.states, minute?.states)
   })
 })
 

@@ -7,9 +7,9 @@ import process from 'node:process'
 import { describe, it } from 'node:test'
 import { swarmFaults } from '../../simulator/faults/swarm.ts'
 import { memberNames, type Plan } from '../../simulator/scenario.ts'
-import { callMachine } from '../../simulator/scenarios/call-machine.ts'
-import { runCalls } from '../../simulator/scenarios/call-machine-run.ts'
+import { CallMachineRun, callMachineScenario } from '../../simulator/scenarios/call-machine.ts'
 
+const callMachine = callMachineScenario()
 const only = process.env['SEED']
 const seeds =
   only === undefined
@@ -28,10 +28,9 @@ describe('calls over a network that loses, repeats and reorders, between members
 
   it('never run twice, end by their deadlines, say truthfully whether they ran, and leave nothing behind', () => {
     for (const seed of seeds) {
-      const run = runCalls(planOf(seed))
-      for (const [end, count] of run.ends) ends.set(end, (ends.get(end) ?? 0) + count)
+      const { violations } = new CallMachineRun(planOf(seed), { counts: ends }).play()
       const replay = `SEED=${seed} node --test src/protocols/rpc/rpc.simulated.test.ts`
-      assert.deepEqual(run.report.violations, [], `seed ${seed} fails; run it again with: ${replay}`)
+      assert.deepEqual(violations, [], `seed ${seed} fails; run it again with: ${replay}`)
     }
   })
 

@@ -7,17 +7,14 @@
 import { type Address, port } from '../../base/identifiers.ts'
 import type { Random } from '../../base/random.ts'
 import type { Call, Served } from '../../protocols/rpc/messages.ts'
-import type { CallLedger, Made } from './call-machine-ledger.ts'
+import type { MachineWorld } from '../machines/machine-world.ts'
+import { randomStream } from '../random-streams.ts'
+import { numberedBody } from './call-links.ts'
+import type { Made } from './call-machine-ledger.ts'
 
 export const servedPort = port('0123456789abcdef0123456789abcdef')
 
-/** What the handlers need from the simulation. */
-export interface HandlerGround {
-  readonly ledger: CallLedger
-  readonly randomOf: (token: number) => Random
-  readonly submit: (member: Address, call: Call) => void
-  readonly after: (delayMs: number, run: () => void) => void
-}
+type World = Pick<MachineWorld<never, never, never, Call, never>, 'submit' | 'after'>
 
 interface Handler {
   readonly served: Served
@@ -29,18 +26,18 @@ interface Handler {
 }
 
 export class SimulatedHandlers {
-  readonly #ground: HandlerGround
+  readonly #world: World
+  readonly #seed: number
   readonly #running = new Map<string, Handler>()
 
-  constructor(ground: HandlerGround) {
-    this.#ground = ground
+  constructor(world: World, seed: number) {
+    this.#world = world
+    this.#seed = seed
   }
 
   onDeliver(member: Address, deliver: Served, made: Made): void {
-    const { ledger, randomOf } = this.#ground
-    ledger.onRun(made, member)
     const { caller, slot, sequence } = deliver
-    const random = randomOf(made.token)
+    const random = randomStream(this.#seed, `handler ${made.token}`)
     const itemsLeft = made.window === 0 ? 0 : random.below(20)
     const handler = {
       served: { caller, slot, sequence },
@@ -73,9 +70,9 @@ export class SimulatedHandlers {
     while (handler.credit > 0 && handler.itemsLeft > 0) {
       handler.credit--
       handler.itemsLeft--
-      const body = bodyOf(handler.made.token, 5 + handler.random.below(100))
+      const body = numberedBody(handler.made.token, 5 + handler.random.below(100))
       body[4] = handler.made.produced++
-      this.#ground.submit(member, { kind: 'item', ...handler.served, body })
+      this.#world.submit(member, { kind: 'item', ...handler.served, body })
     }
     if (handler.itemsLeft > 0 || handler.isEnding) return
     handler.isEnding = true
@@ -83,28 +80,16 @@ export class SimulatedHandlers {
   }
 
   #replyWithin(withinMs: number, member: Address, handler: Handler): void {
-    this.#ground.after(handler.random.next() * withinMs, () => this.#reply(member, handler))
+    this.#world.after(handler.random.next() * withinMs, () => this.#reply(member, handler))
   }
 
   #reply(member: Address, { served, made, random }: Handler): void {
     this.#running.delete(keyOf(member, served))
     const status = random.next() < 0.2 ? 'failed' : 'ok'
     made.replied = status
-    const body = bodyOf(made.token, 4 + random.below(300))
-    this.#ground.submit(member, { kind: 'reply', ...served, port: servedPort, status, body })
+    const body = numberedBody(made.token, 4 + random.below(300))
+    this.#world.submit(member, { kind: 'reply', ...served, port: servedPort, status, body })
   }
-}
-
-/** Returns a body that starts with the token of its call. */
-export function bodyOf(token: number, sizeBytes: number): Uint8Array {
-  const body = new Uint8Array(sizeBytes)
-  new DataView(body.buffer).setUint32(0, token)
-  return body
-}
-
-/** Returns the token of the call, or 0 if the body is too short; no call has the token 0. */
-export function tokenOf(body: Uint8Array): number {
-  return body.length < 4 ? 0 : new DataView(body.buffer, body.byteOffset).getUint32(0)
 }
 
 function keyOf(member: Address, { caller, slot, sequence }: Served): string {

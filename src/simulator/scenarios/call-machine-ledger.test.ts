@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { address, incarnation, memberId } from '../../base/identifiers.ts'
 import { CallLedger, type Made } from './call-machine-ledger.ts'
+import { ViolationList } from './machine-run.ts'
 
 const [from, to] = ['m1', 'm2'].map((name) => address(memberId(name), incarnation(1)))
 if (from === undefined || to === undefined) throw new Error('two names give two addresses')
@@ -65,14 +66,16 @@ const breaches: readonly (readonly [claim: string, what: string, breach: (ledger
 describe('the scenario finds a call that', () => {
   for (const [claim, what, breach] of breaches) {
     it(what, () => {
-      const ledger = new CallLedger(() => 7)
+      const violations = new ViolationList(() => 7)
+      const ledger = new CallLedger(violations)
       breach(ledger, ledger.open({ token: 1, from, to, window: 2 }))
-      assert.deepEqual([...new Set(ledger.violations.map((violation) => violation.claim))], [claim])
+      assert.deepEqual([...new Set(violations.all.map((violation) => violation.claim))], [claim])
     })
   }
 
   it('goes well, and says nothing', () => {
-    const ledger = new CallLedger(() => 7)
+    const violations = new ViolationList(() => 7)
+    const ledger = new CallLedger(violations)
     const made = ledger.open({ token: 1, from, to, window: 2 })
     ledger.onRun(made, to)
     for (let count = 0; count < 2; count++) {
@@ -81,7 +84,6 @@ describe('the scenario finds a call that', () => {
     }
     made.replied = 'ok'
     ledger.onEnd(made, ok, 1)
-    assert.deepEqual(ledger.violations, [])
-    assert.deepEqual([...ledger.ends], [['completed ok', 1]])
+    assert.deepEqual(violations.all, [])
   })
 })

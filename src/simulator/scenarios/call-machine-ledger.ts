@@ -4,7 +4,7 @@
  */
 import type { Address } from '../../base/identifiers.ts'
 import type { Outcome } from '../../protocols/rpc/messages.ts'
-import type { Violation } from '../scenario.ts'
+import type { ViolationList } from './machine-run.ts'
 
 /** One call, from the view of the program that makes it. */
 export interface Made {
@@ -23,50 +23,25 @@ export interface Made {
   end: Extract<Outcome, { kind: 'completed' | 'failed' }> | undefined
 }
 
-export type Claim =
-  | 'at-most-once'
-  | 'truthful'
-  | 'deadline'
-  | 'reply'
-  | 'stream'
-  | 'progress'
-  | 'nothing-left'
-  | 'invariant'
-  | 'frugal'
-
-/** The number of violations kept; more of one run add no information. */
-const violationsMax = 100
-
 export class CallLedger {
-  readonly violations: Violation[] = []
-  /** Counts how calls ended, so that tests can check that runs were not idle. */
-  readonly ends = new Map<string, number>()
-  readonly #made = new Map<number, Made>()
-  readonly #nowMs: () => number
+  readonly #violations: ViolationList
+  readonly calls = new Map<number, Made>()
 
-  constructor(nowMs: () => number) {
-    this.#nowMs = nowMs
-  }
-
-  get calls(): Iterable<Made> {
-    return this.#made.values()
-  }
-
-  get size(): number {
-    return this.#made.size
+  constructor(violations: ViolationList) {
+    this.#violations = violations
   }
 
   open(call: Pick<Made, 'token' | 'from' | 'to' | 'window'>): Made {
     const nothingYet = { items: 0, consumed: 0, runs: 0, replied: undefined, produced: 0, end: undefined }
     const made: Made = { ...call, deadline: Number.POSITIVE_INFINITY, ...nothingYet }
-    this.#made.set(made.token, made)
+    this.calls.set(made.token, made)
     return made
   }
 
   /** Finds a call. An unknown one is a violation. */
   find(token: number): Made | undefined {
-    const made = this.#made.get(token)
-    if (made === undefined) this.violated('reply', `call ${token} was never made`)
+    const made = this.calls.get(token)
+    if (made === undefined) this.#violations.add('reply', `call ${token} was never made`)
     return made
   }
 
@@ -83,14 +58,12 @@ export class CallLedger {
     this.expect(made.end === undefined, 'reply', token, 'ends twice')
     made.end = end
     if (end.kind === 'failed') {
-      this.count(`${end.code} ${end.executed}`)
       if (end.executed === 'no')
         this.expect(made.runs === 0, 'truthful', token, `was reported as not run (${end.code}), but ran`)
       if (end.executed === 'yes')
         this.expect(made.runs === 1, 'truthful', token, 'was reported as run, but did not run')
       return
     }
-    this.count(`completed ${end.status}`)
     const isSame = made.replied === end.status
     this.expect(isSame, 'reply', token, `completed ${end.status} where the handler said ${made.replied}`)
     this.expect(tokenOfReply === token, 'reply', token, "has another call's reply")
@@ -105,16 +78,7 @@ export class CallLedger {
     this.expect(made.items - made.consumed <= made.window, 'stream', token, 'has more items than its window')
   }
 
-  count(end: string): void {
-    this.ends.set(end, (this.ends.get(end) ?? 0) + 1)
-  }
-
-  expect(holds: boolean, claim: Claim, token: number, text: string): void {
-    if (!holds) this.violated(claim, `call ${token} ${text}`)
-  }
-
-  violated(claim: Claim, text: string): void {
-    if (this.violations.length >= violationsMax) return
-    this.violations.push({ claim, text: `${this.#nowMs().toFixed(1)} ms: ${text}` })
+  expect(holds: boolean, claim: string, token: number, text: string): void {
+    if (!holds) this.#violations.add(claim, `call ${token} ${text}`)
   }
 }

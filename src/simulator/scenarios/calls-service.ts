@@ -1,15 +1,13 @@
 /**
- * The service of the scenario `calls`: its contract, its handlers, and a ledger in which the handlers record each
- * execution.
- *
- * The ledger belongs to no member, so it counts what really happened over all lives. Variants with a planted fault show
- * that the checkers find it.
+ * The service of the scenario `calls`: its contract, and handlers that record each execution and each corrupted body.
  */
-import { defineService, type Handlers } from '../../kernel/service.ts'
-import { bytes, objectOf, text, wholeNumber } from '../../kernel/schemas.ts'
+import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { bytes, objectOf, text, wholeNumber } from '../../kernel/schemas.ts'
+import { defineService, type Handlers } from '../../kernel/service.ts'
 import type { System } from '../../services/system.ts'
-import { contentOf, isContentOf } from './calls-content.ts'
+import { textHash } from '../digest.ts'
+import { ExecutionLedger } from './execution-ledger.ts'
 
 const nameCharactersMax = 100
 const bodyBytesMax = 1_048_576
@@ -36,20 +34,6 @@ export const Tally = defineService('tally', {
 /** Faults planted in the service; `right` has none. */
 export type TallyVariant = 'right' | 'runs-twice' | 'wrong-answer' | 'skips-item' | 'never-answers' | 'mixes-bodies'
 
-export class Ledger {
-  readonly #executions = new Map<string, number>()
-  /** Calls whose bodies arrived corrupted. */
-  readonly spoilt: string[] = []
-
-  note(call: string): void {
-    this.#executions.set(call, this.executionsOf(call) + 1)
-  }
-
-  executionsOf(call: string): number {
-    return this.#executions.get(call) ?? 0
-  }
-}
-
 /** The owner for the content of an answer's body. */
 export function answerTo(call: string): string {
   return `the answer to ${call}`
@@ -57,12 +41,13 @@ export function answerTo(call: string): string {
 
 export function tallyHandlers(
   system: System,
-  ledger: Ledger,
+  ledger: ExecutionLedger,
+  corrupted: string[],
   variant: TallyVariant,
 ): Handlers<(typeof Tally)['operations']> {
   const run = async ({ call, delayMs, body }: { call: string; delayMs: number; body: Uint8Array }) => {
     ledger.note(call)
-    if (!isContentOf(call, body)) ledger.spoilt.push(call)
+    if (!isContentOf(call, body)) corrupted.push(call)
     if (delayMs > 0) await system.sleep(delayMs)
     return { call, body: contentOf(variant === 'mixes-bodies' ? call : answerTo(call), body.length) }
   }
@@ -88,4 +73,34 @@ export function tallyHandlers(
       }
     },
   }
+}
+
+/**
+ * An odd number with well-distributed bits, so that neighbouring words differ in all bytes (Knuth's multiplicative
+ * hashing).
+ */
+const step = 0x9e3779b1
+
+/**
+ * Creates message bodies whose every word depends on their owner, so that lost, duplicated or mixed-up bytes are
+ * detected even if the length is right.
+ */
+export function contentOf(owner: string, sizeBytes: number): Uint8Array {
+  const words = new Uint32Array(Math.ceil(sizeBytes / 4))
+  let word = textHash(owner)
+  for (let index = 0; index < words.length; index++) {
+    words[index] = word
+    word = (word + step) | 0
+  }
+  return new Uint8Array(words.buffer, 0, sizeBytes)
+}
+
+export function isContentOf(owner: string, body: Uint8Array): boolean {
+  const words = new Uint32Array(Math.ceil(body.length / 4))
+  new Uint8Array(words.buffer).set(body)
+  const expected = new Uint32Array(contentOf(owner, words.length * 4).buffer)
+  const whole = Math.floor(body.length / 4)
+  for (let index = 0; index < whole; index++) if (words[index] !== expected[index]) return false
+  const rest = body.subarray(whole * 4)
+  return equalBytes(rest, new Uint8Array(expected.buffer, whole * 4, rest.length))
 }

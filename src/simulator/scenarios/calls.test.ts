@@ -1,7 +1,7 @@
 /** Whole members that call each other under faults. SEEDS=5000 runs so many seeds. */
 import { describe, it } from 'node:test'
-import { calls, callsScenario } from './calls.ts'
-import { assertFound, assertHolds, assertMet, assertRepeats } from './fixtures/swarm.ts'
+import { callsScenario } from './calls.ts'
+import { assertFound, assertHolds, assertMet } from './fixtures/swarm.ts'
 
 describe('calls between members that crash, pause and lose each other', () => {
   it('run as often as they promise, say truthfully whether they ran, and reach everyone in the end', async () => {
@@ -19,8 +19,6 @@ describe('calls between members that crash, pause and lose each other', () => {
       ],
     ])
   })
-
-  it('go the same way in two runs of one seed', () => assertRepeats(calls))
 
   it('are found broken where a handler runs twice', () =>
     assertFound(callsScenario('runs-twice'), ['at-most-once', 'maybe'], 3))

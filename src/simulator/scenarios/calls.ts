@@ -11,27 +11,25 @@
  * - Every call ends, and no member rejects what another sends.
  * - After the last fault, every member can reach every name again, with large calls too.
  */
-import type { Capability } from '../../kernel/capabilities/capability.ts'
-import { type CallOptions, type Semantics } from '../../kernel/service.ts'
-import { CardumenError, type Executed, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
 import { signalSource } from '../../base/signal.ts'
+import type { Capability } from '../../kernel/capabilities/capability.ts'
+import type { CallOptions, Semantics } from '../../kernel/service.ts'
 import type { System } from '../../services/system.ts'
-import { type CallRecord, checkExecutions, type ExecutionPromise } from '../checkers/executions.ts'
+import type { ExecutionPromise } from '../checkers/executions.ts'
 import { type Attempt, checkProgress } from '../checkers/progress.ts'
-import type { World } from '../members/world.ts'
+import type { Counts } from '../counts.ts'
 import type { Scenario } from '../scenario.ts'
-import { contentOf, isContentOf } from './calls-content.ts'
-import { answerTo, Ledger, Tally, tallyHandlers, type TallyVariant } from './calls-service.ts'
-import { type Client, expectSuccess, persistently, pick, runClients } from './clients.ts'
-import { scenarioWithMemory } from './scenario-with-memory.ts'
+import { answerTo, contentOf, isContentOf, Tally, tallyHandlers, type TallyVariant } from './calls-service.ts'
+import { type End, endOf, ExecutionLedger } from './execution-ledger.ts'
+import { type Client, persistently, SystemRun, systemScenario } from './system-run.ts'
 
 type Operation = 'append' | 'look' | 'fail' | 'count'
 
 const timeoutMsMax = 6_000
 /** How much longer than its time limit a call may take without faults. */
 const slackMs = 2_000
-const reachedWithinMs = 30_000
 const sharedName = 'tally'
 /** The probability that a client makes several large calls at once. */
 const burstChance = 0.06
@@ -52,44 +50,20 @@ const finalBursts = 2
 /** How long until an unused link is closed. */
 const idleMs = 90_000
 
-/** Counts how calls ended over many runs. A scenario in which some result never occurs does not test it. */
-export type CallEnds = Map<string, number>
-
-export function callsScenario(variant: TallyVariant = 'right', ends: CallEnds = new Map()): Scenario {
-  return scenarioWithMemory(
+export function callsScenario(variant: TallyVariant = 'right', counts?: Counts): Scenario {
+  return systemScenario(
     {
       name: 'calls',
       about: 'calls by name and capability run as often as promised, report truthfully whether they ran, and end',
       members: 3,
       durationMs: 10_000,
     },
-    () => {
-      const ledger = new Ledger()
-      const capabilities = new Map<string, Capability>()
-      return {
-        program: async (system) => {
-          const handlers = tallyHandlers(system, ledger, variant)
-          const narrow = { name: ownName(system.name), concurrency: 2, mailbox: 4 }
-          await persistently(system, () => system.serve(Tally, handlers, { name: sharedName }))
-          const own = await persistently(system, () => system.serve(Tally, handlers, narrow))
-          if (own !== undefined) capabilities.set(system.name, own.capability)
-        },
-        director: (world) => new CallsRun(world, ledger, capabilities, ends).run(),
-      }
-    },
+    () => new CallsRun(variant, counts),
   )
 }
 
-export const calls = callsScenario()
-
 function ownName(member: string): string {
   return `${sharedName}-${member}`
-}
-
-interface Told {
-  readonly call: string
-  readonly how: string
-  readonly executed: Executed
 }
 
 interface Order {
@@ -107,25 +81,24 @@ interface Plan extends Order {
   readonly items: number
 }
 
-class CallsRun {
-  readonly #world: World
-  readonly #ledger: Ledger
-  readonly #capabilities: ReadonlyMap<string, Capability>
-  readonly #ends: CallEnds
-  readonly #told = new Map<ExecutionPromise, Told[]>()
+class CallsRun extends SystemRun<TallyVariant> {
+  readonly #ledger = new ExecutionLedger()
+  readonly #corrupted: string[] = []
+  readonly #capabilities = new Map<string, Capability>()
   readonly #attempts: Attempt[] = []
   #calls = 0
 
-  constructor(world: World, ledger: Ledger, capabilities: ReadonlyMap<string, Capability>, ends: CallEnds) {
-    this.#world = world
-    this.#ledger = ledger
-    this.#capabilities = capabilities
-    this.#ends = ends
+  protected override async program(system: System): Promise<void> {
+    const handlers = tallyHandlers(system, this.#ledger, this.#corrupted, this.variant)
+    const narrow = { name: ownName(system.name), concurrency: 2, mailbox: 4 }
+    await persistently(system, () => system.serve(Tally, handlers, { name: sharedName }))
+    const own = await persistently(system, () => system.serve(Tally, handlers, narrow))
+    if (own !== undefined) this.#capabilities.set(system.name, own.capability)
   }
 
-  async run(): Promise<void> {
-    const world = this.#world
-    const working = runClients(world, { perMember: 3, gapMsMax: 400 }, (client) => this.#act(client))
+  protected async direct(): Promise<void> {
+    const { world } = this
+    const working = this.runClients({ perMember: 3, gapMsMax: 400 }, (client) => this.#act(client))
     await world.calm()
     const faultsEndedMs = world.nowMs
     await working
@@ -135,18 +108,11 @@ class CallsRun {
     this.#checkRefusals()
     // Cancelled calls may still run and count too.
     await world.sleep(timeoutMsMax)
-    for (const [promise, told] of this.#told) {
-      const records = told.map(
-        ({ call, how, executed }): CallRecord => ({
-          ...{ call: `${call}, told ${how},`, executed, executions: this.#ledger.executionsOf(call) },
-        }),
-      )
-      world.check(checkExecutions(promise, records))
-    }
+    this.#ledger.check(world)
     world.expect(
-      this.#ledger.spoilt.length === 0,
+      this.#corrupted.length === 0,
       'own-content',
-      `these calls arrived corrupted: ${this.#ledger.spoilt.join(', ')}`,
+      `these calls arrived corrupted: ${this.#corrupted.join(', ')}`,
     )
     const withinMs = timeoutMsMax + slackMs
     world.check(checkProgress(this.#attempts, { faultsEndedMs, withinMs, endedMs: world.nowMs }))
@@ -154,49 +120,49 @@ class CallsRun {
   }
 
   #act(client: Client): Promise<void> {
-    return this.#world.random.next() < burstChance ? this.#burst(client) : this.#callOnce(client, this.#draw())
+    return this.world.random.next() < burstChance ? this.#burst(client) : this.#callOnce(client, this.#draw())
   }
 
   /** Makes several large calls to one member at once; the link may break during them. */
   async #burst(client: Client): Promise<void> {
-    const { names, random } = this.#world
-    const to = names[random.below(names.length)] ?? ''
+    const { names, random } = this.world
+    const to = this.pick(names)
     const plans = Array.from({ length: 2 + random.below(burstCallsMax - 1) }, (): Plan => {
-      const operation = pick(this.#world, ['append', 'look'] as const)
+      const operation = this.pick(['append', 'look'])
       const sizeBytes = drawLargeBytes(random)
       const drawn = { ...this.#draw(), operation, target: ownName(to), sizeBytes }
       return { ...drawn, delayMs: Math.min(drawn.delayMs, 5) }
     })
-    if (this.#world.faults.length > 0 && random.next() < 0.6) this.#breakSoon(client.member, to)
+    if (this.world.faults.length > 0 && random.next() < 0.6) this.#breakSoon(client.member, to)
     await Promise.all(plans.map((plan) => this.#callOnce(client, plan)))
   }
 
   #breakSoon(one: string, other: string): void {
-    const { random } = this.#world
+    const { random } = this.world
     const atMs = random.next() * breakMsMax
     const window = { atMs, untilMs: atMs + random.next() * breakMsMax }
-    this.#world.inject({ kind: 'break', from: one, to: other, rate: 0.5, ...window })
+    this.world.inject({ kind: 'break', from: one, to: other, rate: 0.5, ...window })
   }
 
   async #callOnce(client: Client, plan: Plan): Promise<void> {
     const promise = promiseOf(plan)
-    const invokedMs = this.#world.nowMs
-    const end = await this.#world.on(client.member, (system) => this.#call(system, plan)).catch(executedOf)
-    this.#count(`${plan.operation} ${promise} ${end.how}`)
-    this.#told.set(promise, [...(this.#told.get(promise) ?? []), { call: plan.call, ...end }])
+    const invokedMs = this.world.nowMs
+    const end = await this.world.on(client.member, (system) => this.#call(system, plan)).catch(endOf)
+    this.count(`${plan.operation} ${promise} ${end.how}`)
+    this.#ledger.onTold(plan.call, promise, end)
     const operation = `${plan.call} (${plan.operation}, ${end.how})`
-    this.#attempts.push({ operation, invokedMs, completedMs: this.#world.nowMs })
+    this.#attempts.push({ operation, invokedMs, completedMs: this.world.nowMs })
   }
 
   #draw(): Plan {
-    const { random } = this.#world
-    const operation = pick(this.#world, ['append', 'append', 'append', 'look', 'look', 'fail', 'count'] as const)
-    const semantics = pick(this.#world, [undefined, undefined, 'at-most-once', 'at-least-once', 'maybe'] as const)
+    const { random } = this.world
+    const operation = this.pick(['append', 'append', 'append', 'look', 'look', 'fail', 'count'])
+    const semantics = this.pick([undefined, undefined, 'at-most-once', 'at-least-once', 'maybe'])
     const isLarge = random.next() < 0.03
     return {
       ...{ call: `call ${++this.#calls}`, operation, target: this.#drawTarget(), semantics },
       options: {
-        ...{ timeoutMs: 20 + random.next() ** 3 * timeoutMsMax, priority: pick(this.#world, [0, 1, 2, 3] as const) },
+        ...{ timeoutMs: 20 + random.next() ** 3 * timeoutMsMax, priority: this.pick([0, 1, 2, 3]) },
         ...(semantics !== undefined && { semantics }),
       },
       givenUpAfterMs: random.next() < 0.15 ? random.next() ** 3 * 1_000 : undefined,
@@ -207,9 +173,8 @@ class CallsRun {
   }
 
   #drawTarget(): string | Capability {
-    const { names, random } = this.#world
-    const member = names[random.below(names.length)] ?? ''
-    const target = pick(this.#world, ['shared', 'own', 'capability'] as const)
+    const member = this.pick(this.world.names)
+    const target = this.pick(['shared', 'own', 'capability'])
     if (target === 'shared') return sharedName
     return (target === 'capability' && this.#capabilities.get(member)) || ownName(member)
   }
@@ -234,8 +199,8 @@ class CallsRun {
     const answer = await tally[operation]({ call, delayMs, body: contentOf(call, sizeBytes) }, options)
     const { length } = answer.body
     const isRight = answer.call === call && length === sizeBytes && operation !== 'fail'
-    this.#world.expect(isRight, 'own-answer', `${call} was answered with ${length} bytes for ${answer.call}`)
-    this.#world.expect(
+    this.world.expect(isRight, 'own-answer', `${call} was answered with ${length} bytes for ${answer.call}`)
+    this.world.expect(
       isContentOf(answerTo(call), answer.body),
       'own-content',
       `the answer to ${call} arrived corrupted`,
@@ -246,24 +211,24 @@ class CallsRun {
   /** Reads a stream; one in four is abandoned before its end. */
   async #read(system: System, plan: Plan, options: CallOptions): Promise<End> {
     const { call, target, items, delayMs } = plan
-    const leaveAt = this.#world.random.next() < 0.25 ? this.#world.random.below(items + 1) : items
+    const leaveAt = this.world.random.next() < 0.25 ? this.world.random.below(items + 1) : items
     let read = 0
     const stream = system.open(Tally, target).count({ call, items, delayMs: Math.min(delayMs, 50) }, options)
     for await (const item of stream) {
       const isRight = item.call === call && item.number === read
-      this.#world.expect(isRight, 'stream-order', `item ${read} of ${call} is ${JSON.stringify(item)}`)
+      this.world.expect(isRight, 'stream-order', `item ${read} of ${call} is ${JSON.stringify(item)}`)
       read++
       if (read > leaveAt) return { how: 'left', executed: 'yes' }
     }
-    this.#world.expect(read === items, 'stream-order', `${call} ended after ${read} of ${items} items`)
+    this.world.expect(read === items, 'stream-order', `${call} ended after ${read} of ${items} items`)
     return { how: 'ok', executed: 'yes' }
   }
 
   async #reachEveryone(): Promise<void> {
-    const world = this.#world
+    const { world } = this
     const targets = [sharedName, ...world.names.map(ownName)]
     const reach = (from: string, target: string): Promise<unknown> =>
-      expectSuccess(world, `a call from ${from} to ${target}`, reachedWithinMs, () => {
+      this.expectSuccess(`a call from ${from} to ${target}`, () => {
         const call = `call ${++this.#calls}`
         const input = { call, delayMs: 0, body: new Uint8Array(0) }
         return world.on(from, (system) => system.open(Tally, target).append(input, { timeoutMs: 5_000 }))
@@ -273,13 +238,13 @@ class CallsRun {
 
   /** Makes large calls over one link, one after another. */
   async #sendLarge(): Promise<void> {
-    const [from = '', to = from] = this.#world.names
+    const [from = '', to = from] = this.world.names
     for (let left = finalCalls; left > 0; left--) await this.#sendOneLarge(from, to)
   }
 
   /** Makes several large calls at once, during which the link breaks. */
   async #breakUnderLarge(): Promise<void> {
-    const { names, faults } = this.#world
+    const { names, faults } = this.world
     if (faults.length === 0) return
     const burst = async (from: string, to: string): Promise<void> => {
       for (let left = finalBursts; left > 0; left--) {
@@ -291,7 +256,7 @@ class CallsRun {
   }
 
   async #sendOneLarge(from: string, to: string): Promise<void> {
-    const { random } = this.#world
+    const { random } = this.world
     const call = `call ${++this.#calls}`
     const order = {
       call,
@@ -300,49 +265,35 @@ class CallsRun {
       sizeBytes: drawLargeBytes(random),
       delayMs: 0,
     } as const
-    await expectSuccess(this.#world, `the large ${call} from ${from} to ${to}`, reachedWithinMs, () =>
-      this.#world.on(from, (system) => this.#ask(system, order, { timeoutMs: reachedWithinMs })),
+    await this.expectSuccess(`the large ${call} from ${from} to ${to}`, () =>
+      this.world.on(from, (system) => this.#ask(system, order, { timeoutMs: this.withinMs })),
     )
   }
 
   /** Checks that unused links are closed, which shows that neither side is still waiting for the rest of a message. */
   async #checkIdle(): Promise<void> {
-    await this.#world.sleep(idleMs)
-    for (const name of this.#world.names)
-      for (const { peer, connections } of this.#world.system(name).member.status().links.peers)
-        this.#world.expect(connections === 0, 'links-idle', `${name} still has a link to ${peer}, which is unused`)
+    await this.world.sleep(idleMs)
+    for (const name of this.world.names)
+      for (const { peer, connections } of this.world.system(name).member.status().links.peers)
+        this.world.expect(connections === 0, 'links-idle', `${name} still has a link to ${peer}, which is unused`)
   }
 
   /** Checks that no member rejected a frame. All members run the same code, so none may send what another rejects. */
   #checkRefusals(): void {
-    for (const name of this.#world.names) {
-      const { framesRefused } = this.#world.system(name).member.status().links
-      this.#world.expect(
+    for (const name of this.world.names) {
+      const { framesRefused } = this.world.system(name).member.status().links
+      this.world.expect(
         framesRefused === 0,
         'no-refusals',
         `${name} has rejected ${framesRefused} frames from other members`,
       )
     }
   }
-
-  #count(end: string): void {
-    this.#ends.set(end, (this.#ends.get(end) ?? 0) + 1)
-  }
 }
 
 function drawLargeBytes(random: Random): number {
   const restBytes = cellRestBytesMin + random.below(cellRestBytesMax - cellRestBytesMin)
   return cellBytes * (1 + random.below(burstCellsMax)) + restBytes
-}
-
-interface End {
-  readonly how: string
-  readonly executed: Executed
-}
-
-function executedOf(error: unknown): End {
-  if (!isCardumenError(error)) throw error
-  return { how: `${error.code} ${error.executed}`, executed: error.executed }
 }
 
 /** The semantics from the call's options or, by default, from its contract. */

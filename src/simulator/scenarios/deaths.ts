@@ -6,13 +6,13 @@
  * shows whether a death is noticed on its own. Each other member has a call without a deadline in progress at the
  * member that dies.
  */
-import { defineService } from '../../kernel/service.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
+import { defineService } from '../../kernel/service.ts'
 import type { System } from '../../services/system.ts'
 import { memberScenario } from '../members/member-scenario.ts'
 import type { World } from '../members/world.ts'
 import type { Scenario } from '../scenario.ts'
-import { persistently } from './clients.ts'
+import { persistently } from './system-run.ts'
 
 const Pond = defineService('pond', { stay: {} })
 
@@ -43,7 +43,7 @@ export function deathsScenario(variant: DeathsVariant = 'right'): Scenario {
       await world.sleep(noticedWithinMs)
       await world.calm()
       const [first = '', ...others] = world.names
-      const ends = others.map((name) => endOf(world, name, first))
+      const ends = others.map((name) => callUntilDeath(world, name, first))
       await world.sleep(underWayMs)
       if (variant === 'right') world.crash(first, world.random.next() < 0.5 ? 'process' : 'machine')
       await world.sleep(noticedWithinMs)
@@ -51,8 +51,6 @@ export function deathsScenario(variant: DeathsVariant = 'right'): Scenario {
     },
   )
 }
-
-export const deaths = deathsScenario()
 
 function pondOf(member: string): string {
   return `pond-${member}`
@@ -63,7 +61,7 @@ interface End {
 }
 
 /** Makes a call that can end only when its server dies; repeats it until the server can be found. */
-function endOf(world: World, name: string, first: string): End {
+function callUntilDeath(world: World, name: string, first: string): End {
   const end: End = { how: undefined }
   const call = async (system: System): Promise<void> => {
     for (;;) {

@@ -7,7 +7,7 @@
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { System } from '../../services/system.ts'
 import type { World } from '../members/world.ts'
-import { persistently } from './clients.ts'
+import { persistently } from './system-run.ts'
 
 /** Offers the directory, for a member's program. Resolves when a member is serving it. */
 export async function offerDirectory(system: System): Promise<void> {
@@ -35,4 +35,9 @@ async function moveTo(world: World, target: string): Promise<boolean> {
   await world.on(source, ({ directories }) => directories.withdraw())
   await world.on(target, ({ directories }) => directories.ensure())
   return true
+}
+
+/** A name may already exist if the answer to an earlier attempt was lost. */
+export function unlessExists(error: unknown): void {
+  if (!isCardumenError(error, 'name-exists')) throw error
 }

@@ -1,7 +1,7 @@
 /** The directory under every fault, with its server on the move. SEEDS=5000 runs so many seeds. */
 import { describe, it } from 'node:test'
-import { assertHolds, assertMet, assertRepeats } from './fixtures/swarm.ts'
-import { directory, directoryScenario } from './directory.ts'
+import { directoryScenario } from './directory.ts'
+import { assertHolds, assertMet } from './fixtures/swarm.ts'
 
 describe('names in directories that change under those who look', () => {
   it('are linearizable, and moves, installs and look-ups of many are of one moment', async () => {
@@ -12,6 +12,4 @@ describe('names in directories that change under those who look', () => {
     const installs = ['swap', 'both', 'replace'].map((kind) => `install ${kind}`)
     assertMet(counts, ['lookup', 'setlookup', 'moved', ...kinds, ...clashes, ...installs])
   })
-
-  it('go the same way in two runs of one seed', () => assertRepeats(directory))
 })

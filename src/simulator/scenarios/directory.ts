@@ -6,24 +6,22 @@
  * Every write is unique: it has a capability with its own expiry, or its own mask. A look-up therefore shows whose
  * write it saw. A change that was rejected because a name exists or is missing counts as an observation of that.
  */
-import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Directory } from '../../services/directory/client.ts'
-import type { Completion, HistoryRecorder } from '../checkers/history-recorder.ts'
-import { checkLinearizable } from '../checkers/linearizable.ts'
 import { pairEvents } from '../checkers/history.ts'
-import { memberScenario } from '../members/member-scenario.ts'
-import type { World } from '../members/world.ts'
+import { checkLinearizable } from '../checkers/linearizable.ts'
+import type { Counts } from '../counts.ts'
 import type { Scenario } from '../scenario.ts'
-import { expectSuccess, pick, runClients } from './clients.ts'
 import { absent, besides, type Change, directoryModel, done, exists, shownOf } from './directory-model.ts'
-import { keepMoving, offerDirectory } from './directory-places.ts'
+import { keepMoving, offerDirectory, unlessExists } from './directory-places.ts'
+import { SystemRun, systemScenario, tolerate } from './system-run.ts'
 
 const links = { p: 'A', q: 'B' } as const
 /** Names in the root between which the links move. */
 const linkNames = ['p', 'q', 'r'] as const
 const leafNames = ['x', 'y'] as const
-const leafPaths = linkNames.flatMap((link) => leafNames.map((leaf) => `${link}/${leaf}`)) as [string, ...string[]]
+const leafPaths = linkNames.flatMap((link) => leafNames.map((leaf) => `${link}/${leaf}`))
 const allPaths = [...linkNames, ...leafPaths]
 /**
  * The name of a link in each directory that leads back to it. It makes long paths possible, so that more changes happen
@@ -31,7 +29,6 @@ const allPaths = [...linkNames, ...leafPaths]
  */
 const circle = 'self'
 const model = directoryModel(links, circle)
-const withinMs = 60_000
 const moveGapMsMax = 1_500
 const burstMs = 150
 const burstSpreadMs = 3
@@ -43,11 +40,8 @@ const rushDelay = { kind: 'exponential', minMs: 0, meanMs: 8, maxMs: 100 } as co
 const expiryBaseMs = 2 ** 42
 const configurationsMax = 3_000_000
 
-/** Counts what happened over many runs. */
-export type DirectoryCounts = Map<string, number>
-
-export function directoryScenario(counts: DirectoryCounts = new Map()): Scenario {
-  return memberScenario(
+export function directoryScenario(counts?: Counts): Scenario {
+  return systemScenario(
     {
       name: 'directory',
       about: 'names are looked up and changed, in several directories at once, and all of it is linearizable',
@@ -55,16 +49,12 @@ export function directoryScenario(counts: DirectoryCounts = new Map()): Scenario
       durationMs: 6_000,
       program: offerDirectory,
     },
-    (world) => new DirectoryRun(world, counts).run(),
+    () => new DirectoryRun('right', counts),
   )
 }
 
-export const directory = directoryScenario()
-
-class DirectoryRun {
-  readonly #world: World
-  readonly #counts: DirectoryCounts
-  readonly #history: HistoryRecorder
+class DirectoryRun extends SystemRun {
+  protected override readonly withinMs = 60_000
   /** What a client last saw at each path, so that conditional changes have a chance to succeed. */
   readonly #lastSeen = new Map<string, { readonly shown: string; readonly version: number }>()
   /** The capabilities of the directories themselves. */
@@ -72,42 +62,31 @@ class DirectoryRun {
   #root: Capability | undefined
   #drawn = 0
 
-  constructor(world: World, counts: DirectoryCounts) {
-    this.#world = world
-    this.#counts = counts
-    this.#history = world.history()
-  }
-
-  async run(): Promise<void> {
-    const world = this.#world
+  protected async direct(): Promise<void> {
+    const { world } = this
     await this.#begin()
-    const moving = keepMoving(world, moveGapMsMax, () => this.#count('moved'))
-    const working = runClients(world, { perMember: 2, gapMsMax: 250 }, ({ name, member }) =>
-      this.#operate(name, member).catch(refuseStrange),
+    const moving = keepMoving(world, moveGapMsMax, () => this.count('moved'))
+    const working = this.runClients({ perMember: 2, gapMsMax: 250 }, ({ name, member }) =>
+      this.#operate(name, member).catch(tolerate),
     )
     await world.calm()
     await Promise.all([working, moving])
     await this.#rush()
     for (const name of world.names)
-      await expectSuccess(world, `a look-up of everything from ${name}`, withinMs, () =>
+      await this.expectSuccess(`a look-up of everything from ${name}`, () =>
         this.#lookUp(`${name}, last`, name, allPaths),
       )
-    world.check(checkLinearizable(pairEvents(this.#history.events, model), model, { configurationsMax }))
+    world.check(checkLinearizable(pairEvents(this.history.events, model), model, { configurationsMax }))
   }
 
   /** Creates the directories. They may already exist if an earlier answer was lost. */
   async #begin(): Promise<void> {
-    const [first = ''] = this.#world.names
     for (const [name, label] of Object.entries(links))
-      await expectSuccess(this.#world, `making the directory ${name}`, withinMs, async () => {
-        await this.#world.on(first, async ({ directory: root }) => {
-          await root.create(name).catch((error: unknown) => {
-            if (!isCardumenError(error, 'name-exists')) throw error
-          })
+      await this.expectSuccess(`making the directory ${name}`, async () => {
+        await this.world.on('m1', async ({ directory: root }) => {
+          await root.create(name).catch(unlessExists)
           const { capability } = await root.lookup(name)
-          await root.enter(`${name}/${circle}`, capability).catch((error: unknown) => {
-            if (!isCardumenError(error, 'name-exists')) throw error
-          })
+          await root.enter(`${name}/${circle}`, capability).catch(unlessExists)
           this.#directories.set(label, capability)
           this.#root = root.capability
         })
@@ -119,13 +98,13 @@ class DirectoryRun {
    * servers die.
    */
   async #rush(): Promise<void> {
-    const world = this.#world
+    const { world } = this
     const untilMs = world.nowMs + rushMs
     const lift = world.inject({ kind: 'engine-slow', delay: rushDelay, atMs: 0 })
     const act = async (member: string, client: string): Promise<void> => {
       while (world.nowMs < untilMs) {
         await world.sleep(world.random.next() * rushGapMsMax)
-        await this.#act(client, member).catch(refuseStrange)
+        await this.#act(client, member).catch(tolerate)
       }
     }
     const acting = world.names.flatMap((member) => [1, 2, 3].map((each) => act(member, `${member}, rush ${each}`)))
@@ -134,7 +113,7 @@ class DirectoryRun {
   }
 
   async #crashServers(untilMs: number): Promise<void> {
-    const world = this.#world
+    const { world } = this
     while (world.nowMs < untilMs) {
       await world.sleep(world.random.next() * crashGapMsMax)
       const server = world.names.find((name) => world.isUp(name) && world.system(name).directories.isServing)
@@ -146,13 +125,13 @@ class DirectoryRun {
 
   /** Clients act in bursts, so that many changes overlap. */
   async #operate(client: string, member: string): Promise<void> {
-    const { nowMs, random } = this.#world
-    await this.#world.sleep(burstMs - (nowMs % burstMs) + random.next() * burstSpreadMs)
-    if (this.#world.isUp(member)) await this.#act(client, member)
+    const { nowMs, random } = this.world
+    await this.world.sleep(burstMs - (nowMs % burstMs) + random.next() * burstSpreadMs)
+    if (this.world.isUp(member)) await this.#act(client, member)
   }
 
   async #act(client: string, member: string): Promise<void> {
-    if (member === this.#world.names.at(-1)) return this.#look(client, member)
+    if (member === this.world.names.at(-1)) return this.#look(client, member)
     const kinds = [
       'lookup',
       'lookup',
@@ -165,15 +144,15 @@ class DirectoryRun {
       'link',
       'install',
     ] as const
-    const kind = pick(this.#world, kinds)
-    const path = pick(this.#world, leafPaths)
+    const kind = this.pick(kinds)
+    const path = this.pick(leafPaths)
     switch (kind) {
       case 'lookup':
         return this.#look(client, member)
       case 'link':
-        return this.#move(client, member, pick(this.#world, linkNames), pick(this.#world, linkNames))
+        return this.#move(client, member, this.pick(linkNames), this.pick(linkNames))
       case 'move':
-        return this.#move(client, member, path, pick(this.#world, leafPaths))
+        return this.#move(client, member, path, this.pick(leafPaths))
       case 'install':
         return this.#install(client, member)
       default:
@@ -183,11 +162,11 @@ class DirectoryRun {
 
   /** Looks names up. The last member does nothing else, so its cache is never corrected by changes of its own. */
   #look(client: string, member: string): Promise<void> {
-    const isMany = this.#world.random.below(2) === 0
-    const path = pick(this.#world, leafPaths).replace('/', `/${`${circle}/`.repeat(this.#world.random.below(6))}`)
-    const leaf = pick(this.#world, leafNames)
+    const isMany = this.world.random.below(2) === 0
+    const path = this.pick(leafPaths).replace('/', `/${`${circle}/`.repeat(this.world.random.below(6))}`)
+    const leaf = this.pick(leafNames)
     const pairs = [`p/${leaf}`, `q/${leaf}`]
-    const many = pick<readonly string[]>(this.#world, [allPaths, linkNames, linkNames, pairs])
+    const many = this.pick([allPaths, linkNames, linkNames, pairs])
     return this.#lookUp(client, member, isMany ? many : [path])
   }
 
@@ -198,8 +177,8 @@ class DirectoryRun {
       return found.map((each, at) => this.#shown(paths[at] ?? '', each))
     }
     const asked = { f: 'lookup', value: paths }
-    await this.#history.record(client, asked, () => this.#world.on(member, run), meaningOf)
-    this.#count(paths.length === 1 ? 'lookup' : 'setlookup')
+    await this.history.record(client, asked, () => this.world.on(member, run))
+    this.count(paths.length === 1 ? 'lookup' : 'setlookup')
   }
 
   async #change(client: string, member: string, kind: 'enter' | 'replace' | 'remove' | 'chmod', path: string) {
@@ -208,7 +187,7 @@ class DirectoryRun {
     const capability = this.#capability(number)
     const seen = this.#lastSeen.get(path)
     const { version: expected = 0, shown = '' } = seen ?? {}
-    const isUnconditional = seen === undefined || this.#world.random.below(2) === 0
+    const isUnconditional = seen === undefined || this.world.random.below(2) === 0
     const mask = (0xffff | (number << 16)) >>> 0
     const changes = {
       enter: [['enter', path, id], (root: Directory) => root.enter(path, capability)],
@@ -230,31 +209,31 @@ class DirectoryRun {
   async #record(client: string, member: string, change: Change, run: (root: Directory) => Promise<number>) {
     const attempt = async (): Promise<string> => {
       try {
-        await this.#world.on(member, (system) => run(system.directory))
-        this.#count(`${change[0]} done`)
+        await this.world.on(member, (system) => run(system.directory))
+        this.count(`${change[0]} done`)
         return done
       } catch (error) {
         const saw = isCardumenError(error) && error.executed === 'no' ? whatWasSeen(error) : undefined
-        if (isCardumenError(error)) this.#count(`${change[0]} ${error.code}`)
+        if (isCardumenError(error)) this.count(`${change[0]} ${error.code}`)
         if (saw === undefined) throw error
         return saw
       }
     }
-    await this.#history.record(client, { f: 'change', value: [change] }, attempt, meaningOf)
+    await this.history.record(client, { f: 'change', value: [change] }, attempt)
   }
 
   /** Makes several changes at once: swaps the two links, or enters or replaces a leaf in both directories. */
   async #install(client: string, member: string): Promise<void> {
-    const planned = pick(this.#world, ['swap', 'both', 'replace'] as const)
+    const planned = this.pick(['swap', 'both', 'replace'])
     const parts = planned === 'swap' ? this.#swap() : this.#bothLeaves(planned === 'replace')
     if (parts.length < 2) return
     const run = async (): Promise<string> => {
-      await this.#world.on(member, (system) => system.directory.install(parts.map(([, change]) => change)))
+      await this.world.on(member, (system) => system.directory.install(parts.map(([, change]) => change)))
       return done
     }
     const value = parts.map(([change]) => change)
-    await this.#history.record(client, { f: 'install', value }, run, meaningOf)
-    this.#count(`install ${planned}`)
+    await this.history.record(client, { f: 'install', value }, run)
+    this.count(`install ${planned}`)
   }
 
   #swap(): readonly Part[] {
@@ -273,7 +252,7 @@ class DirectoryRun {
   }
 
   #bothLeaves(isReplacing: boolean): readonly Part[] {
-    const leaf = pick(this.#world, leafNames)
+    const leaf = this.pick(leafNames)
     const number = ++this.#drawn
     return ['p', 'q'].flatMap((link, place): readonly Part[] => {
       const path = `${link}/${leaf}`
@@ -314,10 +293,6 @@ class DirectoryRun {
     for (const [label, each] of this.#directories) if (each.equals(capability)) return label
     return 'another'
   }
-
-  #count(what: string): void {
-    this.#counts.set(what, (this.#counts.get(what) ?? 0) + 1)
-  }
 }
 
 /** @param place - the row's position among those of one install. */
@@ -343,13 +318,4 @@ async function lookUpOne(root: Directory, path: string): Promise<Found | undefin
 function whatWasSeen({ code }: CardumenError): string | undefined {
   if (code === 'name-unknown') return absent
   return code === 'name-exists' ? exists : undefined
-}
-
-/** A version conflict only shows that something had changed, so it counts as failed. */
-function meaningOf(error: unknown): Completion {
-  return isCardumenError(error) && error.executed === 'no' ? 'fail' : 'info'
-}
-
-function refuseStrange(error: unknown): void {
-  if (!isCardumenError(error)) throw error
 }

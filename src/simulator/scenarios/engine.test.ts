@@ -1,7 +1,7 @@
 /** Programs that use the engine themselves, under faults. SEEDS=5000 runs so many seeds. */
 import { describe, it } from 'node:test'
-import { engine, engineScenario } from './engine.ts'
-import { assertFound, assertHolds, assertMet, assertRepeats } from './fixtures/swarm.ts'
+import { engineScenario } from './engine.ts'
+import { assertFound, assertHolds, assertMet } from './fixtures/swarm.ts'
 
 describe('an engine that crashes, is slow and is out of reach', () => {
   it('is linearizable, keeps what it acknowledged, and tells watchers every change once', async () => {
@@ -9,8 +9,6 @@ describe('an engine that crashes, is slow and is out of reach', () => {
     await assertHolds(engineScenario('right', counts), 15)
     assertMet(counts, ['get', 'put', 'cas', 'delete', 'list', 'pair', 'once', 'lease'])
   })
-
-  it('goes the same way in two runs of one seed', () => assertRepeats(engine))
 
   it('is found broken where it answers what was read before', () =>
     assertFound(engineScenario('stale-get'), ['linearizable'], 5))

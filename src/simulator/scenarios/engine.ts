@@ -6,22 +6,21 @@
  * every crash of the engine. Watchers that resume must see all changes once and in order. A key under a lease must
  * disappear with it. This tests the virtual engine, and shows what programs can expect of any engine.
  */
-import type { Engine, Lease } from '../../platform/engine.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { revision } from '../../base/identifiers.ts'
 import { fromUtf8Lenient, toUtf8 } from '../../base/text.ts'
+import type { Engine, Lease } from '../../platform/engine.ts'
 import type { System } from '../../services/system.ts'
 import { checkDurability, type WriteRecord } from '../checkers/durability.ts'
 import { pairEvents } from '../checkers/history.ts'
-import type { HistoryRecorder } from '../checkers/history-recorder.ts'
 import { checkLinearizable } from '../checkers/linearizable.ts'
 import { kv } from '../checkers/models/kv.ts'
 import { checkOrderedDelivery } from '../checkers/ordered-delivery.ts'
-import type { World } from '../members/world.ts'
+import type { Counts } from '../counts.ts'
+import type { Life } from '../members/world.ts'
 import type { Scenario } from '../scenario.ts'
-import { expectSuccess, pick, runClients } from './clients.ts'
 import { engineOf, type EngineVariant } from './engine-faulty.ts'
-import { type Seen, watchAll } from './engine-watcher.ts'
-import { scenarioWithMemory } from './scenario-with-memory.ts'
+import { SystemRun, systemScenario, tolerate } from './system-run.ts'
 
 const keys = ['a', 'b', 'c'] as const
 const pair = ['pair/left', 'pair/right'] as const
@@ -29,33 +28,17 @@ const ttlMs = 1_000
 /** Time after the last fault for leases to end and for watches to catch up. */
 const settledWithinMs = 30_000
 
-/** Counts completed operations by kind over many runs. */
-export type EngineCounts = Map<string, number>
-
-export function engineScenario(variant: EngineVariant = 'right', counts: EngineCounts = new Map()): Scenario {
-  return scenarioWithMemory(
+export function engineScenario(variant: EngineVariant = 'right', counts?: Counts): Scenario {
+  return systemScenario(
     {
       name: 'engine',
       about: 'the engine is linearizable, loses nothing that it acknowledged, and tells watchers every change once',
       members: 3,
       durationMs: 10_000,
     },
-    () => {
-      const watchers = new Map<string, Seen>()
-      return {
-        program: (system, { name, number }) => {
-          const seen = { watcher: `${name}, life ${number}`, changes: [], revision: 0 }
-          watchers.set(seen.watcher, seen)
-          const engine = engineOf(system.member.engine, variant)
-          void watchAll(system, { engine, prefix: 'kv/', seen, textOf: fromUtf8Lenient })
-        },
-        director: (world) => new EngineRun(world, watchers, variant, counts).run(),
-      }
-    },
+    () => new EngineRun(variant, counts),
   )
 }
-
-export const engine = engineScenario()
 
 interface LeaseUse {
   readonly key: string
@@ -63,12 +46,10 @@ interface LeaseUse {
   isRevoked: boolean
 }
 
-class EngineRun {
-  readonly #world: World
-  readonly #watchers: ReadonlyMap<string, Seen>
-  readonly #variant: EngineVariant
-  readonly #counts: EngineCounts
-  readonly #history: HistoryRecorder
+class EngineRun extends SystemRun<EngineVariant> {
+  readonly #watchers: Seen[] = []
+  /** The watcher of each member's current life. */
+  readonly #present = new Map<string, Seen>()
   readonly #lastSeen = new Map<string, string | undefined>()
   readonly #writes: WriteRecord[] = []
   readonly #leases: LeaseUse[] = []
@@ -76,68 +57,51 @@ class EngineRun {
   readonly #engines = new Map<System, Engine>()
   #values = 0
 
-  constructor(world: World, watchers: ReadonlyMap<string, Seen>, variant: EngineVariant, counts: EngineCounts) {
-    this.#world = world
-    this.#watchers = watchers
-    this.#variant = variant
-    this.#counts = counts
-    this.#history = world.history()
+  protected override program(system: System, { name, number }: Life): void {
+    const seen = { member: `${name}, life ${number}`, delivered: [], revision: 0 }
+    this.#watchers.push(seen)
+    this.#present.set(name, seen)
+    void watchAll(system, engineOf(system.member.engine, this.variant), seen)
   }
 
-  async run(): Promise<void> {
-    const world = this.#world
-    const working = runClients(world, { perMember: 3, gapMsMax: 300 }, ({ name, member }) =>
-      this.#operate(name, member).catch(refuseStrange),
+  protected async direct(): Promise<void> {
+    const { world } = this
+    const working = this.runClients({ perMember: 3, gapMsMax: 300 }, ({ name, member }) =>
+      this.#operate(name, member).catch(tolerate),
     )
     await world.calm()
     await working
     for (const member of world.names)
       for (const key of keys)
-        await expectSuccess(world, `a get of ${key} on ${member}`, settledWithinMs, () =>
-          this.#get(`${member}, last`, member, key),
-        )
-    world.check(checkLinearizable(pairEvents(this.#history.events, kv), kv))
+        await this.expectSuccess(`a get of ${key} on ${member}`, () => this.#get(`${member}, last`, member, key))
+    world.check(checkLinearizable(pairEvents(this.history.events, kv), kv))
     await this.#checkWatchers()
     await this.#checkFinal()
   }
 
   async #operate(client: string, member: string): Promise<void> {
-    const key = pick(this.#world, keys)
-    const kind = pick(this.#world, ['get', 'get', 'put', 'cas', 'delete', 'list', 'pair', 'once', 'lease'] as const)
-    switch (kind) {
-      case 'get':
-        await this.#get(client, member, key)
-        break
-      case 'put':
-        await this.#put(client, member, key)
-        break
-      case 'cas':
-        await this.#compareAndSet(client, member, key)
-        break
-      case 'delete':
-        await this.#history.record(client, { f: 'delete', key }, () =>
-          this.#on(member, async (engine) => void (await engine.delete(`kv/${key}`))),
-        )
-        this.#lastSeen.set(key, undefined)
-        break
-      case 'list':
-        await this.#listPair(member)
-        break
-      case 'pair':
-        await this.#putPair(member)
-        break
-      case 'once':
-        await this.#putOnce(member)
-        break
-      case 'lease':
-        await this.#holdLease(member)
-        break
+    const key = this.pick(keys)
+    const kind = this.pick(['get', 'get', 'put', 'cas', 'delete', 'list', 'pair', 'once', 'lease'])
+    const operations = {
+      get: () => this.#get(client, member, key),
+      put: () => this.#put(client, member, key),
+      cas: () => this.#compareAndSet(client, member, key),
+      list: () => this.#listPair(member),
+      pair: () => this.#putPair(member),
+      once: () => this.#putOnce(member),
+      lease: () => this.#holdLease(member),
     }
-    this.#counts.set(kind, (this.#counts.get(kind) ?? 0) + 1)
+    if (kind === 'delete') {
+      await this.history.record(client, { f: 'delete', key }, () =>
+        this.#on(member, async (engine) => void (await engine.delete(`kv/${key}`))),
+      )
+      this.#lastSeen.set(key, undefined)
+    } else await operations[kind]()
+    this.count(kind)
   }
 
   async #get(client: string, member: string, key: string): Promise<void> {
-    const found = await this.#history.record(client, { f: 'get', key }, () =>
+    const found = await this.history.record(client, { f: 'get', key }, () =>
       this.#on(member, async (engine) => {
         const entry = await engine.get(`kv/${key}`)
         return entry === undefined ? null : fromUtf8Lenient(entry.value)
@@ -148,7 +112,7 @@ class EngineRun {
 
   async #put(client: string, member: string, key: string): Promise<void> {
     const value = this.#nextValue()
-    await this.#history.record(client, { f: 'put', key, value }, () =>
+    await this.history.record(client, { f: 'put', key, value }, () =>
       this.#on(member, async (engine) => void (await engine.put(`kv/${key}`, toUtf8(value)))),
     )
     this.#lastSeen.set(key, value)
@@ -167,7 +131,7 @@ class EngineRun {
       const { succeeded } = await engine.transact({ conditions: [condition], then })
       if (!succeeded) throw new CardumenError('option-invalid', 'It did not match.')
     }
-    await this.#history.record(client, { f: 'cas', key, value: [expected ?? null, next] }, () => this.#on(member, run))
+    await this.history.record(client, { f: 'cas', key, value: [expected ?? null, next] }, () => this.#on(member, run))
     this.#lastSeen.set(key, next)
   }
 
@@ -183,17 +147,17 @@ class EngineRun {
     const { entries } = await this.#on(member, (engine) => engine.list('pair/'))
     const values = new Set(entries.map((entry) => `${entry.revision} ${fromUtf8Lenient(entry.value)}`))
     const isWhole = entries.length === 0 || (entries.length === pair.length && values.size === 1)
-    this.#world.expect(isWhole, 'atomic', `a listing of what is written together shows ${[...values].join(', ')}`)
+    this.world.expect(isWhole, 'atomic', `a listing of what is written together shows ${[...values].join(', ')}`)
   }
 
   /** Writes a unique key, whose presence at the end shows whether a write was lost. */
   async #putOnce(member: string): Promise<void> {
     const value = this.#nextValue()
     const key = `once/${value}`
-    const startedMs = this.#world.nowMs
+    const startedMs = this.world.nowMs
     try {
       await this.#on(member, (engine) => engine.put(key, toUtf8(value)))
-      this.#writes.push({ key, value, startedMs, acknowledgedMs: this.#world.nowMs })
+      this.#writes.push({ key, value, startedMs, acknowledgedMs: this.world.nowMs })
     } catch (error) {
       if (isCardumenError(error) && error.executed === 'unknown') this.#writes.push({ key, value, startedMs })
       throw error
@@ -203,7 +167,7 @@ class EngineRun {
   /** Uses a lease within one life, since the next life cannot use it. */
   async #holdLease(member: string): Promise<void> {
     const key = `held/${this.#nextValue()}`
-    const heldMs = this.#world.random.next() < 0.5 ? undefined : this.#world.random.next() * ttlMs
+    const heldMs = this.world.random.next() < 0.5 ? undefined : this.world.random.next() * ttlMs
     await this.#on(member, async (engine, system) => {
       const lease = await engine.grantLease({ ttlMs })
       const use: LeaseUse = { key, lease, isRevoked: false }
@@ -217,38 +181,21 @@ class EngineRun {
   }
 
   async #checkWatchers(): Promise<void> {
-    const world = this.#world
-    const [anyone = ''] = world.names
-    const listing = await expectSuccess(world, `a listing on ${anyone}`, settledWithinMs, () =>
-      this.#on(anyone, (engine) => engine.list('kv/')),
-    )
+    const { world } = this
+    const listing = await this.expectSuccess(`a listing on m1`, () => this.#on('m1', (engine) => engine.list('kv/')))
     const last = Math.max(0, ...(listing?.entries ?? []).map((entry) => entry.revision))
-    const isCaughtUp = (): boolean => this.#presentWatchers().every((seen) => seen.revision >= last)
+    const isCaughtUp = (): boolean => [...this.#present.values()].every((seen) => seen.revision >= last)
     await world.until(isCaughtUp, { withinMs: settledWithinMs, what: `all watchers to see revision ${last}` })
-    const logs = [...this.#watchers.values()].map((seen) => ({ member: seen.watcher, delivered: seen.changes }))
-    world.check(checkOrderedDelivery(logs))
-    const present = this.#presentWatchers()
-    world.check(
-      checkOrderedDelivery(
-        present.map((seen) => ({ member: seen.watcher, delivered: seen.changes })),
-        { isComplete: true },
-      ),
-    )
-  }
-
-  #presentWatchers(): readonly Seen[] {
-    const last = new Map<string, Seen>()
-    for (const [watcher, seen] of this.#watchers) last.set(watcher.split(',')[0] ?? '', seen)
-    return [...last.values()]
+    world.check(checkOrderedDelivery(this.#watchers))
+    world.check(checkOrderedDelivery([...this.#present.values()], { isComplete: true }))
   }
 
   async #checkFinal(): Promise<void> {
-    const world = this.#world
+    const { world } = this
     // All leases that are no longer renewed have ended by then.
     await world.sleep(settledWithinMs)
-    const [anyone = ''] = world.names
-    const all = await expectSuccess(world, `the last listing on ${anyone}`, settledWithinMs, () =>
-      this.#on(anyone, async (engine) => [
+    const all = await this.expectSuccess(`the last listing on m1`, () =>
+      this.#on('m1', async (engine) => [
         ...(await engine.list('once/')).entries,
         ...(await engine.list('held/')).entries,
       ]),
@@ -264,8 +211,8 @@ class EngineRun {
   }
 
   #on<Result>(member: string, run: (engine: Engine, system: System) => Promise<Result>): Promise<Result> {
-    return this.#world.on(member, (system) => {
-      const known = this.#engines.get(system) ?? engineOf(system.member.engine, this.#variant)
+    return this.world.on(member, (system) => {
+      const known = this.#engines.get(system) ?? engineOf(system.member.engine, this.variant)
       this.#engines.set(system, known)
       return run(known, system)
     })
@@ -276,6 +223,35 @@ class EngineRun {
   }
 }
 
-function refuseStrange(error: unknown): void {
-  if (!isCardumenError(error)) throw error
+interface Seen {
+  readonly member: string
+  /** The changes as `revision key value`, in the order in which they arrived. */
+  readonly delivered: string[]
+  revision: number
+}
+
+/**
+ * A watcher of the engine as a program would write it: it starts at the first revision and, after every failure,
+ * continues after the last revision it saw. What it saw is stored outside its member.
+ */
+async function watchAll(system: System, engine: Engine, seen: Seen): Promise<void> {
+  let isOver = false
+  void system.ended.then(() => {
+    isOver = true
+  })
+  while (!isOver) {
+    try {
+      for await (const batch of engine.watch('kv/', { from: revision(seen.revision + 1) })) {
+        seen.revision = batch.revision
+        for (const change of batch.changes) {
+          const value = change.kind === 'put' ? fromUtf8Lenient(change.value) : 'deleted'
+          seen.delivered.push(`${batch.revision} ${change.key} ${value}`)
+        }
+      }
+    } catch (error) {
+      if (!isCardumenError(error)) throw error
+      if (error.code === 'closed') return
+      await system.sleep(100)
+    }
+  }
 }

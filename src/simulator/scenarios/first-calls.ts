@@ -4,8 +4,8 @@
  * If a message were lost while the link was being made, the call machine would repair it after a second. Each first
  * call has less time than that, so all of them succeed only if new links lose nothing.
  */
-import { defineService } from '../../kernel/service.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
+import { defineService } from '../../kernel/service.ts'
 import { memberScenario } from '../members/member-scenario.ts'
 import type { Scenario } from '../scenario.ts'
 
@@ -42,8 +42,6 @@ export function firstCallsScenario(handlerMs = 0): Scenario {
     },
   )
 }
-
-export const firstCalls = firstCallsScenario()
 
 function messageOf(error: unknown): string {
   if (!isCardumenError(error)) throw error

@@ -6,14 +6,15 @@
  * the rights, the generation or the end of the chain of hashes, or removes the restriction. It calls a port that really
  * is served, so that only the check of the capability can stop the call.
  */
+import { concatBytes } from '../../base/bytes.ts'
+import type { Random } from '../../base/random.ts'
 import { Capability, headerBytes, objectStart } from '../../kernel/capabilities/capability.ts'
 import { defineService } from '../../kernel/service.ts'
-import { concatBytes } from '../../base/bytes.ts'
-import { isCardumenError } from '../../base/cardumen-error.ts'
-import type { Random } from '../../base/random.ts'
+import { memberScenario } from '../members/member-scenario.ts'
 import type { World } from '../members/world.ts'
+import { pick } from '../random-streams.ts'
 import type { Scenario } from '../scenario.ts'
-import { scenarioWithMemory } from './scenario-with-memory.ts'
+import { endOf } from './execution-ledger.ts'
 
 const Safe = defineService('safe', { open: { right: 'read' } })
 
@@ -26,27 +27,23 @@ const tailBytes = 32
 export type ForgeriesVariant = 'right' | 'given'
 
 export function forgeriesScenario(variant: ForgeriesVariant = 'right'): Scenario {
-  return scenarioWithMemory(
+  return memberScenario(
     {
       name: 'forgeries',
       about: 'a forged capability opens nothing',
       ...{ members: 2, membersMin: 2, durationMs: 1_000 },
     },
-    () => {
-      const opened: number[] = []
-      return { director: (world) => tryAll(world, opened, variant) }
-    },
+    (world) => tryAll(world, variant),
   )
 }
 
-export const forgeries = forgeriesScenario()
-
-async function tryAll(world: World, opened: number[], variant: ForgeriesVariant): Promise<void> {
+async function tryAll(world: World, variant: ForgeriesVariant): Promise<void> {
   await world.sleep(world.durationMs)
   await world.calm()
   // Leases lost through engine faults may expire only now.
   await world.sleep(leasesEndedMs)
   await world.calm()
+  const opened: number[] = []
   const open = (_: unknown, { object }: { readonly object: number }): void => void opened.push(object)
   const [owner = '', thief = ''] = world.names
   const [narrow, wide] = await world.on(owner, async (system) => {
@@ -55,9 +52,9 @@ async function tryAll(world: World, opened: number[], variant: ForgeriesVariant)
     return [Capability.toBytes(capability.restrict({ rights: 0 })), Capability.toBytes(capability)] as const
   })
   for (let attempt = 1; attempt <= attempts; attempt++) {
-    const [how = '', forgery] = ways[world.random.below(ways.length)] ?? []
-    const bytes = variant === 'given' ? wide : forgery?.(narrow, world.random)
-    const end = await tryOne(world, thief, bytes && Capability.fromBytes(bytes))
+    const [how, forgery] = pick(world.random, ways)
+    const bytes = variant === 'given' ? wide : forgery(narrow, world.random)
+    const end = await tryOne(world, thief, Capability.fromBytes(bytes))
     world.expect(end === 'capability-refused no', 'capability', `a capability with ${how} ended as ${end}`)
   }
   if (variant === 'right') {
@@ -95,7 +92,6 @@ async function tryOne(world: World, thief: string, capability: Capability | unde
     await world.on(thief, (system) => system.open(Safe, capability).open(undefined, { timeoutMs }))
     return 'ok'
   } catch (error) {
-    if (isCardumenError(error)) return `${error.code} ${error.executed}`
-    throw error
+    return endOf(error).how
   }
 }

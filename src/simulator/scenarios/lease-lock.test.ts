@@ -1,7 +1,7 @@
 /** A lock under a lease with a fenced store, under faults. SEEDS=5000 runs so many seeds. */
 import { describe, it } from 'node:test'
-import { assertFound, assertHolds, assertMet, assertRepeats } from './fixtures/swarm.ts'
-import { leaseLock, leaseLockScenario } from './lease-lock.ts'
+import { assertFound, assertHolds, assertMet } from './fixtures/swarm.ts'
+import { leaseLockScenario } from './lease-lock.ts'
 
 describe('a lock under a lease with a store that fences it', () => {
   it('lets no stale holder write, whatever it believes', async () => {
@@ -9,8 +9,6 @@ describe('a lock under a lease with a store that fences it', () => {
     await assertHolds(leaseLockScenario('right', counts), 30)
     assertMet(counts, ['acquired', 'accepted', 'refused'])
   })
-
-  it('goes the same way in two runs of one seed', () => assertRepeats(leaseLock))
 
   it('is found broken where the store accepts every token', () =>
     assertFound(leaseLockScenario('unfenced'), ['exclusion'], 40))

@@ -10,35 +10,27 @@ import { isCardumenError } from '../../base/cardumen-error.ts'
 import { fromUtf8Lenient } from '../../base/text.ts'
 import type { System } from '../../services/system.ts'
 import { checkExclusion, type Tenure } from '../checkers/exclusion.ts'
-import { violated, held } from '../checkers/verdict.ts'
-import type { CertainVerdict } from '../checkers/verdict.ts'
-import type { World } from '../members/world.ts'
+import { type CertainVerdict, held, violated } from '../checkers/verdict.ts'
+import type { Counts } from '../counts.ts'
 import type { Scenario } from '../scenario.ts'
-import { expectSuccess, runClients } from './clients.ts'
-import { acquire, giveBack, logPrefix, type LockVariant, writeFenced } from './lease-lock-parts.ts'
-import { scenarioWithMemory } from './scenario-with-memory.ts'
+import { acquire, giveBack, type LockVariant, logPrefix, writeFenced } from './lease-lock-parts.ts'
+import { SystemRun, systemScenario, tolerate } from './system-run.ts'
 
 const ttlMs = 600
 const writesMax = 4
 const betweenWritesMsMax = 400
-const acquiredWithinMs = 30_000
 
-/** Counts acquisitions, writes and writes rejected as stale, over many runs. */
-export type LockCounts = Map<string, number>
-
-export function leaseLockScenario(variant: LockVariant = 'right', counts: LockCounts = new Map()): Scenario {
-  return scenarioWithMemory(
+export function leaseLockScenario(variant: LockVariant = 'right', counts?: Counts): Scenario {
+  return systemScenario(
     {
       name: 'lease-lock',
       about: 'a lock under a lease: the store accepts no stale token, whatever its holders believe',
       members: 4,
       durationMs: 10_000,
     },
-    () => ({ director: (world) => new LockRun(world, variant, counts).run() }),
+    () => new LockRun(variant, counts),
   )
 }
-
-export const leaseLock = leaseLockScenario()
 
 interface Acquisition {
   readonly holder: string
@@ -49,29 +41,20 @@ interface Acquisition {
 
 type Outcome = 'accepted' | 'refused' | 'unknown'
 
-class LockRun {
-  readonly #world: World
-  readonly #variant: LockVariant
-  readonly #counts: LockCounts
+class LockRun extends SystemRun<LockVariant> {
   readonly #acquisitions: Acquisition[] = []
   readonly #outcomes = new Map<string, Outcome>()
   #attempts = 0
 
-  constructor(world: World, variant: LockVariant, counts: LockCounts) {
-    this.#world = world
-    this.#variant = variant
-    this.#counts = counts
-  }
-
-  async run(): Promise<void> {
-    const world = this.#world
-    const working = runClients(world, { perMember: 1, gapMsMax: 200 }, ({ member }) =>
-      world.on(member, async (system) => void (await this.#useOnce(system))).catch(refuseStrange),
+  protected async direct(): Promise<void> {
+    const { world } = this
+    const working = this.runClients({ perMember: 1, gapMsMax: 200 }, ({ member }) =>
+      world.on(member, async (system) => void (await this.#useOnce(system))).catch(tolerate),
     )
     await world.calm()
     await working
     for (const member of world.names)
-      await expectSuccess(world, `the lock on ${member}`, acquiredWithinMs, () =>
+      await this.expectSuccess(`the lock on ${member}`, () =>
         world.on(member, async (system) => {
           while (!(await this.#useOnce(system))) await system.sleep(50)
         }),
@@ -85,26 +68,26 @@ class LockRun {
    * end.
    */
   async #expectMembers(): Promise<void> {
-    const world = this.#world
+    const { world } = this
     const systems = world.names.map((name) => world.system(name))
     const isAgreed = (): boolean =>
       systems.every(({ member }) =>
         systems.every((other) => member.members().some(({ address }) => address === other.member.address)),
       )
-    const agreed = world.until(isAgreed, { withinMs: acquiredWithinMs, what: 'agreement on who is a member' })
-    await agreed.catch(refuseStrange)
+    const agreed = world.until(isAgreed, { withinMs: this.withinMs, what: 'agreement on who is a member' })
+    await agreed.catch(tolerate)
     world.expect(isAgreed(), 'membership', 'a member is still running that others no longer list')
   }
 
   /** Uses the lock once; returns whether it was acquired. */
   async #useOnce(system: System): Promise<boolean> {
     const attempt = `${system.name}, attempt ${++this.#attempts}`
-    const invokedMs = this.#world.nowMs
-    const lock = await acquire(system.member, ttlMs, attempt, this.#variant)
+    const invokedMs = this.world.nowMs
+    const lock = await acquire(system.member, ttlMs, attempt, this.variant)
     if (lock === undefined) return false
     const { token, lease } = lock
-    this.#acquisitions.push({ holder: attempt, token, invokedMs, acquiredMs: this.#world.nowMs })
-    this.#count('acquired')
+    this.#acquisitions.push({ holder: attempt, token, invokedMs, acquiredMs: this.world.nowMs })
+    this.count('acquired')
     for (let count = system.random.below(writesMax + 1); count > 0; count--) {
       await this.#write(system, token, `${attempt}, write ${count}`)
       await system.sleep(system.random.next() * betweenWritesMsMax)
@@ -115,9 +98,9 @@ class LockRun {
 
   async #write(system: System, token: number, write: string): Promise<void> {
     try {
-      const isAccepted = await writeFenced(system.member, token, write, this.#variant)
+      const isAccepted = await writeFenced(system.member, token, write, this.variant)
       this.#outcomes.set(write, isAccepted ? 'accepted' : 'refused')
-      this.#count(isAccepted ? 'accepted' : 'refused')
+      this.count(isAccepted ? 'accepted' : 'refused')
     } catch (error) {
       if (!isCardumenError(error)) throw error
       if (error.executed === 'unknown') this.#outcomes.set(write, 'unknown')
@@ -126,10 +109,10 @@ class LockRun {
   }
 
   async #check(): Promise<void> {
-    const world = this.#world
-    const [anyone = ''] = world.names
-    const entries = await expectSuccess(world, 'the listing of what was written', acquiredWithinMs, () =>
-      world.on(anyone, async (system) => (await system.member.engine.list(logPrefix)).entries),
+    const { world } = this
+    const entries = await this.expectAnywhere(
+      'the listing of what was written',
+      async (system) => (await system.member.engine.list(logPrefix)).entries,
     )
     const written = [...(entries ?? [])].sort((left, right) => left.revision - right.revision)
     // The engine's revisions serve as times and as tokens.
@@ -144,10 +127,6 @@ class LockRun {
       const isRight = outcome === 'unknown' || present.has(write) === (outcome === 'accepted')
       world.expect(isRight, 'truthful', `${write} was ${outcome}, but is ${present.has(write) ? 'present' : 'missing'}`)
     }
-  }
-
-  #count(what: string): void {
-    this.#counts.set(what, (this.#counts.get(what) ?? 0) + 1)
   }
 }
 
@@ -166,8 +145,4 @@ function checkTokensGrow(acquisitions: readonly Acquisition[]): CertainVerdict {
       )
   }
   return held
-}
-
-function refuseStrange(error: unknown): void {
-  if (!isCardumenError(error)) throw error
 }

@@ -8,7 +8,7 @@
  */
 import { type Address, memberOf, type Port } from '../../base/identifiers.ts'
 import { checkProgress, type ProgressBounds } from '../checkers/progress.ts'
-import type { ViolationList } from './violation-list.ts'
+import type { ViolationList } from './machine-run.ts'
 
 interface Served {
   readonly at: Address
@@ -19,9 +19,9 @@ interface Served {
 interface Question {
   readonly request: number
   readonly member: Address
-  readonly port: Port
+  readonly operation: string
   readonly invokedMs: number
-  completedMs: number | undefined
+  completedMs?: number
 }
 
 interface Knowledge {
@@ -33,37 +33,36 @@ interface Knowledge {
 
 export class LocateLedger {
   readonly #violations: ViolationList
-  readonly #nowMs: () => number
   readonly #served = new Map<Port, Served[]>()
   readonly #questions = new Map<number, Question>()
   readonly #known = new Map<Address, Knowledge>()
 
-  constructor(violations: ViolationList, nowMs: () => number) {
+  constructor(violations: ViolationList) {
     this.#violations = violations
-    this.#nowMs = nowMs
   }
 
   get size(): number {
     return this.#questions.size
   }
 
-  open(request: number, member: Address, port: Port): void {
-    this.#questions.set(request, { request, member, port, invokedMs: this.#nowMs(), completedMs: undefined })
+  open(request: number, member: Address): void {
+    const operation = `question ${request} of ${member}`
+    this.#questions.set(request, { request, member, operation, invokedMs: this.#violations.nowMs() })
   }
 
   cancel(request: number): void {
     const question = this.#questions.get(request)
-    if (question !== undefined) question.completedMs ??= this.#nowMs()
+    if (question !== undefined) question.completedMs ??= this.#violations.nowMs()
   }
 
   onServe(at: Address, port: Port): void {
     if (this.serves(at, port)) return
-    this.#servedOf(port).push({ at, fromMs: this.#nowMs(), untilMs: undefined })
+    this.#servedOf(port).push({ at, fromMs: this.#violations.nowMs(), untilMs: undefined })
     this.#knowledgeOf(at).places.delete(port)
   }
 
   onWithdraw(at: Address, port: Port): void {
-    for (const each of this.#servedOf(port)) if (each.at === at) each.untilMs ??= this.#nowMs()
+    for (const each of this.#servedOf(port)) if (each.at === at) each.untilMs ??= this.#violations.nowMs()
   }
 
   onCrashed(gone: Address): void {
@@ -91,7 +90,7 @@ export class LocateLedger {
   }
 
   onSearchBegun(member: Address, port: Port): void {
-    this.#knowledgeOf(member).begunMs.set(port, this.#nowMs())
+    this.#knowledgeOf(member).begunMs.set(port, this.#violations.nowMs())
   }
 
   /** @param isSearched - whether the answer came from a search and not from memory. */
@@ -124,7 +123,7 @@ export class LocateLedger {
       'answered-once',
       `question ${request} is answered, but is not waiting for an answer`,
     )
-    if (question !== undefined) question.completedMs ??= this.#nowMs()
+    if (question !== undefined) question.completedMs ??= this.#violations.nowMs()
   }
 
   serves(at: Address, port: Port): boolean {
@@ -136,13 +135,7 @@ export class LocateLedger {
   }
 
   checkProgress(bounds: ProgressBounds): void {
-    const attempts = [...this.#questions.values()].map(({ request, member, invokedMs, completedMs }) => ({
-      operation: `question ${request} of ${member}`,
-      invokedMs,
-      ...(completedMs === undefined ? {} : { completedMs }),
-    }))
-    const progress = checkProgress(attempts, bounds)
-    if (!progress.holds) this.#violations.add('progress', progress.text)
+    this.#violations.check(checkProgress([...this.#questions.values()], bounds))
   }
 
   #knowledgeOf(member: Address): Knowledge {

@@ -3,9 +3,8 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import * as broken from './fixtures/locate-broken.ts'
 import { only } from './fixtures/only.ts'
-import { assertFound, assertHolds, assertMet, assertRepeats } from './fixtures/swarm.ts'
-import { type Locate, LocateRun } from './locate-run.ts'
-import { locatePorts, locateScenario } from './locate.ts'
+import { assertFound, assertHolds, assertMet } from './fixtures/swarm.ts'
+import { type Locate, LocateRun, locateScenario } from './locate.ts'
 
 const cases: readonly (readonly [what: string, claim: string, machine: Locate, seedsMax: number])[] = [
   ['claims to be where every port is', 'located', broken.claimsEveryPort, 5],
@@ -22,21 +21,21 @@ const cases: readonly (readonly [what: string, claim: string, machine: Locate, s
 describe('looking for ports', () => {
   it('keeps its promises under every fault', async () => {
     const outcomes = new Map<string, number>()
-    await assertHolds(locateScenario({ outcomes }), 400)
+    await assertHolds(locateScenario({ counts: outcomes }), 400)
     assertMet(outcomes, ['located', 'not-found', 'not-asked', 'refused'])
   })
 
-  it('goes the same way in two runs of one seed', () => assertRepeats(locatePorts))
-
   it('costs no more memory after an hour in which nobody asks than after a minute', () => {
     const [minute, hour] = [60_000, 3_600_000].map((quietMs) => {
-      const run = new LocateRun({ seed: 3, members: 4, durationMs: 1_000, faults: [] }, { questions: 50, quietMs })
-      run.play()
-      assert.deepEqual(run.report().violations, [])
-      return run.sizes
+      const run = new LocateRun({ seed: 3, members: 4, durationMs: 1_000, faults: [] }, { quietMs })
+      assert.deepEqual(run.play().violations, [])
+      return {
+        agenda: run.world.agendaSize,
+        states: run.states().map(({ cache, searches, peers }) => cache.size + searches.size + peers.size),
+      }
     })
     assert.equal(hour?.agenda, 0)
-    assert.equal(hour?.states, minute?.states)
+    assert.deepEqual(hour?.states, minute?.states)
   })
 })
 

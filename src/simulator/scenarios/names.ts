@@ -6,16 +6,15 @@
  * each member is listed once, and no older life is listed after a newer one. When all is calm, every member lists
  * exactly the existing members and servers, and a call by name reaches one of them.
  */
-import { defineService } from '../../kernel/service.ts'
-import type { Served } from '../../kernel/serving.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { type Address, incarnationOf, memberOf } from '../../base/identifiers.ts'
 import { text } from '../../kernel/schemas.ts'
+import { defineService } from '../../kernel/service.ts'
+import type { Served } from '../../kernel/serving.ts'
 import type { System } from '../../services/system.ts'
-import type { World } from '../members/world.ts'
+import type { Counts } from '../counts.ts'
 import type { Scenario } from '../scenario.ts'
-import { expectSuccess, pick, runClients } from './clients.ts'
-import { scenarioWithMemory } from './scenario-with-memory.ts'
+import { SystemRun, systemScenario, tolerate } from './system-run.ts'
 
 const names = ['fish', 'bird', 'beast'] as const
 type Name = (typeof names)[number]
@@ -31,11 +30,8 @@ const servedMax = 4
 /** Faults planted in the servers; `right` has none. */
 export type NamesVariant = 'right' | 'forgets-to-leave' | 'wrong-address'
 
-/** Counts what happened over many runs. */
-export type NamesCounts = Map<string, number>
-
-export function namesScenario(variant: NamesVariant = 'right', counts: NamesCounts = new Map()): Scenario {
-  return scenarioWithMemory(
+export function namesScenario(variant: NamesVariant = 'right', counts?: Counts): Scenario {
+  return systemScenario(
     {
       name: 'names',
       about:
@@ -43,44 +39,30 @@ export function namesScenario(variant: NamesVariant = 'right', counts: NamesCoun
       members: 4,
       durationMs: 12_000,
     },
-    () => {
-      const lives = new Map<System, Entered[]>()
-      return {
-        program: (system) => void lives.set(system, []),
-        director: (world) => new NamesRun(world, lives, variant, counts).run(),
-      }
-    },
+    () => new NamesRun(variant, counts),
   )
 }
-
-export const nameTables = namesScenario()
 
 interface Entered {
   readonly name: Name
   readonly served: Served
 }
 
-class NamesRun {
-  readonly #world: World
-  readonly #lives: ReadonlyMap<System, Entered[]>
-  readonly #variant: NamesVariant
-  readonly #counts: NamesCounts
+class NamesRun extends SystemRun<NamesVariant> {
+  readonly #lives = new Map<System, Entered[]>()
   /** All names ever entered, as `name address`. */
   readonly #everEntered = new Set<string>()
   /** For each observing life, the newest incarnation of each member it has listed. */
   readonly #newest = new Map<System, Map<string, number>>()
 
-  constructor(world: World, lives: ReadonlyMap<System, Entered[]>, variant: NamesVariant, counts: NamesCounts) {
-    this.#world = world
-    this.#lives = lives
-    this.#variant = variant
-    this.#counts = counts
+  protected override program(system: System): void {
+    this.#lives.set(system, [])
   }
 
-  async run(): Promise<void> {
-    const world = this.#world
-    const working = runClients(world, { perMember: 2, gapMsMax: 300 }, ({ member }) =>
-      world.on(member, (system) => this.#operate(system)).catch(refuseStrange),
+  protected async direct(): Promise<void> {
+    const { world } = this
+    const working = this.runClients({ perMember: 2, gapMsMax: 300 }, ({ member }) =>
+      world.on(member, (system) => this.#operate(system)).catch(tolerate),
     )
     await world.calm()
     await working
@@ -89,7 +71,7 @@ class NamesRun {
   }
 
   async #operate(system: System): Promise<void> {
-    const kind = pick(this.#world, ['enter', 'enter', 'leave', 'look', 'look', 'call'] as const)
+    const kind = this.pick(['enter', 'enter', 'leave', 'look', 'look', 'call'])
     switch (kind) {
       case 'enter':
         await this.#enter(system)
@@ -101,32 +83,32 @@ class NamesRun {
         this.#look(system)
         break
       case 'call':
-        await this.#call(system, pick(this.#world, names))
+        await this.#call(system, this.pick(names))
         break
     }
-    this.#count(kind)
+    this.count(kind)
   }
 
   async #enter(system: System): Promise<void> {
     const entered = this.#lives.get(system) ?? []
     if (entered.length >= servedMax) return
-    const name = pick(this.#world, names)
+    const name = this.pick(names)
     const { address } = system.member
     this.#everEntered.add(`${name} ${address}`)
-    const handlers = { ask: () => (this.#variant === 'wrong-address' ? `${name} nobody#1` : `${name} ${address}`) }
+    const handlers = { ask: () => (this.variant === 'wrong-address' ? `${name} nobody#1` : `${name} ${address}`) }
     const served = await system.serve(Where, handlers, { name })
     entered.push({ name, served })
   }
 
   async #leave(system: System): Promise<void> {
     const entered = this.#lives.get(system) ?? []
-    const [first] = entered.splice(this.#world.random.below(Math.max(1, entered.length)), 1)
-    if (first === undefined || this.#variant === 'forgets-to-leave') return
+    const [first] = entered.splice(this.world.random.below(Math.max(1, entered.length)), 1)
+    if (first === undefined || this.variant === 'forgets-to-leave') return
     await first.served.close()
   }
 
   #look(system: System): void {
-    const world = this.#world
+    const { world } = this
     for (const name of names) {
       for (const { address } of system.member.servers(name)) {
         const isReal = this.#everEntered.has(`${name} ${address}`)
@@ -144,18 +126,18 @@ class NamesRun {
   #expectNewest(system: System, newest: Map<string, number>, address: Address): void {
     const before = newest.get(memberOf(address)) ?? 0
     const text = `${system.name} lists ${address} after it had listed life ${before}`
-    this.#world.expect(incarnationOf(address) >= before, 'members', text)
+    this.world.expect(incarnationOf(address) >= before, 'members', text)
     newest.set(memberOf(address), Math.max(before, incarnationOf(address)))
   }
 
   async #call(system: System, name: Name): Promise<void> {
     const answer = await system.open(Where, name).ask(undefined, { timeoutMs })
     const isReal = this.#everEntered.has(answer) && answer.startsWith(`${name} `)
-    this.#world.expect(isReal, 'names', `a call of ${name} by ${system.name} was answered by ${answer}`)
+    this.world.expect(isReal, 'names', `a call of ${name} by ${system.name} was answered by ${answer}`)
   }
 
   async #expectAgreement(): Promise<void> {
-    const world = this.#world
+    const { world } = this
     const expected = this.#truth()
     const isAgreed = (): boolean => world.names.every((member) => knownTo(world.system(member)) === expected)
     try {
@@ -169,7 +151,7 @@ class NamesRun {
   }
 
   #truth(): string {
-    const world = this.#world
+    const { world } = this
     const systems = world.names.map((member) => world.system(member))
     const servers = systems.flatMap((system) =>
       (this.#lives.get(system) ?? []).map(({ name }) => `${name} ${system.member.address}`),
@@ -181,18 +163,14 @@ class NamesRun {
   }
 
   async #expectReachable(): Promise<void> {
-    const world = this.#world
+    const { world } = this
     for (const name of names) {
       if (world.system(world.names[0] ?? '').member.servers(name).length === 0) continue
       for (const member of world.names)
-        await expectSuccess(world, `a call from ${member} to ${name}`, agreedWithinMs, () =>
+        await this.expectSuccess(`a call from ${member} to ${name}`, () =>
           world.on(member, (system) => this.#call(system, name)),
         )
     }
-  }
-
-  #count(what: string): void {
-    this.#counts.set(what, (this.#counts.get(what) ?? 0) + 1)
   }
 }
 
@@ -206,8 +184,4 @@ function knownTo({ member }: System): string {
 
 function described(members: readonly string[], servers: readonly string[]): string {
   return `members ${members.toSorted().join(', ')}; servers ${servers.toSorted().join(', ')}`
-}
-
-function refuseStrange(error: unknown): void {
-  if (!isCardumenError(error)) throw error
 }

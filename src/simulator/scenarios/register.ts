@@ -5,84 +5,60 @@
  * Two members serve it. Reads may be repeated; changes are made at most once. A change whose handler failed may still
  * have been committed, so it counts as unknown, as does one whose server died.
  */
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import type { System } from '../../services/system.ts'
-import type { Completion, HistoryRecorder } from '../checkers/history-recorder.ts'
-import { checkLinearizable } from '../checkers/linearizable.ts'
 import { pairEvents } from '../checkers/history.ts'
+import { checkLinearizable } from '../checkers/linearizable.ts'
 import { kv } from '../checkers/models/kv.ts'
-import type { World } from '../members/world.ts'
+import type { Counts } from '../counts.ts'
 import type { Scenario } from '../scenario.ts'
-import { expectSuccess, persistently, pick, runClients } from './clients.ts'
 import { Register, registerHandlers, type RegisterVariant } from './register-service.ts'
-import { scenarioWithMemory } from './scenario-with-memory.ts'
+import { persistently, SystemRun, systemScenario, tolerate } from './system-run.ts'
 
 const serviceName = 'register'
-const servers = 2
+const servers = ['m1', 'm2']
 const keys = ['a', 'b', 'c'] as const
 const timeoutMs = 4_000
-const readWithinMs = 30_000
 
-/** Counts completed operations by kind over many runs. */
-export type RegisterCounts = Map<string, number>
-
-export function registerScenario(variant: RegisterVariant = 'right', counts: RegisterCounts = new Map()): Scenario {
-  return scenarioWithMemory(
+export function registerScenario(variant: RegisterVariant = 'right', counts?: Counts): Scenario {
+  return systemScenario(
     {
       name: 'register',
       about: 'reads, writes and compare-and-sets of a service that two members serve are linearizable',
       members: 4,
       durationMs: 10_000,
     },
-    () => ({
-      program: async (system) => {
-        if (!serves(system.name)) return
-        const handlers = registerHandlers(system, variant)
-        await persistently(system, () => system.serve(Register, handlers, { name: serviceName }))
-      },
-      director: (world) => new RegisterRun(world, counts).run(),
-    }),
+    () => new RegisterRun(variant, counts),
   )
 }
 
-export const register = registerScenario()
-
-function serves(member: string): boolean {
-  return Number(member.slice(1)) <= servers
-}
-
-class RegisterRun {
-  readonly #world: World
-  readonly #counts: RegisterCounts
-  readonly #history: HistoryRecorder
+class RegisterRun extends SystemRun<RegisterVariant> {
   /** The value last seen by clients for each key, so that a compare-and-set has a chance to match. */
   readonly #lastSeen = new Map<string, string | undefined>()
   #values = 0
 
-  constructor(world: World, counts: RegisterCounts) {
-    this.#world = world
-    this.#counts = counts
-    this.#history = world.history()
+  protected override async program(system: System): Promise<void> {
+    if (!servers.includes(system.name)) return
+    const handlers = registerHandlers(system, this.variant)
+    await persistently(system, () => system.serve(Register, handlers, { name: serviceName }))
   }
 
-  async run(): Promise<void> {
-    const world = this.#world
-    const working = runClients(world, { perMember: 2, gapMsMax: 300 }, (client) =>
-      this.#operate(client.name, client.member).catch(refuseStrange),
+  protected async direct(): Promise<void> {
+    const { world } = this
+    const working = this.runClients({ perMember: 2, gapMsMax: 300 }, (client) =>
+      this.#operate(client.name, client.member).catch(tolerate),
     )
     await world.calm()
     await working
     for (const name of world.names)
       for (const key of keys)
-        await expectSuccess(world, `a read of ${key} from ${name}`, readWithinMs, () =>
-          this.#read(`${name}, last`, name, key),
-        )
-    world.check(checkLinearizable(pairEvents(this.#history.events, kv), kv))
+        await this.expectSuccess(`a read of ${key} from ${name}`, () => this.#read(`${name}, last`, name, key))
+    world.check(checkLinearizable(pairEvents(this.history.events, kv), kv))
   }
 
   async #operate(client: string, member: string): Promise<void> {
-    const key = pick(this.#world, keys)
-    switch (pick(this.#world, ['read', 'read', 'write', 'cas'] as const)) {
+    const key = this.pick(keys)
+    switch (this.pick(['read', 'read', 'write', 'cas'])) {
       case 'read':
         await this.#read(client, member, key)
         return
@@ -96,21 +72,18 @@ class RegisterRun {
   async #read(client: string, member: string, key: string): Promise<void> {
     const run = async (system: System): Promise<string | null> =>
       (await system.open(Register, serviceName).read({ key }, { timeoutMs })) ?? null
-    const found = await this.#history.record(client, { f: 'get', key }, () => this.#world.on(member, run), meaningOf)
+    const found = await this.history.record(client, { f: 'get', key }, () => this.world.on(member, run))
     this.#lastSeen.set(key, found ?? undefined)
-    this.#count('read')
+    this.count('read')
   }
 
   async #write(client: string, member: string, key: string): Promise<void> {
     const value = `v${++this.#values}`
-    await this.#history.record(
-      client,
-      { f: 'put', key, value },
-      () => this.#world.on(member, (system) => system.open(Register, serviceName).write({ key, value }, { timeoutMs })),
-      meaningOf,
+    await this.history.record(client, { f: 'put', key, value }, () =>
+      this.world.on(member, (system) => system.open(Register, serviceName).write({ key, value }, { timeoutMs })),
     )
     this.#lastSeen.set(key, value)
-    this.#count('write')
+    this.count('write')
   }
 
   async #compareAndSet(client: string, member: string, key: string): Promise<void> {
@@ -120,26 +93,10 @@ class RegisterRun {
       const isDone = await system.open(Register, serviceName).cas({ key, expected, next }, { timeoutMs })
       if (!isDone) throw new CardumenError('option-invalid', 'It did not match.')
     }
-    await this.#history.record(
-      client,
-      { f: 'cas', key, value: [expected ?? null, next] },
-      () => this.#world.on(member, run),
-      meaningOf,
+    await this.history.record(client, { f: 'cas', key, value: [expected ?? null, next] }, () =>
+      this.world.on(member, run),
     )
     this.#lastSeen.set(key, next)
-    this.#count('cas')
+    this.count('cas')
   }
-
-  #count(kind: string): void {
-    this.#counts.set(kind, (this.#counts.get(kind) ?? 0) + 1)
-  }
-}
-
-/** Only an operation that certainly did not happen is a `fail`: a failed handler may have committed. */
-function meaningOf(error: unknown): Completion {
-  return isCardumenError(error) && error.executed === 'no' ? 'fail' : 'info'
-}
-
-function refuseStrange(error: unknown): void {
-  if (!isCardumenError(error)) throw error
 }

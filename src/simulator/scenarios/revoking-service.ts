@@ -5,11 +5,11 @@
  * What a capability allows is calculated here independently, from its restrictions, and the handlers compare that with
  * what the kernel let through. The checks therefore do not rely on the kernel.
  */
+import type { Address } from '../../base/identifiers.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { rights } from '../../kernel/capabilities/rights.ts'
 import { text } from '../../kernel/schemas.ts'
 import { type CallContext, defineService, type Handlers } from '../../kernel/service.ts'
-import type { Address } from '../../base/identifiers.ts'
 import type { System } from '../../services/system.ts'
 
 const charactersMax = 200
@@ -43,12 +43,15 @@ export interface Given {
 }
 
 export class VaultMemory {
-  /** Set by the run that does the checks. */
-  onBroken: (claim: string, text: string) => void = () => undefined
+  readonly #onBroken: (claim: string, text: string) => void
   readonly #given = new Map<string, Given>()
   /** For each object, the generation below which all capabilities are known to be revoked. */
   readonly generations = new Map<number, number>()
   accepted = 0
+
+  constructor(onBroken: (claim: string, text: string) => void) {
+    this.#onBroken = onBroken
+  }
 
   add(given: Given): Given {
     this.#given.set(given.capability.branch, given)
@@ -76,14 +79,14 @@ export class VaultMemory {
     const { address } = system.member
     const given = this.#given.get(capability.branch)
     const what = `${address} accepted ${operation} by ${caller} with ${String(capability)}`
-    if (given === undefined) return this.onBroken('genuine', `${what}, which was never handed out`)
-    if (given.object !== object) this.onBroken('object', `${what} for object ${object}`)
-    if (this.isRevoked(given) === 'acknowledged') this.onBroken('revoked', `${what} after its revocation`)
-    if (!allows(given, operation)) this.onBroken('allowed', `${what}, which does not allow it`)
+    if (given === undefined) return this.#onBroken('genuine', `${what}, which was never handed out`)
+    if (given.object !== object) this.#onBroken('object', `${what} for object ${object}`)
+    if (this.isRevoked(given) === 'acknowledged') this.#onBroken('revoked', `${what} after its revocation`)
+    if (!allows(given, operation)) this.#onBroken('allowed', `${what}, which does not allow it`)
     const lateMs = system.clock.wallMs() - given.expiresAtMs
-    if (lateMs >= 0) this.onBroken('expired', `${what} ${lateMs} ms after its end`)
+    if (lateMs >= 0) this.#onBroken('expired', `${what} ${lateMs} ms after its end`)
     if (given.holder !== undefined && given.holder !== caller)
-      this.onBroken('holder', `${what}, which is for ${given.holder} alone`)
+      this.#onBroken('holder', `${what}, which is for ${given.holder} alone`)
   }
 }
 

@@ -1,7 +1,7 @@
 /** Capabilities that are narrowed and revoked while their server moves and dies. SEEDS=5000 runs so many seeds. */
 import { describe, it } from 'node:test'
-import { assertHolds, assertMet, assertRepeats } from './fixtures/swarm.ts'
-import { revoking, revokingScenario } from './revoking.ts'
+import { assertHolds, assertMet } from './fixtures/swarm.ts'
+import { revokingScenario } from './revoking.ts'
 
 describe('capabilities that are narrowed, given on and revoked', () => {
   it('allow what they say and no more, and nothing once their revocation was acknowledged', async () => {
@@ -12,6 +12,4 @@ describe('capabilities that are narrowed, given on and revoked', () => {
     const revoked = ['revoked', 'revoked by name', 'generation revoked']
     assertMet(counts, ['accepted', 'moved', 'restarted', ...narrowed, ...refused, ...revoked])
   })
-
-  it('go the same way in two runs of one seed', () => assertRepeats(revoking))
 })

@@ -9,14 +9,13 @@
  *
  * At the end each capability is tried, both before and after the server has restarted.
  */
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { Capability, type Restriction } from '../../kernel/capabilities/capability.ts'
 import { allRights, rights } from '../../kernel/capabilities/rights.ts'
 import type { Served } from '../../kernel/serving.ts'
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { System } from '../../services/system.ts'
-import type { World } from '../members/world.ts'
+import type { Counts } from '../counts.ts'
 import type { Scenario } from '../scenario.ts'
-import { expectSuccess, pick, runClients } from './clients.ts'
 import {
   allows,
   type Given,
@@ -26,12 +25,11 @@ import {
   type VaultOperation,
   vaultOperations,
 } from './revoking-service.ts'
-import { scenarioWithMemory } from './scenario-with-memory.ts'
+import { SystemRun, systemScenario, tolerate } from './system-run.ts'
 
 const identity = 'vault'
 const objects = [1, 2, 3] as const
 const timeoutMs = 3_000
-const withinMs = 60_000
 const serveGapMsMax = 1_200
 /** The most capabilities in one run, because each is tried at the end. */
 const givenMax = 20
@@ -39,50 +37,33 @@ const depthMax = 4
 /** A time in the far future. A unique expiry gives each capability its own branch, and none of these expire. */
 const farMs = 2 ** 42
 
-/** Counts what happened over many runs. */
-export type RevokingCounts = Map<string, number>
-
-export function revokingScenario(counts: RevokingCounts = new Map()): Scenario {
-  return scenarioWithMemory(
+export function revokingScenario(counts?: Counts): Scenario {
+  return systemScenario(
     {
       name: 'revoking',
       about: 'capabilities are restricted and revoked while their server moves, and no invalid one is accepted',
       members: 3,
       durationMs: 8_000,
     },
-    () => {
-      const memory = new VaultMemory()
-      return { director: (world) => new RevokingRun(world, memory, counts).run() }
-    },
+    () => new RevokingRun('right', counts),
   )
 }
 
-export const revoking = revokingScenario()
-
-class RevokingRun {
-  readonly #world: World
-  readonly #memory: VaultMemory
-  readonly #counts: RevokingCounts
+class RevokingRun extends SystemRun {
+  protected override readonly withinMs = 60_000
+  readonly #memory = new VaultMemory((claim, text) => this.world.expect(false, claim, text))
   readonly #servings = new Map<System, Served>()
   readonly #given: Given[] = []
   /** For each object, the number of requested revocations of a generation whose outcome is unknown. */
   readonly #doubted = new Map<number, number>()
   #drawn = 0
 
-  constructor(world: World, memory: VaultMemory, counts: RevokingCounts) {
-    this.#world = world
-    this.#memory = memory
-    this.#counts = counts
-    memory.onBroken = (claim, text) => world.expect(false, claim, text)
-  }
-
-  async run(): Promise<void> {
-    const world = this.#world
-    for (const object of objects)
-      await expectSuccess(world, `making object ${object}`, withinMs, () => this.#renew(object))
+  protected async direct(): Promise<void> {
+    const { world } = this
+    for (const object of objects) await this.expectSuccess(`making object ${object}`, () => this.#renew(object))
     const serving = this.#keepServing()
-    const working = runClients(world, { perMember: 2, gapMsMax: 150 }, ({ member }) =>
-      this.#operate(member).catch(refuseStrange),
+    const working = this.runClients({ perMember: 2, gapMsMax: 150 }, ({ member }) =>
+      this.#operate(member).catch(tolerate),
     )
     await world.calm()
     await Promise.all([working, serving])
@@ -90,7 +71,7 @@ class RevokingRun {
     for (const system of this.#present()) {
       world.crash(system.name)
       await world.restart(system.name)
-      this.#count('restarted')
+      this.count('restarted')
     }
     await this.#tryAll()
     const { accepted } = this.#memory
@@ -99,28 +80,28 @@ class RevokingRun {
 
   /** Serves the vault if no member does, and moves it from time to time. */
   async #keepServing(): Promise<void> {
-    const world = this.#world
+    const { world } = this
     for (;;) {
       await world.sleep(serveGapMsMax * world.random.next())
       if (world.nowMs >= world.durationMs) return
       const [present] = this.#present()
-      await this.#move(present, pickName(world)).catch(refuseStrange)
+      await this.#move(present, this.pick(world.names)).catch(tolerate)
     }
   }
 
   async #move(from: System | undefined, target: string): Promise<void> {
-    if (from?.name === target || !this.#world.isUp(target)) return
+    if (from?.name === target || !this.world.isUp(target)) return
     if (from !== undefined) {
       const served = this.#servings.get(from)
       this.#servings.delete(from)
-      await this.#world.on(from.name, () => served?.close())
-      this.#count('moved')
+      await this.world.on(from.name, () => served?.close())
+      this.count('moved')
     }
     await this.#serve(target)
   }
 
   async #serve(member: string): Promise<void> {
-    await this.#world.on(member, async (system) => {
+    await this.world.on(member, async (system) => {
       if (this.#servings.has(system)) return
       this.#servings.set(system, await system.serve(Vault, this.#memory.handlersAt(system), { identity }))
     })
@@ -128,20 +109,20 @@ class RevokingRun {
 
   /** The lives that serve, as far as they know. */
   #present(): readonly System[] {
-    return this.#world.names
-      .filter((name) => this.#world.isUp(name))
-      .map((name) => this.#world.system(name))
+    return this.world.names
+      .filter((name) => this.world.isUp(name))
+      .map((name) => this.world.system(name))
       .filter((system) => this.#servings.has(system))
   }
 
   /** Ends a generation at the server itself, whatever was requested before, and starts a line in the new one. */
   async #renew(object: number): Promise<void> {
-    if (this.#present().length === 0) await this.#serve(pickName(this.#world))
+    if (this.#present().length === 0) await this.#serve(this.pick(this.world.names))
     const [server] = this.#present()
     const served = server && this.#servings.get(server)
     if (server === undefined || served === undefined) return
     await this.#endGeneration(object, () =>
-      this.#world.on(server.name, async () => {
+      this.world.on(server.name, async () => {
         await served.revokeAll(object)
         return served.capabilityFor(object)
       }),
@@ -181,10 +162,10 @@ class RevokingRun {
   }
 
   async #operate(member: string): Promise<void> {
-    const kind = pick(this.#world, ['use', 'use', 'use', 'use', 'use', 'narrow', 'narrow', 'revoke', 'renew'] as const)
+    const kind = this.pick(['use', 'use', 'use', 'use', 'use', 'narrow', 'narrow', 'revoke', 'renew'])
     switch (kind) {
       case 'use':
-        return this.#use(member, this.#any(), pick(this.#world, vaultOperations)).then(() => undefined)
+        return this.#use(member, this.pick(this.#given), this.pick(vaultOperations)).then(() => undefined)
       case 'narrow':
         return this.#narrow(member)
       case 'revoke':
@@ -194,25 +175,15 @@ class RevokingRun {
     }
   }
 
-  #any(): Given {
-    const given = this.#given[this.#world.random.below(this.#given.length)] ?? this.#given[0]
-    if (given === undefined) throw new Error('no object was made')
-    return given
-  }
-
   /** Uses a capability; returns `accepted` or the code of the error. */
   async #use(member: string, given: Given, operation: VaultOperation): Promise<string> {
     try {
-      await this.#world.on(member, (system) =>
-        operation === 'look'
-          ? system.open(Vault, given.capability).look(undefined, { timeoutMs })
-          : system.open(Vault, given.capability).put(undefined, { timeoutMs }),
-      )
-      this.#count('accepted')
+      await this.world.on(member, (system) => system.open(Vault, given.capability)[operation](undefined, { timeoutMs }))
+      this.count('accepted')
       return 'accepted'
     } catch (error) {
       if (!isCardumenError(error)) throw error
-      this.#count(error.code)
+      this.count(error.code)
       this.#checkRefusal(member, given, operation, error)
       return error.code
     }
@@ -227,15 +198,15 @@ class RevokingRun {
       'handler-failed': () => false,
     }
     const text = `${operation} of ${member} with ${String(given.capability)} was refused as ${code}, which is not true`
-    this.#world.expect(isJust[code]?.() ?? true, 'just', text)
+    this.world.expect(isJust[code]?.() ?? true, 'just', text)
   }
 
   async #narrow(member: string): Promise<void> {
-    const parent = this.#any()
+    const parent = this.pick(this.#given)
     if (this.#given.length >= givenMax || lineOf(parent).length > depthMax) return
-    await this.#world.on(member, (system) => {
-      const kind = pick(this.#world, ['rights', 'operations', 'expiry', 'holder', 'nothing'] as const)
-      const operation = pick(this.#world, vaultOperations)
+    await this.world.on(member, (system) => {
+      const kind = this.pick(['rights', 'operations', 'expiry', 'holder', 'nothing'])
+      const operation = this.pick(vaultOperations)
       const expiresAtMs = farMs + ++this.#drawn
       const narrower = (restriction: Restriction, known: Partial<Given>): void =>
         this.#add({
@@ -245,7 +216,7 @@ class RevokingRun {
           revoked: 'no',
           capability: parent.capability.restrict(restriction).restrict({ expiresAtMs }),
         })
-      this.#count(`narrowed ${kind}`)
+      this.count(`narrowed ${kind}`)
       switch (kind) {
         case 'rights': {
           const bits = (operation === 'look' ? rights.read : rights.modify) | rights.admin
@@ -256,7 +227,7 @@ class RevokingRun {
           return narrower({ operations: [operation, 'std.revoke'] }, { operations })
         }
         case 'expiry': {
-          const expiresAtMs = Math.floor(system.clock.wallMs() + this.#world.random.next() * 4_000)
+          const expiresAtMs = Math.floor(system.clock.wallMs() + this.world.random.next() * 4_000)
           return narrower({ expiresAtMs }, { expiresAtMs: Math.min(parent.expiresAtMs, expiresAtMs) })
         }
         case 'holder': {
@@ -275,19 +246,19 @@ class RevokingRun {
    * of its branch.
    */
   async #revoke(member: string): Promise<void> {
-    const given = this.#any()
+    const given = this.pick(this.#given)
     const { parent, capability, object } = given
     if (parent === undefined) return
-    const isByName = this.#world.random.below(2) === 0
+    const isByName = this.world.random.below(2) === 0
     const [shown = parent] = isByName
       ? this.#given.filter((each) => isWhole(each) && each.object === object).slice(-1)
       : []
     this.#ask([given])
-    await this.#world.on(member, (system) =>
+    await this.world.on(member, (system) =>
       system.revoke(shown.capability, { branch: isByName ? capability.branch : capability }),
     )
     given.revoked = 'acknowledged'
-    this.#count(isByName ? 'revoked by name' : 'revoked')
+    this.count(isByName ? 'revoked by name' : 'revoked')
   }
 
   /**
@@ -295,13 +266,13 @@ class RevokingRun {
    * outcome, does it at the server.
    */
   async #revokeAll(member: string): Promise<void> {
-    if (this.#world.random.below(3) > 0) return
-    const object = pick(this.#world, objects)
+    if (this.world.random.below(3) > 0) return
+    const object = this.pick(objects)
     const [whole] = this.#given.filter((each) => isWhole(each) && each.object === object).slice(-1)
     if (whole === undefined) return
     if (whole.revoked !== 'no') return this.#renew(object)
-    await this.#endGeneration(object, () => this.#world.on(member, (system) => system.revoke(whole.capability)))
-    this.#count('generation revoked')
+    await this.#endGeneration(object, () => this.world.on(member, (system) => system.revoke(whole.capability)))
+    this.count('generation revoked')
   }
 
   /**
@@ -314,24 +285,22 @@ class RevokingRun {
 
   /** Tries every capability when all is calm; each must allow exactly what it says. */
   async #tryAll(): Promise<void> {
-    const world = this.#world
-    await expectSuccess(world, 'serving the identity', withinMs, async () => {
-      if (this.#present().length === 0) await this.#serve(pickName(world))
+    const { world } = this
+    await this.expectSuccess('serving the identity', async () => {
+      if (this.#present().length === 0) await this.#serve(this.pick(world.names))
     })
     for (const given of this.#given)
       for (const operation of vaultOperations)
-        await expectSuccess(world, `an answer to ${String(given.capability)}`, withinMs, () =>
-          this.#tryOne(given, operation),
-        )
+        await this.expectSuccess(`an answer to ${String(given.capability)}`, () => this.#tryOne(given, operation))
   }
 
   async #tryOne(given: Given, operation: VaultOperation): Promise<void> {
-    const world = this.#world
+    const { world } = this
     const [server] = this.#present()
     const wallMs = server?.clock.wallMs() ?? 0
-    const outcome = await this.#use(pickName(world), given, operation)
+    const outcome = await this.#use(this.pick(world.names), given, operation)
     const expected = this.#expectedOf(given, operation, wallMs)
-    if (!decisive.has(outcome)) throw notYet(outcome)
+    if (!decisive.has(outcome)) throw new CardumenError('try-again', `The answer was ${outcome}.`)
     const isRight = expected === undefined || expected === outcome || given.holder !== undefined
     world.expect(isRight, 'tried', `${operation} with ${String(given.capability)}: ${outcome}, not ${expected}`)
   }
@@ -346,10 +315,6 @@ class RevokingRun {
     if (given.expiresAtMs < wallMs + timeoutMs) return undefined
     return allows(given, operation) ? 'accepted' : 'right-missing'
   }
-
-  #count(what: string): void {
-    this.#counts.set(what, (this.#counts.get(what) ?? 0) + 1)
-  }
 }
 
 /** The results that are the server's decision on a capability; all others are failures on the way. */
@@ -361,18 +326,6 @@ const decisive: ReadonlySet<string> = new Set([
   'right-missing',
 ])
 
-function notYet(code: string): CardumenError {
-  return new CardumenError('try-again', `It was answered ${code}.`)
-}
-
 function isWhole({ parent }: Given): boolean {
   return parent === undefined
-}
-
-function pickName(world: World): string {
-  return world.names[world.random.below(world.names.length)] ?? ''
-}
-
-function refuseStrange(error: unknown): void {
-  if (!isCardumenError(error)) throw error
 }

@@ -1,7 +1,7 @@
 /** Jobs and programs that run on other members, under faults. SEEDS=5000 runs so many seeds. */
 import { describe, it } from 'node:test'
-import { assertFound, assertHolds, assertMet, assertRepeats } from './fixtures/swarm.ts'
-import { runs, runScenario } from './run.ts'
+import { assertFound, assertHolds, assertMet } from './fixtures/swarm.ts'
+import { runScenario } from './run.ts'
 
 describe('jobs and programs on members that crash, pause and lose each other', () => {
   it('run as often as they may, give their own results, and go on once faults are over', async () => {
@@ -13,8 +13,6 @@ describe('jobs and programs on members that crash, pause and lose each other', (
       ...['exit worker-exited unknown', 'once worker-exited unknown'],
     ])
   })
-
-  it('go the same way in two runs of one seed', () => assertRepeats(runs))
 
   it('are found broken where a job runs twice', () => assertFound(runScenario('runs-twice'), ['at-most-once'], 3))
   it('are found broken where a result is that of another call', () =>

@@ -11,26 +11,41 @@
  */
 import { CardumenError, type Executed, isCardumenError } from '../../base/cardumen-error.ts'
 import { signalSource } from '../../base/signal.ts'
+import { fromUtf8Lenient, toUtf8 } from '../../base/text.ts'
+import { sleep } from '../../kernel/sleep.ts'
 import type { System } from '../../services/system.ts'
-import { type CallRecord, checkExecutions, type ExecutionPromise } from '../checkers/executions.ts'
+import type { ExecutionPromise } from '../checkers/executions.ts'
 import { type Attempt, checkProgress } from '../checkers/progress.ts'
-import type { World } from '../members/world.ts'
+import type { Counts } from '../counts.ts'
+import type { Programs } from '../running/virtual-processes.ts'
+import type { Modules } from '../running/virtual-workers.ts'
 import type { Scenario } from '../scenario.ts'
-import { expectSuccess, persistently, pick, runClients } from './clients.ts'
-import {
-  endlessUrl,
-  type JobInput,
-  jobModules,
-  jobPrograms,
-  type Jobs,
-  jobsUrl,
-  outputOf,
-  programUrl,
-  resultOf,
-  RunLedger,
-  type RunVariant,
-} from './run-parts.ts'
-import { scenarioWithMemory } from './scenario-with-memory.ts'
+import { type End, endOf, ExecutionLedger } from './execution-ledger.ts'
+import { persistently, SystemRun, systemScenario } from './system-run.ts'
+
+const jobsUrl = 'file:///simulated/jobs.ts'
+const programUrl = 'file:///simulated/report.ts'
+const endlessUrl = 'file:///simulated/endless.ts'
+const tickMs = 200
+
+/** The interface of the jobs module, as its callers import it. */
+interface Jobs {
+  /** Must not run twice. */
+  once(input: JobInput): Promise<string>
+  /** May run twice. */
+  again(input: JobInput): Promise<string>
+  fail(input: JobInput): Promise<string>
+  /** Ends its thread, and with it all other jobs that the thread has started. */
+  exit(input: JobInput): Promise<string>
+}
+
+interface JobInput {
+  readonly call: string
+  readonly delayMs: number
+}
+
+/** Faults planted in the jobs and programs; `right` has none. */
+type RunVariant = 'right' | 'runs-twice' | 'wrong-result' | 'cut-output' | 'never-ends'
 
 const timeoutMsMax = 8_000
 /** How much longer than its time limit an operation may take without faults. */
@@ -40,7 +55,6 @@ const slackMs = 3_000
  * program.
  */
 const linkGivenUpMs = 15_000
-const goesOnWithinMs = 40_000
 const mappedMax = 20
 const codesMax = 5
 /** Time for a lease to expire, for the engine to report it and for other members to react. */
@@ -56,78 +70,47 @@ const losses: ReadonlySet<string> = new Set([
   ...['closed', 'lease-lost'],
 ])
 
-/** Counts how operations ended over many runs. */
-export type RunEnds = Map<string, number>
-
-export function runScenario(variant: RunVariant = 'right', ends: RunEnds = new Map()): Scenario {
-  return scenarioWithMemory(
+export function runScenario(variant: RunVariant = 'right', counts?: Counts): Scenario {
+  return systemScenario(
     {
       name: 'run',
       about: 'jobs and programs run on other members as often as allowed, with correct results, and work continues',
       members: 4,
       durationMs: 10_000,
     },
-    () => {
-      const ledger = new RunLedger()
-      return {
-        modules: jobModules(ledger, variant),
-        programs: jobPrograms(ledger, variant),
-        // m1 runs no jobs, so that there is a member whose death ends none of the other members' jobs.
-        program: async (system) => {
-          if (system.name !== 'm1') await persistently(system, () => system.offerRun({ threads: 2 }))
-        },
-        director: (world) => new JobsRun(world, ledger, ends).run(),
-      }
-    },
+    () => new JobsRun(variant, counts),
   )
 }
 
-export const runs = runScenario()
-
 type Kind = 'once' | 'again' | 'fail' | 'exit' | 'map' | 'program'
 
-interface Told {
-  readonly call: string
-  readonly how: string
-  readonly executed: Executed
-}
-
-class JobsRun {
-  readonly #world: World
-  readonly #ledger: RunLedger
-  readonly #ends: RunEnds
-  readonly #told = new Map<ExecutionPromise, Told[]>([
-    ['at-most-once', []],
-    ['at-least-once', []],
-  ])
+class JobsRun extends SystemRun<RunVariant> {
+  protected override readonly withinMs = 40_000
+  readonly #ledger = new ExecutionLedger()
+  protected override readonly runnable = {
+    modules: jobModules(this.#ledger, this.variant),
+    programs: jobPrograms(this.#ledger, this.variant),
+  }
   readonly #attempts: Attempt[] = []
   /** The attempts to run programs. They may take longer, because cancelling one takes a signal that must arrive. */
   readonly #programs: Attempt[] = []
   #calls = 0
 
-  constructor(world: World, ledger: RunLedger, ends: RunEnds) {
-    this.#world = world
-    this.#ledger = ledger
-    this.#ends = ends
+  /** m1 runs no jobs, so that there is a member whose death ends none of the other members' jobs. */
+  protected override async program(system: System): Promise<void> {
+    if (system.name !== 'm1') await persistently(system, () => system.offerRun({ threads: 2 }))
   }
 
-  async run(): Promise<void> {
-    const world = this.#world
-    const working = runClients(world, { perMember: 2, gapMsMax: 400 }, ({ member }) => this.#act(member))
+  protected async direct(): Promise<void> {
+    const { world } = this
+    const working = this.runClients({ perMember: 2, gapMsMax: 400 }, ({ member }) => this.#act(member))
     await world.calm()
     const faultsEndedMs = world.nowMs
     await working
     await this.#expectWorkGoesOn()
     // Cancelled jobs may still run and count too.
     await world.sleep(timeoutMsMax)
-    for (const [promise, told] of this.#told) {
-      const records = told.map(
-        ({ call, how, executed }): CallRecord => ({
-          ...{ call: `${call}, told ${how},`, executed, executions: this.#ledger.executionsOf(call) },
-        }),
-      )
-      world.check(checkExecutions(promise, records))
-    }
+    this.#ledger.check(world)
     const bounds = { faultsEndedMs, withinMs: timeoutMsMax + slackMs, endedMs: world.nowMs }
     world.check(checkProgress(this.#attempts, bounds))
     world.check(checkProgress(this.#programs, { ...bounds, withinMs: bounds.withinMs + linkGivenUpMs }))
@@ -135,24 +118,14 @@ class JobsRun {
   }
 
   async #act(member: string): Promise<void> {
-    const kind = pick(this.#world, [
-      'once',
-      'once',
-      'once',
-      'again',
-      'again',
-      'fail',
-      'exit',
-      'map',
-      'program',
-    ] as const)
+    const kind = this.pick(['once', 'once', 'once', 'again', 'again', 'fail', 'exit', 'map', 'program'])
     const call = `${this.#nextCall()} (${kind})`
-    const invokedMs = this.#world.nowMs
-    const end = await this.#world.on(member, (system) => this.#start(system, kind, call)).catch(endOf)
-    this.#ends.set(`${kind} ${end.how}`, (this.#ends.get(`${kind} ${end.how}`) ?? 0) + 1)
+    const invokedMs = this.world.nowMs
+    const end = await this.world.on(member, (system) => this.#start(system, kind, call)).catch(endOf)
+    this.count(`${kind} ${end.how}`)
     // The caller of a map is not told which of its items ran.
-    if (kind !== 'map') this.#told.get(kind === 'again' ? 'at-least-once' : 'at-most-once')?.push({ call, ...end })
-    const attempt = { operation: `${call}, ${end.how}`, invokedMs, completedMs: this.#world.nowMs }
+    if (kind !== 'map') this.#ledger.onTold(call, kind === 'again' ? 'at-least-once' : 'at-most-once', end)
+    const attempt = { operation: `${call}, ${end.how}`, invokedMs, completedMs: this.world.nowMs }
     if (kind === 'program') this.#programs.push(attempt)
     else this.#attempts.push(attempt)
   }
@@ -184,7 +157,7 @@ class JobsRun {
     try {
       const result = await jobs[kind].with({ timeoutMs, signal: source.signal })(input)
       const isRight = result === resultOf(input.call) && kind !== 'fail' && kind !== 'exit'
-      this.#world.expect(isRight, 'own-result', `${input.call} gave ${result}`)
+      this.world.expect(isRight, 'own-result', `${input.call} gave ${result}`)
       return { how: 'ok', executed: 'yes' }
     } finally {
       cancel?.()
@@ -204,7 +177,7 @@ class JobsRun {
     try {
       const results = await jobs[isIdempotent ? 'again' : 'once'].map(inputs, { signal: source.signal })
       const isRight = results.join() === inputs.map((input) => resultOf(input.call)).join()
-      this.#world.expect(isRight, 'own-result', `${call} gave ${results.join(', ')}`)
+      this.world.expect(isRight, 'own-result', `${call} gave ${results.join(', ')}`)
       this.#tellOfItems(inputs, 'yes', isIdempotent ? 'at-least-once' : 'at-most-once')
       return { how: 'ok', executed: 'yes' }
     } finally {
@@ -213,7 +186,7 @@ class JobsRun {
   }
 
   #tellOfItems(inputs: readonly JobInput[], executed: Executed, promise: ExecutionPromise = 'at-most-once'): void {
-    this.#told.get(promise)?.push(...inputs.map(({ call }) => ({ call, how: 'in a map', executed })))
+    for (const { call } of inputs) this.#ledger.onTold(call, promise, { how: 'in a map', executed })
   }
 
   async #runProgram(system: System, call: string, timeoutMs: number): Promise<End> {
@@ -231,8 +204,8 @@ class JobsRun {
       if ('lostBy' in ended) return this.#lose(call, ended.lostBy)
       const [status, output] = ended
       if (status.signal !== undefined) return { how: `ended by ${status.signal}`, executed: 'unknown' }
-      this.#world.expect(status.code === code, 'own-result', `${call} ended with ${status.code} instead of ${code}`)
-      this.#world.expect(output === outputOf(call, 'some input'), 'own-result', `${call} wrote "${output}"`)
+      this.world.expect(status.code === code, 'own-result', `${call} ended with ${status.code} instead of ${code}`)
+      this.world.expect(output === outputOf(call, 'some input'), 'own-result', `${call} wrote "${output}"`)
       return { how: 'ok', executed: 'yes' }
     } finally {
       cancel()
@@ -244,15 +217,15 @@ class JobsRun {
    * not one.
    */
   #lose(call: string, code: string): End {
-    this.#world.expect(losses.has(code), 'known-end', `the end of ${call} was lost by ${code}`)
+    this.world.expect(losses.has(code), 'known-end', `the end of ${call} was lost by ${code}`)
     return { how: `lost by ${code}`, executed: 'unknown' }
   }
 
   async #expectWorkGoesOn(): Promise<void> {
-    const world = this.#world
+    const { world } = this
     for (const member of world.names)
       for (const kind of ['once', 'map', 'program'] as const)
-        await expectSuccess(world, `${kind} from ${member}`, goesOnWithinMs, () =>
+        await this.expectSuccess(`${kind} from ${member}`, () =>
           world.on(member, (system) => {
             const call = this.#nextCall()
             if (kind === 'map') return this.#map(system, call, timeoutMsMax)
@@ -264,7 +237,7 @@ class JobsRun {
 
   /** The first member dies for good. Its own programs must end, except detached ones. */
   async #checkOwnersDeath(): Promise<void> {
-    const world = this.#world
+    const { world } = this
     const [owner = '', ...others] = world.names
     if (others.length === 0) return
     const start = (what: string, detached: boolean): Promise<string> => {
@@ -288,16 +261,6 @@ class JobsRun {
   }
 }
 
-interface End {
-  readonly how: string
-  readonly executed: Executed
-}
-
-function endOf(error: unknown): End {
-  if (!isCardumenError(error)) throw error
-  return { how: `${error.code} ${error.executed}`, executed: error.executed }
-}
-
 function lostBy(error: unknown): { readonly lostBy: string } {
   if (!isCardumenError(error)) throw error
   return { lostBy: error.code }
@@ -310,4 +273,67 @@ function refuseUnlessOk(end: End): End {
 
 function drawDelayMs(system: System): number {
   return Math.floor(system.random.next() ** 4 * 1_000)
+}
+
+/** The result of a job. Its caller calculates it too, for comparison. */
+function resultOf(call: string): string {
+  return `done ${call}`
+}
+
+/** The output of the program for its input. */
+function outputOf(call: string, input: string): string {
+  return `${call}: ${input.toUpperCase()}`
+}
+
+function jobModules(ledger: ExecutionLedger, variant: RunVariant): Modules {
+  return {
+    'jobs.ts': ({ clock, exit }) => {
+      const run = async ({ call, delayMs }: JobInput): Promise<string> => {
+        ledger.note(call)
+        await sleep(clock, delayMs, undefined)
+        return variant === 'wrong-result' ? resultOf('another') : resultOf(call)
+      }
+      return {
+        once: (input: JobInput) => {
+          if (variant === 'runs-twice') ledger.note(input.call)
+          return variant === 'never-ends' ? new Promise<never>(() => undefined) : run(input)
+        },
+        again: run,
+        fail: async (input: JobInput) => {
+          await run(input)
+          throw new RangeError('no')
+        },
+        exit: async (input: JobInput) => {
+          const result = await run(input)
+          exit(1)
+          return result
+        },
+      }
+    },
+  }
+}
+
+/**
+ * `report.ts CALL MS CODE` records its execution, waits, answers its input and exits with the code. `endless.ts CALL`
+ * records repeatedly that it is running.
+ */
+function jobPrograms(ledger: ExecutionLedger, variant: RunVariant): Programs {
+  return {
+    'report.ts': async ({ args, clock, input, writeOutput }) => {
+      const [call = '', delayMs = '0', code = '0'] = args
+      ledger.note(call)
+      let read = ''
+      for await (const chunk of input) read += fromUtf8Lenient(chunk)
+      await sleep(clock, Number(delayMs), undefined)
+      const output = outputOf(call, read)
+      await writeOutput(toUtf8(variant === 'cut-output' ? output.slice(0, -1) : output))
+      return Number(code)
+    },
+    'endless.ts': async ({ args, clock }) => {
+      for (;;) {
+        ledger.note(args[0] ?? '')
+        await sleep(clock, tickMs, undefined)
+      }
+    },
+  }
 }

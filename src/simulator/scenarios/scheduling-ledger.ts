@@ -7,7 +7,7 @@
  */
 import type { Doing } from '../../protocols/scheduling/schedule.ts'
 import type { Settings } from '../../protocols/scheduling/state.ts'
-import type { ViolationList } from './violation-list.ts'
+import type { ViolationList } from './machine-run.ts'
 
 interface Seen {
   readonly process: number
@@ -23,17 +23,15 @@ const slackMs = 0.01
 export class SchedulingLedger {
   readonly #settings: Settings
   readonly #violations: ViolationList
-  readonly #nowMs: () => number
   readonly #tasks = new Map<number, Seen>()
   readonly #processes = new Map<number, number>()
   /** Tasks above the threshold that lost their core, with that core. A more urgent task must now have it. */
   readonly #ousted = new Map<number, number>()
   #changedMs = 0
 
-  constructor(settings: Settings, violations: ViolationList, nowMs: () => number) {
+  constructor(settings: Settings, violations: ViolationList) {
     this.#settings = settings
     this.#violations = violations
-    this.#nowMs = nowMs
   }
 
   get alive(): readonly number[] {
@@ -41,7 +39,7 @@ export class SchedulingLedger {
   }
 
   onAdded(task: number, process: number, relative: number): void {
-    this.#tasks.set(task, { process, relative, doing: undefined, core: -1, sinceMs: this.#nowMs() })
+    this.#tasks.set(task, { process, relative, doing: undefined, core: -1, sinceMs: this.#violations.nowMs() })
   }
 
   onAdjusted(task: number, relative: number): void {
@@ -60,9 +58,9 @@ export class SchedulingLedger {
     this.#checkPicture()
     const seen = this.#tasks.get(task)
     if (seen === undefined) return
-    const nowMs = this.#nowMs()
+    const nowMs = this.#violations.nowMs()
     const isFree = doing !== 'running' || seen.doing === 'ready'
-    this.#expect(isFree, 'one-core-a-task', `task ${task} is ${seen.doing}, and is run on core ${core}`)
+    this.#violations.expect(isFree, 'one-core-a-task', `task ${task} is ${seen.doing}, and is run on core ${core}`)
     if (doing === 'running' && seen.doing === 'ready') this.#checkWait(task, nowMs - seen.sinceMs)
     if (doing === 'ready' && seen.doing === 'running') this.#ousted.set(task, seen.core)
     else this.#ousted.delete(task)
@@ -79,14 +77,14 @@ export class SchedulingLedger {
   }
 
   #checkPicture(): void {
-    const nowMs = this.#nowMs()
+    const nowMs = this.#violations.nowMs()
     if (nowMs - this.#changedMs <= slackMs) return
     this.#changedMs = nowMs
     const seen = [...this.#tasks.values()]
     const running = seen.filter((each) => each.doing === 'running')
     const ready = seen.filter((each) => each.doing === 'ready')
     const { cores } = this.#settings
-    this.#expect(
+    this.#violations.expect(
       ready.length === 0 || running.length >= cores,
       'work-conserving',
       `${ready.length} wait for an idle core`,
@@ -102,7 +100,7 @@ export class SchedulingLedger {
     const last = Math.min(256, ...running.map((each) => this.#priority(each)))
     // Ageing may lift a task above its priority, but never above the threshold.
     if (ageingMs !== Number.POSITIVE_INFINITY && first <= sliceThreshold) return
-    this.#expect(first <= last, 'urgent-first', `priority ${first} waits while ${last} runs`)
+    this.#violations.expect(first <= last, 'urgent-first', `priority ${first} waits while ${last} runs`)
   }
 
   #checkOusted(): void {
@@ -112,7 +110,11 @@ export class SchedulingLedger {
       const by = [...this.#tasks.values()].find((each) => each.doing === 'running' && each.core === core)
       if (rule !== 'chorus' || seen === undefined || by === undefined || this.#priority(seen) <= sliceThreshold)
         continue
-      this.#expect(this.#priority(by) > this.#priority(seen), 'not-sliced', `task ${task} is above the threshold`)
+      this.#violations.expect(
+        this.#priority(by) > this.#priority(seen),
+        'not-sliced',
+        `task ${task} is above the threshold`,
+      )
     }
     this.#ousted.clear()
   }
@@ -128,14 +130,10 @@ export class SchedulingLedger {
     const bound = bounds[rule]
     if (bound === undefined) return
     const text = `task ${task} waited ${waitedMs} ms among ${others} others, with a bound of ${bound}`
-    this.#expect(waitedMs <= bound * clockSlack + slackMs, 'no-starvation', text)
+    this.#violations.expect(waitedMs <= bound * clockSlack + slackMs, 'no-starvation', text)
   }
 
   #priority(seen: Seen): number {
     return (this.#processes.get(seen.process) ?? this.#settings.processPriority) + seen.relative
-  }
-
-  #expect(holds: boolean, claim: string, text: string): void {
-    this.#violations.expect(holds, claim, text)
   }
 }

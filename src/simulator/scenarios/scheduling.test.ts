@@ -4,8 +4,8 @@ import { ruleNames } from '../../protocols/scheduling/messages.ts'
 import type { Scheduling } from '../../protocols/scheduling/scheduling.ts'
 import { only } from './fixtures/only.ts'
 import * as broken from './fixtures/scheduling-broken.ts'
-import { assertFound, assertHolds, assertMet, assertRepeats } from './fixtures/swarm.ts'
-import { schedulingScenario, schedulingScenarioWith } from './scheduling.ts'
+import { assertFound, assertHolds, assertMet } from './fixtures/swarm.ts'
+import { schedulingScenario } from './scheduling.ts'
 
 const cases: readonly (readonly [what: string, claim: string, machine: Scheduling, seedsMax: number])[] = [
   ['lets turns go on for ever', 'no-starvation', broken.neverSlices, 100],
@@ -19,14 +19,12 @@ const cases: readonly (readonly [what: string, claim: string, machine: Schedulin
 describe('scheduling', () => {
   it('keeps its promises by every rule, whatever happens to the computers', async () => {
     const met = new Map<string, number>()
-    await assertHolds(schedulingScenarioWith({ met }), 300)
+    await assertHolds(schedulingScenario({ counts: met }), 300)
     assertMet(met, [...ruleNames, 'run', 'idle', 'refused'])
   })
-
-  it('goes the same way in two runs of one seed', () => assertRepeats(schedulingScenario))
 })
 
 describe('the scenario finds a scheduler that', () => {
   for (const [what, claim, machine, seedsMax] of cases)
-    it(`${what} (${claim})`, () => assertFound(only(schedulingScenarioWith({ machine }), claim), [claim], seedsMax))
+    it(`${what} (${claim})`, () => assertFound(only(schedulingScenario({ machine }), claim), [claim], seedsMax))
 })

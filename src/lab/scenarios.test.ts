@@ -1,0 +1,15 @@
+/** A plan determines its run, in every scenario. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { planOf } from '../simulator/search/plans.ts'
+import { scenarios } from './scenarios.ts'
+
+const surroundings = { macrotask: (run: () => void): void => void setImmediate(run) }
+
+describe('two runs of one plan have the same report', () => {
+  for (const scenario of scenarios)
+    it(scenario.name, async () => {
+      const plan = planOf(scenario, 7, { durationMs: 1_000 })
+      assert.deepEqual(await scenario.run(plan, surroundings), await scenario.run(plan, surroundings))
+    })
+})
