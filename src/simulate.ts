@@ -151,7 +151,7 @@ export const models: Readonly<Record<ModelName, Model>> = { register, kv, queue,
 // Simulations of whole members.
 export type { Disk, DiskFile } from './platform/disk.ts'
 export type { Distribution, Fault, FaultKind, OnLink, Window } from './simulator/faults/fault.ts'
-export type { NetworkOptions } from './simulator/faults/network-options.ts'
+export type { NetworkOptions } from './simulator/faults/network-conditions.ts'
 export type { Director, Life, MemberProgram, World } from './simulator/members/world.ts'
 export type { ProgramProcess, Programs, VirtualProgram } from './simulator/running/virtual-processes.ts'
 export type { ModuleFactory, Modules, ModuleSurroundings } from './simulator/running/virtual-workers.ts'
@@ -198,7 +198,7 @@ export { seededRandom } from './base/random.ts'
 export type { Random } from './base/random.ts'
 export { MachineWorld } from './simulator/machines/machine-world.ts'
 export type { MachineWorldOptions, WorldCounts } from './simulator/machines/machine-world-options.ts'
-export type { Sight } from './simulator/machines/sight.ts'
+export type { Sight } from './simulator/machines/machine-world-options.ts'
 export { explore } from './simulator/explorer/explore.ts'
 export type { ExploreOptions } from './simulator/explorer/explore.ts'
 export type {

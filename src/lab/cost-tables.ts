@@ -9,15 +9,15 @@
  */
 import { assert } from '../base/assert.ts'
 import { address, incarnation, memberId } from '../base/identifiers.ts'
+import type { NetworkOptions } from '../simulator/faults/network-conditions.ts'
+import { MachineWorld } from '../simulator/machines/machine-world.ts'
+import { memberNames } from '../simulator/scenario.ts'
 import { election } from './bully/election.ts'
 import type * as electing from './bully/messages.ts'
 import * as electionState from './bully/state.ts'
 import type * as entering from './token-ring/messages.ts'
 import { mutex } from './token-ring/mutex.ts'
 import * as mutexState from './token-ring/state.ts'
-import type { NetworkOptions } from '../simulator/faults/network-options.ts'
-import { MachineWorld } from '../simulator/machines/machine-world.ts'
-import { memberNames } from '../simulator/scenario.ts'
 
 export interface CostRow {
   readonly table: TableName

@@ -84,6 +84,9 @@ export interface Report {
   readonly digest: string
 }
 
+/** The number of broken claims kept for the report. A faulty program can break claims endlessly. */
+export const violationsMax = 100
+
 export interface Violation {
   /** The broken claim, such as `at-most-once`, `linearizable` or `progress`. Shrinking keeps it. */
   readonly claim: string

@@ -10,7 +10,8 @@ import { type Address, memberId, memberOf } from '../../base/identifiers.ts'
 import type { Machine } from '../../base/machine.ts'
 import type { Random } from '../../base/random.ts'
 import { checkLeadership, type Leadership } from '../../simulator/checkers/leadership.ts'
-import type { Sight } from '../../simulator/machines/sight.ts'
+import { diskFaultKinds } from '../../simulator/faults/fault.ts'
+import type { Sight } from '../../simulator/machines/machine-world-options.ts'
 import { pick } from '../../simulator/random-streams.ts'
 import type { Plan, Scenario } from '../../simulator/scenario.ts'
 import { DetectingRun } from '../../simulator/scenarios/detecting-run.ts'
@@ -39,7 +40,7 @@ export function bullyScenario(options: RunOptions<Bully> = {}): Scenario {
       about:
         'each epoch has one leader and is never reused, and without faults all members follow the highest live one',
       durationMs: 8_000,
-      faultKinds: [...machineFaultKinds, 'disk-full', 'torn-write', 'bit-flip', 'sync-failure'],
+      faultKinds: [...machineFaultKinds, ...diskFaultKinds],
     },
     (plan, tracing) => new BullyRun(plan, { ...options, ...tracing }),
   )

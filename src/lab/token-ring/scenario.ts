@@ -12,7 +12,7 @@
 import { type Address, memberId, memberOf } from '../../base/identifiers.ts'
 import type { Machine } from '../../base/machine.ts'
 import type { Random } from '../../base/random.ts'
-import type { Sight } from '../../simulator/machines/sight.ts'
+import type { Sight } from '../../simulator/machines/machine-world-options.ts'
 import { randomStream } from '../../simulator/random-streams.ts'
 import type { Plan, Scenario } from '../../simulator/scenario.ts'
 import { DetectingRun } from '../../simulator/scenarios/detecting-run.ts'

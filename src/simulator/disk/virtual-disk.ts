@@ -6,11 +6,12 @@
  * system does. A machine crash keeps what was synced, and of the rest only what `StoredFile` allows. The fault script
  * sets the rates of faults.
  */
-import type { Disk, DiskFile } from '../../platform/disk.ts'
-import { checkFileName } from '../../platform/file-name.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
-import type { DiskFault } from '../faults/script-runner.ts'
+import type { Disk, DiskFile } from '../../platform/disk.ts'
+import { checkFileName } from '../../platform/file-name.ts'
+import { rateOf } from '../faults/active-faults.ts'
+import type { DiskFault } from '../faults/fault.ts'
 import { StoredFile } from './stored-file.ts'
 
 /** Runs a function for a life of the member after a delay, unless that life has ended. */
@@ -42,7 +43,7 @@ export class VirtualDisk {
   /** Called when the writing life has ended. */
   crash(how: 'process' | 'machine'): void {
     if (how === 'process') return
-    for (const file of this.#files.values()) file.crash(this.#random, this.#rate('torn-write'))
+    for (const file of this.#files.values()) file.crash(this.#random, rateOf(this.#inForce, 'torn-write'))
   }
 
   /** Returns the `Disk` interface for one life of the member. */
@@ -144,7 +145,7 @@ export class VirtualDisk {
   }
 
   #hasRoomFor(growthBytes: number): boolean {
-    return growthBytes <= 0 || (this.#rate('disk-full') === 0 && growthBytes <= this.#roomBytes())
+    return growthBytes <= 0 || (rateOf(this.#inForce, 'disk-full') === 0 && growthBytes <= this.#roomBytes())
   }
 
   #roomBytes(): number {
@@ -152,15 +153,8 @@ export class VirtualDisk {
   }
 
   #strikes(kind: DiskFault['kind']): boolean {
-    const rate = this.#rate(kind)
+    const rate = rateOf(this.#inForce, kind)
     return rate > 0 && this.#random.next() < rate
-  }
-
-  /** The rate of the latest fault of this kind, or 0 if there is none. */
-  #rate(kind: DiskFault['kind']): number {
-    let rate = 0
-    for (const fault of this.#inForce) if (fault.kind === kind) rate = 'rate' in fault ? fault.rate : 1
-    return rate
   }
 
   #syncMs(): number {

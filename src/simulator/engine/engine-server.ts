@@ -4,12 +4,11 @@
  * The server is either up or down as a whole. Engine clients reach it only through their connections, which deliver
  * requests in the order in which they were made.
  */
-import { carryOut, type Done, type LeaseLost } from '../../platform/carried-out.ts'
-import type { Transaction } from '../../platform/engine.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
-import type { Distribution } from '../faults/fault.ts'
-import { drawMs } from '../faults/distribution.ts'
+import { carryOut, type Done, type LeaseLost } from '../../platform/carried-out.ts'
+import type { Transaction } from '../../platform/engine.ts'
+import { type Distribution, drawMs } from '../faults/fault.ts'
 import { randomStream } from '../random-streams.ts'
 import * as bounds from './bounds.ts'
 import { CommitQueue } from './commit-queue.ts'
@@ -27,7 +26,7 @@ export interface EngineOptions {
   readonly sync?: Distribution
   /** How soon the engine notices that a process died if no member reports a suspicion. */
   readonly deathNoticeMs?: number
-  readonly onEvent?: EngineEvents
+  readonly onEvent?: EngineEvents | undefined
 }
 
 export class EngineServer implements EnginePlace {

@@ -3,15 +3,9 @@
  *
  * These are only interfaces, so the engine can be tested without a world.
  */
-export interface EngineTime {
-  /** Virtual milliseconds since the world began. */
-  readonly nowMs: number
-  /**
-   * Runs a function once after a virtual delay. The returned function cancels it; calling it late or twice does no
-   * harm.
-   */
-  after(delayMs: number, run: () => void): () => void
-}
+import type { Timeline } from '../time/timeline.ts'
+
+export type EngineTime = Pick<Timeline, 'nowMs' | 'after'>
 
 /** One life of a member, as the engine sees it. */
 export interface EngineClient {

@@ -4,15 +4,11 @@
  * Lamport times and message numbers are not part of a state, so they are assigned when a run is replayed and never
  * during the search. `atMs` counts the choices of the run, because the members share no other time.
  */
-import type { TraceEvent } from '../../platform/trace.ts'
-import { type Summary, summaryOf } from '../../kernel/trace-summary.ts'
 import type { Address } from '../../base/identifiers.ts'
-import type { Input } from '../../base/machine.ts'
-import { LifeTrace } from '../machines/life-trace.ts'
-import { worldName } from '../traces/space-time.ts'
+import { type Summary, summaryOf } from '../../kernel/trace-summary.ts'
+import type { TraceEvent } from '../../platform/trace.ts'
+import { type AnyInput, LifeTrace, worldEvent } from '../machines/life-trace.ts'
 import { kindOf } from './kind-of.ts'
-
-type AnyInput = Input<unknown, unknown, unknown, unknown>
 
 export class TraceRecorder {
   readonly #machine: string
@@ -48,17 +44,7 @@ export class TraceRecorder {
 
   /** Records what the world does to a member, which is not a step of its machine. */
   fault(member: Address, type: 'crash'): void {
-    this.#worldEvents++
-    this.#events.push({
-      v: 1,
-      atMs: this.#atMs,
-      machine: worldName,
-      member,
-      sequence: this.#worldEvents,
-      lamport: 0,
-      input: { kind: 'call', type, detail: {} },
-      effects: [],
-    })
+    this.#events.push(worldEvent(this.#atMs, ++this.#worldEvents, member, type, {}))
   }
 
   #newLife(member: Address): LifeTrace {

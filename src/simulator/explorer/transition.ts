@@ -7,14 +7,14 @@
 import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { address, type Address, incarnation, incarnationOf, instant, type MemberId } from '../../base/identifiers.ts'
-import type { Context, Effects, Input } from '../../base/machine.ts'
+import type { Context, Effects } from '../../base/machine.ts'
+import type { AnyInput, LifeTrace } from '../machines/life-trace.ts'
 import { dataKey } from './canonical-text.ts'
-import type { AnyModel, Choice, PlannedCall } from './exploration.ts'
-import { type AnyGlobal, type AnyMember, type Spent } from './global-state.ts'
 import { Draws } from './draws.ts'
-import { clonePlain } from './plain-data.ts'
+import type { AnyModel, Choice, PlannedCall } from './exploration.ts'
+import type { AnyGlobal, AnyMember, Spent } from './global-state.ts'
 import { Occurrences } from './occurrences.ts'
-import type { LifeTrace } from '../machines/life-trace.ts'
+import { clonePlain } from './plain-data.ts'
 import type { TraceRecorder } from './trace-recorder.ts'
 
 export interface Taken {
@@ -26,7 +26,6 @@ export interface Taken {
 type Draft<Value> = {
   -readonly [Key in keyof Value]: Value[Key] extends readonly (infer Item)[] ? Item[] : Value[Key]
 }
-type AnyInput = Input<unknown, unknown, unknown, unknown>
 type FlightChoice = Extract<Choice, { readonly kind: 'deliver' | 'duplicate' | 'lose' }>
 type Movement = Omit<FlightChoice, 'what' | 'drawn'>
 type Fault = Exclude<keyof Spent, 'forms'>

@@ -4,9 +4,9 @@
  *
  * A fault lasts from `atMs` until `untilMs`, in virtual milliseconds since the run's work began; without `untilMs` it
  * lasts until the run ends. A member's name stands for the member in all of its lives. Rates are probabilities from 0
- * to 1 for each message, write or sync. `check-script.ts` rejects invalid scripts, and `script-runner.ts` applies the
- * faults.
+ * to 1 for each message, write or sync. `check-script.ts` rejects invalid scripts, and each world carries them out.
  */
+import type { Random } from '../../base/random.ts'
 
 export interface Window {
   readonly atMs: number
@@ -26,6 +26,23 @@ export type Distribution =
   | { readonly kind: 'exponential'; readonly minMs: number; readonly meanMs: number; readonly maxMs: number }
   /** Heavy tail: minMs / u^(1/shape), capped at maxMs. */
   | { readonly kind: 'pareto'; readonly minMs: number; readonly shape: number; readonly maxMs: number }
+
+export function drawMs(distribution: Distribution, random: Random): number {
+  switch (distribution.kind) {
+    case 'constant':
+      return distribution.ms
+    case 'uniform':
+      return distribution.minMs + random.next() * (distribution.maxMs - distribution.minMs)
+    case 'exponential': {
+      const above = -Math.log(1 - random.next()) * distribution.meanMs
+      return Math.min(distribution.minMs + above, distribution.maxMs)
+    }
+    case 'pareto': {
+      const share = 1 - random.next()
+      return Math.min(distribution.minMs / share ** (1 / distribution.shape), distribution.maxMs)
+    }
+  }
+}
 
 /**
  * Faults of the messages between members. On a stream, a lost message is retransmitted, and a break loses what is in
@@ -97,6 +114,17 @@ export type EngineFault = Window &
 
 export type Fault = LinkFault | PartitionFault | MemberFault | EngineFault
 export type FaultKind = Fault['kind']
+export type FaultOf<Kind extends FaultKind> = Extract<Fault, { kind: Kind }>
+export type FaultCounts = Partial<Record<FaultKind, number>>
+
+export const networkFaultKinds = ['loss', 'duplicate', 'reorder', 'delay', 'bandwidth', 'break', 'partition'] as const
+export type NetworkFault = FaultOf<(typeof networkFaultKinds)[number]>
+export const diskFaultKinds = ['disk-full', 'torn-write', 'bit-flip', 'sync-failure'] as const
+export type DiskFault = FaultOf<(typeof diskFaultKinds)[number]>
+
+export function isOfKind<Kind extends FaultKind>(fault: Fault, kinds: readonly Kind[]): fault is FaultOf<Kind> {
+  return kinds.some((kind) => kind === fault.kind)
+}
 
 /** The largest number of faults in one script. */
 export const faultsMax = 10_000

@@ -1,12 +1,43 @@
 /**
  * The current state of the network between any two members: the normal options, changed by the faults in force.
  *
- * Worlds look this up for each message, while the script runner applies and lifts faults. If two faults of the same
+ * Links look their conditions up again whenever a fault has begun or ended. If two faults of the same
  * kind overlap, the later one applies; partitions add up. Each world decides what a loss or a cut means: a machine's
  * message is lost, while a stream's segment is retransmitted.
  */
-import type { Distribution, LinkFault, PartitionFault } from './fault.ts'
-import type { NetworkOptions } from './network-options.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { isDistribution } from './check-script.ts'
+import type { Distribution, LinkFault, NetworkFault, PartitionFault } from './fault.ts'
+
+/** The virtual network's delay and bandwidth in the absence of faults. */
+export interface NetworkOptions {
+  /** The delay of one message in one direction. */
+  readonly delay: Distribution
+  /** The bandwidth of each link in each direction; Infinity means no limit. */
+  readonly bytesPerMs: number
+}
+
+/** A quiet local network. */
+export const usualNetwork: NetworkOptions = {
+  delay: { kind: 'uniform', minMs: 0.2, maxMs: 0.6 },
+  bytesPerMs: 100_000,
+}
+
+/** @throws CardumenError `option-invalid`. */
+export function checkedNetwork(given: Partial<NetworkOptions> = {}): NetworkOptions {
+  const network = { ...usualNetwork, ...given }
+  if (!isDistribution(network.delay))
+    throw new CardumenError(
+      'option-invalid',
+      'network.delay is not a distribution, such as { kind: "constant", ms: 1 }.',
+    )
+  if (typeof network.bytesPerMs !== 'number' || !(network.bytesPerMs > 0))
+    throw new CardumenError(
+      'option-invalid',
+      `network.bytesPerMs is ${String(network.bytesPerMs)}, but must be above 0.`,
+    )
+  return network
+}
 
 /** The conditions for messages from one member to another. */
 export interface LinkConditions {
@@ -20,13 +51,10 @@ export interface LinkConditions {
   readonly bytesPerMs: number
 }
 
-type NetworkFault = LinkFault | PartitionFault
-
 export class NetworkConditions {
   readonly #options: NetworkOptions
   readonly #names: readonly string[]
   readonly #inForce = new Set<NetworkFault>()
-  readonly #cache = new Map<string, Map<string, LinkConditions>>()
   readonly #listeners: (() => void)[] = []
   #changes = 0
 
@@ -46,36 +74,14 @@ export class NetworkConditions {
     return this.#changes
   }
 
-  apply(fault: NetworkFault): void {
-    this.#inForce.add(fault)
-    this.#changed()
-  }
-
-  lift(fault: NetworkFault): void {
-    if (this.#inForce.delete(fault)) this.#changed()
-  }
-
-  between(from: string, to: string): LinkConditions {
-    let row = this.#cache.get(from)
-    if (row === undefined) {
-      row = new Map()
-      this.#cache.set(from, row)
-    }
-    let conditions = row.get(to)
-    if (conditions === undefined) {
-      conditions = this.#conditions(from, to)
-      row.set(to, conditions)
-    }
-    return conditions
-  }
-
-  #changed(): void {
-    this.#cache.clear()
+  setFault(fault: NetworkFault, isOn: boolean): void {
+    if (isOn) this.#inForce.add(fault)
+    else if (!this.#inForce.delete(fault)) return
     this.#changes++
     for (const listener of this.#listeners) listener()
   }
 
-  #conditions(from: string, to: string): LinkConditions {
+  between(from: string, to: string): LinkConditions {
     const { delay, bytesPerMs } = this.#options
     const conditions = {
       ...{ isCut: false, lossRate: 0, duplicateRate: 0, reorderRate: 0, laterMsMax: 0, breakRate: 0 },

@@ -4,11 +4,13 @@
  * It keeps the life's Lamport time, because the messages of a machine do not carry one: the world passes each message's
  * time from the sender's trace to the receiver's. It exists only if a trace was requested.
  */
-import type { TraceEffect, TraceHook, TraceInput } from '../../platform/trace.ts'
-import { summaryOf, type Summary } from '../../kernel/trace-summary.ts'
 import type { Address } from '../../base/identifiers.ts'
 import { LamportClock } from '../../base/lamport-clock.ts'
 import type { Input } from '../../base/machine.ts'
+import { type Summary, summaryOf } from '../../kernel/trace-summary.ts'
+import type { TraceEffect, TraceEvent, TraceHook, TraceInput } from '../../platform/trace.ts'
+
+export type AnyInput = Input<unknown, unknown, unknown, unknown>
 
 /** Summarises a message, call, timer, record or outcome for the trace. */
 export type Summarize = (of: unknown) => Summary
@@ -19,6 +21,20 @@ export function usualSummary(of: unknown): Summary {
     return summaryOf({ ...of, kind: of.kind })
   }
   return { type: typeof of, detail: typeof of === 'object' && of !== null ? of : { value: of } }
+}
+
+/** The event for what the world does to a member, which is not a step of any machine. */
+export function worldEvent(atMs: number, sequence: number, member: Address, type: string, detail: object): TraceEvent {
+  return {
+    v: 1,
+    atMs,
+    machine: 'world',
+    member,
+    sequence,
+    lamport: 0,
+    input: { kind: 'call', type, detail },
+    effects: [],
+  }
 }
 
 export class LifeTrace {
@@ -61,11 +77,7 @@ export class LifeTrace {
     this.#effects.push({ kind: 'set-timer', type, detail: { ...detail, delayMs: shown } })
   }
 
-  end<Message, Timer, Call, Persisted>(
-    atMs: number,
-    input: Input<Message, Timer, Call, Persisted>,
-    lamport: number,
-  ): void {
+  end(atMs: number, input: AnyInput, lamport: number): void {
     this.#sequence++
     this.#hook({
       ...{ v: 1, atMs, machine: this.#machine, member: this.#member, sequence: this.#sequence },
@@ -74,10 +86,7 @@ export class LifeTrace {
     this.#effects = []
   }
 
-  #inputOf<Message, Timer, Call, Persisted>(
-    input: Input<Message, Timer, Call, Persisted>,
-    lamport: number,
-  ): TraceInput {
+  #inputOf(input: AnyInput, lamport: number): TraceInput {
     switch (input.kind) {
       case 'message': {
         const { type, detail } = this.#summarize(input.message)

@@ -5,22 +5,23 @@
  * It follows the rules for effects in `src/base/machine.ts`. Inputs to a paused or busy member are queued in order.
  */
 import { assert } from '../../base/assert.ts'
-import { copyPlainParts } from '../explorer/plain-data.ts'
 import { type Address, instant } from '../../base/identifiers.ts'
 import type { Context, Effects, Input, Machine } from '../../base/machine.ts'
 import type { Random } from '../../base/random.ts'
 import type { Digest } from '../digest.ts'
+import { copyPlainParts } from '../explorer/plain-data.ts'
 import type { Agenda } from '../time/agenda.ts'
+import { LocalTime } from '../time/local-time.ts'
 import type { LifeTrace } from './life-trace.ts'
-import type { MemberClock } from './member-clock.ts'
+import type { Sight } from './machine-world-options.ts'
 import type { RecordDisk } from './record-disk.ts'
-import type { Sight } from './sight.ts'
 import { TimerTable } from './timer-table.ts'
 
 /** What a member keeps across its lives. */
 export interface MemberParts<Persisted> {
   readonly index: number
-  readonly clock: MemberClock
+  /** Machines have only a monotonic clock. When a drift ends, it keeps the time it has gained or lost. */
+  readonly clock: LocalTime
   readonly disk: RecordDisk<Persisted>
   readonly random: Random
   /** How long each event keeps the member busy. */
@@ -28,7 +29,7 @@ export interface MemberParts<Persisted> {
 }
 
 /** What a life needs from its world. */
-export interface Ground<State, Message, Timer, Call, Outcome, Persisted> {
+export interface LifeHost<State, Message, Timer, Call, Outcome, Persisted> {
   readonly machine: Machine<State, Message, Timer, Call, Outcome, Persisted>
   readonly agenda: Agenda
   readonly digest: Digest
@@ -68,7 +69,7 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
 {
   readonly address: Address
   readonly state: State
-  readonly #ground: Ground<State, Message, Timer, Call, Outcome, Persisted>
+  readonly #host: LifeHost<State, Message, Timer, Call, Outcome, Persisted>
   readonly #parts: MemberParts<Persisted>
   readonly #trace: LifeTrace | undefined
   readonly #context: { -readonly [Key in keyof Context]: Context[Key] }
@@ -84,7 +85,7 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
   #busyUntilMs = 0
 
   constructor(
-    ground: Ground<State, Message, Timer, Call, Outcome, Persisted>,
+    host: LifeHost<State, Message, Timer, Call, Outcome, Persisted>,
     parts: MemberParts<Persisted>,
     address: Address,
     state: State,
@@ -92,11 +93,11 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
   ) {
     this.address = address
     this.state = state
-    this.#ground = ground
+    this.#host = host
     this.#parts = parts
     this.#trace = trace
-    this.#context = { now: instant(parts.clock.readMs(ground.nowMs)), random: parts.random }
-    this.#timers = new TimerTable(ground.agenda, parts.clock, (timer) => this.take({ kind: 'timer', timer }))
+    this.#context = { now: instant(parts.clock.monotonicAt(host.nowMs)), random: parts.random }
+    this.#timers = new TimerTable(host.agenda, parts.clock, (timer) => this.take({ kind: 'timer', timer }))
   }
 
   get isPaused(): boolean {
@@ -112,12 +113,12 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
   take(input: Input<Message, Timer, Call, Persisted> | undefined, lamport = 0): void {
     assert(!this.#isStepping, `${this.address} received an input in the middle of a step`)
     if (this.#isOver) return
-    if (!this.#isPaused && this.#held.length === 0 && this.#busyUntilMs <= this.#ground.nowMs) {
+    if (!this.#isPaused && this.#held.length === 0 && this.#busyUntilMs <= this.#host.nowMs) {
       this.#happen(input, lamport)
       return
     }
     if (input?.kind === 'message' && this.#held.length >= heldMax) {
-      this.#ground.counts.lost++
+      this.#host.counts.lost++
       return
     }
     this.#held.push({ input, lamport })
@@ -134,7 +135,7 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
   }
 
   onClockChanged(): void {
-    this.#timers.onClockChanged(this.#ground.nowMs)
+    this.#timers.onClockChanged(this.#host.nowMs)
   }
 
   /** Ends the life for good; everything queued or held back is dropped. */
@@ -142,18 +143,18 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
     this.#isOver = true
     this.#timers.clearAll()
     this.#held.length = 0
-    for (const each of this.#heldBack.splice(0)) if (each.kind === 'send') this.#ground.counts.lost++
+    for (const each of this.#heldBack.splice(0)) if (each.kind === 'send') this.#host.counts.lost++
     this.#parts.disk.crash(how)
   }
 
   #happen(input: Input<Message, Timer, Call, Persisted> | undefined, lamport: number): void {
-    if (this.#parts.slowMs > 0) this.#busyUntilMs = this.#ground.nowMs + this.#parts.slowMs
+    if (this.#parts.slowMs > 0) this.#busyUntilMs = this.#host.nowMs + this.#parts.slowMs
     if (input === undefined) this.#onSyncEnded()
     else this.#step(input, lamport)
   }
 
   #catchUp(): void {
-    while (!this.#isOver && !this.#isPaused && this.#busyUntilMs <= this.#ground.nowMs) {
+    while (!this.#isOver && !this.#isPaused && this.#busyUntilMs <= this.#host.nowMs) {
       const next = this.#held.shift()
       if (next === undefined) return
       this.#happen(next.input, next.lamport)
@@ -163,46 +164,46 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
 
   #wakeLater(): void {
     if (this.#isWaking || this.#isOver || this.#isPaused || this.#held.length === 0) return
-    if (this.#busyUntilMs <= this.#ground.nowMs) return // It is already catching up.
+    if (this.#busyUntilMs <= this.#host.nowMs) return // It is already catching up.
     this.#isWaking = true
-    this.#ground.agenda.enter(this.#busyUntilMs, () => {
+    this.#host.agenda.enter(this.#busyUntilMs, () => {
       this.#isWaking = false
       this.#catchUp()
     })
   }
 
   #step(input: Input<Message, Timer, Call, Persisted>, lamport: number): void {
-    const ground = this.#ground
-    ground.counts.events++
-    ground.digest.addNumber(ground.nowMs)
-    ground.digest.addNumber(this.#parts.index * 8 + inputCodes[input.kind])
-    ground.onSight?.({ kind: 'input', member: this.address, input })
-    this.#context.now = instant(this.#parts.clock.readMs(ground.nowMs))
+    const host = this.#host
+    host.counts.events++
+    host.digest.addNumber(host.nowMs)
+    host.digest.addNumber(this.#parts.index * 8 + inputCodes[input.kind])
+    host.onSight?.({ kind: 'input', member: this.address, input })
+    this.#context.now = instant(this.#parts.clock.monotonicAt(host.nowMs))
     this.#trace?.begin(lamport)
     this.#isStepping = true
-    ground.machine.step(this.state, input, this.#context, this)
+    host.machine.step(this.state, input, this.#context, this)
     this.#isStepping = false
-    this.#trace?.end(ground.nowMs, input, lamport)
-    ground.onSight?.({ kind: 'stepped', member: this.address })
+    this.#trace?.end(host.nowMs, input, lamport)
+    host.onSight?.({ kind: 'stepped', member: this.address })
     if (this.#parts.disk.wantsSync) this.#beginSync()
     const outcomes = this.#outcomes
     if (outcomes === undefined) return
     this.#outcomes = undefined
-    for (const outcome of outcomes) if (!this.#isOver) ground.onOutcome(this.address, outcome)
+    for (const outcome of outcomes) if (!this.#isOver) host.onOutcome(this.address, outcome)
   }
 
   send(to: Address, message: Message): void {
     const lamport = this.#trace?.sent(to, message) ?? 0
     const copy = copyPlainParts(message)
-    if (this.#heldBack.length === 0) this.#ground.transmit(this.address, to, copy, lamport)
+    if (this.#heldBack.length === 0) this.#host.transmit(this.address, to, copy, lamport)
     else if (this.#heldBack.length < heldBackMax) this.#heldBack.push({ kind: 'send', to, message: copy, lamport })
-    else this.#ground.counts.lost++
+    else this.#host.counts.lost++
   }
 
   setTimer(timer: Timer, delayMs: number): void {
     this.#trace?.timerSet(timer, delayMs)
-    this.#ground.onSight?.({ kind: 'timer', member: this.address, timer, delayMs })
-    this.#timers.set(timer, delayMs, this.#ground.nowMs)
+    this.#host.onSight?.({ kind: 'timer', member: this.address, timer, delayMs })
+    this.#timers.set(timer, delayMs, this.#host.nowMs)
   }
 
   clearTimer(timer: Timer): void {
@@ -212,7 +213,7 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
 
   persist(record: Persisted): void {
     this.#trace?.note('persist', record)
-    this.#ground.onSight?.({ kind: 'persist', member: this.address, record })
+    this.#host.onSight?.({ kind: 'persist', member: this.address, record })
     this.#parts.disk.append(record)
     this.#heldBack.push({ kind: 'until-persisted' })
   }
@@ -224,7 +225,7 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
       this.#heldBack.push({ kind: 'outcome', outcome: copy })
       return
     }
-    this.#ground.onSight?.({ kind: 'outcome', member: this.address, outcome: copy })
+    this.#host.onSight?.({ kind: 'outcome', member: this.address, outcome: copy })
     if (this.#outcomes === undefined) this.#outcomes = [copy]
     else this.#outcomes.push(copy)
   }
@@ -232,7 +233,7 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
   #beginSync(): void {
     const { disk } = this.#parts
     disk.beginSync()
-    this.#ground.agenda.enter(this.#ground.nowMs + this.#ground.syncMs(), () => {
+    this.#host.agenda.enter(this.#host.nowMs + this.#host.syncMs(), () => {
       if (this.#isOver) return
       disk.endSync()
       this.take(undefined)
@@ -249,7 +250,7 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
     }
     const failed = disk.takeFailed()
     if (failed !== undefined) {
-      for (const each of this.#heldBack.splice(0)) if (each.kind === 'send') this.#ground.counts.lost++
+      for (const each of this.#heldBack.splice(0)) if (each.kind === 'send') this.#host.counts.lost++
       for (const record of failed.records) {
         if (!this.#isOver) this.#step({ kind: 'persist-failed', record, code: failed.code }, 0)
       }
@@ -262,10 +263,10 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
     assert(this.#heldBack.shift()?.kind === 'until-persisted', 'what is held back begins with a record')
     while (this.#heldBack.length > 0 && this.#heldBack[0]?.kind !== 'until-persisted') {
       const next = this.#heldBack.shift()
-      if (next?.kind === 'send') this.#ground.transmit(this.address, next.to, next.message, next.lamport)
+      if (next?.kind === 'send') this.#host.transmit(this.address, next.to, next.message, next.lamport)
       if (next?.kind !== 'outcome') continue
-      this.#ground.onSight?.({ kind: 'outcome', member: this.address, outcome: next.outcome })
-      this.#ground.onOutcome(this.address, next.outcome)
+      this.#host.onSight?.({ kind: 'outcome', member: this.address, outcome: next.outcome })
+      this.#host.onOutcome(this.address, next.outcome)
     }
   }
 }

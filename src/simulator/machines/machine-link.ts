@@ -7,7 +7,7 @@
  * the run unchanged.
  */
 import type { Random } from '../../base/random.ts'
-import { drawMs } from '../faults/distribution.ts'
+import { drawMs } from '../faults/fault.ts'
 import type { LinkConditions, NetworkConditions } from '../faults/network-conditions.ts'
 import { randomStream } from '../random-streams.ts'
 
@@ -25,10 +25,10 @@ export class MachineLink {
   readonly #delays: Random
   readonly #copies: Random
   #conditions: LinkConditions | undefined
-  #isStale = true
+  #changesSeen = 0
   #freeAtMs = 0
   /** Increases when the link breaks, which loses the messages in transit. */
-  #epoch = 0
+  epoch = 0
 
   constructor(from: string, to: string, network: NetworkConditions, seed: number) {
     this.#from = from
@@ -37,17 +37,6 @@ export class MachineLink {
     this.#chances = randomStream(seed, `chances ${from} ${to}`)
     this.#delays = randomStream(seed, `delays ${from} ${to}`)
     this.#copies = randomStream(seed, `copies ${from} ${to}`)
-    network.onChanged(() => {
-      this.#isStale = true
-    })
-  }
-
-  get epoch(): number {
-    return this.#epoch
-  }
-
-  breakNow(): void {
-    this.#epoch++
   }
 
   /**
@@ -56,7 +45,10 @@ export class MachineLink {
    */
   route(sizeBytes: number, nowMs: number, delaysMs: number[]): boolean {
     delaysMs.length = 0
-    const conditions = this.#isStale || this.#conditions === undefined ? this.#renewed(nowMs) : this.#conditions
+    const conditions =
+      this.#changesSeen !== this.#network.changes || this.#conditions === undefined
+        ? this.#renewed(nowMs)
+        : this.#conditions
     const isLost = this.#chances.next() < conditions.lossRate
     const isTwice = this.#chances.next() < conditions.duplicateRate
     const reorder = this.#chances.next()
@@ -77,7 +69,7 @@ export class MachineLink {
     const earlier = this.#conditions
     const conditions = this.#network.between(this.#from, this.#to)
     this.#conditions = conditions
-    this.#isStale = false
+    this.#changesSeen = this.#network.changes
     if (earlier !== undefined && this.#freeAtMs > nowMs)
       this.#freeAtMs = nowMs + ((this.#freeAtMs - nowMs) * earlier.bytesPerMs) / conditions.bytesPerMs
     return conditions

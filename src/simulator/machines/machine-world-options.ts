@@ -1,14 +1,13 @@
 /**
- * The options and the counters of a world of machines.
+ * The options, counters and events of a world of machines.
  */
-import type { TraceHook } from '../../platform/trace.ts'
 import type { Address } from '../../base/identifiers.ts'
-import type { Machine } from '../../base/machine.ts'
+import type { Input, Machine } from '../../base/machine.ts'
+import type { TraceHook } from '../../platform/trace.ts'
 import type { Distribution, Fault } from '../faults/fault.ts'
-import type { NetworkOptions } from '../faults/network-options.ts'
+import type { NetworkOptions } from '../faults/network-conditions.ts'
 import type { Summarize } from './life-trace.ts'
 import type { DiskCounts } from './record-disk.ts'
-import type { Sight } from './sight.ts'
 
 export interface MachineWorldOptions<State, Message, Timer, Call, Outcome, Persisted = never> {
   readonly machine: Machine<State, Message, Timer, Call, Outcome, Persisted>
@@ -57,3 +56,25 @@ export interface WorldCounts extends DiskCounts {
   lost: number
   duplicated: number
 }
+
+/**
+ * Events that observers of a world of machines receive, in order, for transcripts and for checks between two steps.
+ *
+ * They are more detailed than a trace and contain the actual objects instead of text, so they cost more and are never
+ * saved.
+ */
+export type Sight<Message, Timer, Call, Outcome, Persisted = never> =
+  | { readonly kind: 'input'; readonly member: Address; readonly input: Input<Message, Timer, Call, Persisted> }
+  | { readonly kind: 'stepped'; readonly member: Address }
+  | {
+      readonly kind: 'sent'
+      readonly from: Address
+      readonly to: Address
+      readonly message: Message
+      /** The delay of each copy that arrives. No entry means that the message was lost, two that it was duplicated. */
+      readonly delaysMs: readonly number[]
+    }
+  | { readonly kind: 'timer'; readonly member: Address; readonly timer: Timer; readonly delayMs: number }
+  | { readonly kind: 'persist'; readonly member: Address; readonly record: Persisted }
+  | { readonly kind: 'outcome'; readonly member: Address; readonly outcome: Outcome }
+  | { readonly kind: 'started' | 'crashed' | 'paused' | 'resumed'; readonly member: Address }

@@ -7,24 +7,29 @@
  * with the records on its disk, which are none if the machine persists nothing. The caller provides the program that
  * uses the machine (`onOutcome`, `onStarted`) and the checks. Whole members run in `MemberWorld` instead.
  */
-import { assert, BrokenInvariant } from '../../base/assert.ts'
+import { assert, BrokenInvariant, unreachable } from '../../base/assert.ts'
 import { type Address, address, incarnation, type MemberId, memberId, memberOf } from '../../base/identifiers.ts'
 import type { Random } from '../../base/random.ts'
 import { Digest, textHash } from '../digest.ts'
-import { drawMs } from '../faults/distribution.ts'
 import { copyPlainParts } from '../explorer/plain-data.ts'
-import type { Distribution, Fault } from '../faults/fault.ts'
-import { lastInForce } from '../faults/last-in-force.ts'
-import { NetworkConditions } from '../faults/network-conditions.ts'
-import { usualNetwork } from '../faults/network-options.ts'
-import { applyFault, type FaultCounts, type FaultTarget, runScript } from '../faults/script-runner.ts'
+import { ActiveFaults } from '../faults/active-faults.ts'
+import {
+  diskFaultKinds,
+  type Distribution,
+  drawMs,
+  type Fault,
+  type FaultCounts,
+  isOfKind,
+  networkFaultKinds,
+} from '../faults/fault.ts'
+import { NetworkConditions, usualNetwork } from '../faults/network-conditions.ts'
 import { randomStream } from '../random-streams.ts'
 import { Agenda } from '../time/agenda.ts'
-import { LifeTrace, usualSummary } from './life-trace.ts'
+import { LocalTime } from '../time/local-time.ts'
+import { LifeTrace, usualSummary, worldEvent } from './life-trace.ts'
+import { type LifeHost, MachineLife, type MemberParts } from './machine-life.ts'
 import { MachineLink } from './machine-link.ts'
 import type { MachineWorldOptions, WorldCounts } from './machine-world-options.ts'
-import { MemberClock } from './member-clock.ts'
-import { type Ground, MachineLife, type MemberParts } from './machine-life.ts'
 import { RecordDisk } from './record-disk.ts'
 
 interface Member<State, Message, Timer, Call, Outcome, Persisted> extends MemberParts<Persisted> {
@@ -41,9 +46,10 @@ interface Way<State, Message, Timer, Call, Outcome, Persisted> {
 }
 
 /** The most events allowed in one virtual millisecond; more indicate an endless loop. */
-const happeningsPerMsMax = 1_000_000
+const eventsPerMsMax = 1_000_000
 const usualSync: Distribution = { kind: 'uniform', minMs: 0.2, maxMs: 2 }
 const usualSizeBytes = 64
+const unsupportedKinds = ['engine-slow', 'engine-crash', 'engine-unreachable', 'lease-expiry'] as const
 const worldAddress = address(memberId('world'), incarnation(0))
 const firstInOrder: Random = { next: () => 0, below: () => 0 }
 
@@ -58,10 +64,9 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
   readonly #agenda: Agenda
   readonly #digest = new Digest()
   readonly #network: NetworkConditions
+  readonly #active = new ActiveFaults((fault, isOn) => this.#onFault(fault, isOn))
   readonly #members = new Map<MemberId, Member<State, Message, Timer, Call, Outcome, Persisted>>()
-  readonly #ground: Ground<State, Message, Timer, Call, Outcome, Persisted>
-  readonly #target: FaultTarget
-  readonly #inForce = new Set<Fault>()
+  readonly #host: LifeHost<State, Message, Timer, Call, Outcome, Persisted>
   readonly #delaysMs: number[] = []
   #isHealed = false
   #faultEvents = 0
@@ -78,9 +83,20 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
     }
     this.counts = this.#counts
     for (const name of names) this.#addMember(name)
-    this.#ground = this.#newGround()
-    this.#target = this.#newTarget()
-    this.faults = runScript(options.faults ?? [], this.#target, (atMs, run) => {
+    const syncs = randomStream(seed, 'syncs')
+    this.#host = {
+      machine: options.machine,
+      agenda: this.#agenda,
+      digest: this.#digest,
+      counts: this.#counts,
+      nowMs: 0,
+      onSight: options.onSight,
+      syncMs: () => drawMs(options.sync ?? usualSync, syncs),
+      transmit: (from, to, message, lamport) => this.#transmit(from, to, message, lamport),
+      onOutcome: (member, outcome) => options.onOutcome(member, outcome),
+    }
+    this.faults = this.#active.counts
+    this.#active.schedule(options.faults ?? [], (atMs, run) => {
       this.#agenda.enter(atMs, () => {
         if (!this.#isHealed) run()
       })
@@ -88,7 +104,7 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
   }
 
   get nowMs(): number {
-    return this.#ground.nowMs
+    return this.#host.nowMs
   }
 
   /** The number of pending events, including timers. */
@@ -111,11 +127,11 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
     const trace =
       onTrace === undefined ? undefined : new LifeTrace(onTrace, machine.name, self, summary ?? usualSummary)
     const state = this.#options.initial(self, member.incarnation, names)
-    const life = new MachineLife(this.#ground, member, self, state, trace)
+    const life = new MachineLife(this.#host, member, self, state, trace)
     member.life = life
     this.#note(member.index, 7)
-    this.#options.onSight?.({ kind: 'started', member: self })
-    if (lastInForce(this.#inForce, 'pause', name) !== undefined) this.pause(self)
+    this.#host.onSight?.({ kind: 'started', member: self })
+    if (this.#active.last('pause', name) !== undefined) this.pause(self)
     if (member.incarnation > 1) life.take({ kind: 'recovered', records: member.disk.recover() })
     this.#options.onStarted?.(self)
     return self
@@ -128,7 +144,7 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
     member.life.end(how)
     member.life = undefined
     this.#note(member.index, 8)
-    this.#options.onSight?.({ kind: 'crashed', member: of })
+    this.#host.onSight?.({ kind: 'crashed', member: of })
     this.#options.onCrashed?.(of, how)
   }
 
@@ -136,13 +152,13 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
     const life = this.#life(of)
     if (life === undefined || life.isPaused) return
     life.pause()
-    this.#options.onSight?.({ kind: 'paused', member: of })
+    this.#host.onSight?.({ kind: 'paused', member: of })
   }
 
   resume(of: Address): void {
     const life = this.#life(of)
     if (life === undefined || !life.isPaused) return
-    this.#options.onSight?.({ kind: 'resumed', member: of })
+    this.#host.onSight?.({ kind: 'resumed', member: of })
     life.resume()
   }
 
@@ -197,27 +213,26 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
 
   /** The time on the member's own clock. */
   clockMs(name: string): number {
-    return this.#memberNamed(name).clock.readMs(this.nowMs)
+    return this.#memberNamed(name).clock.monotonicAt(this.nowMs)
   }
 
   /** Runs all events up to this virtual time. */
   run(untilMs: number): void {
-    const ground = this.#ground
-    let happenings = 0
-    let sinceMs = ground.nowMs
+    const host = this.#host
+    let events = 0
+    let sinceMs = host.nowMs
     while (this.#agenda.nextMs <= untilMs) {
       const entry = this.#agenda.take()
       if (entry === undefined) break
       if (entry.atMs - sinceMs >= 1) {
         sinceMs = entry.atMs
-        happenings = 0
+        events = 0
       }
-      if (++happenings > happeningsPerMsMax)
-        throw new BrokenInvariant(`the world is in an endless loop at ${sinceMs} ms`)
-      ground.nowMs = entry.atMs
+      if (++events > eventsPerMsMax) throw new BrokenInvariant(`the world is in an endless loop at ${sinceMs} ms`)
+      host.nowMs = entry.atMs
       entry.run()
     }
-    ground.nowMs = Math.max(ground.nowMs, untilMs)
+    host.nowMs = Math.max(host.nowMs, untilMs)
   }
 
   /**
@@ -226,123 +241,84 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
    */
   heal(): void {
     this.#isHealed = true
-    for (const fault of this.#inForce) {
-      if (fault.kind === 'crash' && fault.untilMs === undefined) continue
-      this.#target.onFault?.(fault, false)
-      applyFault(fault, this.#target, false)
-    }
+    for (const fault of this.#active.inForce)
+      if (fault.kind !== 'crash' || fault.untilMs !== undefined) this.#active.end(fault)
   }
 
   #addMember(name: string): void {
     const { seed } = this.#options
     const disk = new RecordDisk<Persisted>(randomStream(seed, `disk ${name}`), this.#counts)
     this.#members.set(memberId(name), {
-      ...{ index: this.#members.size, name, id: memberId(name), clock: new MemberClock(), disk, slowMs: 0 },
+      ...{ index: this.#members.size, name, id: memberId(name), clock: new LocalTime(0, 0), disk, slowMs: 0 },
       ...{ random: randomStream(seed, `machine ${name}`), links: new Map(), incarnation: 0, life: undefined },
     })
   }
 
-  #newGround(): Ground<State, Message, Timer, Call, Outcome, Persisted> {
-    const { machine, onSight, seed, sync = usualSync } = this.#options
-    const syncs = randomStream(seed, 'syncs')
-    return {
-      ...{ machine, agenda: this.#agenda, digest: this.#digest, counts: this.#counts, nowMs: 0, onSight },
-      syncMs: () => drawMs(sync, syncs),
-      transmit: (from, to, message, lamport) => this.#transmit(from, to, message, lamport),
-      onOutcome: (member, outcome) => this.#options.onOutcome(member, outcome),
-    }
-  }
-
-  #newTarget(): FaultTarget {
-    const addressOf = (name: string): Address => this.addressOf(name) ?? worldAddress
-    return {
-      network: this.#network,
-      crash: (name, how) => this.crash(addressOf(name), how),
-      restart: (name) => {
-        if (lastInForce(this.#inForce, 'crash', name) === undefined && this.addressOf(name) === undefined)
-          this.start(name)
-      },
-      setPaused: (name, isOn) => {
-        if (isOn) this.pause(addressOf(name))
-        else if (lastInForce(this.#inForce, 'pause', name) === undefined) this.resume(addressOf(name))
-      },
-      setSlow: (name, eventMs) => {
-        const slowMs = eventMs > 0 ? eventMs : lastInForce(this.#inForce, 'slow', name)?.eventMs
-        this.#memberNamed(name).slowMs = slowMs ?? 0
-      },
-      onClockFault: (fault, isOn) => {
-        const { clock, life } = this.#memberNamed(fault.member)
-        if (clock.change(fault, isOn, this.nowMs)) life?.onClockChanged()
-      },
-      onDiskFault: (fault, isOn) => this.#memberNamed(fault.member).disk.setFault(fault, isOn),
-      onFault: (fault, isOn) => this.#onFault(fault, isOn),
-    }
-  }
-
   #onFault(fault: Fault, isOn: boolean): void {
-    if (isOn) this.#inForce.add(fault)
-    else this.#inForce.delete(fault)
     this.#note(textHash(fault.kind), isOn ? 1 : 0)
-    this.#faultEvents++
     const { kind, ...detail } = fault
-    this.#options.onTrace?.({
-      ...{ v: 1, atMs: this.nowMs, machine: 'world', sequence: this.#faultEvents },
-      member: 'member' in fault ? (this.addressOf(fault.member) ?? worldAddress) : worldAddress,
-      ...{ lamport: 0, input: { kind: 'call', type: kind, detail: { ...detail, isOn } } },
-      effects: [],
-    })
+    const self = ('member' in fault && this.addressOf(fault.member)) || worldAddress
+    this.#options.onTrace?.(worldEvent(this.nowMs, ++this.#faultEvents, self, kind, { ...detail, isOn }))
+    if (isOfKind(fault, networkFaultKinds)) return this.#network.setFault(fault, isOn)
+    assert(!isOfKind(fault, unsupportedKinds), `this world does not support "${kind}", and its script was not checked`)
+    const member = this.#memberNamed(fault.member)
+    if (isOfKind(fault, diskFaultKinds)) return member.disk.setFault(fault, isOn)
+    switch (fault.kind) {
+      case 'crash':
+        if (isOn) this.crash(self, fault.how)
+        else if (member.life === undefined && this.#active.last('crash', member.name) === undefined)
+          this.start(member.name)
+        return
+      case 'pause':
+        if (isOn) return this.pause(self)
+        return this.#active.last('pause', member.name) === undefined ? this.resume(self) : undefined
+      case 'slow':
+        member.slowMs = this.#active.last('slow', member.name)?.eventMs ?? 0
+        return
+      case 'clock-offset':
+        return // Machines have no wall clock.
+      case 'clock-jump':
+        if (!isOn || fault.monotonic !== true) return
+        member.clock.jumpMonotonic(this.nowMs, Math.max(0, fault.jumpMs))
+        return member.life?.onClockChanged()
+      case 'clock-drift':
+        member.clock.setDrift(this.nowMs, this.#active.last('clock-drift', member.name)?.rate ?? 0)
+        return member.life?.onClockChanged()
+      default:
+        return unreachable(fault)
+    }
   }
 
   #transmit(from: Address, to: Address, message: Message, lamport: number): void {
     this.#counts.sent++
     const way = this.#wayTo(from, to)
-    const delaysMs = this.#route(way, from, to, message)
-    this.#options.onSight?.({ kind: 'sent', from, to, message, delaysMs: [...delaysMs] })
+    const delaysMs = this.#options.fate?.(from, to, message) ?? (way ? this.#route(way.link, from, to, message) : [])
+    this.#host.onSight?.({ kind: 'sent', from, to, message, delaysMs: [...delaysMs] })
     if (way === undefined || delaysMs.length === 0) this.#counts.lost++
     if (way === undefined) return
     if (delaysMs.length > 1) this.#counts.duplicated++
     const { epoch } = way.link
     for (const delayMs of delaysMs) {
       const copy = delaysMs.length > 1 ? copyPlainParts(message) : message
-      this.#agenda.enter(this.nowMs + delayMs, () => this.#arrive(way, epoch, from, to, copy, lamport))
+      this.#agenda.enter(this.nowMs + delayMs, () => {
+        const { life } = way.target
+        const isMeant = life !== undefined && (life.address === to || this.#options.strays?.(copy) === true)
+        if (!isMeant || way.link.epoch !== epoch) return void this.#counts.lost++
+        this.#counts.delivered++
+        life.take({ kind: 'message', from, message: copy }, lamport)
+      })
     }
   }
 
   /** Returns the delays after which copies of the message arrive. */
-  #route(
-    way: Way<State, Message, Timer, Call, Outcome, Persisted> | undefined,
-    from: Address,
-    to: Address,
-    message: Message,
-  ): readonly number[] {
-    const decided = this.#options.fate?.(from, to, message)
-    if (decided !== undefined) return decided
-    if (way === undefined) return []
-    const sizeBytes = this.#options.sizeOf?.(message) ?? usualSizeBytes
-    if (way.link.route(sizeBytes, this.nowMs, this.#delaysMs)) {
-      way.link.breakNow()
-      this.#wayTo(to, from)?.link.breakNow()
+  #route(link: MachineLink, from: Address, to: Address, message: Message): readonly number[] {
+    if (link.route(this.#options.sizeOf?.(message) ?? usualSizeBytes, this.nowMs, this.#delaysMs)) {
+      link.epoch++
+      const back = this.#wayTo(to, from)
+      if (back !== undefined) back.link.epoch++
       this.after(0, () => this.#options.onBreak?.(from, to))
     }
     return this.#delaysMs
-  }
-
-  #arrive(
-    way: Way<State, Message, Timer, Call, Outcome, Persisted>,
-    epoch: number,
-    from: Address,
-    to: Address,
-    message: Message,
-    lamport: number,
-  ): void {
-    const { life } = way.target
-    const isMeant = life !== undefined && (life.address === to || this.#options.strays?.(message) === true)
-    if (!isMeant || way.link.epoch !== epoch) {
-      this.#counts.lost++
-      return
-    }
-    this.#counts.delivered++
-    life.take({ kind: 'message', from, message }, lamport)
   }
 
   /** The way to a member; undefined if the world has no such member. */

@@ -13,7 +13,8 @@
  */
 import type { Random } from '../../base/random.ts'
 import { copyPlainParts } from '../explorer/plain-data.ts'
-import type { DiskFault } from '../faults/script-runner.ts'
+import { rateOf } from '../faults/active-faults.ts'
+import type { DiskFault } from '../faults/fault.ts'
 
 export type DiskFailure = 'disk-full' | 'disk-failed'
 
@@ -57,7 +58,7 @@ export class RecordDisk<Persisted> {
   }
 
   append(record: Persisted): void {
-    const isFull = this.#log.length + this.#unsynced.length >= recordsMax || this.#has('disk-full')
+    const isFull = this.#log.length + this.#unsynced.length >= recordsMax || rateOf(this.#inForce, 'disk-full') > 0
     this.#unsynced.push({ record: copyPlainParts(record), isRefused: isFull })
   }
 
@@ -74,7 +75,7 @@ export class RecordDisk<Persisted> {
   endSync(): void {
     const batch = this.#unsynced.slice(0, this.#syncing)
     this.#syncing = 0
-    const isFailing = this.#random.next() < this.#rate('sync-failure')
+    const isFailing = this.#random.next() < rateOf(this.#inForce, 'sync-failure')
     const refused = batch.findIndex((written) => written.isRefused)
     const kept = isFailing ? 0 : refused === -1 ? batch.length : refused
     if (kept < batch.length) this.#failure = isFailing ? 'disk-failed' : 'disk-full'
@@ -105,7 +106,7 @@ export class RecordDisk<Persisted> {
     const refused = this.#unsynced.findIndex((written) => written.isRefused)
     const handedOver = refused === -1 ? this.#unsynced : this.#unsynced.slice(0, refused)
     const written = this.#failure === undefined ? handedOver : []
-    const isTorn = this.#random.next() < this.#rate('torn-write') && written.length > 0
+    const isTorn = this.#random.next() < rateOf(this.#inForce, 'torn-write') && written.length > 0
     if (isTorn) this.#counts.recordsTorn++
     if (how === 'process') {
       for (const { record } of isTorn ? written.slice(0, -1) : written) this.#log.push(record)
@@ -118,24 +119,12 @@ export class RecordDisk<Persisted> {
 
   /** Returns the records for a new life. Damage is permanent. */
   recover(): readonly Persisted[] {
-    const rate = this.#rate('bit-flip')
+    const rate = rateOf(this.#inForce, 'bit-flip')
     const damaged = this.#log.findIndex(() => this.#random.next() < rate)
     if (damaged !== -1) {
       this.#counts.recordsDamaged += this.#log.length - damaged
       this.#log.length = damaged
     }
     return copyPlainParts(this.#log)
-  }
-
-  #has(kind: DiskFault['kind']): boolean {
-    for (const fault of this.#inForce) if (fault.kind === kind) return true
-    return false
-  }
-
-  /** The rate of the latest fault of this kind. */
-  #rate(kind: Exclude<DiskFault['kind'], 'disk-full'>): number {
-    let rate = 0
-    for (const fault of this.#inForce) if (fault.kind === kind) ({ rate } = fault)
-    return rate
   }
 }

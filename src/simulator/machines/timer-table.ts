@@ -4,26 +4,25 @@
  * Timers run on the member's clock: when it changes its rate or jumps, they are all rescheduled. Setting a timer again
  * cancels its earlier entry, so timers that are reset repeatedly do not fill the agenda.
  */
-import type { Agenda, AgendaEntry } from '../time/agenda.ts'
 import { dataKey } from '../explorer/canonical-text.ts'
 import { copyPlainParts } from '../explorer/plain-data.ts'
-import type { MemberClock } from './member-clock.ts'
+import type { Agenda, AgendaEntry } from '../time/agenda.ts'
+import { LocalTime } from '../time/local-time.ts'
 
 interface Armed<Timer> {
-  readonly key: string
   readonly timer: Timer
   /** When the timer is due, by the member's clock. */
-  dueMs: number
-  entry: AgendaEntry
+  readonly dueMs: number
+  readonly entry: AgendaEntry
 }
 
 export class TimerTable<Timer> {
   readonly #armed = new Map<string, Armed<Timer>>()
   readonly #agenda: Agenda
-  readonly #clock: MemberClock
+  readonly #clock: LocalTime
   readonly #fire: (timer: Timer) => void
 
-  constructor(agenda: Agenda, clock: MemberClock, fire: (timer: Timer) => void) {
+  constructor(agenda: Agenda, clock: LocalTime, fire: (timer: Timer) => void) {
     this.#agenda = agenda
     this.#clock = clock
     this.#fire = fire
@@ -31,23 +30,8 @@ export class TimerTable<Timer> {
 
   /** Sets a timer. One with an infinite delay never fires, so it is only cleared. */
   set(timer: Timer, delayMs: number, nowMs: number): void {
-    const key = dataKey(timer)
-    const earlier = this.#armed.get(key)
-    if (earlier !== undefined) this.#agenda.cancel(earlier.entry)
-    if (delayMs === Number.POSITIVE_INFINITY) {
-      this.#armed.delete(key)
-      return
-    }
-    const dueMs = this.#clock.readMs(nowMs) + delayMs
-    const atMs = this.#clock.whenShowsMs(dueMs, nowMs)
-    if (earlier !== undefined) {
-      earlier.dueMs = dueMs
-      earlier.entry = this.#enter(earlier, atMs)
-      return
-    }
-    const armed: Armed<Timer> = { key, timer: copyPlainParts(timer), dueMs, entry: unentered }
-    armed.entry = this.#enter(armed, atMs)
-    this.#armed.set(key, armed)
+    if (delayMs === Number.POSITIVE_INFINITY) return this.clear(timer)
+    this.#arm(dataKey(timer), copyPlainParts(timer), this.#clock.monotonicAt(nowMs) + delayMs, nowMs)
   }
 
   /** Clears a timer; does nothing if it is not set. */
@@ -66,18 +50,16 @@ export class TimerTable<Timer> {
 
   /** Must be called whenever the member's clock has changed. */
   onClockChanged(nowMs: number): void {
-    for (const armed of this.#armed.values()) {
-      this.#agenda.cancel(armed.entry)
-      armed.entry = this.#enter(armed, this.#clock.whenShowsMs(armed.dueMs, nowMs))
-    }
+    for (const [key, { timer, dueMs }] of this.#armed) this.#arm(key, timer, dueMs, nowMs)
   }
 
-  #enter(armed: Armed<Timer>, atMs: number): AgendaEntry {
-    return this.#agenda.enter(atMs, () => {
-      this.#armed.delete(armed.key)
-      this.#fire(armed.timer)
+  #arm(key: string, timer: Timer, dueMs: number, nowMs: number): void {
+    const earlier = this.#armed.get(key)
+    if (earlier !== undefined) this.#agenda.cancel(earlier.entry)
+    const entry = this.#agenda.enter(Math.max(nowMs, this.#clock.virtualAt(dueMs)), () => {
+      this.#armed.delete(key)
+      this.#fire(timer)
     })
+    this.#armed.set(key, { timer, dueMs, entry })
   }
 }
-
-const unentered: AgendaEntry = { atMs: 0, tie: 0, order: 0, isBackground: false, run: undefined }

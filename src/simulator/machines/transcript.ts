@@ -6,9 +6,9 @@
  *
  * Tests compare such transcripts with golden files (`test/golden.ts`).
  */
-import { type Address, memberOf } from '../../base/identifiers.ts'
+import { memberOf } from '../../base/identifiers.ts'
 import type { Input } from '../../base/machine.ts'
-import type { Sight } from './sight.ts'
+import type { Sight } from './machine-world-options.ts'
 
 /** Formats a machine's messages, timers, calls and outcomes. An undefined text produces no line. */
 export interface Wording<Message, Timer, Call, Outcome, Persisted = never> {
@@ -37,25 +37,29 @@ export class Transcript<Message, Timer, Call, Outcome, Persisted = never> {
   note(nowMs: number, sight: Sight<Message, Timer, Call, Outcome, Persisted>): void {
     switch (sight.kind) {
       case 'sent': {
-        const way = `${nameOf(sight.from)} -> ${nameOf(sight.to)}`
+        const way = `${memberOf(sight.from)} -> ${memberOf(sight.to)}`
         return this.#line(nowMs, way, this.#wording.message(sight.message) + this.#fate(nowMs, sight.delaysMs))
       }
       case 'input':
-        return this.#line(nowMs, nameOf(sight.member), this.#inputText(sight.input))
+        return this.#line(nowMs, memberOf(sight.member), this.#inputText(sight.input))
       case 'persist':
-        return this.#line(nowMs, nameOf(sight.member), this.#recordText('persists', sight.record))
+        return this.#line(nowMs, memberOf(sight.member), this.#recordText('persists', sight.record))
       case 'outcome':
-        return this.#line(nowMs, nameOf(sight.member), this.#wording.outcome(sight.outcome))
+        return this.#line(nowMs, memberOf(sight.member), this.#wording.outcome(sight.outcome))
       case 'timer': {
         const at = (nowMs + sight.delayMs).toFixed(1)
-        return this.#line(nowMs, nameOf(sight.member), `timer ${this.#wording.timer(sight.timer)} is set for ${at} ms`)
+        return this.#line(
+          nowMs,
+          memberOf(sight.member),
+          `timer ${this.#wording.timer(sight.timer)} is set for ${at} ms`,
+        )
       }
       case 'started':
-        return this.#line(nowMs, nameOf(sight.member), `starts as ${sight.member}`)
+        return this.#line(nowMs, memberOf(sight.member), `starts as ${sight.member}`)
       case 'crashed':
       case 'paused':
       case 'resumed':
-        return this.#line(nowMs, nameOf(sight.member), sight.kind === 'crashed' ? 'crashes' : `is ${sight.kind}`)
+        return this.#line(nowMs, memberOf(sight.member), sight.kind === 'crashed' ? 'crashes' : `is ${sight.kind}`)
       case 'stepped':
     }
   }
@@ -92,8 +96,4 @@ export class Transcript<Message, Timer, Call, Outcome, Persisted = never> {
     if (delaysMs.length === 1 && delaysMs[0] === this.#usualDelayMs) return ''
     return `   (arrives at ${delaysMs.map((delayMs) => `${(nowMs + delayMs).toFixed(1)} ms`).join(' and at ')})`
   }
-}
-
-function nameOf(address: Address): string {
-  return memberOf(address)
 }

@@ -10,7 +10,6 @@ import type { System } from '../../services/system.ts'
 import { HistoryRecorder } from '../checkers/history-recorder.ts'
 import { checkScript, memberFaultKinds } from '../faults/check-script.ts'
 import type { Fault } from '../faults/fault.ts'
-import { applyFault, type FaultCounts } from '../faults/script-runner.ts'
 import { randomStream } from '../random-streams.ts'
 import type { Plan, Violation } from '../scenario.ts'
 import type { MemberLife } from './member-life.ts'
@@ -24,6 +23,28 @@ const calmMsDefault = 120_000
 /** Time for the last fault's effects to show before `calm` looks at the members. */
 const settleMs = 10
 
+/** What the director has done and is waiting for. It is kept apart, so that a `World` shows only its interface. */
+export class DirectorLog {
+  readonly histories: HistoryRecorder[] = []
+  readonly waits = new Map<object, string>()
+  sleeps = 0
+  /** The number of operations run on members. */
+  operations = 0
+  expected = 0
+
+  /** The number of recorded operations and individually checked claims. */
+  get checked(): number {
+    return this.histories.reduce((sum, history) => sum + Math.floor(history.events.length / 2), this.expected)
+  }
+
+  describeWaits(): string {
+    if (this.waits.size === 0) return `the simulation ${this.sleeps > 0 ? 'sleeps' : 'waits for a promise of its own'}`
+    return [...Map.groupBy(this.waits.values(), (what) => what)]
+      .map(([what, { length }]) => `the simulation waits for ${what}${length > 1 ? ` (${length} times)` : ''}`)
+      .join('\n')
+  }
+}
+
 export class DirectedWorld implements World {
   readonly seed: number
   readonly names: readonly string[]
@@ -31,18 +52,11 @@ export class DirectedWorld implements World {
   readonly faults: readonly Fault[]
   readonly random: Random
   readonly #world: MemberWorld
+  readonly #log: DirectorLog
   readonly #startedMs: number
   readonly #lastFaultMs: number
-  readonly #counts: FaultCounts
-  readonly #histories: HistoryRecorder[] = []
-  /** Descriptions of the director's open waits. */
-  readonly #waits = new Map<object, string>()
-  #sleeps = 0
-  #operations = 0
-  #expected = 0
 
-  /** @param counts - the run's fault counts. Faults injected here are added to them. */
-  constructor(world: MemberWorld, plan: Plan, counts: FaultCounts) {
+  constructor(world: MemberWorld, plan: Plan, log: DirectorLog) {
     this.seed = plan.seed
     this.names = world.names
     this.durationMs = plan.durationMs
@@ -51,42 +65,17 @@ export class DirectedWorld implements World {
     this.#world = world
     this.#startedMs = world.timeline.nowMs
     this.#lastFaultMs = Math.max(0, ...plan.faults.map(({ atMs, untilMs }) => untilMs ?? atMs).filter(Number.isFinite))
-    this.#counts = counts
+    this.#log = log
   }
 
   get nowMs(): number {
     return this.#world.timeline.nowMs - this.#startedMs
   }
 
-  /** The number of recorded operations and individually checked claims. */
-  get checked(): number {
-    return this.#histories.reduce((sum, history) => sum + Math.floor(history.events.length / 2), this.#expected)
-  }
-
-  /** The number of operations run on members. */
-  get operations(): number {
-    return this.#operations
-  }
-
-  get histories(): readonly HistoryRecorder[] {
-    return this.#histories
-  }
-
-  /** The director's open waits and the state of each member, one per line. */
-  describeWaits(): string {
-    const counts = new Map<string, number>()
-    for (const what of this.#waits.values()) counts.set(what, (counts.get(what) ?? 0) + 1)
-    const waits = [...counts].map(
-      ([what, count]) => `the simulation waits for ${what}${count > 1 ? ` (${count} times)` : ''}`,
-    )
-    const otherwise = this.#sleeps > 0 ? 'the simulation sleeps' : 'the simulation waits for a promise of its own'
-    return [...(waits.length === 0 ? [otherwise] : waits), this.#world.describe()].join('\n')
-  }
-
   system(name: string): System {
     const system = this.#readyLife(name)?.system
     if (system === undefined) throw this.#isDown(name)
-    this.#operations++
+    this.#log.operations++
     return system
   }
 
@@ -98,10 +87,10 @@ export class DirectedWorld implements World {
     const life = this.#readyLife(name)
     const system = life?.system
     if (life === undefined || system === undefined) return Promise.reject(this.#isDown(name))
-    this.#operations++
+    this.#log.operations++
     return this.#waitFor(
       `an operation on ${name}`,
-      life.whileAlive(() => run(system, life)),
+      life.whileAlive(() => run(system, life.shown)),
     )
   }
 
@@ -111,9 +100,9 @@ export class DirectedWorld implements World {
         new CardumenError('option-invalid', `Cannot sleep for ${ms} ms: use a finite number, 0 or more.`),
       )
     return new Promise((resolve) => {
-      this.#sleeps++
-      this.#world.timeline.enter(this.#world.timeline.nowMs + ms, () => {
-        this.#sleeps--
+      this.#log.sleeps++
+      this.#world.timeline.after(ms, () => {
+        this.#log.sleeps--
         resolve()
       })
     })
@@ -127,7 +116,7 @@ export class DirectedWorld implements World {
       throw new CardumenError('option-invalid', `Cannot wait ${withinMs} ms for ${what}: use a number, 0 or more.`)
     const endMs = this.nowMs + withinMs
     const wait = {}
-    this.#waits.set(wait, what)
+    this.#log.waits.set(wait, what)
     try {
       while (!condition()) {
         if (this.nowMs >= endMs)
@@ -138,7 +127,7 @@ export class DirectedWorld implements World {
         await this.sleep(lookMs)
       }
     } finally {
-      this.#waits.delete(wait)
+      this.#log.waits.delete(wait)
     }
   }
 
@@ -152,24 +141,20 @@ export class DirectedWorld implements World {
     // Copied, because the same object injected twice must count as two faults.
     const [checked] = checkScript([{ ...fault }], { names: this.names, kinds: memberFaultKinds })
     if (checked === undefined) return () => undefined
-    const { timeline } = this.#world
-    let isOn = false
-    let isLifted = false
-    const set = (on: boolean): void => {
-      if (on === isOn || (on && isLifted)) return
-      isOn = on
-      if (on) this.#counts[checked.kind] = (this.#counts[checked.kind] ?? 0) + 1
-      this.#world.onFault(checked, on)
-      applyFault(checked, this.#world, on)
+    const { timeline, faults } = this.#world
+    let state: 'waiting' | 'on' | 'lifted' = 'waiting'
+    const begin = (): void => {
+      if (state === 'lifted') return
+      state = 'on'
+      faults.begin(checked)
     }
     const lift = (): void => {
-      isLifted = true
-      set(false)
+      if (state === 'on') faults.end(checked)
+      state = 'lifted'
     }
-    if (checked.atMs === 0) set(true)
-    else timeline.enter(timeline.nowMs + checked.atMs, () => set(true))
-    if (checked.untilMs !== undefined && Number.isFinite(checked.untilMs))
-      timeline.enter(timeline.nowMs + checked.untilMs, lift)
+    if (checked.atMs === 0) begin()
+    else timeline.after(checked.atMs, begin)
+    if (checked.untilMs !== undefined && Number.isFinite(checked.untilMs)) timeline.after(checked.untilMs, lift)
     return lift
   }
 
@@ -199,32 +184,32 @@ export class DirectedWorld implements World {
   }
 
   history(): HistoryRecorder {
-    if (this.#histories.length >= historiesMax)
+    if (this.#log.histories.length >= historiesMax)
       throw new CardumenError('too-large', `A run has at most ${historiesMax} histories.`)
     const history = new HistoryRecorder(() => this.nowMs)
-    this.#histories.push(history)
+    this.#log.histories.push(history)
     return history
   }
 
   check(result: { readonly holds: boolean | undefined } & Partial<Violation>): void {
-    this.#expected++
+    this.#log.expected++
     if (result.holds === true) return
     const { claim = 'claim', text = 'a checker reported a violation' } = result
     this.#world.violated(result.holds === undefined ? 'undecided' : claim, text)
   }
 
   expect(holds: boolean, claim: string, text: string): void {
-    this.#expected++
+    this.#log.expected++
     if (!holds) this.#world.violated(claim, `${this.nowMs.toFixed(1)} ms: ${text}`)
   }
 
   async #waitFor<Result>(what: string, promise: Promise<Result>): Promise<Result> {
     const wait = {}
-    this.#waits.set(wait, what)
+    this.#log.waits.set(wait, what)
     try {
       return await promise
     } finally {
-      this.#waits.delete(wait)
+      this.#log.waits.delete(wait)
     }
   }
 

@@ -5,14 +5,13 @@
  * until the engine has noticed the end of the previous life. If the membership ends although the program did not leave
  * (the lease expired or the engine failed), it reports the life as lost, and the world starts a new one.
  */
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { Member, type MemberPlatform } from '../../kernel/member.ts'
 import type { Clock } from '../../platform/clock.ts'
 import type { Disk } from '../../platform/disk.ts'
 import type { Engine } from '../../platform/engine.ts'
 import type { Processes } from '../../platform/processes.ts'
 import type { Workers } from '../../platform/workers.ts'
-import { Member } from '../../kernel/member.ts'
-import type { MemberPlatform } from '../../kernel/member.ts'
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { System } from '../../services/system.ts'
 import type { VirtualProcess } from './virtual-process.ts'
 import type { Life, MemberProgram } from './world.ts'
@@ -46,11 +45,12 @@ const callsShownMax = 5
 const threadsOfMember = 2
 const freeMegabytes = 4_096
 
-export class MemberLife implements Life {
+export class MemberLife {
   readonly name: string
   readonly number: number
   readonly process: VirtualProcess
-  readonly disk: Disk
+  /** What the member's program sees of this life. */
+  readonly shown: Life
   readonly #parts: LifeParts
   readonly #events: LifeEvents
   readonly #program: MemberProgram | undefined
@@ -64,7 +64,7 @@ export class MemberLife implements Life {
     this.name = parts.process.name
     this.number = parts.number
     this.process = parts.process
-    this.disk = parts.disk
+    this.shown = { name: this.name, number: this.number, disk: parts.disk }
     this.#parts = parts
     this.#program = program
     this.#events = events
@@ -97,9 +97,8 @@ export class MemberLife implements Life {
   /** Runs a function on the member; rejects with `member-died` if this life ends first. */
   whileAlive<Result>(run: () => Promise<Result> | Result): Promise<Result> {
     return new Promise((resolve, reject) => {
-      const onEnd = (error: CardumenError): void => reject(error)
-      this.#waiting.add(onEnd)
-      const settle = (): void => void this.#waiting.delete(onEnd)
+      this.#waiting.add(reject)
+      const settle = (): void => void this.#waiting.delete(reject)
       this.process.post(this.process.timeline.nowMs, () => {
         void Promise.resolve().then(run).then(resolve, reject).finally(settle)
       })
@@ -112,7 +111,7 @@ export class MemberLife implements Life {
     void system.ended.then((how) => this.#onMembershipEnded(how))
     this.#events.onJoined(system)
     try {
-      await this.#program?.(system, this)
+      await this.#program?.(system, this.shown)
       if (this.#state !== 'starting') return
       this.#state = 'ready'
       this.#events.onReady()

@@ -8,17 +8,16 @@
  * If the director never returns, the run fails once no event is left, or at a limit in virtual time.
  */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
-import { isName } from '../../base/name.ts'
 import { keepStacksAside } from '../../base/error-stacks.ts'
+import { isName } from '../../base/name.ts'
 import { allFaultKinds, memberFaultKinds } from '../faults/check-script.ts'
 import type { FaultKind } from '../faults/fault.ts'
-import { checkedNetwork, type NetworkOptions } from '../faults/network-options.ts'
-import { type FaultCounts, runScript } from '../faults/script-runner.ts'
+import { checkedNetwork, type NetworkOptions } from '../faults/network-conditions.ts'
 import type { Programs } from '../running/virtual-processes.ts'
 import type { Modules } from '../running/virtual-workers.ts'
-import { memberNames, type Plan, type Report, type Scenario, type Surroundings, type Violation } from '../scenario.ts'
+import { memberNames, type Plan, type Report, type Scenario, type Surroundings } from '../scenario.ts'
 import type { Ending } from '../time/timeline.ts'
-import { DirectedWorld } from './directed-world.ts'
+import { DirectedWorld, DirectorLog } from './directed-world.ts'
 import { MemberWorld, textOf } from './member-world.ts'
 import type { Director, MemberProgram } from './world.ts'
 
@@ -80,7 +79,8 @@ export function memberScenario(options: MemberScenarioOptions, director: Directo
     ...(names !== undefined && { names }),
     durationMs: options.durationMs ?? durationMsDefault,
     faultKinds: options.faultKinds ?? memberFaultKinds,
-    run: (plan, surroundings) => new MemberRun(options, names, plan, surroundings).run(director),
+    run: (plan, surroundings) =>
+      new MemberRun(options, memberNames(plan.members, names), plan, surroundings).run(director),
   }
 }
 
@@ -101,22 +101,14 @@ class MemberRun {
   readonly #plan: Plan
   readonly #surroundings: Surroundings
   readonly #world: MemberWorld
-  #directed: DirectedWorld | undefined
-  #counts: FaultCounts = {}
+  readonly #log = new DirectorLog()
+  #isDirected = false
 
-  constructor(
-    options: MemberScenarioOptions,
-    names: readonly string[] | undefined,
-    plan: Plan,
-    surroundings: Surroundings,
-  ) {
+  constructor(options: MemberScenarioOptions, names: readonly string[], plan: Plan, surroundings: Surroundings) {
     this.#plan = plan
     this.#surroundings = surroundings
-    this.#world = new MemberWorld({
-      ...{ seed: plan.seed, names: memberNames(plan.members, names), surroundings },
-      network: checkedNetwork(options.network),
-      ...{ program: options.program, modules: options.modules ?? {}, programs: options.programs ?? {} },
-    })
+    const network = checkedNetwork(options.network)
+    this.#world = new MemberWorld({ ...options, seed: plan.seed, names, network, surroundings })
   }
 
   async run(director: Director): Promise<Report> {
@@ -145,7 +137,7 @@ class MemberRun {
 
   #onBroken(error: unknown): void {
     if (isCardumenError(error, 'simulation-stuck'))
-      this.#world.violated('stuck', `${error.message}\n${this.#directed?.describeWaits() ?? this.#world.describe()}`)
+      this.#world.violated('stuck', `${error.message}\n${this.#describe()}`)
     else this.#world.violated('invariant', textOf(error))
   }
 
@@ -162,11 +154,11 @@ class MemberRun {
   async #direct(director: Director): Promise<void> {
     const { timeline } = this.#world
     const startedMs = timeline.nowMs
-    this.#counts = runScript(this.#plan.faults, this.#world, (atMs, run) => {
+    this.#world.faults.schedule(this.#plan.faults, (atMs, run) => {
       if (Number.isFinite(atMs)) timeline.enter(startedMs + atMs, run)
     })
-    const directed = new DirectedWorld(this.#world, this.#plan, this.#counts)
-    this.#directed = directed
+    const directed = new DirectedWorld(this.#world, this.#plan, this.#log)
+    this.#isDirected = true
     let isOver = false
     timeline.enter(startedMs, () => {
       void this.#inside(async () => director(directed))
@@ -178,7 +170,7 @@ class MemberRun {
     const untilMs = startedMs + this.#plan.durationMs + overtimeMsMax
     const ending = await timeline.run({ isDone: () => isOver || this.#hasTouched, untilMs })
     if (ending === 'done') return
-    this.#world.violated('stuck', `the simulation never ended ${whyOf(ending)}\n${directed.describeWaits()}`)
+    this.#world.violated('stuck', `the simulation never ended ${whyOf(ending)}\n${this.#describe()}`)
   }
 
   /** The run ends when a guard refuses something: what happens after that says nothing about the program. */
@@ -188,7 +180,8 @@ class MemberRun {
 
   #onDirectorFailed(error: unknown): void {
     // The guards have recorded this error and report it with more detail.
-    if (!isCardumenError(error, 'real-world')) this.#world.violated(claimOf(error), textOf(error))
+    if (isCardumenError(error, 'real-world')) return
+    this.#world.violated(isCardumenError(error) ? error.code : 'program', textOf(error))
   }
 
   #inside<Result>(run: () => Result): Result {
@@ -196,37 +189,26 @@ class MemberRun {
     return guards === undefined ? run() : guards.run('the simulation', run)
   }
 
+  #describe(): string {
+    return `${this.#isDirected ? `${this.#log.describeWaits()}\n` : ''}${this.#world.describe()}`
+  }
+
   #report(): Report {
-    const { timeline, violations } = this.#world
+    const { timeline, violations, faults, connections } = this.#world
+    for (const { events } of this.#log.histories) for (const event of events) timeline.note(JSON.stringify(event))
+    for (const { claim } of violations) timeline.note(claim)
     return {
-      violations: violations.map(plainViolation),
+      violations: [...violations],
       virtualMs: timeline.nowMs,
       events: timeline.events,
-      checked: this.#directed?.checked ?? 0,
-      asked: (this.#directed?.operations ?? 0) + this.#world.connections,
-      faults: this.#counts,
-      digest: this.#digest(),
+      checked: this.#log.checked,
+      asked: this.#log.operations + connections,
+      faults: faults.counts,
+      digest: timeline.digest,
     }
   }
-
-  #digest(): string {
-    const { timeline, violations } = this.#world
-    for (const history of this.#directed?.histories ?? [])
-      for (const event of history.events) timeline.note(JSON.stringify(event))
-    for (const { claim } of violations) timeline.note(claim)
-    return timeline.digest
-  }
-}
-
-function plainViolation({ claim, text }: Violation): Violation {
-  return { claim, text }
 }
 
 function whyOf(ending: Ending): string {
   return ending === 'quiet' ? '(no event is left that could wake it):' : '(its virtual time ran out):'
-}
-
-/** The claim that the director's error breaks: the error's code, or `program`. */
-function claimOf(error: unknown): string {
-  return isCardumenError(error) ? error.code : 'program'
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Address } from '../../base/identifiers.ts'
-import { usualNetwork } from '../faults/network-options.ts'
+import { usualNetwork } from '../faults/network-conditions.ts'
 import { type LinkRoom, VirtualLinkMember } from './fixtures/virtual-link-member.ts'
 import { VirtualSite } from './fixtures/virtual-site.ts'
 import { VirtualKeys } from './virtual-crypto.ts'

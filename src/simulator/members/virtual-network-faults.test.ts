@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
-import { usualNetwork } from '../faults/network-options.ts'
+import { usualNetwork } from '../faults/network-conditions.ts'
 import { VirtualSite } from './fixtures/virtual-site.ts'
 
 test('a segment that is lost for 15 seconds ends the connection', async () => {

@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
-import { usualNetwork } from '../faults/network-options.ts'
-import { NetworkConditions } from '../faults/network-conditions.ts'
 import { seededRandom } from '../../base/random.ts'
+import { NetworkConditions, usualNetwork } from '../faults/network-conditions.ts'
 import { nextTryAtMs, VirtualLink } from './virtual-network-link.ts'
 
 describe('sending again what nobody answered', () => {
@@ -35,9 +34,9 @@ describe('a link that was narrow', () => {
     const conditions = new NetworkConditions({ ...usualNetwork, bytesPerMs: 1_000 }, ['m1', 'm2'])
     const link = new VirtualLink('m1', 'm2', conditions, seededRandom(1))
     const fault = { kind: 'bandwidth', atMs: 0, bytesPerMs: 1 } as const
-    conditions.apply(fault)
+    conditions.setFault(fault, true)
     assert.ok((link.send(100_000, 0) ?? 0) >= 100_000)
-    conditions.lift(fault)
+    conditions.setFault(fault, false)
     assert.equal(link.widen(10_000), 1 / 1_000)
     assert.ok((link.send(0, 10_000) ?? Number.POSITIVE_INFINITY) < 11_000)
   })

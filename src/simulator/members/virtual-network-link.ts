@@ -7,7 +7,7 @@
  * own random stream, so traffic on other links does not affect it.
  */
 import type { Random } from '../../base/random.ts'
-import { drawMs } from '../faults/distribution.ts'
+import { drawMs } from '../faults/fault.ts'
 import type { LinkConditions, NetworkConditions } from '../faults/network-conditions.ts'
 
 const retransmissionMsMin = 200

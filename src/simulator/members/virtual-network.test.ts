@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isCardumenError } from '../../base/cardumen-error.ts'
-import { usualNetwork } from '../faults/network-options.ts'
+import { usualNetwork } from '../faults/network-conditions.ts'
 import { End, evenNetwork, listening, VirtualSite } from './fixtures/virtual-site.ts'
 
 function unreachable(error: unknown): boolean {

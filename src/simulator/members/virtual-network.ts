@@ -7,8 +7,8 @@
  * refuses what still arrives. Idle connections, idle listeners and cuts without traffic cost no events. Each member has
  * its own machine, so a member's name also identifies its machine.
  */
-import type { Connection, Endpoint, Listener, Network } from '../../platform/network.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import type { Connection, Endpoint, Listener, Network } from '../../platform/network.ts'
 import type { NetworkConditions } from '../faults/network-conditions.ts'
 import { randomStream } from '../random-streams.ts'
 import { connectionPair, type ConnectionWorld, type VirtualConnection } from './virtual-network-connection.ts'
@@ -22,7 +22,7 @@ export interface VirtualNetworkOptions {
   readonly conditions: NetworkConditions
   readonly seed: number
   /** Receives the events of connections, for a trace. Costs nothing if omitted. */
-  readonly onEvent?: NetworkEventHook
+  readonly onEvent?: NetworkEventHook | undefined
 }
 
 interface VirtualListener {

@@ -12,7 +12,7 @@ import type { Call, CallOf, Message, Outcome, Semantics, Timer } from '../../pro
 import { rpc } from '../../protocols/rpc/rpc.ts'
 import { defaultLimits, initialState, type Limits, type State } from '../../protocols/rpc/state.ts'
 import { countIn } from '../counts.ts'
-import type { Sight } from '../machines/sight.ts'
+import type { Sight } from '../machines/machine-world-options.ts'
 import { pick, randomStream } from '../random-streams.ts'
 import type { Plan, Scenario } from '../scenario.ts'
 import { callTraffic, numberedBody, numberIn, relink } from './call-links.ts'

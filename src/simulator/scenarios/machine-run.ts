@@ -11,12 +11,11 @@ import type { Random } from '../../base/random.ts'
 import type { TraceHook } from '../../platform/trace.ts'
 import type { CertainVerdict } from '../checkers/verdict.ts'
 import { countIn, type Counts } from '../counts.ts'
-import type { FaultKind } from '../faults/fault.ts'
-import type { MachineWorldOptions } from '../machines/machine-world-options.ts'
+import { type FaultKind, networkFaultKinds } from '../faults/fault.ts'
+import type { MachineWorldOptions, Sight } from '../machines/machine-world-options.ts'
 import { MachineWorld } from '../machines/machine-world.ts'
-import type { Sight } from '../machines/sight.ts'
 import { pick, randomStream } from '../random-streams.ts'
-import { memberNames, type Plan, type Report, type Scenario, type Violation } from '../scenario.ts'
+import { memberNames, type Plan, type Report, type Scenario, type Violation, violationsMax } from '../scenario.ts'
 
 /** What an observer or a test adds to a plan. */
 export interface RunOptions<Tested> {
@@ -29,10 +28,9 @@ export interface RunOptions<Tested> {
   readonly quietMs?: number
 }
 
-const networkKinds = ['loss', 'duplicate', 'reorder', 'delay', 'bandwidth', 'break', 'partition'] as const
 const memberKinds = ['crash', 'pause', 'slow', 'clock-offset', 'clock-drift', 'clock-jump'] as const
 /** The faults that affect a machine that persists nothing. */
-export const machineFaultKinds: readonly FaultKind[] = [...networkKinds, ...memberKinds]
+export const machineFaultKinds: readonly FaultKind[] = [...networkFaultKinds, ...memberKinds]
 const spuriousTimersMax = 20
 
 export function machineScenario(
@@ -170,9 +168,6 @@ export abstract class MachineRun<State, Message, Timer, Call, Outcome extends { 
     this.checkState(state, member)
   }
 }
-
-/** The number of violations kept; more of one run add no information. */
-const violationsMax = 100
 
 /** The violations of one run, in order, each with its claim and the virtual time at which it was detected. */
 export class ViolationList {

@@ -5,7 +5,7 @@
  * plan is returned as it was drawn; `shrink.ts` reduces it.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import type { FaultCounts } from '../faults/script-runner.ts'
+import type { FaultCounts } from '../faults/fault.ts'
 import type { Plan, Report, Scenario, Surroundings } from '../scenario.ts'
 import { checkSeed, planOf, type PlanOptions } from './plans.ts'
 

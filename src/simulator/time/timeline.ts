@@ -8,8 +8,8 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
-import type { Macrotask } from '../scenario.ts'
 import { Digest } from '../digest.ts'
+import type { Macrotask } from '../scenario.ts'
 import { Agenda, type AgendaEntry } from './agenda.ts'
 
 /**
@@ -62,6 +62,12 @@ export class Timeline {
 
   enter(atMs: number, run: () => void, isBackground = false): AgendaEntry {
     return this.#agenda.enter(Math.max(atMs, this.#nowMs), run, isBackground)
+  }
+
+  /** Runs a function after a delay. The returned function cancels it; calling it late or twice does no harm. */
+  after(delayMs: number, run: () => void): () => void {
+    const entry = this.enter(this.#nowMs + delayMs, run)
+    return () => this.cancel(entry)
   }
 
   cancel(entry: AgendaEntry): void {
