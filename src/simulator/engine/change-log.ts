@@ -5,8 +5,9 @@
  * Each transaction that wrote something has one row. Revisions are consecutive, so a revision is also a position in the
  * log.
  */
-import type { Change, WatchBatch } from '../../platform/engine.ts'
 import type { Revision } from '../../base/identifiers.ts'
+import type { Change, WatchBatch } from '../../platform/engine.ts'
+import { Fifo } from '../fifo.ts'
 import { changeBytesKeptMax, changesKeptMax } from './bounds.ts'
 
 interface Row extends WatchBatch {
@@ -20,17 +21,11 @@ export interface Pull {
 }
 
 export class ChangeLog {
-  #rows: Row[] = []
-  /** Index of the first row that is still kept. */
-  #first = 0
+  readonly #rows = new Fifo<Row>()
   #changes = 0
   #bytes = 0
-  #compacted = 0
-
   /** The revision of the last dropped transaction; 0 if none was dropped. */
-  get compactedRevision(): number {
-    return this.#compacted
-  }
+  #compacted = 0
 
   append(revision: Revision, changes: readonly Change[]): void {
     const sizeBytes = changes.reduce((sum, change) => sum + sizeOf(change), 0)
@@ -38,13 +33,11 @@ export class ChangeLog {
     this.#changes += changes.length
     this.#bytes += sizeBytes
     while (this.#changes > changesKeptMax || this.#bytes > changeBytesKeptMax) this.#forgetFirst()
-    this.#sweep()
   }
 
   /** Drops all rows. */
   compact(): void {
-    while (this.#first < this.#rows.length) this.#forgetFirst()
-    this.#sweep()
+    while (this.#rows.size > 0) this.#forgetFirst()
   }
 
   /** Whether all changes from `from` on are still kept. */
@@ -54,10 +47,10 @@ export class ChangeLog {
 
   /** Returns the first transaction from revision `from` to `last` that changed a key with this prefix. */
   pull(prefix: string, from: number, last: number): Pull {
-    const start = this.#rows[this.#first]?.revision ?? 0
+    const start = this.#rows.first?.revision ?? 0
     let next = Math.max(from, start)
     for (; next <= last; next++) {
-      const row = this.#rows[this.#first + next - start]
+      const row = this.#rows.at(next - start)
       if (row === undefined) break
       const changes = row.changes.filter((change) => change.key.startsWith(prefix))
       if (changes.length > 0) return { batch: { revision: row.revision, changes }, next: next + 1 }
@@ -66,18 +59,11 @@ export class ChangeLog {
   }
 
   #forgetFirst(): void {
-    const row = this.#rows[this.#first]
+    const row = this.#rows.shift()
     if (row === undefined) return
-    this.#first++
     this.#changes -= row.changes.length
     this.#bytes -= row.sizeBytes
     this.#compacted = row.revision
-  }
-
-  #sweep(): void {
-    if (this.#first <= 64 || this.#first * 2 < this.#rows.length) return
-    this.#rows = this.#rows.slice(this.#first)
-    this.#first = 0
   }
 }
 

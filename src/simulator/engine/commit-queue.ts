@@ -6,8 +6,9 @@
  * part of the group durable, and none of the group is answered.
  */
 import type { Random } from '../../base/random.ts'
-import { groupTasksMax } from './bounds.ts'
-import type { EngineTime } from './engine-world.ts'
+import { drawMs } from '../faults/fault.ts'
+import { groupTasksMax, usualSync } from './bounds.ts'
+import type { EngineTime } from './virtual-engine-store.ts'
 
 export interface CommitTask {
   /** Applies the task, which is durable from then on. */
@@ -19,16 +20,14 @@ export interface CommitTask {
 export class CommitQueue {
   readonly #time: EngineTime
   readonly #random: Random
-  readonly #drawSyncMs: () => number
   readonly #onCommitted: () => void
   #waiting: CommitTask[] = []
   #group: readonly CommitTask[] = []
   #cancelSync: (() => void) | undefined
 
-  constructor(time: EngineTime, random: Random, drawSyncMs: () => number, onCommitted: () => void) {
+  constructor(time: EngineTime, random: Random, onCommitted: () => void) {
     this.#time = time
     this.#random = random
-    this.#drawSyncMs = drawSyncMs
     this.#onCommitted = onCommitted
   }
 
@@ -37,10 +36,10 @@ export class CommitQueue {
     if (this.#cancelSync === undefined) this.#beginSync()
   }
 
-  crash(): void {
+  crash(fate: Random): void {
     this.#cancelSync?.()
     this.#cancelSync = undefined
-    const durable = this.#random.below(this.#group.length + 1)
+    const durable = fate.below(this.#group.length + 1)
     for (const task of this.#group.slice(0, durable)) task.commit()
     this.#group = []
     this.#waiting = []
@@ -50,7 +49,7 @@ export class CommitQueue {
   #beginSync(): void {
     this.#cancelSync = this.#time.after(0, () => {
       this.#group = this.#waiting.splice(0, groupTasksMax)
-      this.#cancelSync = this.#time.after(this.#drawSyncMs(), () => this.#onSynced())
+      this.#cancelSync = this.#time.after(drawMs(usualSync, this.#random), () => this.#onSynced())
     })
   }
 

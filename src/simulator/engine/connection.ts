@@ -8,20 +8,9 @@
  * are lost.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import type { Random } from '../../base/random.ts'
 import { answerWaitMs, outstandingBytesMax, outstandingRequestsMax, requestsPassingMax } from './bounds.ts'
-import type { EngineClient, EngineTime } from './engine-world.ts'
 import type { LeaseRecord } from './lease-record.ts'
-import { OrderedStream } from './ordered-stream.ts'
-
-/** What the connection needs to know about the engine. */
-export interface EnginePlace {
-  readonly time: EngineTime
-  readonly random: Random
-  readonly isUp: boolean
-  isReachable(name: string): boolean
-  drawOneWayMs(): number
-}
+import type { EngineClient, VirtualEngineStore } from './virtual-engine-store.ts'
 
 /** Answers a request once. If `result` throws, the caller gets the error. */
 export type Reply<Result> = (result: () => Result, onThread?: () => void) => void
@@ -60,10 +49,10 @@ export class Connection {
    * still work.
    */
   renewalEpoch = 0
-  readonly #place: EnginePlace
+  readonly #store: VirtualEngineStore
   readonly #onWatchesFailed: (error: CardumenError) => void
-  readonly #requests: OrderedStream<Request>
-  readonly #answers: OrderedStream<Answer>
+  readonly #sendRequest: (request: Request) => void
+  readonly #sendAnswer: (answer: Answer) => void
   readonly #outstanding = new Set<Request>()
   #outstandingBytes = 0
   #generation = 0
@@ -73,15 +62,12 @@ export class Connection {
   #passing = 0
   #cuts = 0
 
-  constructor(client: EngineClient, place: EnginePlace, onWatchesFailed: (error: CardumenError) => void) {
+  constructor(client: EngineClient, store: VirtualEngineStore, onWatchesFailed: (error: CardumenError) => void) {
     this.client = client
-    this.#place = place
+    this.#store = store
     this.#onWatchesFailed = onWatchesFailed
-    const drawMs = (): number => place.drawOneWayMs()
-    this.#requests = new OrderedStream(place.time, drawMs, (requests) =>
-      requests.forEach((one) => this.#onRequest(one)),
-    )
-    this.#answers = new OrderedStream(place.time, drawMs, (answers) => this.#onAnswers(answers))
+    this.#sendRequest = orderedStream(store, (requests) => requests.forEach((one) => this.#onRequest(one)))
+    this.#sendAnswer = orderedStream(store, (answers) => this.#onAnswers(answers))
   }
 
   /** Sends a request; `serve` runs when it has reached the engine. */
@@ -102,29 +88,29 @@ export class Connection {
       const request: Request = {
         isWrite,
         sizeBytes,
-        sentMs: this.#place.time.nowMs,
+        sentMs: this.#store.time.nowMs,
         generation: this.#generation,
         mayHaveRun: !this.#isBroken,
         serve: () =>
-          serve((result, onThread) => this.#answers.send({ onMember: () => settle(result), onThread, request })),
+          serve((result, onThread) => this.#sendAnswer({ onMember: () => settle(result), onThread, request })),
         fail: reject,
       }
       this.#outstanding.add(request)
       this.#outstandingBytes += sizeBytes
       if (this.#isBroken) this.#lose(request)
-      else this.#requests.send(request)
+      else this.#sendRequest(request)
     })
   }
 
   /** Sends an unrequested message from the engine to the member. It is lost if the member is cut off. */
   tell(onMember: () => void): void {
-    this.#answers.send({ onMember })
+    this.#sendAnswer({ onMember })
   }
 
   onCut(): void {
-    this.#passing = this.#place.random.below(requestsPassingMax + 1)
+    this.#passing = this.#store.random.below(requestsPassingMax + 1)
     const cut = ++this.#cuts
-    this.#place.time.after(answerWaitMs, () => {
+    this.#store.time.after(answerWaitMs, () => {
       if (cut !== this.#cuts) return
       this.client.deliver(() => this.#onWatchesFailed(failure('the engine was silent for too long', 'no')))
     })
@@ -145,15 +131,15 @@ export class Connection {
   #onRequest(request: Request): void {
     if (request.generation !== this.#generation || !this.#outstanding.has(request)) return
     if (this.#isBroken) return this.#lose(request)
-    if (!this.#place.isReachable(this.client.name) && this.#passing-- <= 0) return this.#lose(request)
-    if (this.#place.isUp) return request.serve()
+    if (!this.#store.isReachable(this.client.name) && this.#passing-- <= 0) return this.#lose(request)
+    if (this.#store.isUp) return request.serve()
     request.mayHaveRun = false
     this.#break(() => this.#reset())
   }
 
   #onAnswers(answers: readonly Answer[]): void {
     if (!this.client.isLive()) return
-    if (!this.#place.isReachable(this.client.name)) {
+    if (!this.#store.isReachable(this.client.name)) {
       for (const { request } of answers) if (request !== undefined) this.#lose(request)
       return
     }
@@ -165,7 +151,7 @@ export class Connection {
 
   #lose(request: Request): void {
     this.#isBroken = true
-    const { time } = this.#place
+    const { time } = this.#store
     time.after(Math.max(0, request.sentMs + answerWaitMs - time.nowMs), () =>
       this.client.deliver(() => this.#fail(request, 'the engine did not answer in time')),
     )
@@ -176,7 +162,7 @@ export class Connection {
     this.#isBroken = true
     if (this.#isResetUnderWay) return
     this.#isResetUnderWay = true
-    this.#answers.send({ onMember })
+    this.#sendAnswer({ onMember })
   }
 
   /** Fails all unanswered requests. Runs on the member, so that its later requests are made with that knowledge. */
@@ -202,4 +188,19 @@ export class Connection {
 
 function failure(message: string, executed: 'no' | 'unknown'): CardumenError {
   return new CardumenError('engine-failed', message, { executed })
+}
+
+/** One direction of a connection: items arrive after a delay, in order. Those sent at one moment travel together. */
+function orderedStream<Item>(store: VirtualEngineStore, onArrived: (items: Item[]) => void): (item: Item) => void {
+  const packets: { readonly sentMs: number; readonly items: Item[] }[] = []
+  let lastArrivalMs = 0
+  return (item) => {
+    const { nowMs } = store.time
+    const last = packets.at(-1)
+    if (last?.sentMs === nowMs) return void last.items.push(item)
+    packets.push({ sentMs: nowMs, items: [item] })
+    lastArrivalMs = Math.max(lastArrivalMs, nowMs + store.drawOneWayMs())
+    // The order of events at the same moment is random, so whichever arrival runs first delivers the first packet.
+    store.time.after(lastArrivalMs - nowMs, () => onArrived(packets.shift()?.items ?? []))
+  }
 }

@@ -4,9 +4,9 @@
  * While renewals succeed, no events are needed: the time of the last renewal can be calculated. The lease is then
  * steady. Only when the holder is cut off does the engine record when it last heard from it, and schedule the expiry.
  */
-import type { Lease, LeaseId } from '../../platform/engine.ts'
+import type { LeaseId } from '../../platform/engine.ts'
 import { renewalsPerTtl } from './bounds.ts'
-import type { EngineClient } from './engine-world.ts'
+import type { EngineClient } from './virtual-engine-store.ts'
 
 export class LeaseRecord {
   readonly id: LeaseId
@@ -74,38 +74,5 @@ export class LeaseRecord {
   cancelExpiry(): void {
     this.#cancelExpiry()
     this.#cancelExpiry = () => undefined
-  }
-}
-
-/** The lease as its holder sees it. */
-export class VirtualLease implements Lease {
-  readonly id: LeaseId
-  readonly ended: Promise<void>
-  readonly #record: LeaseRecord
-  readonly #revoke: () => Promise<void>
-  #resolveEnded: () => void = () => undefined
-  #isEnded = false
-
-  constructor(record: LeaseRecord, revoke: () => Promise<void>) {
-    this.id = record.id
-    this.#record = record
-    this.#revoke = revoke
-    this.ended = new Promise((resolve) => {
-      this.#resolveEnded = resolve
-    })
-  }
-
-  isLive(): boolean {
-    return !this.#isEnded && this.#record.isLive()
-  }
-
-  revoke(): Promise<void> {
-    return this.#isEnded ? Promise.resolve() : this.#revoke()
-  }
-
-  /** Called by the engine client when the lease has ended. */
-  end(): void {
-    this.#isEnded = true
-    this.#resolveEnded()
   }
 }

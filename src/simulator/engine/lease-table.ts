@@ -7,11 +7,10 @@
  * restarts, every lease gets its full time to live again.
  */
 import type { LeaseId } from '../../platform/engine.ts'
-import type { CommitQueue } from './commit-queue.ts'
-import type { CommittedState } from './committed-state.ts'
-import type { Connection, EnginePlace } from './connection.ts'
-import type { EngineEvents } from './engine-world.ts'
+import { deathNoticeMs } from './bounds.ts'
+import type { Connection } from './connection.ts'
 import { LeaseRecord } from './lease-record.ts'
+import type { VirtualEngineStore } from './virtual-engine-store.ts'
 
 /**
  * When a request was sent, by virtual time and by the holder's clock, and the connection's renewal epoch at that time.
@@ -28,24 +27,11 @@ interface Row {
 }
 
 export class LeaseTable {
-  readonly #place: EnginePlace
-  readonly #state: CommittedState
-  readonly #commits: CommitQueue
-  readonly #deathNoticeMs: number
-  readonly #onEvent: EngineEvents | undefined
+  readonly #store: VirtualEngineStore
   readonly #rows = new Map<LeaseId, Row>()
 
-  constructor(
-    place: EnginePlace,
-    state: CommittedState,
-    commits: CommitQueue,
-    options: { readonly deathNoticeMs: number; readonly onEvent?: EngineEvents | undefined },
-  ) {
-    this.#place = place
-    this.#state = state
-    this.#commits = commits
-    this.#deathNoticeMs = options.deathNoticeMs
-    this.#onEvent = options.onEvent
+  constructor(store: VirtualEngineStore) {
+    this.#store = store
   }
 
   get size(): number {
@@ -57,13 +43,13 @@ export class LeaseTable {
   }
 
   sending({ client, renewalEpoch }: Connection): Sending {
-    return { sentMs: this.#place.time.nowMs, sentMonotonicMs: client.monotonicNow(), epoch: renewalEpoch }
+    return { sentMs: this.#store.time.nowMs, sentMonotonicMs: client.monotonicNow(), epoch: renewalEpoch }
   }
 
   /** Adds a lease. Runs at the engine, in a commit. */
   grant(record: LeaseRecord, connection: Connection): void {
     this.#rows.set(record.id, { record, connection })
-    this.#setExpiry(record, this.#place.time.nowMs)
+    this.#setExpiry(record, this.#store.time.nowMs)
     if (connection.end === 'noticed') this.#noticeDeath(record)
   }
 
@@ -85,8 +71,12 @@ export class LeaseTable {
     this.#rows.delete(id)
     record.cancelExpiry()
     record.isEnded = true
-    this.#state.deleteLeased(id)
-    this.#onEvent?.('lease-ended', { lease: id, why, revision: this.#state.revision }, connection.client.name)
+    this.#store.state.deleteLeased(id)
+    this.#store.onEvent?.(
+      'lease-ended',
+      { lease: id, why, revision: this.#store.state.revision },
+      connection.client.name,
+    )
     return true
   }
 
@@ -97,9 +87,9 @@ export class LeaseTable {
   /** Ends a lease with the next commit and then tells its holder. */
   end(id: LeaseId, why: string): void {
     const row = this.#rows.get(id)
-    if (row === undefined || row.record.isEnding || !this.#place.isUp) return
+    if (row === undefined || row.record.isEnding || !this.#store.isUp) return
     row.record.isEnding = true
-    this.#commits.add({
+    this.#store.commits.add({
       commit: () => void this.remove(id, why),
       answer: () => row.connection.tell(() => this.#onEnded(row)),
     })
@@ -111,7 +101,7 @@ export class LeaseTable {
 
   /** Called when renewals from this holder stop getting through. */
   cut(connection: Connection): void {
-    const { nowMs } = this.#place.time
+    const { nowMs } = this.#store.time
     connection.renewalEpoch++
     for (const record of connection.held) {
       const heardMs = record.becomeUnsteady(nowMs)
@@ -122,21 +112,21 @@ export class LeaseTable {
   /** Called when renewals may get through again; sends the first one immediately. */
   mend(connection: Connection): void {
     if (connection.held.size === 0 || !this.#canRenew(connection)) return
-    const { time } = this.#place
+    const { time } = this.#store
     const asked = [...connection.held]
     const sending = this.sending(connection)
-    time.after(this.#place.drawOneWayMs(), () => {
+    time.after(this.#store.drawOneWayMs(), () => {
       if (!this.#isConnected(connection)) return
       // A lease whose end is already being committed is not renewed.
       const renewed = new Set(asked.filter((record) => !record.isEnded && !record.isEnding))
       for (const record of renewed) this.#setExpiry(record, time.nowMs)
-      time.after(this.#place.drawOneWayMs(), () => this.#onRenewed(connection, asked, renewed, sending))
+      time.after(this.#store.drawOneWayMs(), () => this.#onRenewed(connection, asked, renewed, sending))
     })
   }
 
   /** Called before the holder's clock jumps. Until the next renewal, the holder judges its leases by the last one. */
   beforeClockJump(connection: Connection): void {
-    const { time } = this.#place
+    const { time } = this.#store
     const leftMs = [...connection.held].map((record) => record.periodMs - record.sinceRenewalMs(time.nowMs))
     this.cut(connection)
     if (leftMs.length > 0) time.after(Math.min(...leftMs), () => this.mend(connection))
@@ -157,18 +147,18 @@ export class LeaseTable {
 
   onRestart(): void {
     for (const { record, connection } of this.#rows.values()) {
-      this.#setExpiry(record, this.#place.time.nowMs)
+      this.#setExpiry(record, this.#store.time.nowMs)
       if (connection.end === 'noticed') this.#noticeDeath(record)
     }
   }
 
   #noticeDeath(record: LeaseRecord | undefined): void {
-    if (record !== undefined) this.#place.time.after(this.#deathNoticeMs, () => this.end(record.id, 'died'))
+    if (record !== undefined) this.#store.time.after(deathNoticeMs, () => this.end(record.id, 'died'))
   }
 
   #setExpiry(record: LeaseRecord, heardMs: number): void {
-    if (!this.#place.isUp) return
-    const { time } = this.#place
+    if (!this.#store.isUp) return
+    const { time } = this.#store
     const leftMs = Math.max(0, heardMs + record.ttlMs - time.nowMs)
     record.setExpiry(time.after(leftMs, () => this.end(record.id, 'expired')))
   }
@@ -196,7 +186,7 @@ export class LeaseTable {
   }
 
   #isConnected(connection: Connection): boolean {
-    return this.#place.isUp && this.#place.isReachable(connection.client.name)
+    return this.#store.isUp && this.#store.isReachable(connection.client.name)
   }
 
   #canRenew({ client, end }: Connection): boolean {

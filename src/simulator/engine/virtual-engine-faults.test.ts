@@ -1,14 +1,14 @@
 /** What each fault of the virtual engine does to those who use it, and what it does not. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Engine, WatchBatch } from '../../platform/engine.ts'
 import { CardumenError, type Executed } from '../../base/cardumen-error.ts'
 import { revision } from '../../base/identifiers.ts'
 import { toUtf8 } from '../../base/text.ts'
+import type { Engine, WatchBatch } from '../../platform/engine.ts'
 import { answerWaitMs, changesKeptMax } from './bounds.ts'
 import { TestClient, TestTime } from './fixtures/test-time.ts'
-import type { VirtualEngine } from './virtual-engine.ts'
 import { VirtualEngineStore } from './virtual-engine-store.ts'
+import type { VirtualEngine } from './virtual-engine.ts'
 
 const ttlMs = 3_000
 
@@ -80,7 +80,7 @@ describe('leases and death', () => {
       assert.equal(await has(time, other, 'key'), !isSuspected)
       await time.runUntil(diedMs + 40)
       assert.equal(await has(time, other, 'key'), false)
-      assert.equal(store.leases, 0)
+      assert.equal(store.leases.size, 0)
     }
   })
 
@@ -323,7 +323,7 @@ describe('a grant whose answer finds its member paused', () => {
       const lease = await time.settled(granting)
       await time.runUntil(time.nowMs + 60_000)
       assert.equal(lease.isLive(), pauseMs < ttlMs)
-      assert.equal(store.leases, pauseMs < ttlMs ? 1 : 0)
+      assert.equal(store.leases.size, pauseMs < ttlMs ? 1 : 0)
     }
   })
 })
@@ -372,7 +372,7 @@ describe('bounds', () => {
       store.clientDied('m1', life % 2 === 0 ? 'process' : 'machine')
       await time.runUntil(time.nowMs + ttlMs + 100)
     }
-    assert.deepEqual([store.leases, time.pending], [0, 0])
+    assert.deepEqual([store.leases.size, time.pending], [0, 0])
     assert.equal((await time.settled(witness.engine.list(''))).entries.length, 0)
   })
 })

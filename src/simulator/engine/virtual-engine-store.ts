@@ -3,38 +3,143 @@
  *
  * The world calls `connect` for each life of a member, reports the events that an engine would notice (the `client…`
  * methods), and injects the engine's faults. The same seed and the same calls give the same answers at the same times.
+ * The engine is up or down as a whole, and its clients reach it only through their connections.
  */
-import { type EngineOptions, EngineServer } from './engine-server.ts'
-import type { EngineClient } from './engine-world.ts'
-import type { Distribution } from '../faults/fault.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import type { Random } from '../../base/random.ts'
+import { carryOut, type Done, type LeaseLost } from '../../platform/carried-out.ts'
+import type { Transaction } from '../../platform/engine.ts'
+import { type Distribution, drawMs } from '../faults/fault.ts'
+import { randomStream } from '../random-streams.ts'
+import type { Timeline } from '../time/timeline.ts'
+import * as bounds from './bounds.ts'
+import { CommitQueue } from './commit-queue.ts'
+import { CommittedState } from './committed-state.ts'
+import type { Connection, Reply } from './connection.ts'
+import type { LeaseRecord } from './lease-record.ts'
+import { LeaseTable } from './lease-table.ts'
 import { VirtualEngine } from './virtual-engine.ts'
 
+export type EngineTime = Pick<Timeline, 'nowMs' | 'after'>
+
+/** One life of a member, as the engine sees it. */
+export interface EngineClient {
+  readonly name: string
+  /**
+   * Runs a function on the member as soon as it can. Functions run in the order of the calls. They wait while the
+   * member is paused and are dropped when its life ends.
+   */
+  deliver(run: () => void): void
+  /** Whether the process exists, running or paused. */
+  isLive(): boolean
+  /** Whether the process is paused, which also stops the thread that renews its leases. */
+  isStopped(): boolean
+  /** The clock by which the member decides whether its leases are still valid. */
+  monotonicNow(): number
+}
+
+/** Reports an event for the trace. `client` is empty if no client caused it. */
+export type EngineEvents = (type: string, detail: object, client: string) => void
+
+export interface EngineOptions {
+  readonly time: EngineTime
+  readonly seed: number
+  readonly onEvent?: EngineEvents | undefined
+}
+
 export class VirtualEngineStore {
-  readonly #server: EngineServer
+  readonly time: EngineTime
+  readonly random: Random
+  readonly systemId: string
+  readonly state = new CommittedState()
+  readonly leases = new LeaseTable(this)
+  readonly commits: CommitQueue
+  readonly onEvent: EngineEvents | undefined
+  readonly #unreachable = new Set<string>()
+  readonly #delays: Random
+  readonly #identifiers: Random
+  #extraDelay: Distribution | undefined
+  #isUp = true
   /** The engine clients of lives that have not ended. */
   readonly #engines = new Set<VirtualEngine>()
 
-  constructor(options: EngineOptions) {
-    this.#server = new EngineServer(options, () => this.#tellNews())
+  constructor({ time, seed, onEvent }: EngineOptions) {
+    this.time = time
+    this.random = randomStream(seed, 'engine fates')
+    this.#delays = randomStream(seed, 'engine delays')
+    this.#identifiers = randomStream(seed, 'engine identifiers')
+    this.onEvent = onEvent
+    this.systemId = this.drawIdentifier()
+    this.commits = new CommitQueue(time, randomStream(seed, 'engine syncs'), () => this.#tellNews())
   }
 
-  get systemId(): string {
-    return this.#server.systemId
+  get isUp(): boolean {
+    return this.#isUp
   }
 
-  /** The number of leases in the system. */
-  get leases(): number {
-    return this.#server.leases.size
+  isReachable(name: string): boolean {
+    return !this.#unreachable.has(name)
   }
 
-  /** The latest committed revision. */
-  get revision(): number {
-    return this.#server.state.revision
+  drawOneWayMs(): number {
+    const extraMs = this.#extraDelay === undefined ? 0 : drawMs(this.#extraDelay, this.#delays)
+    return (drawMs(bounds.usualRoundTrip, this.#delays) + extraMs) / 2
+  }
+
+  /** Returns 128 random bits as hexadecimal digits. */
+  drawIdentifier(): string {
+    return Array.from({ length: 32 }, () => this.#identifiers.below(16).toString(16)).join('')
+  }
+
+  transact<Result>(
+    transaction: Transaction,
+    connection: Connection,
+    reply: Reply<Result>,
+    resultOf: (done: Done) => Result,
+  ): void {
+    let outcome: Done | LeaseLost | undefined
+    this.commits.add({
+      commit: () => {
+        outcome = carryOut(transaction, this.state, (id) => this.leases.has(id))
+        this.onEvent?.('transact', tracedOf(transaction, outcome), connection.client.name)
+      },
+      answer: () => reply(() => resultOf(doneOf(outcome))),
+    })
+  }
+
+  grantLease(record: LeaseRecord, connection: Connection, reply: Reply<void>, onThread: () => void): void {
+    let isGranted = false
+    this.commits.add({
+      commit: () => {
+        isGranted = this.leases.size < bounds.leasesMax
+        if (isGranted) this.leases.grant(record, connection)
+      },
+      answer: () =>
+        reply(
+          () => {
+            if (!isGranted) throw new CardumenError('engine-failed', `more than ${bounds.leasesMax} leases`)
+          },
+          () => {
+            if (isGranted) onThread()
+          },
+        ),
+    })
+  }
+
+  /** Revokes one lease or, without a record, all leases of the connection. */
+  revoke(connection: Connection, reply: Reply<void>, record?: LeaseRecord): void {
+    this.commits.add({
+      commit: () => {
+        if (record !== undefined) this.leases.remove(record.id, 'revoked')
+        else for (const id of this.leases.idsOf(connection)) this.leases.remove(id, 'closed')
+      },
+      answer: () => reply(() => undefined),
+    })
   }
 
   /** Returns an engine client for this life, which may have several. */
   connect(client: EngineClient): VirtualEngine {
-    const engine = new VirtualEngine(client, this.#server, () => this.#engines.delete(engine))
+    const engine = new VirtualEngine(client, this, () => this.#engines.delete(engine))
     this.#engines.add(engine)
     return engine
   }
@@ -44,12 +149,12 @@ export class VirtualEngineStore {
    * resumes.
    */
   clientPaused(name: string): void {
-    for (const { connection } of this.#of(name)) this.#server.leases.cut(connection)
+    for (const { connection } of this.#of(name)) this.leases.cut(connection)
   }
 
   /** Called after the member has resumed and `isStopped` is false. */
   clientResumed(name: string): void {
-    for (const { connection } of this.#of(name)) this.#server.leases.mend(connection)
+    for (const { connection } of this.#of(name)) this.leases.mend(connection)
   }
 
   /**
@@ -58,37 +163,39 @@ export class VirtualEngineStore {
    * unreachable, the leases end only by expiry.
    */
   clientDied(name: string, how: 'process' | 'machine'): void {
-    const isNoticed = how === 'process' && this.#server.isReachable(name)
+    const isNoticed = how === 'process' && this.isReachable(name)
     for (const engine of this.#of(name)) {
       this.#engines.delete(engine)
       engine.connection.end = isNoticed ? 'noticed' : 'silent'
-      this.#server.leases.onDeath(engine.connection)
+      this.leases.onDeath(engine.connection)
     }
   }
 
   /** Called before the member's monotonic clock jumps forward. */
   clientClockWillJump(name: string): void {
-    for (const { connection } of this.#of(name)) this.#server.leases.beforeClockJump(connection)
+    for (const { connection } of this.#of(name)) this.leases.beforeClockJump(connection)
   }
 
   setUnreachable(name: string, isUnreachable: boolean): void {
-    if (!this.#server.setReachable(name, !isUnreachable)) return
-    this.#server.onEvent?.(isUnreachable ? 'unreachable' : 'reachable', {}, name)
+    if (this.#unreachable.has(name) === isUnreachable) return
+    if (isUnreachable) this.#unreachable.add(name)
+    else this.#unreachable.delete(name)
+    this.onEvent?.(isUnreachable ? 'unreachable' : 'reachable', {}, name)
     for (const engine of this.#of(name)) {
       if (isUnreachable) {
         engine.connection.onCut()
-        this.#server.leases.cut(engine.connection)
+        this.leases.cut(engine.connection)
       } else {
         engine.connection.onHealed()
-        this.#server.leases.mend(engine.connection)
-        if (this.#server.isUp) engine.tellNews()
+        this.leases.mend(engine.connection)
+        if (this.isUp) engine.tellNews()
       }
     }
   }
 
   /** Sets an additional delay for everything sent from now on. */
   setDelay(delay: Distribution | undefined): void {
-    this.#server.extraDelay = delay
+    this.#extraDelay = delay
   }
 
   /**
@@ -96,39 +203,42 @@ export class VirtualEngineStore {
    * requests fail.
    */
   crash(): void {
-    if (!this.#server.isUp) return
-    this.#server.crash()
-    this.#server.onEvent?.('crash', { revision: this.revision }, '')
+    if (!this.isUp) return
+    this.commits.crash(this.random)
+    this.#isUp = false
+    this.leases.onCrash()
+    this.onEvent?.('crash', { revision: this.state.revision }, '')
     for (const { connection } of this.#engines) {
-      this.#server.leases.cut(connection)
+      this.leases.cut(connection)
       connection.onEngineCrashed()
     }
   }
 
   restart(): void {
-    if (this.#server.isUp) return
-    this.#server.restart()
-    this.#server.onEvent?.('restart', { revision: this.revision }, '')
-    for (const { connection } of this.#engines) this.#server.leases.mend(connection)
+    if (this.isUp) return
+    this.#isUp = true
+    this.leases.onRestart()
+    this.onEvent?.('restart', { revision: this.state.revision }, '')
+    for (const { connection } of this.#engines) this.leases.mend(connection)
     this.#tellNews()
   }
 
   /** Ends the leases of a member, although it is alive. */
   expireLease(name: string): void {
     for (const { connection } of this.#of(name))
-      for (const id of this.#server.leases.idsOf(connection)) this.#server.leases.end(id, 'ordered')
+      for (const id of this.leases.idsOf(connection)) this.leases.end(id, 'ordered')
   }
 
   /**
    * Whether the member's current life has a lease at the engine. A member that lost its lease learns of it only later.
    */
   holdsLease(name: string): boolean {
-    return this.#of(name).some(({ connection }) => this.#server.leases.idsOf(connection).length > 0)
+    return this.#of(name).some(({ connection }) => this.leases.idsOf(connection).length > 0)
   }
 
   /** Drops all changes logged so far, as if an operator had compacted the log. */
   compact(): void {
-    this.#server.state.log.compact()
+    this.state.log.compact()
   }
 
   #of(name: string): readonly VirtualEngine[] {
@@ -136,6 +246,18 @@ export class VirtualEngineStore {
   }
 
   #tellNews(): void {
-    for (const engine of this.#engines) if (engine.watches.count > 0) engine.tellNews()
+    for (const engine of this.#engines) if (engine.watches.size > 0) engine.tellNews()
   }
+}
+
+function doneOf(outcome: Done | LeaseLost | undefined): Done {
+  if (outcome?.kind === 'done') return outcome
+  throw new CardumenError('lease-lost', outcome?.failure.message ?? 'not carried out')
+}
+
+function tracedOf({ then, otherwise = [] }: Transaction, outcome: Done | LeaseLost): object {
+  if (outcome.kind === 'failed') return { refused: outcome.failure.code }
+  const { succeeded, revision } = outcome
+  const operations = (succeeded ? then : otherwise).map(({ kind, key }) => `${kind} ${key}`)
+  return { succeeded, revision, operations }
 }

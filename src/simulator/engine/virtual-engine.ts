@@ -5,13 +5,15 @@
  * Its only state is its watches and leases. Results are copies, because members share no memory.
  * `VirtualEngineStore.connect` creates it.
  */
+import { CardumenError } from '../../base/cardumen-error.ts'
+import type { Revision } from '../../base/identifiers.ts'
 import type { Done } from '../../platform/carried-out.ts'
 import {
+  type CheckedTransaction,
   checkKey,
   checkLeaseTtl,
   checkOperation,
   checkTransaction,
-  type CheckedTransaction,
 } from '../../platform/checked-transaction.ts'
 import type {
   Change,
@@ -26,38 +28,36 @@ import type {
   WatchBatch,
   WatchOptions,
 } from '../../platform/engine.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
-import type { Revision } from '../../base/identifiers.ts'
 import { Connection } from './connection.ts'
-import type { EngineServer } from './engine-server.ts'
-import type { EngineClient } from './engine-world.ts'
-import { VirtualLease, LeaseRecord } from './lease-record.ts'
-import { VirtualWatches } from './virtual-watches.ts'
+import { LeaseRecord } from './lease-record.ts'
+import type { EngineClient, VirtualEngineStore } from './virtual-engine-store.ts'
+import { VirtualWatch } from './virtual-watch.ts'
 
 export class VirtualEngine implements Engine {
   readonly systemId: string
   /** Always undefined: the virtual engine recovers from every failure. */
   readonly failure = undefined
   readonly connection: Connection
-  readonly watches: VirtualWatches
-  readonly #server: EngineServer
+  readonly watches = new Set<VirtualWatch>()
+  /** The revision up to which the member has been told of commits. */
+  heardRevision = 0
+  readonly #store: VirtualEngineStore
   readonly #onClosed: () => void
   #isClosed = false
   #closing: Promise<void> | undefined
 
-  constructor(client: EngineClient, server: EngineServer, onClosed: () => void) {
-    this.systemId = server.systemId
-    this.#server = server
+  constructor(client: EngineClient, store: VirtualEngineStore, onClosed: () => void) {
+    this.systemId = store.systemId
+    this.#store = store
     this.#onClosed = onClosed
-    this.watches = new VirtualWatches(server.state.log)
-    this.connection = new Connection(client, server, (error) => this.watches.fail(error))
+    this.connection = new Connection(client, store, (error) => this.watches.forEach((watch) => watch.end(error)))
   }
 
   async get(key: string): Promise<Entry | undefined> {
     this.#checkOpen()
     checkKey(key)
     return this.connection.ask(false, key.length, (reply) => {
-      const entry = this.#server.state.get(key)
+      const entry = this.#store.state.get(key)
       reply(() => entry && copyOf(entry))
     })
   }
@@ -65,7 +65,7 @@ export class VirtualEngine implements Engine {
   async list(prefix: string, options: ListOptions = {}): Promise<Listing> {
     this.#checkOpen()
     return this.connection.ask(false, prefix.length, (reply) => {
-      const listing = this.#server.state.list(prefix, options)
+      const listing = this.#store.state.list(prefix, options)
       reply(() => ({ ...listing, entries: listing.entries.map(copyOf) }))
     })
   }
@@ -91,10 +91,10 @@ export class VirtualEngine implements Engine {
   }
 
   watch(prefix: string, options: WatchOptions = {}): AsyncIterable<WatchBatch> {
-    const { from = this.#server.state.revision + 1, signal } = options
-    const watch = this.watches.open(prefix, from, signal)
-    if (this.#isClosed) watch.fail(closed())
-    else if (!watch.isEnded) this.#announceWatch(watch)
+    const { from = this.#store.state.revision + 1, signal } = options
+    const watch = new VirtualWatch(this, this.#store.state.log, prefix, from, signal)
+    if (this.#isClosed) watch.end(closed())
+    else if (this.watches.has(watch)) this.#announceWatch(watch)
     const copies = {
       next: async () => copyOfResult(await watch.next()),
       return: () => watch.return(),
@@ -106,22 +106,28 @@ export class VirtualEngine implements Engine {
     this.#checkOpen()
     checkLeaseTtl(ttlMs)
     const { connection } = this
-    const { leases } = this.#server
-    const record = new LeaseRecord(this.#server.drawIdentifier(), ttlMs, connection.client)
-    const lease = new VirtualLease(record, () => this.#revoke(record))
-    record.onEnded = () => lease.end()
+    const { leases } = this.#store
+    const record = new LeaseRecord(this.#store.drawIdentifier(), ttlMs, connection.client)
+    let isEnded = false
+    const ended = new Promise<void>((resolve) => {
+      record.onEnded = () => {
+        isEnded = true
+        resolve()
+      }
+    })
     const sending = leases.sending(connection)
     const onGranted = (): void => leases.onGranted(record, connection, sending)
-    await connection.ask<void>(true, 0, (reply) => this.#server.grantLease(record, connection, reply, onGranted))
+    await connection.ask<void>(true, 0, (reply) => this.#store.grantLease(record, connection, reply, onGranted))
     onGranted()
-    return lease
+    const revoke = (): Promise<void> => (isEnded ? Promise.resolve() : this.#revoke(record))
+    return { id: record.id, ended, revoke, isLive: () => !isEnded && record.isLive() }
   }
 
   suspect(lease: LeaseId): void {
     if (this.#isClosed) return
     this.connection
       .ask<void>(false, 0, (reply) => {
-        this.#server.leases.suspect(lease)
+        this.#store.leases.suspect(lease)
         reply(() => undefined)
       })
       .catch(() => undefined) // A lost suspicion only delays the lease's end.
@@ -138,21 +144,27 @@ export class VirtualEngine implements Engine {
 
   /** Tells the member up to which revision everything is committed. */
   tellNews(): void {
-    const { revision } = this.#server.state
-    this.connection.tell(() => this.watches.onNews(revision))
+    const { revision } = this.#store.state
+    this.connection.tell(() => this.#onNews(revision))
+  }
+
+  #onNews(revision: number): void {
+    if (revision <= this.heardRevision) return
+    this.heardRevision = revision
+    for (const watch of this.watches) watch.wake()
   }
 
   async #close(): Promise<void> {
     this.#isClosed = true
-    this.watches.end()
+    for (const watch of this.watches) watch.end()
     const { connection } = this
     try {
-      await connection.ask<void>(true, 0, (reply) => this.#server.release(connection, reply))
+      await connection.ask<void>(true, 0, (reply) => this.#store.revoke(connection, reply))
     } catch {
       // The engine is unreachable, so the leases end by expiry.
     }
     connection.end ??= 'silent'
-    this.#server.leases.cut(connection)
+    this.#store.leases.cut(connection)
     for (const record of connection.held) record.onEnded()
     connection.held.clear()
     this.#onClosed()
@@ -160,7 +172,7 @@ export class VirtualEngine implements Engine {
 
   async #revoke(record: LeaseRecord): Promise<void> {
     this.#checkOpen()
-    await this.connection.ask<void>(true, 0, (reply) => this.#server.revokeLease(record, reply))
+    await this.connection.ask<void>(true, 0, (reply) => this.#store.revoke(this.connection, reply, record))
     this.connection.held.delete(record)
     record.onEnded()
   }
@@ -173,7 +185,7 @@ export class VirtualEngine implements Engine {
     this.#checkOpen()
     const { transaction, sizeBytes } = check(given)
     return this.connection.ask<Result>(true, sizeBytes, (reply) =>
-      this.#server.transact(transaction, this.connection, reply, resultOf),
+      this.#store.transact(transaction, this.connection, reply, resultOf),
     )
   }
 
@@ -181,15 +193,15 @@ export class VirtualEngine implements Engine {
    * Registers a watch. The answer tells the member what has been committed so far; after that the engine reports each
    * commit.
    */
-  #announceWatch(watch: { fail(error: CardumenError): void }): void {
+  #announceWatch(watch: VirtualWatch): void {
     this.connection
       .ask<number>(false, 0, (reply) => {
-        const { revision } = this.#server.state
+        const { revision } = this.#store.state
         reply(() => revision)
       })
       .then(
-        (revision) => this.watches.onNews(revision),
-        (error: CardumenError) => watch.fail(error),
+        (revision) => this.#onNews(revision),
+        (error: CardumenError) => watch.end(error),
       )
   }
 

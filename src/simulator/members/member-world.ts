@@ -22,10 +22,9 @@ import { type Surroundings, type Violation, violationsMax } from '../scenario.ts
 import { Timeline } from '../time/timeline.ts'
 import { MemberLife } from './member-life.ts'
 import type { MemberScenarioOptions } from './member-scenario.ts'
-import { VirtualClock } from './virtual-clock.ts'
 import { VirtualCrypto, VirtualKeys } from './virtual-crypto.ts'
 import { VirtualNetwork } from './virtual-network.ts'
-import { type ProcessTimeline, VirtualProcess } from './virtual-process.ts'
+import { type ProcessTimeline, VirtualClock, VirtualProcess } from './virtual-process.ts'
 
 export interface MemberWorldOptions extends Pick<MemberScenarioOptions, 'program' | 'modules' | 'programs'> {
   readonly seed: number

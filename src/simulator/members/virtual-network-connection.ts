@@ -6,12 +6,12 @@
  * reports its closing exactly once, as the last event. The two `Flow` objects handle the data in transit. Received
  * bytes are a copy.
  */
-import type { Connection, ConnectionEvents } from '../../platform/network.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { Fifo } from './fifo.ts'
+import type { Connection, ConnectionEvents } from '../../platform/network.ts'
+import { Fifo } from '../fifo.ts'
 import { SegmentCopies } from './segment-copies.ts'
-import { Flow, type FlowEnd, type FlowWorld, type Segment } from './virtual-network-flow.ts'
-import type { VirtualLink } from './virtual-network-link.ts'
+import { Flow, type Segment } from './virtual-network-flow.ts'
+import type { VirtualNetwork } from './virtual-network.ts'
 import type { Ended, VirtualProcess } from './virtual-process.ts'
 
 /** The number of buffered bytes from which `write` tells its caller to wait. */
@@ -19,32 +19,12 @@ const highWaterBytes = 16_384
 /** Larger segments are only lent to the handler, like the read buffer of a socket. */
 const ownedBytesMax = 16_384
 
-export interface ConnectionWorld extends FlowWorld {
-  /** Called when the connection has closed, so that its member can forget it. */
-  onClosed(connection: VirtualConnection): void
-}
-
-/** Connects two processes. `links` has the link from the first to the second, then the reverse one. */
-export function connectionPair(
-  world: ConnectionWorld,
-  processes: readonly [VirtualProcess, VirtualProcess],
-  links: readonly [VirtualLink, VirtualLink],
-): readonly [VirtualConnection, VirtualConnection] {
-  const near = new VirtualConnection(world, processes[0])
-  const far = new VirtualConnection(world, processes[1])
-  const there = new Flow(world, [near, far], links)
-  const back = new Flow(world, [far, near], [links[1], links[0]])
-  near.join(there, back, processes[1].name)
-  far.join(back, there, processes[0].name)
-  return [near, far]
-}
-
-export class VirtualConnection implements Connection, FlowEnd {
+export class VirtualConnection implements Connection {
   readonly process: VirtualProcess
-  readonly #world: ConnectionWorld
-  #out: Flow | undefined
-  #in: Flow | undefined
-  #peer = ''
+  readonly #network: VirtualNetwork
+  readonly #out: Flow
+  /** The other end. */
+  readonly peer: VirtualConnection
   #events: ConnectionEvents | undefined
   /** Unread segments: at most one window of bytes, and the end. */
   readonly #inbox = new Fifo<Segment>()
@@ -58,16 +38,12 @@ export class VirtualConnection implements Connection, FlowEnd {
   #isCloseTold = false
   #error: CardumenError | undefined
 
-  constructor(world: ConnectionWorld, process: VirtualProcess) {
-    this.#world = world
+  /** @param other - the other end, or the process for which it is to be created. */
+  constructor(network: VirtualNetwork, process: VirtualProcess, other: VirtualConnection | VirtualProcess) {
+    this.#network = network
     this.process = process
-  }
-
-  /** Must be called once, before any other method. */
-  join(out: Flow, incoming: Flow, peer: string): void {
-    this.#out = out
-    this.#in = incoming
-    this.#peer = peer
+    this.peer = other instanceof VirtualConnection ? other : new VirtualConnection(network, other, this)
+    this.#out = new Flow(network, this, this.peer)
   }
 
   get isClosed(): boolean {
@@ -75,7 +51,7 @@ export class VirtualConnection implements Connection, FlowEnd {
   }
 
   get bufferedBytes(): number {
-    return this.#out?.backlogBytes ?? 0
+    return this.#out.backlogBytes
   }
 
   handle(events: ConnectionEvents): void {
@@ -87,7 +63,7 @@ export class VirtualConnection implements Connection, FlowEnd {
   write(chunks: readonly Uint8Array[]): boolean {
     for (const segment of this.#copies.of(chunks)) {
       if (this.#isEnding || this.#isClosed) return false
-      this.#out?.push(segment)
+      this.#out.push(segment)
     }
     if (this.#isEnding || this.#isClosed) return false
     const hasRoom = this.bufferedBytes < highWaterBytes
@@ -107,15 +83,15 @@ export class VirtualConnection implements Connection, FlowEnd {
   end(): void {
     if (this.#isEnding || this.#isClosed) return
     this.#isEnding = true
-    this.#out?.push('end')
+    this.#out.push('end')
     this.#closeIfEnded()
   }
 
   destroy(): void {
     if (this.#isClosed) return
     const isUnread = this.#inbox.size > 0
-    this.#out?.dropBacklog()
-    this.#out?.push(isUnread ? 'reset' : 'end')
+    this.#out.dropBacklog()
+    this.#out.push(isUnread ? 'reset' : 'end')
     this.#close(undefined)
   }
 
@@ -125,6 +101,7 @@ export class VirtualConnection implements Connection, FlowEnd {
     else this.#take(segment)
   }
 
+  /** Called when all buffered data has left the sending process. */
   onEmptied(): void {
     this.#closeIfEnded()
     if (!this.#wantsDrain || this.#isClosed) return
@@ -132,6 +109,7 @@ export class VirtualConnection implements Connection, FlowEnd {
     this.#events?.onDrain()
   }
 
+  /** Called when the other side reports that this connection does not exist. */
   readonly onReset = (): void => {
     if (this.#isClosed) return
     // Without a handler, the reset is queued, so that the data before it can still be read.
@@ -141,8 +119,8 @@ export class VirtualConnection implements Connection, FlowEnd {
 
   fail(error: CardumenError): void {
     if (this.#isClosed) return
-    this.#out?.drop(true)
-    this.#out?.sendReset()
+    this.#out.drop(true)
+    this.#out.sendReset()
     this.#close(error)
   }
 
@@ -156,18 +134,18 @@ export class VirtualConnection implements Connection, FlowEnd {
     this.#events = undefined
     this.#inbox.clear()
     if (how === 'machine') {
-      this.#out?.drop(false)
-      this.#in?.onSilence()
+      this.#out.drop(false)
+      this.peer.#out.onSilence()
     } else {
-      this.#out?.dropBacklog()
-      this.#out?.push('reset')
+      this.#out.dropBacklog()
+      this.#out.push('reset')
     }
   }
 
   #take(segment: Segment): void {
     if (segment === 'end') return this.#onEnd()
     if (segment === 'reset') return this.#onReset()
-    this.#in?.onRead(segment.length)
+    this.peer.#out.onRead(segment.length)
     if (segment.length <= ownedBytesMax) return this.#events?.onData(segment, false)
     this.#events?.onData(segment, true)
     // Overwrites the lent bytes, as a socket reuses its read buffer, so that code which wrongly kept them fails.
@@ -176,7 +154,7 @@ export class VirtualConnection implements Connection, FlowEnd {
 
   /** Data for a closed connection is refused; an end needs no answer. */
   #refuse(segment: Segment): void {
-    if (typeof segment !== 'string') this.#in?.refuse()
+    if (typeof segment !== 'string') this.peer.#out.refuse()
   }
 
   #onEnd(): void {
@@ -186,13 +164,13 @@ export class VirtualConnection implements Connection, FlowEnd {
   }
 
   #onReset(): void {
-    this.#world.onEvent?.('reset', { peer: this.#peer }, this.process.name)
-    this.#out?.drop(true)
-    this.#close(new CardumenError('unreachable', `${this.#peer} reset the connection.`))
+    this.#network.onEvent?.('reset', { peer: this.peer.process.name }, this.process.name)
+    this.#out.drop(true)
+    this.#close(new CardumenError('unreachable', `${this.peer.process.name} reset the connection.`))
   }
 
   #closeIfEnded(): void {
-    if (this.#isEnding && this.#hasEndArrived && this.#out?.isEmpty === true) this.#close(undefined)
+    if (this.#isEnding && this.#hasEndArrived && this.#out.isEmpty) this.#close(undefined)
   }
 
   #close(error: CardumenError | undefined): void {
@@ -200,21 +178,21 @@ export class VirtualConnection implements Connection, FlowEnd {
     this.#isClosed = true
     this.#error = error
     this.#inbox.clear()
-    this.#world.onClosed(this)
-    this.#world.onEvent?.('closed', { peer: this.#peer }, this.process.name)
+    this.#network.onClosed(this)
+    this.#network.onEvent?.('closed', { peer: this.peer.process.name }, this.process.name)
     if (this.#events !== undefined) this.#tellClose()
   }
 
   #tellClose(): void {
     if (this.#isCloseTold) return
     this.#isCloseTold = true
-    this.process.post(this.#world.timeline.nowMs, () => this.#events?.onClose(this.#error))
+    this.process.post(this.#network.timeline.nowMs, () => this.#events?.onClose(this.#error))
   }
 
   #readSoon(): void {
     if (this.#isReadDue || this.#inbox.size === 0) return
     this.#isReadDue = true
-    this.process.post(this.#world.timeline.nowMs, this.#read)
+    this.process.post(this.#network.timeline.nowMs, this.#read)
   }
 
   /** Reads one segment per event, as a real socket does. */

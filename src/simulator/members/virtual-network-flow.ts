@@ -15,10 +15,11 @@
  * - There are no keep-alives, so an idle sender does not notice a broken connection.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { Fifo } from '../fifo.ts'
 import type { AgendaEntry } from '../time/agenda.ts'
-import { Fifo } from './fifo.ts'
+import type { VirtualConnection } from './virtual-network-connection.ts'
 import { nextTryAtMs, type VirtualLink } from './virtual-network-link.ts'
-import type { ProcessTimeline, VirtualProcess } from './virtual-process.ts'
+import type { VirtualNetwork } from './virtual-network.ts'
 
 /** The most bytes that can be in transit or unread by the receiving program; the rest waits at the sender. */
 const windowBytes = 262_144
@@ -55,33 +56,10 @@ class LostSegment {
   }
 }
 
-export interface FlowWorld {
-  readonly timeline: ProcessTimeline
-  /** Flows that are waiting for an answer; retried when the network changes. */
-  readonly stalled: Set<Flow>
-  /** Flows with slow data in transit; told when their link gains bandwidth. */
-  readonly late: Set<Flow>
-  readonly onEvent: NetworkEventHook | undefined
-  /** Whether the process's machine is down, so that nothing refuses what is sent to it. */
-  isSilent(process: VirtualProcess): boolean
-}
-
-export interface FlowEnd {
-  readonly process: VirtualProcess
-  readonly isClosed: boolean
-  receive(segment: Segment): void
-  /** Called when all buffered data has left the sending process. */
-  onEmptied(): void
-  /** Called when the other side reports that this connection does not exist. */
-  readonly onReset: () => void
-  /** Closes the connection with an error. */
-  fail(error: CardumenError): void
-}
-
 export class Flow {
-  readonly #world: FlowWorld
-  readonly #source: FlowEnd
-  readonly #target: FlowEnd
+  readonly #network: VirtualNetwork
+  readonly #source: VirtualConnection
+  readonly #target: VirtualConnection
   readonly #link: VirtualLink
   readonly #back: VirtualLink
   readonly #backlog = new Fifo<Segment>()
@@ -101,12 +79,12 @@ export class Flow {
   #giveUp: AgendaEntry | undefined
   #retransmission: AgendaEntry | undefined
 
-  constructor(world: FlowWorld, ends: readonly [FlowEnd, FlowEnd], links: readonly [VirtualLink, VirtualLink]) {
-    this.#world = world
-    this.#source = ends[0]
-    this.#target = ends[1]
-    this.#link = links[0]
-    this.#back = links[1]
+  constructor(network: VirtualNetwork, source: VirtualConnection, target: VirtualConnection) {
+    this.#network = network
+    this.#source = source
+    this.#target = target
+    this.#link = network.link(source.process.name, target.process.name)
+    this.#back = network.link(target.process.name, source.process.name)
   }
 
   /** The number of bytes buffered in the sending process. */
@@ -135,7 +113,7 @@ export class Flow {
   /** The receiving machine answers that the connection does not exist. */
   refuse(): void {
     if (this.#back.isCut) return this.#startGiveUp()
-    const atMs = this.#world.timeline.nowMs + this.#back.drawDelayMs()
+    const atMs = this.#network.timeline.nowMs + this.#back.drawDelayMs()
     this.#source.process.post(atMs, this.#source.onReset)
   }
 
@@ -157,26 +135,26 @@ export class Flow {
     this.#held.clear()
     if (isWireLost) this.#wire.clear()
     this.#endSilence()
-    if (this.#retransmission !== undefined) this.#world.timeline.cancel(this.#retransmission)
+    if (this.#retransmission !== undefined) this.#network.timeline.cancel(this.#retransmission)
     this.#retransmission = undefined
   }
 
   /** Tells the receiver that the connection no longer exists. This is not retransmitted if a cut blocks it. */
   sendReset(): void {
     if (this.#link.isCut) return
-    const atMs = this.#world.timeline.nowMs + this.#link.drawDelayMs()
+    const atMs = this.#network.timeline.nowMs + this.#link.drawDelayMs()
     this.#target.process.post(atMs, this.#target.onReset)
   }
 
   /** Schedules a retransmission after the network changed or the receiving machine restarted. */
   retry(): void {
     if (this.#retransmission !== undefined || this.#isBlocked) return
-    const atMs = nextTryAtMs(this.#silentSinceMs, this.#world.timeline.nowMs)
-    this.#retransmission = this.#world.timeline.enter(atMs, this.#onRetransmission)
+    const atMs = nextTryAtMs(this.#silentSinceMs, this.#network.timeline.nowMs)
+    this.#retransmission = this.#network.timeline.enter(atMs, this.#onRetransmission)
   }
 
   get #isBlocked(): boolean {
-    return this.#link.isCut || this.#world.isSilent(this.#target.process)
+    return this.#link.isCut || this.#network.isSilent(this.#target.process)
   }
 
   #fits(segment: Segment): boolean {
@@ -192,7 +170,7 @@ export class Flow {
 
   #send(segment: Segment): void {
     if (this.#isDropped) return
-    const { timeline } = this.#world
+    const { timeline } = this.#network
     if (!this.#target.process.isAlive) return this.refuse()
     if (typeof segment !== 'string' && this.#link.drawsBreak()) return this.#break()
     const arrivesMs = this.#link.send(sizeOf(segment), timeline.nowMs)
@@ -204,19 +182,19 @@ export class Flow {
 
   #lose(segment: Segment): void {
     this.#note('lost')
-    const lost = new LostSegment(segment, this.#world.timeline.nowMs)
+    const lost = new LostSegment(segment, this.#network.timeline.nowMs)
     this.#wire.push(lost)
     this.#sendAgainLater(lost)
   }
 
   #sendAgainLater(lost: LostSegment): void {
-    const { timeline } = this.#world
+    const { timeline } = this.#network
     const nextMs = Math.min(nextTryAtMs(lost.firstSentMs, timeline.nowMs), lost.firstSentMs + giveUpMs)
     timeline.enter(nextMs, () => this.#sendAgain(lost))
   }
 
   #sendAgain(lost: LostSegment): void {
-    const { nowMs } = this.#world.timeline
+    const { nowMs } = this.#network.timeline
     if (this.#isDropped) return
     if (nowMs >= lost.firstSentMs + giveUpMs) return this.#endUnanswered()
     if (this.#isBlocked) return this.#sendAgainLater(lost)
@@ -230,17 +208,17 @@ export class Flow {
   /** Schedules an arrival. A late one is tracked, because it can be moved forward if the link gains bandwidth. */
   #enterArrival(atMs: number, deliver: () => void): void {
     if (this.#back.isCut) this.#startGiveUp()
-    if (atMs - this.#world.timeline.nowMs < lateMs) return this.#target.process.post(atMs, deliver)
+    if (atMs - this.#network.timeline.nowMs < lateMs) return this.#target.process.post(atMs, deliver)
     const arrival: Arrival = { atMs, deliver, cancel: () => undefined }
     this.#late.add(arrival)
-    this.#world.late.add(this)
+    this.#network.late.add(this)
     this.#schedule(arrival)
   }
 
   #schedule(arrival: Arrival): void {
     arrival.cancel = this.#target.process.at(arrival.atMs, () => {
       this.#late.delete(arrival)
-      if (this.#late.size === 0) this.#world.late.delete(this)
+      if (this.#late.size === 0) this.#network.late.delete(this)
       arrival.deliver()
     })
   }
@@ -250,9 +228,9 @@ export class Flow {
    * they still need.
    */
   hasten(link: VirtualLink, share: number): void {
-    if (!this.#target.process.isAlive) this.#world.late.delete(this)
+    if (!this.#target.process.isAlive) this.#network.late.delete(this)
     if (link !== this.#link || share >= 1) return
-    const { nowMs } = this.#world.timeline
+    const { nowMs } = this.#network.timeline
     this.#lastArrivalMs = nowMs
     for (const arrival of this.#late) {
       if (arrival.atMs <= nowMs) continue
@@ -281,7 +259,7 @@ export class Flow {
     if (isLost && !first.hasArrived) return
     this.#wire.shift()
     this.#arrived--
-    if (this.#arrived > 0) this.#target.process.post(this.#world.timeline.nowMs, this.#passOn)
+    if (this.#arrived > 0) this.#target.process.post(this.#network.timeline.nowMs, this.#passOn)
     this.#target.receive(isLost ? first.segment : first)
   }
 
@@ -297,15 +275,15 @@ export class Flow {
   }
 
   #startGiveUp(): void {
-    if (this.#isDropped || this.#world.stalled.has(this)) return
-    this.#world.stalled.add(this)
-    this.#silentSinceMs = this.#world.timeline.nowMs
-    this.#giveUp = this.#world.timeline.enter(this.#silentSinceMs + giveUpMs, this.#onGiveUp)
+    if (this.#isDropped || this.#network.stalled.has(this)) return
+    this.#network.stalled.add(this)
+    this.#silentSinceMs = this.#network.timeline.nowMs
+    this.#giveUp = this.#network.timeline.enter(this.#silentSinceMs + giveUpMs, this.#onGiveUp)
   }
 
   #endSilence(): void {
-    this.#world.stalled.delete(this)
-    if (this.#giveUp !== undefined) this.#world.timeline.cancel(this.#giveUp)
+    this.#network.stalled.delete(this)
+    if (this.#giveUp !== undefined) this.#network.timeline.cancel(this.#giveUp)
     this.#giveUp = undefined
   }
 
@@ -317,7 +295,7 @@ export class Flow {
 
   #endUnanswered(): void {
     if (!this.#source.process.isAlive) this.drop(false)
-    else this.#source.process.post(this.#world.timeline.nowMs, () => this.#abandon())
+    else this.#source.process.post(this.#network.timeline.nowMs, () => this.#abandon())
   }
 
   #abandon(): void {
@@ -347,7 +325,7 @@ export class Flow {
     this.#unackedBytes -= sizeBytes
     if (this.isEmpty || this.#isPumpDue) return
     this.#isPumpDue = true
-    this.#source.process.post(this.#world.timeline.nowMs + this.#back.drawDelayMs(), this.#pump)
+    this.#source.process.post(this.#network.timeline.nowMs + this.#back.drawDelayMs(), this.#pump)
   }
 
   readonly #pump = (): void => {
@@ -362,7 +340,7 @@ export class Flow {
   }
 
   #note(event: NetworkEvent): void {
-    this.#world.onEvent?.(event, { peer: this.#link.to }, this.#link.from)
+    this.#network.onEvent?.(event, { peer: this.#link.to }, this.#link.from)
   }
 }
 

@@ -11,10 +11,9 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Connection, Endpoint, Listener, Network } from '../../platform/network.ts'
 import type { NetworkConditions } from '../faults/network-conditions.ts'
 import { randomStream } from '../random-streams.ts'
-import { connectionPair, type ConnectionWorld, type VirtualConnection } from './virtual-network-connection.ts'
-import { Dial } from './virtual-network-dial.ts'
+import { VirtualConnection } from './virtual-network-connection.ts'
 import type { Flow, NetworkEventHook } from './virtual-network-flow.ts'
-import { VirtualLink } from './virtual-network-link.ts'
+import { nextTryAtMs, VirtualLink } from './virtual-network-link.ts'
 import type { Ended, ProcessTimeline, VirtualProcess } from './virtual-process.ts'
 
 export interface VirtualNetworkOptions {
@@ -30,10 +29,12 @@ interface VirtualListener {
   readonly onConnection: (connection: Connection) => void
 }
 
-export class VirtualNetwork implements ConnectionWorld {
+export class VirtualNetwork {
   readonly timeline: ProcessTimeline
   readonly onEvent: NetworkEventHook | undefined
+  /** Flows that are waiting for an answer; retried when the network changes. */
   readonly stalled = new Set<Flow>()
+  /** Flows with slow data in transit; told when their link gains bandwidth. */
   readonly late = new Set<Flow>()
   readonly #options: VirtualNetworkOptions
   readonly #links = new Map<string, VirtualLink>()
@@ -68,6 +69,7 @@ export class VirtualNetwork implements ConnectionWorld {
     }
   }
 
+  /** Whether the process's machine is down, so that nothing refuses what is sent to it. */
   isSilent(process: VirtualProcess): boolean {
     return process.ended === 'machine' && this.#lives.get(process.name) === process
   }
@@ -80,16 +82,15 @@ export class VirtualNetwork implements ConnectionWorld {
    * Creates a connection and returns the dialler's end, or undefined if the endpoint has no listener. The listener gets
    * its end in an event.
    */
-  accept(dialler: VirtualProcess, endpoint: Endpoint): VirtualConnection | undefined {
+  #accept(dialler: VirtualProcess, endpoint: Endpoint): VirtualConnection | undefined {
     const listener = this.#listeners.get(endpoint)
     if (listener === undefined) return undefined
     const { process } = listener
-    const links = [this.link(dialler.name, process.name), this.link(process.name, dialler.name)] as const
     this.#connected++
-    const [near, far] = connectionPair(this, [dialler, process], links)
+    const near = new VirtualConnection(this, dialler, process)
     this.#connections.get(dialler)?.add(near)
-    this.#connections.get(process)?.add(far)
-    process.post(this.timeline.nowMs, () => listener.onConnection(far))
+    this.#connections.get(process)?.add(near.peer)
+    process.post(this.timeline.nowMs, () => listener.onConnection(near.peer))
     return near
   }
 
@@ -119,20 +120,43 @@ export class VirtualNetwork implements ConnectionWorld {
     }
   }
 
+  /**
+   * Repeats the request until something answers or the time is up. Both directions must be open when it is sent; a later
+   * cut does not stop it.
+   */
   #dial(process: VirtualProcess, endpoint: Endpoint, timeoutMs: number): Promise<Connection> {
-    const [, name = ''] = /^sim:(.+)\.\d+$/.exec(endpoint) ?? []
-    const target = this.#lives.get(name)
-    if (target === undefined)
+    const [, peer = ''] = /^sim:(.+)\.\d+$/.exec(endpoint) ?? []
+    if (!this.#lives.has(peer))
       return Promise.reject(new CardumenError('unreachable', `${JSON.stringify(endpoint)} is not an endpoint.`))
-    return new Promise((settle, fail) => {
-      new Dial(this, { process, endpoint, target: name, isSilent: () => this.#isSilentName(name) }, settle, fail).start(
-        timeoutMs,
-      )
+    const { timeline } = this
+    const [there, back] = [this.link(process.name, peer), this.link(peer, process.name)]
+    const isSilent = (): boolean => this.#lives.get(peer)?.ended === 'machine'
+    const startedMs = timeline.nowMs
+    let isOver = false
+    return new Promise((resolve, reject) => {
+      const end = (connection?: Connection): void => {
+        if (isOver) return connection?.destroy()
+        isOver = true
+        cancelTimeout()
+        this.onEvent?.(connection === undefined ? 'refused' : 'connected', { peer }, process.name)
+        if (connection === undefined) reject(new CardumenError('unreachable', `No answer from ${endpoint}.`))
+        else resolve(connection)
+      }
+      const ask = (): void => {
+        if (isOver || !process.isAlive) return
+        const arrivesMs = there.isCut || back.isCut || isSilent() ? undefined : there.send(0, timeline.nowMs)
+        if (arrivesMs === undefined) timeline.enter(nextTryAtMs(startedMs, timeline.nowMs), ask)
+        else timeline.enter(arrivesMs, onArrived)
+      }
+      const onArrived = (): void => {
+        if (isOver || !process.isAlive) return
+        if (isSilent()) return ask()
+        const connection = this.#accept(process, endpoint)
+        process.post(timeline.nowMs + back.drawDelayMs(), () => end(connection))
+      }
+      const cancelTimeout = process.after(timeoutMs, end)
+      ask()
     })
-  }
-
-  #isSilentName(name: string): boolean {
-    return this.#lives.get(name)?.ended === 'machine'
   }
 
   #onProcessEnded(process: VirtualProcess, how: Ended): void {

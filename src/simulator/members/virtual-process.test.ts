@@ -3,10 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
 import { seededRandom } from '../../base/random.ts'
-import { Timeline } from '../time/timeline.ts'
 import { LocalTime } from '../time/local-time.ts'
-import { VirtualClock } from './virtual-clock.ts'
-import { VirtualProcess } from './virtual-process.ts'
+import { Timeline } from '../time/timeline.ts'
+import { VirtualClock, VirtualProcess } from './virtual-process.ts'
 
 function born(): { timeline: Timeline; process: VirtualProcess; clock: VirtualClock; ran: string[]; note: Note } {
   const timeline = new Timeline(seededRandom(1), setImmediate)

@@ -7,11 +7,13 @@
  * for a paused program (accepting connections, buffering) is part of the virtual network.
  */
 import { assert } from '../../base/assert.ts'
+import { type Instant, instant } from '../../base/identifiers.ts'
 import type { Random } from '../../base/random.ts'
+import type { Cancel, Clock } from '../../platform/clock.ts'
+import { Fifo } from '../fifo.ts'
 import type { AgendaEntry } from '../time/agenda.ts'
 import { LocalTime } from '../time/local-time.ts'
 import type { Timeline } from '../time/timeline.ts'
-import { Fifo } from './fifo.ts'
 
 /** The largest number of events held back by a pause or a slow member. */
 const heldEventsMax = 1_000_000
@@ -234,5 +236,46 @@ export class VirtualProcess {
       const atMs = Math.max(nowMs, this.#time.virtualAt(task.dueLocalMs))
       task.entry = this.timeline.enter(atMs, () => this.#onDue(task), task.isBackground)
     }
+  }
+}
+
+/**
+ * The clock of one life: its local time, its timers, and the work put off with `soon`.
+ *
+ * Timers follow the local monotonic clock. If it drifts, they fire early or late in virtual time but on time for the
+ * member itself. Work put off with `soon` runs at the same virtual time, in order, each piece as its own event. That is
+ * enough to run it after the current turn, because the timeline lets all promises settle between two events.
+ */
+export class VirtualClock implements Clock {
+  readonly #process: VirtualProcess
+  /**
+   * Has one entry for each scheduled `#runSoon` event. All of them run at the current virtual time, or are dropped with
+   * the life.
+   */
+  readonly #soon = new Fifo<() => void>()
+
+  constructor(process: VirtualProcess) {
+    this.#process = process
+  }
+
+  now(): Instant {
+    return instant(this.#process.localMs)
+  }
+
+  wallMs(): number {
+    return Math.floor(this.#process.wallMs)
+  }
+
+  after(delayMs: number, run: () => void, options?: { readonly background?: boolean }): Cancel {
+    return this.#process.after(delayMs, run, options?.background === true)
+  }
+
+  soon(run: () => void): void {
+    this.#soon.push(run)
+    this.#process.post(this.#process.timeline.nowMs, this.#runSoon)
+  }
+
+  readonly #runSoon = (): void => {
+    this.#soon.shift()?.()
   }
 }

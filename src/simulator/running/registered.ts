@@ -14,5 +14,5 @@ export function registeredUnder<Entry>(entries: Readonly<Record<string, Entry>>,
 /** Lists the entries, for the error about a missing one. */
 export function listed(entries: Readonly<Record<string, unknown>>): string {
   const keys = Object.keys(entries)
-  return keys.length === 0 ? 'none is' : `there are ${keys.toSorted().join(', ')}`
+  return keys.length === 0 ? 'there are none' : `there are ${keys.toSorted().join(', ')}`
 }

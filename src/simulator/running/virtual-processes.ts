@@ -5,10 +5,10 @@
  * Its promise resolves to the exit code. It ends with its member's life, because it waits by that life's clock. There
  * are no files: a program is registered under the end of its module's path, and its working folder is only a string.
  */
-import type { Clock } from '../../platform/clock.ts'
-import type { ChildProcess, ProcessEvents, Processes, ProcessSpec } from '../../platform/processes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
+import type { Clock } from '../../platform/clock.ts'
+import type { ChildProcess, Processes, ProcessEvents, ProcessSpec } from '../../platform/processes.ts'
 import { listed, registeredUnder } from './registered.ts'
 import { VirtualChild } from './virtual-child.ts'
 
@@ -48,14 +48,12 @@ export interface VirtualProcessesOptions {
   readonly programs: Programs
   /** Returns a process ID that is unique in the world. */
   nextPid(): number
-  /** How long a process takes to start. Default 0. */
-  readonly startMs?: number
 }
 
 export function virtualProcesses(options: VirtualProcessesOptions): Processes {
   return {
     async start(spec: ProcessSpec, events: ProcessEvents): Promise<ChildProcess> {
-      await new Promise<void>((resolve) => options.clock.after(options.startMs ?? 0, resolve))
+      await new Promise<void>((resolve) => options.clock.after(0, resolve))
       const program = registeredUnder(options.programs, spec.module)
       if (program === undefined) throw noProgram(spec.module, options.programs)
       const process = new VirtualChild(options.nextPid(), options, spec, events)

@@ -15,6 +15,10 @@ export class Fifo<Item> {
     return this.#items[this.#start]
   }
 
+  at(index: number): Item | undefined {
+    return this.#items[this.#start + index]
+  }
+
   push(item: Item): void {
     this.#items.push(item)
   }
