@@ -14,12 +14,6 @@ import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { CardumenError, isCardumenError } from './base/cardumen-error.ts'
 import { messageOf } from './base/thrown.ts'
-import { counter } from './simulator/checkers/models/counter.ts'
-import { kv } from './simulator/checkers/models/kv.ts'
-import { lock } from './simulator/checkers/models/lock.ts'
-import type { Model, ModelName } from './simulator/checkers/models/model.ts'
-import { fifo, queue } from './simulator/checkers/models/queue.ts'
-import { register } from './simulator/checkers/models/register.ts'
 import { type Fault, faultsMax } from './simulator/faults/fault.ts'
 import { memberScenario, type MemberScenarioOptions } from './simulator/members/member-scenario.ts'
 import type { Director } from './simulator/members/world.ts'
@@ -145,9 +139,6 @@ function callerFile(): string | undefined {
   return file?.startsWith('file:') === true ? fileURLToPath(file) : file
 }
 
-/** The models that histories are checked against; docs/check-histories.md describes their operations. */
-export const models: Readonly<Record<ModelName, Model>> = { register, kv, queue, fifo, lock, counter }
-
 // Simulations of whole members.
 export type { Disk, DiskFile } from './platform/disk.ts'
 export type { Distribution, Fault, FaultKind, OnLink, Window } from './simulator/faults/fault.ts'
@@ -159,6 +150,7 @@ export type { Plan, Report, Scenario, Surroundings, Violation } from './simulato
 export type { Totals } from './simulator/search/seeds.ts'
 
 // Histories from any source, and the checkers for them.
+export { models } from './simulator/checkers/models/model-named.ts'
 export { pairEvents, readHistory } from './simulator/checkers/history.ts'
 export type { HistoryEvent } from './simulator/checkers/history.ts'
 export { HistoryRecorder } from './simulator/checkers/history-recorder.ts'

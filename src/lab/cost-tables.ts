@@ -13,7 +13,6 @@ import type { NetworkOptions } from '../simulator/faults/network-conditions.ts'
 import { MachineWorld } from '../simulator/machines/machine-world.ts'
 import { memberNames } from '../simulator/scenario.ts'
 import { election } from './bully/election.ts'
-import type * as electing from './bully/messages.ts'
 import * as electionState from './bully/state.ts'
 import type * as entering from './token-ring/messages.ts'
 import { mutex } from './token-ring/mutex.ts'
@@ -38,51 +37,35 @@ const network: NetworkOptions = { delay: { kind: 'constant', ms: 1 }, bytesPerMs
 
 /** Returns the rows of a table for each number of members from 2 to 10. */
 export function costRows(table: TableName): CostRow[] {
-  const measure = table === 'bully' ? bullyRows : tokenRingRows
-  return Array.from({ length: membersMax - membersMin + 1 }, (_, index) => measure(membersMin + index)).flat()
+  const measure = table === 'bully' ? bullyCosts : tokenRingCosts
+  return Array.from({ length: membersMax - membersMin + 1 }, (_, index) => membersMin + index).flatMap((members) =>
+    measure(members).map(([what, formula, expected, measured]) => ({
+      table,
+      members,
+      what,
+      formula,
+      expected,
+      measured,
+    })),
+  )
 }
 
-function tokenRingRows(members: number): CostRow[] {
-  const part = { table: 'token-ring', members } as const
+type Cost = readonly [what: string, formula: string, expected: number, measured: number]
+
+function tokenRingCosts(members: number): Cost[] {
   const idleMs = 1_000
   return [
-    { ...part, what: 'delay, the holder enters', formula: '0', expected: 0, measured: ringDelayMs(members, 0) },
-    {
-      ...part,
-      what: 'delay, the token just left',
-      formula: 'n-1',
-      expected: members - 1,
-      measured: ringDelayMs(members, 1),
-    },
-    { ...part, what: 'messages per entry, all enter', formula: '1', expected: 1, measured: messagesPerEntry(members) },
-    {
-      ...part,
-      what: `messages, idle for ${idleMs} delays`,
-      formula: 'unbounded',
-      expected: idleMs,
-      measured: idleMessages(members, idleMs),
-    },
+    ['delay, the holder enters', '0', 0, ringDelayMs(members, 0)],
+    ['delay, the token just left', 'n-1', members - 1, ringDelayMs(members, 1)],
+    ['messages per entry, all enter', '1', 1, messagesPerEntry(members)],
+    [`messages, idle for ${idleMs} delays`, 'unbounded', idleMs, idleMessages(members, idleMs)],
   ]
 }
 
-function bullyRows(members: number): CostRow[] {
-  const part = { table: 'bully', members } as const
-  const worst = members * members - members - 1
+function bullyCosts(members: number): Cost[] {
   return [
-    {
-      ...part,
-      what: 'best, second highest starts',
-      formula: 'n-1',
-      expected: members - 1,
-      measured: electionMessages(members, members - 2),
-    },
-    {
-      ...part,
-      what: 'worst, lowest starts',
-      formula: 'n^2-n-1',
-      expected: worst,
-      measured: electionMessages(members, 0),
-    },
+    ['best, second highest starts', 'n-1', members - 1, electionMessages(members, members - 2)],
+    ['worst, lowest starts', 'n^2-n-1', members * members - members - 1, electionMessages(members, 0)],
   ]
 }
 
@@ -177,14 +160,7 @@ function electionMessages(members: number, starterRank: number): number {
   const lives = firstLives(names)
   const limits = { ...electionState.defaultLimits, answerMs: 10, announceMs: Number.POSITIVE_INFINITY }
   let sent = 0
-  const world = new MachineWorld<
-    electionState.State,
-    electing.Message,
-    electing.Timer,
-    electing.Call,
-    electing.Outcome,
-    electing.Persisted
-  >({
+  const world = new MachineWorld({
     ...{ machine: election, seed: 1, names, network },
     initial: (self) => electionState.initialState(self, names.map(memberId), lives, limits),
     onOutcome: () => undefined,

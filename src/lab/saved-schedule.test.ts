@@ -1,9 +1,8 @@
 /** Counterexamples that are saved, read and run again, and headers that somebody forged. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decodeTrace, encodeTrace } from '../simulator/traces/saved-trace.ts'
-import type { ScheduleHeader } from '../simulator/traces/trace-header.ts'
 import { explore } from '../simulator/explorer/explore.ts'
+import { decodeTrace, encodeTrace, type ScheduleHeader } from '../simulator/traces/saved-trace.ts'
 import { builtInModel } from './models/built-in-models.ts'
 import { replaySchedule, scheduleHeader } from './saved-schedule.ts'
 

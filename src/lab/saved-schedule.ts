@@ -6,10 +6,10 @@
  */
 import { CardumenError } from '../base/cardumen-error.ts'
 import { Digest } from '../simulator/digest.ts'
-import type { ScheduleHeader } from '../simulator/traces/trace-header.ts'
 import type { Bounds, Counterexample } from '../simulator/explorer/exploration.ts'
+import { replay, type ReplayStep } from '../simulator/explorer/replay.ts'
+import type { ScheduleHeader } from '../simulator/traces/saved-trace.ts'
 import { type BuiltInModel, builtInModel } from './models/built-in-models.ts'
-import { type ReplayStep, replay } from '../simulator/explorer/replay.ts'
 
 export interface Settings {
   readonly members: number

@@ -14,8 +14,7 @@ import { unreachable } from '../../base/assert.ts'
 import { type Address, incarnationOf, memberOf } from '../../base/identifiers.ts'
 import type { Context, Input, Machine } from '../../base/machine.ts'
 import type { Call, Message, Outcome, Persisted, Sink, Timer } from './messages.ts'
-import { type State, nextEpoch, peersAbove, peersBelow, rankOf } from './state.ts'
-import { isWellFormed } from './well-formed.ts'
+import { nextEpoch, peersAbove, peersBelow, rankOf, type State } from './state.ts'
 
 export const election: Machine<State, Message, Timer, Call, Outcome, Persisted> = { name: 'election', step, inspect }
 
@@ -95,6 +94,29 @@ function onMessage(state: State, from: Address, message: Message, effects: Sink)
       return onAnswer(state, effects)
     case 'COORDINATOR':
       return isStale ? onStaleCoordinator(state, effects) : onCoordinator(state, from, message.epoch, effects)
+  }
+}
+
+/**
+ * Checks whether a correct member could have sent a message.
+ *
+ * ELECTION goes to higher ranks, ANSWER goes to lower ranks, and a leader's epoch must match its rank. Messages that
+ * fail the check are counted and dropped.
+ */
+function isWellFormed(state: State, from: Address, message: Message): boolean {
+  const rank = rankOf(state, from)
+  const { epoch } = message
+  if (rank === -1 || rank === state.rank) return false
+  if (!Number.isSafeInteger(epoch) || epoch < 0 || epoch > state.limits.epochMax) return false
+  switch (message.kind) {
+    case 'ELECTION':
+      return rank < state.rank
+    case 'ANSWER':
+      return rank > state.rank
+    case 'COORDINATOR':
+      return epoch > 0 && epoch % state.members.length === rank
+    default:
+      return false
   }
 }
 

@@ -7,13 +7,12 @@
  * follow each other endlessly.
  */
 import type { Address, MemberId } from '../../base/identifiers.ts'
+import type { Bounds, ExplorationModel, PlannedCall } from '../../simulator/explorer/exploration.ts'
+import { joinedCalls, membersNamed, partedCalls } from '../models/lives.ts'
 import { election } from './election.ts'
 import { brokenInvariants, brokenTogether } from './invariants.ts'
 import type { Call, Message, Outcome, Persisted, Timer } from './messages.ts'
 import { initialState, type State } from './state.ts'
-import type { Bounds, ExplorationModel, PlannedCall } from '../../simulator/explorer/exploration.ts'
-import { joinedCalls, partedCalls } from '../models/lives.ts'
-import { membersNamed } from '../models/members-named.ts'
 
 interface Elections {
   /** The elected leaders, ordered by epoch. */

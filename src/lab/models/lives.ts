@@ -5,7 +5,7 @@
  * Live members are told some time later and in any order. A new life receives the current lives of the others when it
  * starts.
  */
-import { type Address, type MemberId, memberOf } from '../../base/identifiers.ts'
+import { type Address, type MemberId, memberId, memberOf } from '../../base/identifiers.ts'
 import type { PlannedCall } from '../../simulator/explorer/exploration.ts'
 
 type Parted = { readonly kind: 'parted'; readonly peer: Address }
@@ -21,4 +21,9 @@ export function joinedCalls(members: readonly MemberId[], address: Address): Pla
 
 function others(members: readonly MemberId[], life: Address): MemberId[] {
   return members.filter((name) => name !== memberOf(life))
+}
+
+/** Returns the member names of a built-in model: m1, m2, … */
+export function membersNamed(count: number): MemberId[] {
+  return Array.from({ length: count }, (_, index) => memberId(`m${index + 1}`))
 }

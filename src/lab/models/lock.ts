@@ -8,7 +8,7 @@
 import { type Address, address, incarnation, type MemberId, memberId, memberOf } from '../../base/identifiers.ts'
 import type { Effects, Input } from '../../base/machine.ts'
 import type { Bounds, ExplorationModel, PlannedCall } from '../../simulator/explorer/exploration.ts'
-import { membersNamed } from './members-named.ts'
+import { membersNamed } from './lives.ts'
 
 export interface LockState {
   readonly self: Address

@@ -6,15 +6,22 @@
  * they wait for. Links exist from the start, and deaths are reported at any later time. All calls go to the callee's
  * first life.
  */
-import { type Address, address, incarnation, incarnationOf, memberOf, port } from '../../base/identifiers.ts'
-import { instant, type MemberId } from '../../base/identifiers.ts'
+import {
+  type Address,
+  address,
+  incarnation,
+  incarnationOf,
+  instant,
+  type MemberId,
+  memberOf,
+  port,
+} from '../../base/identifiers.ts'
 import { seededRandom } from '../../base/random.ts'
 import type { Call, CallOf, Message, Outcome, Sink, Timer } from '../../protocols/rpc/messages.ts'
 import { rpc } from '../../protocols/rpc/rpc.ts'
 import { defaultLimits, initialState, type State } from '../../protocols/rpc/state.ts'
 import type { Bounds, ExplorationModel, PlannedCall } from '../../simulator/explorer/exploration.ts'
-import { partedCalls } from './lives.ts'
-import { membersNamed } from './members-named.ts'
+import { membersNamed, partedCalls } from './lives.ts'
 
 /** The fate of each call, by caller and token, such as `m1#1/7`. */
 type Fates = Record<string, Fate>
@@ -59,7 +66,7 @@ export function rpcModel(
     invariant: ({ history }) =>
       Object.entries(history.value)
         .map(([call, fate]) => untruth(call, fate))
-        .find(isText),
+        .find((text) => text !== undefined),
     atRest: ({ members: all, history }) => {
       const callers = all.slice(0, -1).filter((each) => each.state !== undefined && incarnationOf(each.address) === 1)
       const expected = callers.flatMap(({ address: caller }) =>
@@ -126,8 +133,4 @@ function untruth(call: string, { executions, endings }: Fate): string | undefine
     return `the caller was told that ${call} ran, and it never did`
   if (ending === 'no' && executions > 0) return `the caller was told that ${call} did not run, and it did`
   return undefined
-}
-
-function isText(text: string | undefined): text is string {
-  return text !== undefined
 }

@@ -20,7 +20,7 @@ import {
   type RegisterProgram,
 } from '../../protocols/shared-memory/program.ts'
 import type { Bounds, ExplorationModel, PlannedCall } from '../../simulator/explorer/exploration.ts'
-import { membersNamed } from './members-named.ts'
+import { membersNamed } from './lives.ts'
 
 export interface SharedMemoryOptions {
   readonly name: string

@@ -6,15 +6,13 @@
  * of timer firings must be limited. If the token is lost with its holder, the member that reports this creates a new
  * one, with a generation given to no other member.
  */
-import type { Address, MemberId } from '../../base/identifiers.ts'
-import { memberOf } from '../../base/identifiers.ts'
+import { type Address, type MemberId, memberOf } from '../../base/identifiers.ts'
+import type { Bounds, ExplorationModel, PlannedCall } from '../../simulator/explorer/exploration.ts'
+import { joinedCalls, membersNamed, partedCalls } from '../models/lives.ts'
 import { brokenInvariants, brokenTogether } from './invariants.ts'
 import type { Call, Message, Outcome, Timer } from './messages.ts'
 import { mutex } from './mutex.ts'
 import { initialState, type State } from './state.ts'
-import type { Bounds, ExplorationModel, PlannedCall } from '../../simulator/explorer/exploration.ts'
-import { joinedCalls, partedCalls } from '../models/lives.ts'
-import { membersNamed } from '../models/members-named.ts'
 
 /** All entries in the order in which they began, and the generations handed out. */
 interface Entries {

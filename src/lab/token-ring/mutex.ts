@@ -15,7 +15,6 @@ import { type Address, incarnationOf, memberOf } from '../../base/identifiers.ts
 import type { Context, Input, Machine } from '../../base/machine.ts'
 import type { Call, Message, Outcome, RefusalReason, Sink, Timer, Token } from './messages.ts'
 import { type State, successor } from './state.ts'
-import { isCount, isWellFormed } from './well-formed.ts'
 
 export const mutex: Machine<State, Message, Timer, Call, Outcome> = { name: 'mutex', step, inspect }
 
@@ -115,6 +114,24 @@ function onMessage(state: State, from: Address, message: Message, effects: Sink)
   effects.send(from, { kind: 'ACK', generation, hop })
   const isLater = generation === state.generation && hop > state.hopSeen && state.token === undefined
   if (isLater || generation > state.generation) take(state, { generation, hop, entry: message.entry }, effects)
+}
+
+/**
+ * Checks whether a correct member of the ring could have sent a message.
+ *
+ * Every number is checked against its limit before the machine uses it. Messages that fail the check are counted and
+ * dropped.
+ */
+function isWellFormed(state: State, from: Address, message: Message): boolean {
+  const { limits, ring, self } = state
+  if (from === self || !ring.includes(memberOf(from))) return false
+  if (!isCount(message.generation, limits.numberMax) || message.generation < 1) return false
+  if (!isCount(message.hop, limits.numberMax) || message.hop < 1) return false
+  return message.kind === 'ACK' || (message.kind === 'TOKEN' && isCount(message.entry, limits.numberMax))
+}
+
+function isCount(value: number, max: number): boolean {
+  return Number.isSafeInteger(value) && value >= 0 && value <= max
 }
 
 function onAck(state: State, from: Address, generation: number, hop: number, effects: Sink): void {

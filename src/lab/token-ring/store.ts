@@ -10,7 +10,6 @@ import type { FencingToken } from './messages.ts'
 export class GuardedStore {
   /** The number of accepted writes; equal to the value as long as no addition was lost. */
   accepted = 0
-  refused = 0
   value = 0
   readonly #isFenced: boolean
   #newest: FencingToken = [0, 0]
@@ -40,8 +39,7 @@ export class GuardedStore {
 
   #admits(token: FencingToken): boolean {
     const isStale = isOlder(token, this.#newest)
-    if (isStale) this.refused++
-    else this.#newest = token
+    if (!isStale) this.#newest = token
     return !isStale || !this.#isFenced
   }
 }

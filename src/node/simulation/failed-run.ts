@@ -6,13 +6,13 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import process from 'node:process'
-import type { TraceEvent } from '../../platform/trace.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
+import type { TraceEvent } from '../../platform/trace.ts'
+import type { Plan, Report, Scenario, Surroundings } from '../../simulator/scenario.ts'
 import { failureText } from '../../simulator/search/failure-text.ts'
 import type { Failure } from '../../simulator/search/seeds.ts'
-import { shrink, type Shrunk } from '../../simulator/search/shrink.ts'
-import type { Plan, Report, Scenario, Surroundings } from '../../simulator/scenario.ts'
+import { shrink } from '../../simulator/search/shrink.ts'
 import { encodeTrace, linesMax } from '../../simulator/traces/saved-trace.ts'
 import { stateFolderOf } from '../state-folder.ts'
 import { commandWord, shellWord } from './command-word.ts'
@@ -47,39 +47,23 @@ export interface FailureReport {
 /** Describes the failure even if its trace cannot be saved. */
 export async function reportFailedRun(run: FailedRun): Promise<FailureReport> {
   const { scenario, failure, surroundings } = run
-  const shrunk = run.isShrunk ? await smaller(run) : undefined
+  const shrunk = run.isShrunk ? await shrink(scenario, failure.plan, failure.report, surroundings, run) : undefined
   const { plan } = shrunk ?? failure
   const isDrawn = run.seedCommand !== undefined && plan === failure.plan
   const { events, report } = await traced(scenario, plan, surroundings)
   const traceFile = run.traceFile ?? defaultTraceFile(`${scenario.name}-${failure.plan.seed}`)
-  const refusal = trySaving(traceFile, { scenario, plan, report, module: run.module }, events)
-  const file = shellWord(relative(process.cwd(), traceFile))
-  const commands =
-    refusal === undefined
-      ? {
-          again: isDrawn ? undefined : run.replayCommand(file),
-          step: `${commandWord} simulate --replay ${file} --step`,
-        }
-      : { again: undefined, step: undefined }
-  const text = failureText({ scenario, failure, shrunk, asDrawn: run.seedCommand, ...commands })
-  const again = commands.again ?? run.seedCommand
-  if (refusal === undefined) return { text, plan, report, traceFile, again }
-  return { text: `${text}\n${refusal}`, plan, report, traceFile: undefined, again }
-}
-
-/** Returns why the trace was not saved; undefined if it was. */
-function trySaving(file: string, run: TracedRun, events: readonly TraceEvent[]): string | undefined {
+  const facts = { scenario, failure, shrunk, asDrawn: run.seedCommand }
   try {
-    saveTrace(file, run, events)
-    return undefined
+    saveTrace(traceFile, { scenario, plan, report, module: run.module }, events)
   } catch (error) {
-    if (error instanceof CardumenError) return error.message
-    throw error
+    if (!(error instanceof CardumenError)) throw error
+    const text = `${failureText({ ...facts, again: undefined, step: undefined })}\n${error.message}`
+    return { text, plan, report, traceFile: undefined, again: run.seedCommand }
   }
-}
-
-function smaller({ scenario, failure, surroundings, onTrial }: FailedRun): Promise<Shrunk> {
-  return shrink(scenario, failure.plan, failure.report, surroundings, { ...(onTrial && { onTrial }) })
+  const file = shellWord(relative(process.cwd(), traceFile))
+  const again = isDrawn ? undefined : run.replayCommand(file)
+  const text = failureText({ ...facts, again, step: `${commandWord} simulate --replay ${file} --step` })
+  return { text, plan, report, traceFile, again: again ?? run.seedCommand }
 }
 
 /** Runs the plan once more and records its events; only the last ones if there are more than a trace file holds. */

@@ -8,12 +8,13 @@
  * have one entry per process.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { firstNotBefore } from '../binary-search.ts'
 import { type Json, textOf } from './json-value.ts'
+import { processesOf } from './lane-search.ts'
 import type { Model } from './models/model.ts'
 import { casOf } from './models/register.ts'
-import type { Operation } from './operation.ts'
 import { actorText, operationText, timelineText } from './operation-text.ts'
-import { processesOf } from './process-orders.ts'
+import type { Operation } from './operation.ts'
 import { shrinkPart } from './shrink-part.ts'
 import { type CertainVerdict, held } from './verdict.ts'
 
@@ -150,7 +151,8 @@ function firstOverwritten(processes: readonly (readonly Node[])[]): BadPattern |
     if (node.read === undefined) continue
     for (const [process, list] of (writesByKey.get(node.key) ?? []).entries()) {
       // Of each process's writes that causally precede the read, only the last one matters: it follows the others.
-      const last = lastUpTo(list, (node.clock?.[process] ?? 0) - (process === node.process ? 1 : 0))
+      const known = (node.clock?.[process] ?? 0) - (process === node.process ? 1 : 0)
+      const last = list[firstNotBefore(list, ({ place }) => place <= known) - 1]
       if (last === undefined || last === node.source) continue
       const { source } = node
       if (source === undefined)
@@ -160,17 +162,6 @@ function firstOverwritten(processes: readonly (readonly Node[])[]): BadPattern |
     }
   }
   return undefined
-}
-
-function lastUpTo(list: readonly Node[], place: number): Node | undefined {
-  let low = 0
-  let high = list.length
-  while (low < high) {
-    const middle = (low + high) >> 1
-    if ((list[middle]?.place ?? Infinity) <= place) low = middle + 1
-    else high = middle
-  }
-  return list[low - 1]
 }
 
 function bad(pattern: string, meaning: string, { operation }: Node): BadPattern {

@@ -3,15 +3,22 @@
  */
 import { checkCausal } from './causal.ts'
 import { checkEventual } from './eventual.ts'
-import { type CheckOptions, checkLinearizable } from './linearizable.ts'
+import { checkLinearizable, type CheckOptions } from './linearizable.ts'
 import type { Model } from './models/model.ts'
 import type { Operation } from './operation.ts'
 import { checkPram } from './pram.ts'
 import { checkSequential } from './sequential.ts'
 import type { Verdict } from './verdict.ts'
 
-export const consistencyNames = ['linearizable', 'sequential', 'causal', 'pram', 'eventual'] as const
-export type ConsistencyName = (typeof consistencyNames)[number]
+const checkers = {
+  linearizable: checkLinearizable,
+  sequential: checkSequential,
+  causal: checkCausal,
+  pram: checkPram,
+  eventual: (history: readonly Operation[], model: Model) => checkEventual(history, model),
+}
+export type ConsistencyName = keyof typeof checkers
+export const consistencyNames = Object.keys(checkers) as ConsistencyName[]
 
 /** @throws CardumenError `history-invalid` if this model cannot be checked on such a history. */
 export function checkConsistency(
@@ -20,16 +27,5 @@ export function checkConsistency(
   model: Model,
   options: CheckOptions = {},
 ): Verdict {
-  switch (name) {
-    case 'linearizable':
-      return checkLinearizable(history, model, options)
-    case 'sequential':
-      return checkSequential(history, model, options)
-    case 'causal':
-      return checkCausal(history, model)
-    case 'pram':
-      return checkPram(history, model, options)
-    case 'eventual':
-      return checkEventual(history, model)
-  }
+  return checkers[name](history, model, options)
 }

@@ -16,8 +16,7 @@ export interface WriteRecord {
 
 /** @param found - the stored values at the end, after all crashes. A missing key has no value. */
 export function checkDurability(writes: readonly WriteRecord[], found: ReadonlyMap<string, string>): CertainVerdict {
-  const byKey = new Map<string, WriteRecord[]>()
-  for (const write of writes) byKey.set(write.key, [...(byKey.get(write.key) ?? []), write])
+  const byKey = Map.groupBy(writes, (write) => write.key)
   for (const [key, value] of found) {
     if (!(byKey.get(key) ?? []).some((each) => each.value === value))
       return violated(claim, `${key} holds ${value}, which was never written.`)

@@ -9,9 +9,9 @@
 import { textOf } from './json-value.ts'
 import { objectsOf } from './linearizable.ts'
 import type { Model } from './models/model.ts'
-import type { Operation } from './operation.ts'
 import { timelineText } from './operation-text.ts'
-import { type Verdict, held, undecided } from './verdict.ts'
+import type { Operation } from './operation.ts'
+import { held, undecided, type Verdict } from './verdict.ts'
 
 const claim = 'eventual'
 const readNames = new Set(['read', 'get'])
@@ -26,7 +26,7 @@ export function checkEventual(history: readonly Operation[], model: Model, quiet
     judged++
     const values = new Set(finals.map(valueOf))
     const text =
-      finals.length > 0 && values.size > 1
+      values.size > 1
         ? 'After the last change and the quiet time, these final reads differ:'
         : thinAir(finals, operations)
     if (text !== undefined)
@@ -40,11 +40,8 @@ export function checkEventual(history: readonly Operation[], model: Model, quiet
 /** The last read of each process after the last change and the quiet time. */
 function finalReads(operations: readonly Operation[], model: Model, quietTime: number): readonly Operation[] {
   const changes = operations.filter((each) => (each.type === 'ok' ? !model.keepsState(each) : !model.isIdle(each)))
-  const until = Math.max(-1, ...maxima(changes.map((each) => each.returnedAt ?? each.invokedAt)))
-  const untilTime = Math.max(
-    Number.NEGATIVE_INFINITY,
-    ...maxima(changes.map((each) => each.returnedTime ?? each.invokedTime)),
-  )
+  const until = changes.reduce((last, each) => Math.max(last, each.returnedAt ?? each.invokedAt), -1)
+  const untilTime = changes.reduce((last, each) => Math.max(last, each.returnedTime ?? each.invokedTime), -Infinity)
   const last = new Map<Operation['process'], Operation>()
   for (const each of operations) {
     const isFinal =
@@ -73,8 +70,4 @@ function thinAir(finals: readonly Operation[], operations: readonly Operation[])
 function valueOf(operation: Operation): string {
   const text = textOf(operation.result)
   return operation.f === 'get' && text === '""' ? 'null' : text
-}
-
-function maxima(numbers: readonly number[]): readonly number[] {
-  return numbers.length === 0 ? [] : [numbers.reduce((left, right) => Math.max(left, right))]
 }

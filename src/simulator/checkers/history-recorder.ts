@@ -60,15 +60,21 @@ export class HistoryRecorder {
     decide: (error: unknown) => Completion = completionOf,
   ): Promise<Result> {
     this.#begin(client)
-    const process = this.#processOf(client)
-    this.#write(client, process, 'invoke', asked, asked.value)
+    const process = this.#processes.get(client) ?? this.#nextProcess++
+    this.#processes.set(client, process)
+    const write = (type: HistoryEvent['type'], value: Json = asked.value ?? null): void => {
+      this.#time = Math.max(this.#time, this.#nowMs())
+      const event = { index: this.#events.length, time: this.#time, process, client: String(client), type, f: asked.f }
+      this.#events.push(asked.key === undefined ? { ...event, value } : { ...event, key: asked.key, value })
+    }
+    write('invoke')
     try {
       const result = await run()
-      this.#write(client, process, 'ok', asked, result === undefined ? asked.value : (result as Json))
+      write('ok', result as Json | undefined)
       return result
     } catch (error) {
       const completion = decide(error)
-      this.#write(client, process, completion, asked, asked.value)
+      write(completion)
       if (completion === 'info') this.#processes.delete(client)
       throw error
     } finally {
@@ -86,34 +92,6 @@ export class HistoryRecorder {
       throw new CardumenError('too-large', `The history is full: it has ${recordedOperationsMax} operations.`)
     this.#operations++
     this.#busy.add(client)
-  }
-
-  #processOf(client: number | string): number {
-    const known = this.#processes.get(client)
-    if (known !== undefined) return known
-    const process = this.#nextProcess++
-    this.#processes.set(client, process)
-    return process
-  }
-
-  #write(
-    client: number | string,
-    process: number,
-    type: HistoryEvent['type'],
-    { f, key }: Asked,
-    value: Json | undefined,
-  ): void {
-    this.#time = Math.max(this.#time, this.#nowMs())
-    this.#events.push({
-      index: this.#events.length,
-      time: this.#time,
-      process,
-      client: String(client),
-      type,
-      f,
-      ...(key === undefined ? {} : { key }),
-      value: value ?? null,
-    })
   }
 }
 

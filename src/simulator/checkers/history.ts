@@ -7,6 +7,7 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { parseExactJson } from '../../base/exact-json.ts'
+import { messageOf } from '../../base/thrown.ts'
 import { type Json, textOf } from './json-value.ts'
 import type { Model } from './models/model.ts'
 import type { Operation, ProcessName } from './operation.ts'
@@ -99,7 +100,7 @@ export class HistoryReader {
     } catch (error) {
       if (this.#line === 1 && text.startsWith('['))
         this.#refuse("it begins a list; write one object a line, as jq -c '.[]' does")
-      this.#refuse(`it is not JSON (${error instanceof Error ? error.message : String(error)})`)
+      this.#refuse(`it is not JSON (${messageOf(error)})`)
     }
     this.#takeEvent(given)
   }
@@ -208,7 +209,7 @@ export class HistoryReader {
     try {
       return textOf(value)
     } catch (error) {
-      return this.#refuse(`a value is ${error instanceof Error ? error.message : String(error)}`)
+      return this.#refuse(`a value is ${messageOf(error)}`)
     }
   }
 

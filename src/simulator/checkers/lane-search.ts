@@ -28,6 +28,17 @@ interface Configuration {
   readonly states: ReadonlyMap<string, string>
 }
 
+/** Splits a history by process. Leaves out failed operations, and unknown ones that nothing depends on. */
+export function processesOf(history: readonly Operation[], model: Model): readonly (readonly Operation[])[] {
+  const relevant = history.filter((each) => each.type === 'ok' || (each.type === 'info' && !model.isIdle(each)))
+  return [...Map.groupBy(relevant, (each) => each.process).values()]
+}
+
+/** All completed operations must be placed. An unknown one, always the last of its process, may be left out. */
+export function laneOf(operations: readonly Operation[]): Lane {
+  return { operations, needed: operations.filter((each) => each.type === 'ok').length }
+}
+
 export function searchLanes(lanes: readonly Lane[], model: Model, budget: Budget): LaneSearch {
   const seen = new Set<string>()
   const stack: Configuration[] = [{ places: lanes.map(() => 0), states: new Map() }]

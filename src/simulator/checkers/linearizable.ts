@@ -9,11 +9,11 @@
  */
 import { textOf } from './json-value.ts'
 import type { Model } from './models/model.ts'
-import type { Operation } from './operation.ts'
 import { actorText, operationText, timelineText } from './operation-text.ts'
+import type { Operation } from './operation.ts'
 import { type Budget, type PointSearch, searchPoints } from './point-search.ts'
 import { shrinkPart } from './shrink-part.ts'
-import { type Verdict, type Violated, held, undecided } from './verdict.ts'
+import { held, undecided, type Verdict, type Violated } from './verdict.ts'
 
 /** The number of configurations that one check may visit, over all objects. */
 export const configurationsMax = 1_000_000
@@ -39,8 +39,8 @@ export function checkLinearizable(history: readonly Operation[], model: Model, o
   const bound = options.configurationsMax ?? configurationsMax
   let open = [...objectsOf(history)]
   for (const [, operations] of open) {
-    const alien = model.unexplained?.(operations)
-    if (alien !== undefined) return alienTo(alien)
+    const unexplained = model.unexplained?.(operations)
+    if (unexplained !== undefined) return unexplainedAlone(unexplained)
   }
   let checked = 0
   /** Searches the undecided objects again, with up to `ofEach` configurations for each. */
@@ -93,21 +93,14 @@ export function brokenAlone(
 
 /** Groups the operations by key (as text). Failed operations did not happen and are left out. */
 export function objectsOf(history: readonly Operation[]): ReadonlyMap<string, readonly Operation[]> {
-  const objects = new Map<string, Operation[]>()
-  for (const operation of history) {
-    if (operation.type === 'fail') continue
-    const key = textOf(operation.key)
-    const operations = objects.get(key)
-    if (operations === undefined) objects.set(key, [operation])
-    else operations.push(operation)
-  }
-  return objects
+  const happened = history.filter((each) => each.type !== 'fail')
+  return Map.groupBy(happened, (each) => textOf(each.key))
 }
 
 type Broken = PointSearch & { readonly kind: 'broken' }
 
 /** Reports an operation that is impossible on its own. It is already the smallest violation. */
-function alienTo(culprit: Operation): Violated {
+function unexplainedAlone(culprit: Operation): Violated {
   const text = ['It returned a value that was never written:', '', ...timelineText([culprit], culprit)].join('\n')
   return { holds: false, claim, text, part: [culprit], culprit }
 }

@@ -12,12 +12,11 @@ const rowsMax = 60
 /** `write 3`, `get "x" → 5`, `cas [1,2] (unknown)`. */
 export function operationText(operation: Operation): string {
   const key = operation.key === null ? '' : ` ${shortened(textOf(operation.key))}`
-  const value = operation.value === null && operation.result !== null ? '' : ` ${shortened(textOf(operation.value))}`
+  const value = operation.value === null ? '' : ` ${shortened(textOf(operation.value))}`
   const isNew = operation.type === 'ok' && textOf(operation.result) !== textOf(operation.value)
   const isAsking = operation.value === null && operation.type === 'ok'
   const result = isNew || isAsking ? ` → ${shortened(textOf(operation.result))}` : ''
-  const shownValue = operation.value === null ? '' : value
-  return `${operation.f}${key}${shownValue}${result}${operation.type === 'info' ? ' (unknown)' : ''}`
+  return `${operation.f}${key}${value}${result}${operation.type === 'info' ? ' (unknown)' : ''}`
 }
 
 /** The client's name, or the process if the client has none. */
@@ -43,9 +42,7 @@ export function timelineText(operations: readonly Operation[], culprit: Operatio
 
 /** Sorts the operations by process, and by time within each process. */
 export function rowsOf(operations: readonly Operation[]): readonly Operation[] {
-  const groups = new Map<Operation['process'], Operation[]>()
-  for (const each of operations) groups.set(each.process, [...(groups.get(each.process) ?? []), each])
-  return [...groups.values()].flat()
+  return [...Map.groupBy(operations, (each) => each.process).values()].flat()
 }
 
 /** Maps moments to columns. Events are evenly spaced, and closer together if there are many. */

@@ -33,3 +33,7 @@ export interface Operation {
   readonly invokedTime: number
   readonly returnedTime: number | undefined
 }
+
+export function returnOf({ returnedAt }: Operation): number {
+  return returnedAt ?? Infinity
+}

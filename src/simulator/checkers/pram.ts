@@ -5,15 +5,14 @@
  * For each process, the check searches for an order of its own operations and as many changes by others as it needs.
  * The results that other processes got do not matter here, so their operations are treated as having unknown outcomes.
  */
-import { type LaneSearch, searchLanes } from './lane-search.ts'
-import { brokenAlone, type CheckOptions, checkLinearizable, configurationsMax } from './linearizable.ts'
+import { laneOf, type LaneSearch, processesOf, searchLanes } from './lane-search.ts'
+import { brokenAlone, checkLinearizable, type CheckOptions, configurationsMax } from './linearizable.ts'
 import type { Model } from './models/model.ts'
-import type { Operation } from './operation.ts'
 import { operationText, timelineText } from './operation-text.ts'
-import { laneOf, processesOf } from './process-orders.ts'
-import { type Budget } from './point-search.ts'
+import type { Operation } from './operation.ts'
+import type { Budget } from './point-search.ts'
 import { shrinkPart } from './shrink-part.ts'
-import { type Verdict, held, undecided } from './verdict.ts'
+import { held, undecided, type Verdict } from './verdict.ts'
 
 const claim = 'pram'
 const shrinkConfigurationsMax = 200_000
@@ -22,20 +21,17 @@ export function checkPram(history: readonly Operation[], model: Model, options: 
   if (checkLinearizable(history, model, options).holds === true) return held
   const bound = options.configurationsMax ?? configurationsMax
   const budget = { configurations: bound }
-  let stuck: Operation['process'] | undefined
   for (const own of processesOf(history, model)) {
     const process = own[0]?.process ?? 0
     const search = searchView(history, process, model, budget)
     if (search.kind === 'broken') return violationOf(history, process, search.culprit, model)
     if (search.kind === 'explained') continue
-    stuck = process
-    break
+    return (
+      brokenAlone(history, options, (object, smaller) => checkPram(object, model, smaller)) ??
+      undecided(claim, `Not decided within ${bound} configurations; the search was at process ${process}.`)
+    )
   }
-  if (stuck === undefined) return held
-  return (
-    brokenAlone(history, options, (object, smaller) => checkPram(object, model, smaller)) ??
-    undecided(claim, `Not decided within ${bound} configurations; the search was at process ${stuck}.`)
-  )
+  return held
 }
 
 function violationOf(

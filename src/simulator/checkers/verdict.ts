@@ -32,8 +32,8 @@ export type CertainVerdict = Held | Violated
 
 export const held: Held = { holds: true }
 
-export function violated(claim: string, lines: readonly string[] | string): Violated {
-  return { holds: false, claim, text: typeof lines === 'string' ? lines : lines.join('\n') }
+export function violated(claim: string, text: string): Violated {
+  return { holds: false, claim, text }
 }
 
 export function undecided(claim: string, text: string): Undecided {

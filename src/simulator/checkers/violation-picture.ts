@@ -3,8 +3,9 @@
  * culprit in red, and the explanation below. The page is self-contained, without scripts, and escapes everything from
  * the history.
  */
-import type { Operation } from './operation.ts'
+import { escaped } from '../traces/plain-text.ts'
 import { actorText, operationText, rowsOf } from './operation-text.ts'
+import type { Operation } from './operation.ts'
 import type { Violated } from './verdict.ts'
 
 const laneHeight = 44
@@ -57,13 +58,4 @@ function bar(operation: Operation, from: number, to: number, lane: number, isCul
 
 function cut(text: string, characters: number): string {
   return text.length > characters ? `${text.slice(0, Math.max(0, characters - 1))}…` : text
-}
-
-function escaped(text: string): string {
-  return text
-    .replaceAll('&', '&amp;')
-    .replaceAll('<', '&lt;')
-    .replaceAll('>', '&gt;')
-    .replaceAll('"', '&quot;')
-    .replaceAll("'", '&#39;')
 }

@@ -5,6 +5,8 @@
  * It is a sorted array. Insertion moves the keys behind the new one, which is cheaper than a tree for the few thousand
  * keys of a simulated system.
  */
+import { firstNotBefore } from '../binary-search.ts'
+
 export class OrderedKeys {
   readonly #keys: string[] = []
 
@@ -34,14 +36,7 @@ export class OrderedKeys {
   }
 
   #firstFrom(key: string): number {
-    let low = 0
-    let high = this.#keys.length
-    while (low < high) {
-      const middle = (low + high) >> 1
-      if (compareKeys(this.#keys[middle] ?? '', key) < 0) low = middle + 1
-      else high = middle
-    }
-    return low
+    return firstNotBefore(this.#keys, (each) => compareKeys(each, key) < 0)
   }
 }
 

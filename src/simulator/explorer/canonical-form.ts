@@ -11,7 +11,6 @@ import type { MemberId } from '../../base/identifiers.ts'
 import { bagText, canonicalText, type Wording } from './canonical-text.ts'
 import type { AnyModel } from './exploration.ts'
 import type { AnyFlight, AnyGlobal, AnyMember, Part, Recorded, Spent } from './global-state.ts'
-import { hash64, spread } from './hash64.ts'
 
 export interface CanonicalForm {
   readonly low: number
@@ -53,7 +52,7 @@ export class CanonicalForms {
     inFlight.forEach((flight, index) => bag.add(this.#flight(flight, permutation), this.#placeOf(inFlight, index)))
     bag.add(this.#history(global.history, permutation))
     bag.add(this.#spent(global.spent, permutation))
-    return this.#isExact ? bag.exactForm() : bag.form()
+    return bag.form()
   }
 
   #member(member: AnyMember, permutation: number): CanonicalForm {
@@ -120,11 +119,7 @@ class Bag {
   }
 
   form(): CanonicalForm {
-    return { low: this.#low, high: this.#high, text: '' }
-  }
-
-  exactForm(): CanonicalForm {
-    return { low: this.#low, high: this.#high, text: this.#texts.sort().join('|') }
+    return { low: this.#low, high: this.#high, text: this.#texts.length === 0 ? '' : this.#texts.sort().join('|') }
   }
 }
 
@@ -151,4 +146,32 @@ function permutationsOf(names: readonly MemberId[]): MemberId[][] {
   return names.flatMap((first) =>
     permutationsOf(names.filter((name) => name !== first)).map((rest) => [first, ...rest]),
   )
+}
+
+/**
+ * A 64-bit hash of a text, as two 32-bit numbers that are computed differently.
+ *
+ * If the hash behaves like a random one, the chance that any two of a million states collide is about one in 37 million
+ * (the birthday bound, n² / 2^65). It is not a cryptographic hash.
+ */
+export function hash64(text: string): Omit<CanonicalForm, 'text'> {
+  let low = 0x2545f491
+  let high = 0x9e3779b9
+  for (let index = 0; index < text.length; index++) {
+    const unit = text.charCodeAt(index)
+    low = Math.imul(low ^ unit, 0x2c9277b5)
+    low = (low << 13) | (low >>> 19)
+    high = Math.imul(high ^ unit, 0x5f356495)
+    high ^= high >>> 15
+  }
+  return { low: spread(low ^ text.length), high: spread(high + text.length) }
+}
+
+/**
+ * Mixes a number so that each input bit affects every output bit (constants from the hash prospector, Wellons, 2018).
+ */
+function spread(value: number): number {
+  let mixed = Math.imul(value ^ (value >>> 16), 0x21f0aaad)
+  mixed = Math.imul(mixed ^ (mixed >>> 15), 0x735a2d97)
+  return mixed ^ (mixed >>> 15)
 }

@@ -7,7 +7,6 @@
  */
 import type { AnyModel, Choice } from './exploration.ts'
 import type { AnyFlight, AnyGlobal, AnyMember } from './global-state.ts'
-import { kindOf } from './kind-of.ts'
 
 export function choicesOf(model: AnyModel, global: AnyGlobal): Choice[] {
   const choices: Choice[] = []
@@ -139,4 +138,14 @@ function flightChoice(
 /** Whether the choice is normal work of the members and not a fault. */
 export function isWork({ kind }: Choice): boolean {
   return kind === 'call' || kind === 'deliver' || kind === 'timer' || kind === 'persisted'
+}
+
+/**
+ * Returns the name shown for a message, call, timer or outcome: its `kind`, or the value itself if it is a string.
+ */
+export function kindOf(value: unknown): string {
+  if (typeof value === 'string') return value
+  if (typeof value !== 'object' || value === null) return String(value)
+  const { kind } = value as { readonly kind?: unknown }
+  return typeof kind === 'string' ? kind : 'message'
 }

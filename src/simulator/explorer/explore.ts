@@ -7,17 +7,14 @@
  * only if everything within the model's limits was explored.
  */
 import { assert } from '../../base/assert.ts'
-import { type CanonicalForm, CanonicalForms } from './canonical-form.ts'
+import { CanonicalForms } from './canonical-form.ts'
 import { isWork } from './choices.ts'
 import type { AnyModel, Choice, Counterexample, ExplorationResult } from './exploration.ts'
-import { type AnyGlobal, initialGlobal, isAtRest } from './global-state.ts'
-import { replay } from './replay.ts'
+import { type AnyGlobal, initialGlobal, isAtRest, violationIn } from './global-state.ts'
+import { replay, restlessText } from './replay.ts'
 import { RestReachable } from './rest-reachable.ts'
-import { restlessText } from './restless.ts'
 import { Transitions } from './transition.ts'
-import { violationIn } from './violation-in.ts'
 import { type Origin, VisitedStates } from './visited-states.ts'
-import { waysOn } from './ways-on.ts'
 
 export interface ExploreOptions {
   /** A clock in milliseconds, used only for the reported duration. */
@@ -87,7 +84,7 @@ class Search {
 
   run(): Violation | undefined {
     const global = initialGlobal(this.#model)
-    const state = this.#visited.add(this.#formOf(global), -1, 0)
+    const state = this.#visited.add(this.#forms.of(global), -1, 0)
     assert(state !== undefined, 'the initial state was not seen before')
     const text = violationIn(this.#model, global)
     if (text !== undefined) return { text, origin: undefined }
@@ -131,20 +128,20 @@ class Search {
 
   #expand({ state, global }: Found, next: Found[]): Violation | undefined {
     if (isAtRest(global)) this.#restReachable?.addRest(state)
-    for (const { choice, place, global: to, broken } of waysOn(this.#model, this.#transitions, global)) {
+    for (const { choice, place, global: to, broken } of this.#transitions.from(global)) {
       this.edges++
       const origin = { parent: state, choice: place }
-      if (broken !== undefined) return this.#violation(broken, origin)
+      if (broken !== undefined) return { text: broken, origin }
       if (to.inFlight.length > this.#model.bounds.messagesInFlightMax) {
         this.cutBy.add('messagesInFlightMax')
         continue
       }
-      const form = this.#formOf(to)
+      const form = this.#forms.of(to)
       const reached = this.#visited.add(form, state, place)
       if (isWork(choice)) this.#restReachable?.addEdge(state, reached ?? this.#visited.numberOf(form) ?? 0)
       if (reached === undefined) continue
       const text = violationIn(this.#model, to)
-      if (text !== undefined) return this.#violation(text, origin)
+      if (text !== undefined) return { text, origin }
       next.push({ state: reached, global: to })
       if ((reached & progressMask) === 0) this.#onProgress?.(this.states, this.depth)
       if (this.states >= this.#model.bounds.statesMax) {
@@ -155,15 +152,6 @@ class Search {
     return undefined
   }
 
-  #violation(text: string, origin: Origin): Violation {
-    this.depth++
-    return { text, origin }
-  }
-
-  #formOf(global: AnyGlobal): CanonicalForm {
-    return this.#forms.of(global)
-  }
-
   /**
    * Finds the choices on a path. Listing choices compares the canonical forms of messages, so the forms are computed
    * here too.
@@ -171,8 +159,8 @@ class Search {
   #choicesAt(places: readonly number[]): Choice[] {
     let global = initialGlobal(this.#model)
     return places.map((wanted) => {
-      this.#formOf(global)
-      const way = [...waysOn(this.#model, this.#transitions, global)].find(({ place }) => place === wanted)
+      this.#forms.of(global)
+      const way = [...this.#transitions.from(global)].find(({ place }) => place === wanted)
       assert(way !== undefined, 'a path that was taken can be taken again')
       global = way.global
       return way.choice

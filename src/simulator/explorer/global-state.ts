@@ -90,8 +90,11 @@ export function initialGlobal(model: AnyModel): AnyGlobal {
     const state = model.initialState(self, lives)
     return { name, address: self, state, nowMs: 0, timers: [], records: [], outbox: [], calls, forms: [] }
   })
-  const spent = { losses: 0, duplicates: 0, crashes: 0, timerFirings: 0, persistFailures: 0, forms: [] }
-  return { members, inFlight: [], history: { value: model.history, forms: [] }, spent }
+  return { members, inFlight: [], history: { value: model.history, forms: [] }, spent: nothingSpent() }
+}
+
+export function nothingSpent(): Spent {
+  return { losses: 0, duplicates: 0, crashes: 0, timerFirings: 0, persistFailures: 0, forms: [] }
 }
 
 /** Whether nothing except faults can happen any more. */
@@ -102,4 +105,12 @@ export function isAtRest(global: AnyGlobal): boolean {
       member.state === undefined ||
       (member.timers.length === 0 && member.outbox.length === 0 && member.calls.length === 0),
   )
+}
+
+/**
+ * Returns the violation in a global state, if there is one: from `invariant`, or from `atRest` if nothing is left to
+ * happen.
+ */
+export function violationIn(model: AnyModel, global: AnyGlobal): string | undefined {
+  return model.invariant(global) ?? (isAtRest(global) ? model.atRest?.(global) : undefined)
 }

@@ -5,8 +5,8 @@
  * The possible kinds are those of the calls the model plans, those the machine sent, set or reported, and those listed
  * in the model's `kinds`.
  */
+import { kindOf } from './choices.ts'
 import type { AnyModel, OccurrenceName } from './exploration.ts'
-import { kindOf } from './kind-of.ts'
 
 const occurrenceNames: readonly OccurrenceName[] = ['call', 'message', 'timer', 'outcome']
 type Kinds = Readonly<Record<OccurrenceName, Set<string>>>

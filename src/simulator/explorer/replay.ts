@@ -4,16 +4,16 @@
  * If the list no longer fits the model (because it was edited or saved by an earlier version), the replay yields all
  * steps before the first impossible choice and then throws.
  */
-import type { TraceEvent } from '../../platform/trace.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import type { TraceEvent } from '../../platform/trace.ts'
+import { CanonicalForms } from './canonical-form.ts'
 import { dataKey } from './canonical-text.ts'
-import { choicesOf, choiceText } from './choices.ts'
+import { choicesOf, choiceText, isWork } from './choices.ts'
 import type { AnyModel, Choice } from './exploration.ts'
-import { type AnyGlobal, initialGlobal } from './global-state.ts'
-import { restlessnessIn } from './restless.ts'
+import { type AnyGlobal, initialGlobal, isAtRest, violationIn } from './global-state.ts'
 import { TraceRecorder } from './trace-recorder.ts'
 import { Transitions } from './transition.ts'
-import { violationIn } from './violation-in.ts'
+import { VisitedStates } from './visited-states.ts'
 
 /** The length at which a choice quoted in an error is cut. */
 const choiceLengthMax = 200
@@ -43,15 +43,12 @@ export function* replay(model: AnyModel, choices: readonly unknown[]): Generator
     const taken = transitions.take(global, choice)
     global = taken.global
     const violation =
-      taken.broken ?? violationIn(model, global) ?? (number === choices.length ? restless(model, global) : undefined)
+      taken.broken ??
+      violationIn(model, global) ??
+      (number === choices.length ? restlessnessIn(model, global) : undefined)
     yield { number, choice, text: choiceText(choice), events: recorder.takeEvents(), global, violation }
     if (taken.broken !== undefined) return
   }
-}
-
-/** Checks the end of the path for an endless cycle, which no single state can show. */
-function restless(model: AnyModel, global: AnyGlobal): string | undefined {
-  return model.comesToRest === true ? restlessnessIn(model, global) : undefined
 }
 
 function offered(model: AnyModel, global: AnyGlobal, wanted: unknown): Choice | undefined {
@@ -70,4 +67,29 @@ function cannotHappen(model: AnyModel, number: number, wanted: unknown): Cardume
       hint: 'Explore the model again, and save a new counterexample.',
     },
   )
+}
+
+export const restlessText = 'from here on the members can only repeat themselves: nothing that can happen leads to rest'
+
+/**
+ * Checks whether normal work from one state leads only into endless cycles. A replay uses this at the end of its path;
+ * the search itself checks all states at once (`rest-reachable.ts`).
+ *
+ * Returns the violation, or undefined if rest can be reached or the search for it hits the model's limit.
+ */
+function restlessnessIn(model: AnyModel, from: AnyGlobal): string | undefined {
+  if (model.comesToRest !== true) return undefined
+  const transitions = new Transitions(model)
+  const forms = new CanonicalForms(model, false)
+  const visited = new VisitedStates(false)
+  visited.add(forms.of(from), -1, 0)
+  const open = [from]
+  for (let global = open.pop(); global !== undefined; global = open.pop()) {
+    if (isAtRest(global) || visited.size >= model.bounds.statesMax) return undefined
+    for (const way of transitions.from(global)) {
+      if (way.broken !== undefined || !isWork(way.choice)) continue
+      if (visited.add(forms.of(way.global), -1, 0) !== undefined) open.push(way.global)
+    }
+  }
+  return restlessText
 }

@@ -5,6 +5,7 @@
  * Members that poll while they wait are never at rest. A deadlock among them therefore shows as states that have no
  * path to rest. Only used for models with `comesToRest`, since it stores two numbers for each edge.
  */
+import { doubled } from './visited-states.ts'
 
 const sizeFirst = 1_024
 
@@ -14,11 +15,7 @@ export class RestReachable {
   readonly #atRest: number[] = []
 
   addEdge(from: number, to: number): void {
-    if (this.#used + 2 > this.#edges.length) {
-      const larger = new Int32Array(this.#edges.length * 2)
-      larger.set(this.#edges)
-      this.#edges = larger
-    }
+    if (this.#used + 2 > this.#edges.length) this.#edges = doubled(this.#edges)
     this.#edges[this.#used++] = from
     this.#edges[this.#used++] = to
   }

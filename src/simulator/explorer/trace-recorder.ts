@@ -8,7 +8,7 @@ import type { Address } from '../../base/identifiers.ts'
 import { type Summary, summaryOf } from '../../kernel/trace-summary.ts'
 import type { TraceEvent } from '../../platform/trace.ts'
 import { type AnyInput, LifeTrace, worldEvent } from '../machines/life-trace.ts'
-import { kindOf } from './kind-of.ts'
+import { kindOf } from './choices.ts'
 
 export class TraceRecorder {
   readonly #machine: string

@@ -10,9 +10,10 @@ import { address, type Address, incarnation, incarnationOf, instant, type Member
 import type { Context, Effects } from '../../base/machine.ts'
 import type { AnyInput, LifeTrace } from '../machines/life-trace.ts'
 import { dataKey } from './canonical-text.ts'
+import { choicesOf } from './choices.ts'
 import { Draws } from './draws.ts'
 import type { AnyModel, Choice, PlannedCall } from './exploration.ts'
-import type { AnyGlobal, AnyMember, Spent } from './global-state.ts'
+import { type AnyGlobal, type AnyMember, nothingSpent, type Spent } from './global-state.ts'
 import { Occurrences } from './occurrences.ts'
 import { clonePlain } from './plain-data.ts'
 import type { TraceRecorder } from './trace-recorder.ts'
@@ -57,7 +58,7 @@ export class Transitions implements Effects<unknown, unknown, unknown, unknown> 
     this.#random = new Draws(model.draws === 'each')
     this.#occurrences = new Occurrences(model)
     this.#context = { now: instant(0), random: this.#random }
-    this.#next = { members: [], inFlight: [], history: { value: undefined, forms: [] }, spent: nothingSpent }
+    this.#next = { members: [], inFlight: [], history: { value: undefined, forms: [] }, spent: nothingSpent() }
   }
 
   /** @param choice - one that `choicesOf` returned for this state or for an equal one. */
@@ -74,19 +75,24 @@ export class Transitions implements Effects<unknown, unknown, unknown, unknown> 
     return { global: this.#next, broken: this.#broken }
   }
 
+  /**
+   * Takes each choice from a state and, if its steps draw numbers, each possible draw. The order is always the same, so
+   * that a transition can be identified by its `place`.
+   */
+  *from(global: AnyGlobal): Generator<Taken & { readonly choice: Choice; readonly place: number }, void, void> {
+    let place = 0
+    for (const offered of choicesOf(this.#model, global)) {
+      for (let drawn: readonly number[] | undefined = []; drawn !== undefined; drawn = this.#random.others()) {
+        const taken = this.take(global, drawn.length === 0 ? offered : { ...offered, drawn })
+        const choice = this.#random.drawn.length === 0 ? offered : { ...offered, drawn: this.#random.drawn }
+        yield { choice, place: place++, ...taken }
+      }
+    }
+  }
+
   /** What could have happened in all choices taken so far, but never did. */
   get never(): readonly string[] {
     return this.#occurrences.never
-  }
-
-  /** The numbers drawn by the last choice, if the model explores every draw. */
-  get drawn(): readonly number[] {
-    return this.#random.drawn
-  }
-
-  /** The numbers to draw next so that the same choice takes a new path; undefined if all paths were taken. */
-  otherDraws(): readonly number[] | undefined {
-    return this.#random.others()
   }
 
   /**
@@ -115,9 +121,9 @@ export class Transitions implements Effects<unknown, unknown, unknown, unknown> 
       case 'timer':
         return this.#fire(choice.member, choice.index)
       case 'persisted':
-        return this.#finishWrite(choice.member, true)
+        return this.#onWritten(this.#edit(choice.member))
       case 'persist-failed':
-        return this.#finishWrite(choice.member, false)
+        return this.#onWriteFailed(this.#edit(choice.member))
       case 'crash':
         return this.#crash(choice.member, choice.kept)
       case 'restart':
@@ -154,12 +160,6 @@ export class Transitions implements Effects<unknown, unknown, unknown, unknown> 
     this.#occurrences.onMet('timer', armed.timer)
     member.nowMs = Math.max(member.nowMs, armed.dueAtMs)
     this.#step(member, { kind: 'timer', timer: clonePlain(armed.timer) })
-  }
-
-  #finishWrite(name: MemberId, isWritten: boolean): void {
-    const member = this.#edit(name)
-    if (isWritten) this.#onWritten(member)
-    else this.#onWriteFailed(member)
   }
 
   /**
@@ -335,13 +335,4 @@ export class Transitions implements Effects<unknown, unknown, unknown, unknown> 
     const { spent } = this.#next
     this.#next.spent = { ...spent, [fault]: spent[fault] + 1, forms: [] }
   }
-}
-
-const nothingSpent: Spent = {
-  losses: 0,
-  duplicates: 0,
-  crashes: 0,
-  timerFirings: 0,
-  persistFailures: 0,
-  forms: [],
 }

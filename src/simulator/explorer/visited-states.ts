@@ -38,8 +38,8 @@ export class VisitedStates {
   /** Returns the new state's number, or undefined if the state was visited before. */
   add(form: CanonicalForm, parent: number, choice: number): number | undefined {
     if (this.#exact === undefined) {
-      const slot = this.#freeSlotFor(form)
-      if (slot === undefined) return undefined
+      const slot = this.#slotOf(form.low, form.high)
+      if (this.#slots[slot] !== 0) return undefined
       this.#slots[slot] = this.#size + 1
     } else {
       if (this.#exact.has(form.text)) return undefined
@@ -51,24 +51,20 @@ export class VisitedStates {
   /** Returns the number of a visited state. */
   numberOf({ low, high, text }: CanonicalForm): number | undefined {
     if (this.#exact !== undefined) return this.#exact.get(text)
-    const mask = this.#slots.length - 1
-    for (let slot = low & mask; ; slot = (slot + 1) & mask) {
-      const state = (this.#slots[slot] ?? 0) - 1
-      if (state < 0) return undefined
-      if (this.#lows[state] === low && this.#highs[state] === high) return state
-    }
+    const state = (this.#slots[this.#slotOf(low, high)] ?? 0) - 1
+    return state < 0 ? undefined : state
   }
 
   originOf(state: number): Origin {
     return { parent: this.#parents[state] ?? -1, choice: this.#choices[state] ?? 0 }
   }
 
-  #freeSlotFor({ low, high }: CanonicalForm): number | undefined {
+  /** The slot that has this hash, or the free one where it belongs. */
+  #slotOf(low: number, high: number): number {
     const mask = this.#slots.length - 1
     for (let slot = low & mask; ; slot = (slot + 1) & mask) {
       const state = (this.#slots[slot] ?? 0) - 1
-      if (state < 0) return slot
-      if (this.#lows[state] === low && this.#highs[state] === high) return undefined
+      if (state < 0 || (this.#lows[state] === low && this.#highs[state] === high)) return slot
     }
   }
 
@@ -89,16 +85,12 @@ export class VisitedStates {
     this.#choices = doubled(this.#choices)
     this.#slots = new Int32Array(this.#slots.length * 2)
     if (this.#exact !== undefined) return
-    const mask = this.#slots.length - 1
-    for (let state = 0; state < this.#size; state++) {
-      let slot = (this.#lows[state] ?? 0) & mask
-      while (this.#slots[slot] !== 0) slot = (slot + 1) & mask
-      this.#slots[slot] = state + 1
-    }
+    for (let state = 0; state < this.#size; state++)
+      this.#slots[this.#slotOf(this.#lows[state] ?? 0, this.#highs[state] ?? 0)] = state + 1
   }
 }
 
-function doubled(array: Int32Array<ArrayBuffer>): Int32Array<ArrayBuffer> {
+export function doubled(array: Int32Array<ArrayBuffer>): Int32Array<ArrayBuffer> {
   const larger = new Int32Array(array.length * 2)
   larger.set(array)
   return larger

@@ -62,17 +62,13 @@ export function addReport(totals: Totals, report: Report): Totals {
 }
 
 export function addTotals(left: Totals, right: Totals): Totals {
+  const faults: Record<string, number> = { ...left.faults }
+  for (const [kind, count] of Object.entries(right.faults)) faults[kind] = (faults[kind] ?? 0) + count
   return {
     seeds: left.seeds + right.seeds,
     virtualMs: left.virtualMs + right.virtualMs,
     events: left.events + right.events,
     checked: left.checked + right.checked,
-    faults: sumOfFaults(left.faults, right.faults),
+    faults,
   }
-}
-
-function sumOfFaults(left: FaultCounts, right: FaultCounts): FaultCounts {
-  const sum: Record<string, number> = { ...left }
-  for (const [kind, count] of Object.entries(right)) sum[kind] = (sum[kind] ?? 0) + count
-  return sum
 }

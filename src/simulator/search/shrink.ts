@@ -36,9 +36,7 @@ export async function shrink(
   surroundings: Surroundings,
   options: ShrinkOptions = {},
 ): Promise<Shrunk> {
-  const search = new Shrinking(scenario, plan, report, surroundings, options)
-  await search.run()
-  return search.best
+  return new Shrinking(scenario, plan, report, surroundings, options).run()
 }
 
 class Shrinking {
@@ -59,11 +57,7 @@ class Shrinking {
     this.#report = report
   }
 
-  get best(): Shrunk {
-    return { plan: this.#plan, report: this.#report, trials: this.#trials }
-  }
-
-  async run(): Promise<void> {
+  async run(): Promise<Shrunk> {
     for (let before: Plan | undefined; before !== this.#plan && this.#hasTrials; ) {
       before = this.#plan
       await this.#fewerMembers()
@@ -71,6 +65,7 @@ class Shrinking {
       await this.#fewerFaults()
       await this.#shorterWindows()
     }
+    return { plan: this.#plan, report: this.#report, trials: this.#trials }
   }
 
   get #hasTrials(): boolean {

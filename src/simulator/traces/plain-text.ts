@@ -2,7 +2,7 @@
  * Makes text from a trace safe to display: a single line of limited length without control characters.
  *
  * A trace can come from an untrusted source. Characters that could move the cursor, start a new line or change the text
- * direction are replaced, and so are lone surrogates, which truncation can leave. The text is not escaped for HTML.
+ * direction are replaced, and so are lone surrogates, which truncation can leave. HTML also needs `escaped`.
  */
 
 /**
@@ -44,4 +44,14 @@ export function compareNames(left: string, right: string): number {
     return one < other ? -1 : 1
   }
   return leftParts.length - rightParts.length
+}
+
+/** Escapes a text for HTML. */
+export function escaped(text: string): string {
+  return text
+    .replaceAll('&', '&amp;')
+    .replaceAll('<', '&lt;')
+    .replaceAll('>', '&gt;')
+    .replaceAll('"', '&quot;')
+    .replaceAll("'", '&#39;')
 }

@@ -2,15 +2,14 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
-import type { TraceEffect, TraceEvent, TraceInput } from '../../platform/trace.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../base/error-codes.ts'
 import type { Address } from '../../base/identifiers.ts'
 import { isName } from '../../base/name.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import type { TraceEffect, TraceEvent, TraceInput } from '../../platform/trace.ts'
 import { generatedTrace } from './fixtures/generated-trace.ts'
-import { decodeTrace, encodeTrace, lineLengthMax, linesMax } from './saved-trace.ts'
-import { effectsMax } from './trace-event-check.ts'
-import { choicesMax, type TraceHeader } from './trace-header.ts'
+import { decodeTrace, encodeTrace, lineLengthMax, linesMax, type TraceHeader } from './saved-trace.ts'
+import { choicesMax, effectsMax } from './trace-lines.ts'
 
 const header = {
   kind: 'run',

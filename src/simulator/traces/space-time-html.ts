@@ -7,21 +7,11 @@
  */
 import type { TraceEvent } from '../../platform/trace.ts'
 import { describeEvent } from './describe-event.ts'
-import { plainText } from './plain-text.ts'
-import { nameOf, type SpaceTime, spaceTimeOf, worldName } from './space-time.ts'
+import { escaped, plainText } from './plain-text.ts'
 import { spaceTimeScript } from './space-time-script.ts'
 import { spaceTimeStyle } from './space-time-style.ts'
-import {
-  coloursMax,
-  drawing,
-  escaped,
-  heightOf,
-  messageTypes,
-  nameTexts,
-  rowHeight,
-  top,
-  widthOf,
-} from './space-time-svg.ts'
+import { coloursMax, drawing, heightOf, messageTypes, nameTexts, rowHeight, top, widthOf } from './space-time-svg.ts'
+import { nameOf, type SpaceTime, spaceTimeOf, worldName } from './space-time.ts'
 
 /** The largest number of events on a page. */
 export const rowsMax = 5_000

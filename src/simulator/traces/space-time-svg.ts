@@ -6,12 +6,12 @@
  * no space. The times are on the left. `data-…` attributes link elements to their rows, so that the page's script can
  * hide rows. Everything from the trace is escaped here.
  */
-import type { TraceEvent } from '../../platform/trace.ts'
 import { memberOf } from '../../base/identifiers.ts'
-import { describeEvent, timeText, worldText } from './describe-event.ts'
-import { plainText } from './plain-text.ts'
-import { isLifted, nameOf, type SpaceTime, type TracedMessage, worldName } from './space-time.ts'
+import type { TraceEvent } from '../../platform/trace.ts'
 import { isFaultKind } from '../faults/check-script.ts'
+import { describeEvent, timeText, worldText } from './describe-event.ts'
+import { escaped, plainText } from './plain-text.ts'
+import { isLifted, nameOf, type SpaceTime, type TracedMessage, worldName } from './space-time.ts'
 
 export const rowHeight = 26
 export const top = 20
@@ -24,15 +24,6 @@ const margin = 170
 const labelLengthMax = 27
 /** The number of colours for message types; further types share them. */
 export const coloursMax = 8
-
-export function escaped(text: string): string {
-  return text
-    .replaceAll('&', '&amp;')
-    .replaceAll('<', '&lt;')
-    .replaceAll('>', '&gt;')
-    .replaceAll('"', '&quot;')
-    .replaceAll("'", '&#39;')
-}
 
 export function widthOf({ members }: SpaceTime): number {
   return gutter + Math.max(1, members.length) * columnWidth + margin

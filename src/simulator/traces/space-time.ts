@@ -4,10 +4,9 @@
  * In a trace each message appears twice, where it is sent and where it arrives; here both are matched by the message's
  * identifier. All drawings and exports are based on this, so that they agree. It does not determine how anything looks.
  */
-import type { TraceEffect, TraceEvent } from '../../platform/trace.ts'
 import { type Address, memberOf } from '../../base/identifiers.ts'
 import { isName } from '../../base/name.ts'
-import { causalOrder } from './causal-order.ts'
+import type { TraceEffect, TraceEvent } from '../../platform/trace.ts'
 import { compareNames } from './plain-text.ts'
 
 /** The machine name for faults and other events of the world, and the member name of those that affect all members. */
@@ -112,6 +111,42 @@ function inCausalOrder(trace: readonly TraceEvent[]): readonly TraceEvent[] {
     return event?.input.kind === 'message' ? places.find(event.input.id, event.member) : undefined
   }
   return causalOrder(trace, sentAt).flatMap((place) => trace[place] ?? [])
+}
+
+/**
+ * Sorts the events of a trace so that no event comes before its cause.
+ *
+ * A trace that is already in such an order, as in simulation, is not changed. If the clocks of hosts differ, a message
+ * may appear to arrive before it was sent; its cause is then moved forward (by a depth-first topological sort, after
+ * Tarjan, 1976). A contradictory trace gets some order: cycles are broken where they are found.
+ *
+ * @param sentAt - returns the index of the event that sent the message which the event at this index received, if any.
+ * @returns the indexes of the events in causal order.
+ */
+function causalOrder(events: readonly TraceEvent[], sentAt: (place: number) => number | undefined): number[] {
+  const before = previousOfMember(events)
+  const entered = new Uint8Array(events.length)
+  const order: number[] = []
+  const open: number[] = []
+  for (let start = 0; start < events.length; start++) {
+    if (entered[start] === 0) open.push(start)
+    for (let place = open.at(-1); place !== undefined; place = open.at(-1)) {
+      entered[place] = 1
+      const cause = [before[place], sentAt(place)].find((each) => each !== undefined && entered[each] === 0)
+      if (cause !== undefined) open.push(cause)
+      else order.push(open.pop() ?? place)
+    }
+  }
+  return order
+}
+
+function previousOfMember(events: readonly TraceEvent[]): readonly (number | undefined)[] {
+  const latest = new Map<string, number>()
+  return events.map(({ member }, place) => {
+    const previous = latest.get(member)
+    latest.set(member, place)
+    return previous
+  })
 }
 
 /**

@@ -13,23 +13,15 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import type { WorldGuards } from '../../../simulator/scenario.ts'
 import { watchAll } from './patches.ts'
 
 /** Recorded errors: if a program continues to use the real world, the first ones are enough. */
 export const touchedMax = 100
 
-export interface Guards extends Disposable {
-  /**
-   * Calls `inside` as part of the simulation, together with everything that it starts.
-   * @param label - the member whose code it is.
-   */
-  run<T>(label: string, inside: () => T): T
-  /** The label of the running code; undefined if it does not belong to the simulation of these guards. */
-  labelNow(): string | undefined
+export interface Guards extends WorldGuards, Disposable {
   /** Uses of the real world since `forget`, oldest first, at most `touchedMax`: errors with the code `real-world`. */
   readonly touched: readonly CardumenError[]
-  /** Empties `touched`, for the next run. */
-  forget(): void
 }
 
 interface Scope {

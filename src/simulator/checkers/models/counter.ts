@@ -1,10 +1,10 @@
 /**
  * The model of a counter that starts at 0: `add` adds a whole number, which may be negative; `read` returns the sum.
  */
+import { countBelow } from '../../binary-search.ts'
 import type { Json } from '../json-value.ts'
-import type { Operation } from '../operation.ts'
-import { countBelow } from './count-below.ts'
-import { type Foresight, type Model, type Outlook, impossible, nothing } from './model.ts'
+import { type Operation, returnOf } from '../operation.ts'
+import { type Foresight, impossible, type Model, nothing, type Outlook } from './model.ts'
 
 export const counter: Model = {
   name: 'counter',
@@ -84,10 +84,6 @@ function runningSums(
   const sums = [0]
   for (const { value } of sorted) sums.push((sums.at(-1) ?? 0) + Number(value))
   return (before) => sums[countBelow(moments, before)] ?? 0
-}
-
-function returnOf({ returnedAt }: Operation): number {
-  return returnedAt ?? Infinity
 }
 
 function wholeNumber(value: Json): string | undefined {

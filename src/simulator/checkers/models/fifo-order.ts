@@ -6,8 +6,7 @@
  * only the speed of the search.
  */
 import { textOf } from '../json-value.ts'
-import type { Operation } from '../operation.ts'
-import { foundNothing, gaveElement, groupedBy, returnOf } from './queue-operations.ts'
+import { type Operation, returnOf } from '../operation.ts'
 
 interface Stay {
   readonly added: Operation
@@ -22,7 +21,8 @@ interface Stay {
  * each step it picks, from the elements that could be first, the one removed earliest.
  */
 export function orderOfAddition(known: readonly Operation[]): ReadonlyMap<Operation, number> {
-  let left = stays(known).map((each) => aroundEmpty(each, known.filter(foundNothing)))
+  const empties = known.filter(foundNothing)
+  let left = stays(known).map((each) => aroundEmpty(each, empties))
   left.sort((one, other) => one.takenUntil - other.takenUntil)
   const order = new Map<Operation, number>()
   while (left.length > 0) {
@@ -40,18 +40,13 @@ export function orderOfAddition(known: readonly Operation[]): ReadonlyMap<Operat
  * possible. Elements that were never removed are left out: the search adds them as late as it can.
  */
 function stays(known: readonly Operation[]): readonly Stay[] {
-  const takers = groupedBy(known.filter(gaveElement), (each) => textOf(each.result))
+  const takers = Map.groupBy(known.filter(gaveElement), (each) => textOf(each.result))
   for (const group of takers.values()) group.sort((one, other) => returnOf(one) - returnOf(other))
   const additions = known.filter((each) => each.f === 'enqueue')
   return additions.flatMap((added) => {
     const group = takers.get(textOf(added.value)) ?? []
-    const [taker] = group.splice(
-      Math.max(
-        0,
-        group.findIndex((each) => returnOf(each) > added.invokedAt),
-      ),
-      1,
-    )
+    const first = group.findIndex((each) => returnOf(each) > added.invokedAt)
+    const [taker] = group.splice(Math.max(0, first), 1)
     if (taker === undefined) return []
     const taken = { takenFrom: taker.invokedAt, takenUntil: returnOf(taker) }
     return [{ added, addedFrom: added.invokedAt, addedUntil: returnOf(added), ...taken }]
@@ -68,4 +63,12 @@ function aroundEmpty(stay: Stay, empties: readonly Operation[]): Stay {
     if (stay.takenFrom > returnOf(each)) addedFrom = Math.max(addedFrom, each.invokedAt)
   }
   return { ...stay, addedFrom, takenUntil }
+}
+
+export function foundNothing({ f, type, result }: Operation): boolean {
+  return f === 'dequeue' && type === 'ok' && result === null
+}
+
+export function gaveElement({ f, type, result }: Operation): boolean {
+  return f === 'dequeue' && type === 'ok' && result !== null
 }

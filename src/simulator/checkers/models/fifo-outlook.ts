@@ -7,11 +7,11 @@
  * outlook matches all elements this way and counts the unknown dequeues that are needed. A state it rejects cannot be
  * completed; a state it accepts may still be a dead end.
  */
+import { countBelow } from '../../binary-search.ts'
 import { textOf } from '../json-value.ts'
-import type { Operation } from '../operation.ts'
-import { countBelow } from './count-below.ts'
+import { type Operation, returnOf } from '../operation.ts'
+import { foundNothing, gaveElement } from './fifo-order.ts'
 import type { Outlook } from './model.ts'
-import { foundNothing, gaveElement, returnOf } from './queue-operations.ts'
 
 /**
  * How many counts of unknown removals are tracked at once. Beyond that the state is accepted, since checking costs

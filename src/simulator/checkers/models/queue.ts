@@ -6,24 +6,31 @@
  * A state is the text of each element followed by a line break, which the texts themselves never contain. The elements
  * of `queue` are sorted, so that the same elements always give the same state.
  */
-import type { Json } from '../json-value.ts'
-import { textOf } from '../json-value.ts'
+import { type Json, textOf } from '../json-value.ts'
 import type { Operation } from '../operation.ts'
-import { orderOfAddition } from './fifo-order.ts'
+import { foundNothing, orderOfAddition } from './fifo-order.ts'
 import { fifoOutlook } from './fifo-outlook.ts'
-import { foundNothing, groupedBy } from './queue-operations.ts'
-import { type Model, anything, impossible, nothing } from './model.ts'
+import { anything, impossible, type Model, nothing } from './model.ts'
 
 const operations = new Map([
   ['enqueue', { about: 'carries the element, which is not null', input: element }],
   ['dequeue', { about: 'its completion carries the element, or null: it was empty', input: nothing, output: anything }],
 ])
 
-export const fifo: Model = {
-  name: 'fifo',
+const anyQueue = {
   needsKey: false,
   initial: '',
   operations,
+  unexplained: fromNowhere,
+  keepsState: foundNothing,
+  isIdle: () => false,
+  droppable: wholeLives,
+  witnesses: takers,
+}
+
+export const fifo: Model = {
+  name: 'fifo',
+  ...anyQueue,
   step(state, operation) {
     if (operation.f === 'enqueue') return [`${state}${textOf(operation.value)}\n`]
     if (operation.type === 'info') return [state.slice(state.indexOf('\n') + 1)]
@@ -31,11 +38,6 @@ export const fifo: Model = {
     const first = `${textOf(operation.result)}\n`
     return state.startsWith(first) ? [state.slice(first.length)] : impossible
   },
-  unexplained: fromNowhere,
-  keepsState: foundNothing,
-  isIdle: () => false,
-  droppable: wholeLives,
-  witnesses: takers,
   ranks: orderOfAddition,
   helps: helpsInOrder,
   outlook: fifoOutlook,
@@ -43,20 +45,13 @@ export const fifo: Model = {
 
 export const queue: Model = {
   name: 'queue',
-  needsKey: false,
-  initial: '',
-  operations,
+  ...anyQueue,
   step(state, operation) {
     if (operation.f === 'enqueue') return [inserted(state, `${textOf(operation.value)}\n`)]
     if (operation.type === 'info') return everyRemoval(state)
     if (operation.result === null) return state === '' ? [state] : impossible
     return removed(state, `${textOf(operation.result)}\n`)
   },
-  unexplained: fromNowhere,
-  keepsState: foundNothing,
-  isIdle: () => false,
-  droppable: wholeLives,
-  witnesses: takers,
   // All operations can be reordered, except the addition and removal of the same element, and dequeues that found
   // nothing.
   helps(_state, candidate, returning, underWay) {
@@ -131,11 +126,8 @@ function everyRemoval(state: string): readonly string[] {
  * group.
  */
 function wholeLives(all: readonly Operation[]): readonly (readonly Operation[])[] {
-  const enqueues = groupedBy(
-    all.filter((each) => each.f === 'enqueue'),
-    (each) => textOf(each.value),
-  )
-  const dequeues = groupedBy(
+  const enqueues = additionsOf(all)
+  const dequeues = Map.groupBy(
     all.filter((each) => each.f === 'dequeue' && each.type === 'ok'),
     (each) => textOf(each.result),
   )
@@ -148,16 +140,13 @@ function wholeLives(all: readonly Operation[]): readonly (readonly Operation[])[
 }
 
 function fromNowhere(all: readonly Operation[]): Operation | undefined {
-  const added = new Set(all.filter((each) => each.f === 'enqueue').map((each) => textOf(each.value)))
+  const added = additionsOf(all)
   return all.find((each) => each.f === 'dequeue' && each.result !== null && !added.has(textOf(each.result)))
 }
 
 /** Maps each unknown enqueue to the dequeue that returned its element, which proves that it took effect. */
 function takers(all: readonly Operation[]): ReadonlyMap<Operation, Operation> {
-  const added = groupedBy(
-    all.filter((each) => each.f === 'enqueue'),
-    (each) => textOf(each.value),
-  )
+  const added = additionsOf(all)
   const witnesses = new Map<Operation, Operation>()
   for (const taker of all) {
     if (taker.f !== 'dequeue' || taker.type !== 'ok') continue
@@ -169,4 +158,9 @@ function takers(all: readonly Operation[]): ReadonlyMap<Operation, Operation> {
 
 function element(value: Json): string | undefined {
   return value === null ? 'it carries an element, which is not null' : undefined
+}
+
+function additionsOf(all: readonly Operation[]): ReadonlyMap<string, readonly Operation[]> {
+  const enqueues = all.filter((each) => each.f === 'enqueue')
+  return Map.groupBy(enqueues, (each) => textOf(each.value))
 }

@@ -7,17 +7,18 @@
  * all other cases the write can come later or never. The seen texts are sorted, so a binary search finds whether any of
  * them starts with a given state.
  */
+import { firstNotBefore } from '../../binary-search.ts'
 import type { Operation } from '../operation.ts'
 import type { Foresight } from './model.ts'
 
-export interface Sight {
+export interface Observer {
   /** The state that the operation sees if it takes effect; undefined if it sees none. */
   readonly seen: (operation: Operation) => string | undefined
   /** The plain text of a state, to which `append` adds. */
   readonly textOf: (state: string) => string
 }
 
-export function sightings(operations: readonly Operation[], { seen, textOf }: Sight): Foresight {
+export function sightings(operations: readonly Operation[], { seen, textOf }: Observer): Foresight {
   const hasAppend = operations.some((each) => each.f === 'append')
   const form = hasAppend ? textOf : (state: string): string => state
   const matches = (state: string, sought: string): boolean =>
@@ -25,7 +26,7 @@ export function sightings(operations: readonly Operation[], { seen, textOf }: Si
   const seers = operations.filter((each) => each.type === 'info' && seen(each) !== undefined)
   const texts = [...latestSightings(operations, seen, form)].sort(([left], [right]) => (left < right ? -1 : 1))
   const isSeenFrom = (state: string, at: number): boolean => {
-    for (let place = firstFrom(texts, state); place < texts.length; place++) {
+    for (let place = firstNotBefore(texts, ([text]) => text < state); place < texts.length; place++) {
       const [text, until] = texts[place] ?? ['', 0]
       if (hasAppend ? !text.startsWith(state) : text !== state) return false
       if (until >= at) return true
@@ -47,7 +48,7 @@ export function sightings(operations: readonly Operation[], { seen, textOf }: Si
 /** For each text that was seen, the last moment at which it can have been seen. */
 function latestSightings(
   operations: readonly Operation[],
-  seen: Sight['seen'],
+  seen: Observer['seen'],
   form: (state: string) => string,
 ): ReadonlyMap<string, number> {
   const latest = new Map<string, number>()
@@ -58,15 +59,4 @@ function latestSightings(
     latest.set(text, Math.max(latest.get(text) ?? 0, each.returnedAt ?? Infinity))
   }
   return latest
-}
-
-function firstFrom(texts: readonly (readonly [string, number])[], text: string): number {
-  let low = 0
-  let high = texts.length
-  while (low < high) {
-    const middle = (low + high) >> 1
-    if ((texts[middle]?.[0] ?? '') < text) low = middle + 1
-    else high = middle
-  }
-  return low
 }
