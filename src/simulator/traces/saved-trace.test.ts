@@ -86,6 +86,12 @@ describe('a saved trace', () => {
     )
   })
 
+  it('keeps a fault that lasts until Infinity', () => {
+    const faults = [{ kind: 'bandwidth', atMs: 0, untilMs: Infinity, bytesPerMs: Infinity }] as const
+    const endless = { ...header, plan: { ...header.plan, faults } }
+    assert.deepEqual(decodeTrace(encodeTrace(endless, [])).header, endless)
+  })
+
   it('keeps a path of the explorer, with its violation and where it came from', () => {
     const schedule: TraceHeader = {
       kind: 'schedule',

@@ -94,8 +94,13 @@ function faultOf(fault: unknown): Fault {
   const kind = textOf(fault, 'kind')
   if (!isFaultKind(kind)) throw new WrongLine(`has a fault of the unknown kind "${kind.slice(0, 40)}"`)
   numberOf(fault, 'atMs')
-  if (field(fault, 'untilMs') !== undefined) numberOf(fault, 'untilMs')
-  return fault as unknown as Fault
+  // JSON writes Infinity as null. A script may use it for a window without an end, or for unlimited bandwidth.
+  const restored = { ...fault }
+  for (const name of ['untilMs', 'bytesPerMs']) {
+    if (field(fault, name) === null) restored[name] = Number.POSITIVE_INFINITY
+    else if (field(fault, name) !== undefined) numberOf(fault, name)
+  }
+  return restored as unknown as Fault
 }
 
 function violationOf(value: Fields): Pick<TraceHeader, 'violation'> {
