@@ -25,7 +25,7 @@ import { reportFailedRun } from './node/simulation/failed-run.ts'
 import { installGuards } from './node/simulation/guards/guards.ts'
 import { nodeSurroundings } from './node/simulation/surroundings.ts'
 
-export interface SimulateOptions extends Omit<MemberScenarioOptions, 'name' | 'durationMs'> {
+export interface SimulateOptions extends Omit<MemberScenarioOptions, 'name'> {
   /** The simulation's name in messages and file names; default `simulation`. */
   readonly name?: string
   /**
@@ -35,7 +35,7 @@ export interface SimulateOptions extends Omit<MemberScenarioOptions, 'name' | 'd
   readonly seed?: number
   /** Number of consecutive seeds to run; default 1. */
   readonly seeds?: number
-  /** Virtual milliseconds of work and faults; default 10,000. */
+  /** @deprecated Use `durationMs`. */
   readonly duration?: number
   /** A fault script, or `swarm`: random faults drawn from each seed. Default `none`. */
   readonly faults?: 'none' | 'swarm' | Iterable<Fault>
@@ -151,48 +151,35 @@ export type { Totals } from './simulator/search/seeds.ts'
 
 // Histories from any source, and the checkers for them.
 export { models } from './simulator/checkers/models/model-named.ts'
-export { pairEvents, readHistory } from './simulator/checkers/history.ts'
-export type { HistoryEvent } from './simulator/checkers/history.ts'
-export { HistoryRecorder } from './simulator/checkers/history-recorder.ts'
-export type { Asked, Completion } from './simulator/checkers/history-recorder.ts'
+export { pairEvents, readHistory, type HistoryEvent } from './simulator/checkers/history.ts'
+export { HistoryRecorder, type Asked, type Completion, type Invocation } from './simulator/checkers/history-recorder.ts'
 export type { Json } from './simulator/checkers/json-value.ts'
 export type { Model, ModelName } from './simulator/checkers/models/model.ts'
 export type { Operation } from './simulator/checkers/operation.ts'
 export type { CertainVerdict, Held, Undecided, Verdict, Violated } from './simulator/checkers/verdict.ts'
-export { checkLinearizable } from './simulator/checkers/linearizable.ts'
-export type { CheckOptions } from './simulator/checkers/linearizable.ts'
+export { checkLinearizable, type CheckOptions } from './simulator/checkers/linearizable.ts'
 export { checkSequential } from './simulator/checkers/sequential.ts'
 export { checkCausal } from './simulator/checkers/causal.ts'
 export { checkPram } from './simulator/checkers/pram.ts'
 export { checkEventual } from './simulator/checkers/eventual.ts'
 
 // Checkers that work on plain records.
-export { checkDurability } from './simulator/checkers/durability.ts'
-export type { WriteRecord } from './simulator/checkers/durability.ts'
-export { checkExclusion } from './simulator/checkers/exclusion.ts'
-export type { ExclusionRecords, StoreWrite, Tenure } from './simulator/checkers/exclusion.ts'
-export { checkExecutions } from './simulator/checkers/executions.ts'
-export type { CallRecord, ExecutionPromise } from './simulator/checkers/executions.ts'
-export { checkLeadership } from './simulator/checkers/leadership.ts'
-export type { Leadership } from './simulator/checkers/leadership.ts'
-export { checkOrderedDelivery } from './simulator/checkers/ordered-delivery.ts'
-export type { DeliveryLog } from './simulator/checkers/ordered-delivery.ts'
-export { checkOwnership } from './simulator/checkers/ownership.ts'
-export type { Ownership } from './simulator/checkers/ownership.ts'
-export { checkProgress } from './simulator/checkers/progress.ts'
-export type { Attempt, ProgressBounds } from './simulator/checkers/progress.ts'
+export { checkDurability, type WriteRecord } from './simulator/checkers/durability.ts'
+export { checkExclusion, type ExclusionRecords, type StoreWrite, type Tenure } from './simulator/checkers/exclusion.ts'
+export { checkExecutions, type CallRecord, type ExecutionPromise } from './simulator/checkers/executions.ts'
+export { checkLeadership, type Leadership } from './simulator/checkers/leadership.ts'
+export { checkOrderedDelivery, type DeliveryLog } from './simulator/checkers/ordered-delivery.ts'
+export { checkOwnership, type Ownership } from './simulator/checkers/ownership.ts'
+export { checkProgress, type Attempt, type ProgressBounds } from './simulator/checkers/progress.ts'
 
 // For your own protocol, written as a machine: run it in a small random world, or explore all of its runs.
 export type { Context, Effects, Input, Machine } from './base/machine.ts'
 export { address, incarnation, memberId, memberOf } from './base/identifiers.ts'
 export type { Address, Incarnation, Instant, MemberId } from './base/identifiers.ts'
-export { seededRandom } from './base/random.ts'
-export type { Random } from './base/random.ts'
+export { seededRandom, type Random } from './base/random.ts'
 export { MachineWorld } from './simulator/machines/machine-world.ts'
-export type { MachineWorldOptions, WorldCounts } from './simulator/machines/machine-world-options.ts'
-export type { Sight } from './simulator/machines/machine-world-options.ts'
-export { explore } from './simulator/explorer/explore.ts'
-export type { ExploreOptions } from './simulator/explorer/explore.ts'
+export type { MachineWorldOptions, Sight, WorldCounts, WorldEvent } from './simulator/machines/machine-world-options.ts'
+export { explore, type ExploreOptions } from './simulator/explorer/explore.ts'
 export type {
   AnyModel,
   Bounds,
@@ -202,6 +189,5 @@ export type {
   ExplorationResult,
   PlannedCall,
 } from './simulator/explorer/exploration.ts'
-export { replay } from './simulator/explorer/replay.ts'
-export type { ReplayStep } from './simulator/explorer/replay.ts'
+export { replay, type ReplayStep } from './simulator/explorer/replay.ts'
 export type { GlobalState } from './simulator/explorer/global-state.ts'

@@ -18,7 +18,7 @@ export function lockOptions(store: Store): SimulateOptions {
     name: `lock-${store}`,
     members: ['server', ...clients],
     membersMin: 3,
-    duration: 5_000,
+    durationMs: 5_000,
     faultKinds,
     // Runs when a member starts. Create all its state here, because all members would share module-level variables.
     program: async (system) => {

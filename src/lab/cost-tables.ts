@@ -92,8 +92,8 @@ class RingWorld {
         this.entries.push({ name: names[at] ?? '', atMs: this.#world.nowMs })
         onEntered(this, at)
       },
-      onSight: (sight) => {
-        if (sight.kind === 'sent' && sight.message.kind === 'TOKEN') this.tokens++
+      onEvent: (event) => {
+        if (event.kind === 'sent' && event.message.kind === 'TOKEN') this.tokens++
       },
     })
     for (const name of names) this.#world.start(name)
@@ -164,8 +164,8 @@ function electionMessages(members: number, starterRank: number): number {
     ...{ machine: election, seed: 1, names, network },
     initial: (self) => electionState.initialState(self, names.map(memberId), lives, limits),
     onOutcome: () => undefined,
-    onSight: (sight) => {
-      if (sight.kind === 'sent') sent++
+    onEvent: (event) => {
+      if (event.kind === 'sent') sent++
     },
   })
   for (const name of names) world.start(name)

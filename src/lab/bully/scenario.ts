@@ -11,7 +11,7 @@ import type { Machine } from '../../base/machine.ts'
 import type { Random } from '../../base/random.ts'
 import { checkLeadership, type Leadership } from '../../simulator/checkers/leadership.ts'
 import { diskFaultKinds } from '../../simulator/faults/fault.ts'
-import type { Sight } from '../../simulator/machines/machine-world-options.ts'
+import type { WorldEvent } from '../../simulator/machines/machine-world-options.ts'
 import { pick } from '../../simulator/random-streams.ts'
 import type { Plan, Scenario } from '../../simulator/scenario.ts'
 import { DetectingRun } from '../../simulator/scenarios/detecting-run.ts'
@@ -95,14 +95,14 @@ export class BullyRun extends DetectingRun<State, Message, Timer, Call, Outcome,
     if (member !== undefined) this.world.submit(member, { kind: 'start' })
   }
 
-  protected override onSight(sight: Sight<Message, Timer, Call, Outcome, Persisted>): void {
-    if (sight.kind === 'sent' && sight.message.kind === 'COORDINATOR')
-      return this.#checkWritten(sight.from, sight.message.epoch, 'announces')
-    if (sight.kind === 'persist') return this.#checkTaken(sight.member, sight.record.epoch)
-    if (sight.kind !== 'input') return
-    if (sight.input.kind === 'persisted') this.#writtenBy(sight.member).add(sight.input.record.epoch)
-    if (sight.input.kind !== 'recovered') return
-    for (const { epoch } of sight.input.records) this.#writtenBy(sight.member).add(epoch)
+  protected override onEvent(event: WorldEvent<Message, Timer, Call, Outcome, Persisted>): void {
+    if (event.kind === 'sent' && event.message.kind === 'COORDINATOR')
+      return this.#checkWritten(event.from, event.message.epoch, 'announces')
+    if (event.kind === 'persist') return this.#checkTaken(event.member, event.record.epoch)
+    if (event.kind !== 'input') return
+    if (event.input.kind === 'persisted') this.#writtenBy(event.member).add(event.input.record.epoch)
+    if (event.input.kind !== 'recovered') return
+    for (const { epoch } of event.input.records) this.#writtenBy(event.member).add(epoch)
   }
 
   protected onOutcome(member: Address, outcome: Outcome): void {

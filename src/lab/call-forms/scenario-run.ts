@@ -14,7 +14,7 @@ import type { Outcome as CallOutcome, Semantics, Served } from '../../protocols/
 import { defaultLimits, type Limits } from '../../protocols/rpc/state.ts'
 import { countIn } from '../../simulator/counts.ts'
 import { usualNetwork } from '../../simulator/faults/network-conditions.ts'
-import type { Sight } from '../../simulator/machines/machine-world-options.ts'
+import type { WorldEvent } from '../../simulator/machines/machine-world-options.ts'
 import { randomStream } from '../../simulator/random-streams.ts'
 import type { Plan } from '../../simulator/scenario.ts'
 import { callTraffic, numberedBody, numberIn, relink } from '../../simulator/scenarios/call-links.ts'
@@ -348,11 +348,11 @@ export class FormRun extends MachineRun<State, Message, Timer, Call, Outcome> {
     this.world.submit(member, { kind: 'reply', caller, slot, sequence, port, status: 'ok', body })
   }
 
-  protected override onSight(sight: Sight<Message, Timer, Call, Outcome>): void {
-    if (sight.kind === 'sent') countIn(this.sent, sight.message.kind)
-    if (sight.kind !== 'input' || sight.input.kind !== 'message') return
-    const { from, message } = sight.input
-    if (message.kind === 'REQ' && this.#delivered.has(keyOf(sight.member, from, message))) this.duplicatesFiltered++
+  protected override onEvent(event: WorldEvent<Message, Timer, Call, Outcome>): void {
+    if (event.kind === 'sent') countIn(this.sent, event.message.kind)
+    if (event.kind !== 'input' || event.input.kind !== 'message') return
+    const { from, message } = event.input
+    if (message.kind === 'REQ' && this.#delivered.has(keyOf(event.member, from, message))) this.duplicatesFiltered++
   }
 
   protected checkState(state: State): void {

@@ -12,7 +12,7 @@
 import { type Address, memberId, memberOf } from '../../base/identifiers.ts'
 import type { Machine } from '../../base/machine.ts'
 import type { Random } from '../../base/random.ts'
-import type { Sight } from '../../simulator/machines/machine-world-options.ts'
+import type { WorldEvent } from '../../simulator/machines/machine-world-options.ts'
 import { randomStream } from '../../simulator/random-streams.ts'
 import type { Plan, Scenario } from '../../simulator/scenario.ts'
 import { DetectingRun } from '../../simulator/scenarios/detecting-run.ts'
@@ -92,10 +92,10 @@ export class TokenRingRun extends DetectingRun<State, Message, Timer, Call, Outc
     return kind === 'ACK' && this.world.nowMs < this.#deafUntilMs ? lost : undefined
   }
 
-  protected override onSight(sight: Sight<Message, Timer, Call, Outcome>): void {
-    if (sight.kind === 'sent' && sight.message.kind === 'TOKEN') this.#onPassed(sight.from, sight.message.hop)
-    if (sight.kind === 'input' && sight.input.kind === 'call' && sight.input.call.kind === 'enter')
-      this.#ledger.onTaken(sight.input.call.request)
+  protected override onEvent(event: WorldEvent<Message, Timer, Call, Outcome>): void {
+    if (event.kind === 'sent' && event.message.kind === 'TOKEN') this.#onPassed(event.from, event.message.hop)
+    if (event.kind === 'input' && event.input.kind === 'call' && event.input.call.kind === 'enter')
+      this.#ledger.onTaken(event.input.call.request)
   }
 
   protected work(random: Random): number {

@@ -9,11 +9,14 @@ import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { HistoryEvent } from './history.ts'
 import type { Json } from './json-value.ts'
 
-export interface Asked {
+export interface Invocation {
   readonly f: string
   readonly key?: Json
   readonly value?: Json
 }
+
+/** @deprecated Use `Invocation`. */
+export type Asked = Invocation
 
 export type Completion = 'fail' | 'info'
 
@@ -55,7 +58,7 @@ export class HistoryRecorder {
    */
   async record<Result extends Json | undefined | void>(
     client: number | string,
-    asked: Asked,
+    asked: Invocation,
     run: () => Promise<Result>,
     decide: (error: unknown) => Completion = completionOf,
   ): Promise<Result> {

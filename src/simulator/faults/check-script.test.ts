@@ -1,5 +1,6 @@
 /** What a fault script may say, and what is refused of it. */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
@@ -110,4 +111,9 @@ describe('a swarm', () => {
       )
     }
   })
+})
+
+it('docs/simulate.md has a row for each kind of fault', () => {
+  const page = readFileSync(new URL('../../../docs/simulate.md', import.meta.url), 'utf8')
+  for (const kind of allFaultKinds) assert.ok(page.includes(`| \`${kind}\` |`), `"${kind}" has no row`)
 })

@@ -13,7 +13,7 @@ import { copyPlainParts } from '../explorer/plain-data.ts'
 import type { Agenda } from '../time/agenda.ts'
 import { LocalTime } from '../time/local-time.ts'
 import type { LifeTrace } from './life-trace.ts'
-import type { Sight } from './machine-world-options.ts'
+import type { WorldEvent } from './machine-world-options.ts'
 import type { RecordDisk } from './record-disk.ts'
 import { TimerTable } from './timer-table.ts'
 
@@ -39,7 +39,7 @@ export interface LifeHost<State, Message, Timer, Call, Outcome, Persisted> {
   syncMs(): number
   transmit(from: Address, to: Address, message: Message, lamport: number): void
   onOutcome(member: Address, outcome: Outcome): void
-  readonly onSight: ((sight: Sight<Message, Timer, Call, Outcome, Persisted>) => void) | undefined
+  readonly onEvent: ((event: WorldEvent<Message, Timer, Call, Outcome, Persisted>) => void) | undefined
 }
 
 /**
@@ -177,14 +177,14 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
     host.counts.events++
     host.digest.addNumber(host.nowMs)
     host.digest.addNumber(this.#parts.index * 8 + inputCodes[input.kind])
-    host.onSight?.({ kind: 'input', member: this.address, input })
+    host.onEvent?.({ kind: 'input', member: this.address, input })
     this.#context.now = instant(this.#parts.clock.monotonicAt(host.nowMs))
     this.#trace?.begin(lamport)
     this.#isStepping = true
     host.machine.step(this.state, input, this.#context, this)
     this.#isStepping = false
     this.#trace?.end(host.nowMs, input, lamport)
-    host.onSight?.({ kind: 'stepped', member: this.address })
+    host.onEvent?.({ kind: 'stepped', member: this.address })
     if (this.#parts.disk.wantsSync) this.#beginSync()
     const outcomes = this.#outcomes
     if (outcomes === undefined) return
@@ -202,7 +202,7 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
 
   setTimer(timer: Timer, delayMs: number): void {
     this.#trace?.timerSet(timer, delayMs)
-    this.#host.onSight?.({ kind: 'timer', member: this.address, timer, delayMs })
+    this.#host.onEvent?.({ kind: 'timer', member: this.address, timer, delayMs })
     this.#timers.set(timer, delayMs, this.#host.nowMs)
   }
 
@@ -213,7 +213,7 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
 
   persist(record: Persisted): void {
     this.#trace?.note('persist', record)
-    this.#host.onSight?.({ kind: 'persist', member: this.address, record })
+    this.#host.onEvent?.({ kind: 'persist', member: this.address, record })
     this.#parts.disk.append(record)
     this.#heldBack.push({ kind: 'until-persisted' })
   }
@@ -225,7 +225,7 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
       this.#heldBack.push({ kind: 'outcome', outcome: copy })
       return
     }
-    this.#host.onSight?.({ kind: 'outcome', member: this.address, outcome: copy })
+    this.#host.onEvent?.({ kind: 'outcome', member: this.address, outcome: copy })
     if (this.#outcomes === undefined) this.#outcomes = [copy]
     else this.#outcomes.push(copy)
   }
@@ -265,7 +265,7 @@ export class MachineLife<State, Message, Timer, Call, Outcome, Persisted>
       const next = this.#heldBack.shift()
       if (next?.kind === 'send') this.#host.transmit(this.address, next.to, next.message, next.lamport)
       if (next?.kind !== 'outcome') continue
-      this.#host.onSight?.({ kind: 'outcome', member: this.address, outcome: next.outcome })
+      this.#host.onEvent?.({ kind: 'outcome', member: this.address, outcome: next.outcome })
       this.#host.onOutcome(this.address, next.outcome)
     }
   }

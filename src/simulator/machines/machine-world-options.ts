@@ -30,7 +30,9 @@ export interface MachineWorldOptions<State, Message, Timer, Call, Outcome, Persi
   onCrashed?(member: Address, how: 'process' | 'machine'): void
   /** Called when the link between two members broke in both directions; messages in transit are lost. */
   onBreak?(one: Address, other: Address): void
-  readonly onSight?: (sight: Sight<Message, Timer, Call, Outcome, Persisted>) => void
+  readonly onEvent?: (event: WorldEvent<Message, Timer, Call, Outcome, Persisted>) => void
+  /** @deprecated Use `onEvent`. */
+  readonly onSight?: (event: WorldEvent<Message, Timer, Call, Outcome, Persisted>) => void
   readonly onTrace?: TraceHook
   /** Returns the size of a message in bytes, for the bandwidth. */
   sizeOf?(message: Message): number
@@ -63,7 +65,7 @@ export interface WorldCounts extends DiskCounts {
  * They are more detailed than a trace and contain the actual objects instead of text, so they cost more and are never
  * saved.
  */
-export type Sight<Message, Timer, Call, Outcome, Persisted = never> =
+export type WorldEvent<Message, Timer, Call, Outcome, Persisted = never> =
   | { readonly kind: 'input'; readonly member: Address; readonly input: Input<Message, Timer, Call, Persisted> }
   | { readonly kind: 'stepped'; readonly member: Address }
   | {
@@ -78,3 +80,12 @@ export type Sight<Message, Timer, Call, Outcome, Persisted = never> =
   | { readonly kind: 'persist'; readonly member: Address; readonly record: Persisted }
   | { readonly kind: 'outcome'; readonly member: Address; readonly outcome: Outcome }
   | { readonly kind: 'started' | 'crashed' | 'paused' | 'resumed'; readonly member: Address }
+
+/** @deprecated Use `WorldEvent`. */
+export type Sight<Message, Timer, Call, Outcome, Persisted = never> = WorldEvent<
+  Message,
+  Timer,
+  Call,
+  Outcome,
+  Persisted
+>

@@ -90,7 +90,7 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
       digest: this.#digest,
       counts: this.#counts,
       nowMs: 0,
-      onSight: options.onSight,
+      onEvent: options.onEvent ?? options.onSight,
       syncMs: () => drawMs(options.sync ?? usualSync, syncs),
       transmit: (from, to, message, lamport) => this.#transmit(from, to, message, lamport),
       onOutcome: (member, outcome) => options.onOutcome(member, outcome),
@@ -130,7 +130,7 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
     const life = new MachineLife(this.#host, member, self, state, trace)
     member.life = life
     this.#note(member.index, 7)
-    this.#host.onSight?.({ kind: 'started', member: self })
+    this.#host.onEvent?.({ kind: 'started', member: self })
     if (this.#active.last('pause', name) !== undefined) this.pause(self)
     if (member.incarnation > 1) life.take({ kind: 'recovered', records: member.disk.recover() })
     this.#options.onStarted?.(self)
@@ -144,7 +144,7 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
     member.life.end(how)
     member.life = undefined
     this.#note(member.index, 8)
-    this.#host.onSight?.({ kind: 'crashed', member: of })
+    this.#host.onEvent?.({ kind: 'crashed', member: of })
     this.#options.onCrashed?.(of, how)
   }
 
@@ -152,13 +152,13 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
     const life = this.#life(of)
     if (life === undefined || life.isPaused) return
     life.pause()
-    this.#host.onSight?.({ kind: 'paused', member: of })
+    this.#host.onEvent?.({ kind: 'paused', member: of })
   }
 
   resume(of: Address): void {
     const life = this.#life(of)
     if (life === undefined || !life.isPaused) return
-    this.#host.onSight?.({ kind: 'resumed', member: of })
+    this.#host.onEvent?.({ kind: 'resumed', member: of })
     life.resume()
   }
 
@@ -293,7 +293,7 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
     this.#counts.sent++
     const way = this.#wayTo(from, to)
     const delaysMs = this.#options.fate?.(from, to, message) ?? (way ? this.#route(way.link, from, to, message) : [])
-    this.#host.onSight?.({ kind: 'sent', from, to, message, delaysMs: [...delaysMs] })
+    this.#host.onEvent?.({ kind: 'sent', from, to, message, delaysMs: [...delaysMs] })
     if (way === undefined || delaysMs.length === 0) this.#counts.lost++
     if (way === undefined) return
     if (delaysMs.length > 1) this.#counts.duplicated++

@@ -8,7 +8,7 @@
  */
 import { memberOf } from '../../base/identifiers.ts'
 import type { Input } from '../../base/machine.ts'
-import type { Sight } from './machine-world-options.ts'
+import type { WorldEvent } from './machine-world-options.ts'
 
 /** Formats a machine's messages, timers, calls and outcomes. An undefined text produces no line. */
 export interface Wording<Message, Timer, Call, Outcome, Persisted = never> {
@@ -34,32 +34,32 @@ export class Transcript<Message, Timer, Call, Outcome, Persisted = never> {
     return this.#lines.map((line) => `${line}\n`).join('')
   }
 
-  note(nowMs: number, sight: Sight<Message, Timer, Call, Outcome, Persisted>): void {
-    switch (sight.kind) {
+  note(nowMs: number, event: WorldEvent<Message, Timer, Call, Outcome, Persisted>): void {
+    switch (event.kind) {
       case 'sent': {
-        const way = `${memberOf(sight.from)} -> ${memberOf(sight.to)}`
-        return this.#line(nowMs, way, this.#wording.message(sight.message) + this.#fate(nowMs, sight.delaysMs))
+        const way = `${memberOf(event.from)} -> ${memberOf(event.to)}`
+        return this.#line(nowMs, way, this.#wording.message(event.message) + this.#fate(nowMs, event.delaysMs))
       }
       case 'input':
-        return this.#line(nowMs, memberOf(sight.member), this.#inputText(sight.input))
+        return this.#line(nowMs, memberOf(event.member), this.#inputText(event.input))
       case 'persist':
-        return this.#line(nowMs, memberOf(sight.member), this.#recordText('persists', sight.record))
+        return this.#line(nowMs, memberOf(event.member), this.#recordText('persists', event.record))
       case 'outcome':
-        return this.#line(nowMs, memberOf(sight.member), this.#wording.outcome(sight.outcome))
+        return this.#line(nowMs, memberOf(event.member), this.#wording.outcome(event.outcome))
       case 'timer': {
-        const at = (nowMs + sight.delayMs).toFixed(1)
+        const at = (nowMs + event.delayMs).toFixed(1)
         return this.#line(
           nowMs,
-          memberOf(sight.member),
-          `timer ${this.#wording.timer(sight.timer)} is set for ${at} ms`,
+          memberOf(event.member),
+          `timer ${this.#wording.timer(event.timer)} is set for ${at} ms`,
         )
       }
       case 'started':
-        return this.#line(nowMs, memberOf(sight.member), `starts as ${sight.member}`)
+        return this.#line(nowMs, memberOf(event.member), `starts as ${event.member}`)
       case 'crashed':
       case 'paused':
       case 'resumed':
-        return this.#line(nowMs, memberOf(sight.member), sight.kind === 'crashed' ? 'crashes' : `is ${sight.kind}`)
+        return this.#line(nowMs, memberOf(event.member), event.kind === 'crashed' ? 'crashes' : `is ${event.kind}`)
       case 'stepped':
     }
   }

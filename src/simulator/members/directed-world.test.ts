@@ -35,6 +35,12 @@ function isError(code: string, executed?: 'no' | 'unknown') {
 const answer = (world: World): Promise<number> => world.on('m1', () => 42)
 
 describe('the director of a world', () => {
+  it('sees nothing of a life but its name, number and disk', async () => {
+    await playWell(async (world) => {
+      assert.deepEqual(await world.on('m1', (_, life) => Object.keys(life)), ['name', 'number', 'disk'])
+    })
+  })
+
   it('runs things on a member, and is told whether what failed with its death may have run', async () => {
     await playWell(async (world) => {
       assert.equal(await answer(world), 42)

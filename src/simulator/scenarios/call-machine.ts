@@ -12,7 +12,7 @@ import type { Call, CallOf, Message, Outcome, Semantics, Timer } from '../../pro
 import { rpc } from '../../protocols/rpc/rpc.ts'
 import { defaultLimits, initialState, type Limits, type State } from '../../protocols/rpc/state.ts'
 import { countIn } from '../counts.ts'
-import type { Sight } from '../machines/machine-world-options.ts'
+import type { WorldEvent } from '../machines/machine-world-options.ts'
 import { pick, randomStream } from '../random-streams.ts'
 import type { Plan, Scenario } from '../scenario.ts'
 import { callTraffic, numberedBody, numberIn, relink } from './call-links.ts'
@@ -75,10 +75,10 @@ export class CallMachineRun extends MachineRun<State, Message, Timer, Call, Outc
     this.#soon(50, () => relink(this.world, one, other))
   }
 
-  protected override onSight(sight: Sight<Message, Timer, Call, Outcome>): void {
-    if (sight.kind === 'input' && sight.input.kind === 'call') this.#onSubmitted(sight.member, sight.input.call)
-    if (sight.kind !== 'sent') return
-    const { from, to, message } = sight
+  protected override onEvent(event: WorldEvent<Message, Timer, Call, Outcome>): void {
+    if (event.kind === 'input' && event.input.kind === 'call') this.#onSubmitted(event.member, event.input.call)
+    if (event.kind !== 'sent') return
+    const { from, to, message } = event
     this.#tellIf('frugal', this.#watch.onSent(from, to, message, this.world.clockMs(memberOf(from))))
   }
 

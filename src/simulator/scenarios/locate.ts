@@ -13,7 +13,7 @@ import { brokenInvariants } from '../../protocols/locate/invariants.ts'
 import { locate } from '../../protocols/locate/locate.ts'
 import type { Call, Message, Outcome, Timer } from '../../protocols/locate/messages.ts'
 import { defaultLimits, initialState, type Limits, type State } from '../../protocols/locate/state.ts'
-import type { Sight } from '../machines/machine-world-options.ts'
+import type { WorldEvent } from '../machines/machine-world-options.ts'
 import { pick, randomStream } from '../random-streams.ts'
 import type { Plan, Scenario } from '../scenario.ts'
 import { DetectingRun } from './detecting-run.ts'
@@ -158,10 +158,10 @@ export class LocateRun extends DetectingRun<State, Message, Timer, Call, Outcome
     })
   }
 
-  protected override onSight(sight: Sight<Message, Timer, Call, Outcome>): void {
-    if (sight.kind === 'stepped') return this.#onStepped(sight.member)
-    if (sight.kind !== 'input') return
-    const { member, input } = sight
+  protected override onEvent(event: WorldEvent<Message, Timer, Call, Outcome>): void {
+    if (event.kind === 'stepped') return this.#onStepped(event.member)
+    if (event.kind !== 'input') return
+    const { member, input } = event
     this.#asking = input.kind === 'call' && input.call.kind === 'locate' ? input.call.request : undefined
     if (input.kind === 'message' && input.message.kind === 'NOTHERE')
       this.#ledger.onTakenBack(member, input.message.port, input.from)

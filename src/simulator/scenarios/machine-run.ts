@@ -12,7 +12,7 @@ import type { TraceHook } from '../../platform/trace.ts'
 import type { CertainVerdict } from '../checkers/verdict.ts'
 import { countIn, type Counts } from '../counts.ts'
 import { type FaultKind, networkFaultKinds } from '../faults/fault.ts'
-import type { MachineWorldOptions, Sight } from '../machines/machine-world-options.ts'
+import type { MachineWorldOptions, WorldEvent } from '../machines/machine-world-options.ts'
 import { MachineWorld } from '../machines/machine-world.ts'
 import { pick, randomStream } from '../random-streams.ts'
 import { memberNames, type Plan, type Report, type Scenario, type Violation, violationsMax } from '../scenario.ts'
@@ -81,9 +81,9 @@ export abstract class MachineRun<State, Message, Timer, Call, Outcome extends { 
       onCrashed: (member, how) => this.onCrashed(member, how),
       onBreak: (one, other) => this.onBreak?.(one, other),
       fate: (from, to, message) => this.fate?.(from, to, message),
-      onSight: (sight) => {
-        this.onSight?.(sight)
-        if (sight.kind === 'stepped') this.#onStepped(sight.member)
+      onEvent: (event) => {
+        this.onEvent?.(event)
+        if (event.kind === 'stepped') this.#onStepped(event.member)
       },
     })
   }
@@ -99,7 +99,7 @@ export abstract class MachineRun<State, Message, Timer, Call, Outcome extends { 
   protected abstract onStarted(member: Address): void
   protected abstract onCrashed(member: Address, how: 'process' | 'machine'): void
   protected onBreak?(one: Address, other: Address): void
-  protected onSight?(sight: Sight<Message, Timer, Call, Outcome, Persisted>): void
+  protected onEvent?(event: WorldEvent<Message, Timer, Call, Outcome, Persisted>): void
   protected fate?(from: Address, to: Address, message: Message): readonly number[] | undefined
 
   play(): Report {
