@@ -80,7 +80,10 @@ class RingWorld {
     const names = memberNames(members)
     this.#names = names
     this.#world = new MachineWorld({
-      ...{ machine: mutex, seed: 1, names, network },
+      machine: mutex,
+      seed: 1,
+      names,
+      network,
       initial: (self) =>
         mutexState.initialState(self, names.map(memberId), firstLives(names), {
           ...mutexState.defaultLimits,
@@ -161,7 +164,10 @@ function electionMessages(members: number, starterRank: number): number {
   const limits = { ...electionState.defaultLimits, answerMs: 10, announceMs: Number.POSITIVE_INFINITY }
   let sent = 0
   const world = new MachineWorld({
-    ...{ machine: election, seed: 1, names, network },
+    machine: election,
+    seed: 1,
+    names,
+    network,
     initial: (self) => electionState.initialState(self, names.map(memberId), lives, limits),
     onOutcome: () => undefined,
     onEvent: (event) => {

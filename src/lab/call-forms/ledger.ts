@@ -39,8 +39,17 @@ export class FormLedger {
 
   open(id: number, client: Address, timeoutMs: number): Asked {
     const asked: Asked = {
-      ...{ id, client, timeoutMs, isIdempotent: id % 2 === 0, wishedMs: this.#violations.nowMs(), sentTo: new Set() },
-      ...{ attempts: 0, begun: 0, ended: 0, isDoubtful: false, end: undefined },
+      id,
+      client,
+      timeoutMs,
+      isIdempotent: id % 2 === 0,
+      wishedMs: this.#violations.nowMs(),
+      sentTo: new Set(),
+      attempts: 0,
+      begun: 0,
+      ended: 0,
+      isDoubtful: false,
+      end: undefined,
     }
     this.calls.set(id, asked)
     return asked

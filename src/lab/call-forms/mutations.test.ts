@@ -49,8 +49,10 @@ const guards: readonly Guard[] = [
   { what: 'without its duplicate filter', machine: withoutDuplicateFilter, claims: twice },
   { what: 'without its incarnation check', machine: withoutIncarnationCheck, claims: ['right-life'] },
   {
-    ...{ what: 'without its incarnation check, so that a call runs twice', machine: withoutIncarnationCheck },
-    ...{ claims: twice, faults: restarts },
+    what: 'without its incarnation check, so that a call runs twice',
+    machine: withoutIncarnationCheck,
+    claims: twice,
+    faults: restarts,
   },
   { what: 'when it replies before it runs', machine: repliesBeforeItRuns, claims: ['truthful'] },
   // `maybe` promises no answer.

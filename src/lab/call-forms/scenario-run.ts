@@ -46,8 +46,15 @@ export interface FormRunOptions extends Plan, RunOptions<CallsWithLocate> {
 
 /** The times are short, so that a run reaches them. */
 const limits: Limits = {
-  ...{ ...defaultLimits, enquireAfterMs: 40, enquiriesUntilSilent: 3, enquireMsMax: 320 },
-  ...{ backOffMinMs: 5, backOffMaxMs: 80, cancelGraceMs: 30, acknowledgeAfterMs: 60, wakeGrainMs: 1 },
+  ...defaultLimits,
+  enquireAfterMs: 40,
+  enquiriesUntilSilent: 3,
+  enquireMsMax: 320,
+  backOffMinMs: 5,
+  backOffMaxMs: 80,
+  cancelGraceMs: 30,
+  acknowledgeAfterMs: 60,
+  wakeGrainMs: 1,
 }
 const placeLimits: places.Limits = { ...places.defaultLimits, roundMs: 10, firstRoundPeers: 4 }
 const holdMs = 4
@@ -193,7 +200,9 @@ export class FormRun extends MachineRun<State, Message, Timer, Call, Outcome> {
         if (this.world.isRunning(self)) run()
       })
     const host = {
-      ...{ nowMs: () => this.world.nowMs, after, random: randomStream(seed, `client ${self}`) },
+      nowMs: () => this.world.nowMs,
+      after,
+      random: randomStream(seed, `client ${self}`),
       find: (found: Found) => this.#find(self, found),
       open: (isOver: () => void) => this.#open(self, isOver),
       submit: (id: number, to: Address | undefined) => this.#send(id, to),
@@ -278,7 +287,16 @@ export class FormRun extends MachineRun<State, Message, Timer, Call, Outcome> {
     const { semantics } = this.#terms
     this.#ends.set(token, ended)
     this.world.submit(from, {
-      ...{ kind: 'call', token, to, port, semantics, priority: 1, timeoutMs, window: 0, selector: nothing, body },
+      kind: 'call',
+      token,
+      to,
+      port,
+      semantics,
+      priority: 1,
+      timeoutMs,
+      window: 0,
+      selector: nothing,
+      body,
     })
   }
 

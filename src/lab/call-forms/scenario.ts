@@ -56,13 +56,20 @@ export function callFormFigures(terms: FormTerms): readonly FormFigures[] {
 
 export function runForm(form: CallForm, { seed, lossRate }: FormTerms): FormFigures {
   const run = new FormRun({
-    ...{ seed, form, semantics: 'at-most-once', members: tableMembers },
-    ...{ durationMs: tableMsMax, moveAtMs: tableMoveMs, roundsMax: tableRounds },
+    seed,
+    form,
+    semantics: 'at-most-once',
+    members: tableMembers,
+    durationMs: tableMsMax,
+    moveAtMs: tableMoveMs,
+    roundsMax: tableRounds,
     faults: [
       { kind: 'loss', atMs: 0, rate: lossRate },
       { kind: 'duplicate', atMs: 0, rate: lossRate / 2 },
     ],
-    ...{ timeoutsMs: [tableTimeoutMs], machine: callsWithLocate, isChecked: false },
+    timeoutsMs: [tableTimeoutMs],
+    machine: callsWithLocate,
+    isChecked: false,
   })
   run.play()
   return figuresOf(form, run)
@@ -75,8 +82,11 @@ export function formRunOptions(plan: Plan): FormRunOptions {
     ...plan,
     form: pick(random, callForms),
     semantics: pick(random, everyTerm),
-    ...{ moveAtMs: plan.durationMs / 2, roundsMax: Number.POSITIVE_INFINITY },
-    ...{ timeoutsMs: [100, 500, 8_000], machine: callsWithLocate, isChecked: true },
+    moveAtMs: plan.durationMs / 2,
+    roundsMax: Number.POSITIVE_INFINITY,
+    timeoutsMs: [100, 500, 8_000],
+    machine: callsWithLocate,
+    isChecked: true,
   }
 }
 
@@ -99,9 +109,13 @@ function figuresOf(form: CallForm, run: FormRun): FormFigures {
   const messages = Object.fromEntries(run.sent)
   const sent = Object.values(messages).reduce((sum, count) => sum + count, 0)
   return {
-    ...{ form, calls: calls.length, completed: completed.length, failed: calls.length - completed.length },
+    form,
+    calls: calls.length,
+    completed: completed.length,
+    failed: calls.length - completed.length,
     lost: calls.filter(({ end }) => end === undefined || end.executed === 'unknown').length,
-    ...{ messages, messagesPerCall: sent / calls.length },
+    messages,
+    messagesPerCall: sent / calls.length,
     latencyMeanMs: latencies.reduce((sum, each) => sum + each, 0) / Math.max(1, latencies.length),
     latencyP99Ms: latencies[Math.floor(latencies.length * 0.99)] ?? 0,
     duplicatesExecuted: calls.filter(({ begun }) => begun > 1).length,

@@ -92,7 +92,14 @@ function callsOf(member: MemberId, to: Address, count: number): PlannedCall<Call
   return Array.from({ length: count }, (_, index) => {
     const token = index + 1
     const call: CallOf<'call'> = {
-      ...{ kind: 'call', token, to, port: service, semantics: 'at-most-once', priority: 1, timeoutMs, window: 0 },
+      kind: 'call',
+      token,
+      to,
+      port: service,
+      semantics: 'at-most-once',
+      priority: 1,
+      timeoutMs,
+      window: 0,
       selector: nothing,
       body: Uint8Array.of(token),
     }

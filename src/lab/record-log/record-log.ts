@@ -10,9 +10,9 @@
  * followed by the header of a later group, a crash cannot explain it: the disk has changed acknowledged data, and the
  * log refuses to open rather than lose it silently. Damage in the last group cannot be distinguished from a crash.
  */
-import type { Disk, DiskFile } from '../../platform/disk.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { crc32 } from '../../base/crc32.ts'
+import type { Disk, DiskFile } from '../../platform/disk.ts'
 
 export const recordBytesMax = 1_048_576
 /**
@@ -142,9 +142,7 @@ export class RecordLog implements AsyncDisposable {
       this.#failure ??= new CardumenError(
         'disk-failed',
         `The log ${this.#file.name} accepts no more records: its disk failed.`,
-        {
-          ...{ executed: 'unknown', cause },
-        },
+        { executed: 'unknown', cause },
       )
     }
   }

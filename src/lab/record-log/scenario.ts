@@ -7,14 +7,14 @@
  * order must be kept. A flipped bit in the last group cannot be distinguished from a crash, so if the plan has such
  * faults, the end of the log may be missing. A log that reports damage is replaced by a new one.
  */
-import type { Disk } from '../../platform/disk.ts'
-import { RecordLog } from './record-log.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
+import type { Disk } from '../../platform/disk.ts'
 import type { System } from '../../services/system.ts'
 import { memberScenario } from '../../simulator/members/member-scenario.ts'
 import type { Life, World } from '../../simulator/members/world.ts'
 import type { Scenario } from '../../simulator/scenario.ts'
+import { RecordLog } from './record-log.ts'
 
 const logName = 'records'
 const pauseMsMax = 120
@@ -39,7 +39,8 @@ export function recordLogOn(through: (disk: Disk) => Disk): Scenario {
       name: 'record-log',
       about:
         'records on disks that crash, tear, fill up and fail: no acknowledged record is lost, and none is invented',
-      ...{ members: 3, durationMs: 10_000 },
+      members: 3,
+      durationMs: 10_000,
       faultKinds: ['crash', 'pause', 'slow', 'disk-full', 'torn-write', 'bit-flip', 'sync-failure'],
     },
     (world) => direct(world, through),

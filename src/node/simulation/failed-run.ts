@@ -92,8 +92,11 @@ export interface TracedRun {
 export function saveTrace(file: string, run: TracedRun, events: readonly TraceEvent[]): void {
   const [violation] = run.report.violations
   const header = {
-    ...{ kind: 'run' as const, scenario: run.scenario.name, plan: run.plan, digest: run.report.digest },
-    ...{ nodeVersion: process.versions.node },
+    kind: 'run' as const,
+    scenario: run.scenario.name,
+    plan: run.plan,
+    digest: run.report.digest,
+    nodeVersion: process.versions.node,
     ...(violation && { violation }),
     ...(run.module !== undefined && { module: pathFromTrace(file, run.module) }),
   }

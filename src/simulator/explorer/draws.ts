@@ -69,8 +69,6 @@ function cannotBeDrawn(value: unknown, bound: number): CardumenError {
   return new CardumenError(
     'option-invalid',
     `A step draws a number below ${bound}, but the schedule says ${String(value)}.`,
-    {
-      hint: 'Explore the model again, and save a new counterexample.',
-    },
+    { hint: 'Explore the model again, and save a new counterexample.' },
   )
 }

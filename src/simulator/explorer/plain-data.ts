@@ -60,9 +60,7 @@ export function notPlain(value: unknown): CardumenError {
   return new CardumenError(
     'cannot-travel',
     `The state or a message of a machine contains a ${what}, which cannot be copied.`,
-    {
-      hint: 'Use only primitives, arrays, plain objects, Map, Set and Uint8Array.',
-    },
+    { hint: 'Use only primitives, arrays, plain objects, Map, Set and Uint8Array.' },
   )
 }
 

@@ -63,9 +63,7 @@ function cannotHappen(model: AnyModel, number: number, wanted: unknown): Cardume
   return new CardumenError(
     'option-invalid',
     `Choice ${number} cannot happen in the model "${model.name}": ${choice}.`,
-    {
-      hint: 'Explore the model again, and save a new counterexample.',
-    },
+    { hint: 'Explore the model again, and save a new counterexample.' },
   )
 }
 

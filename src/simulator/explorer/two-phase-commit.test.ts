@@ -122,7 +122,9 @@ describe('two-phase commit', () => {
         'pause',
       ] as const
       const world = new MachineWorld({
-        ...{ machine: twoPhaseCommit(), seed, names },
+        machine: twoPhaseCommit(),
+        seed,
+        names,
         faults: swarmFaults({ seed, names, durationMs: 100, kinds }),
         initial: (self): Party =>
           partyOf(

@@ -67,9 +67,7 @@ export function checkScript(script: Iterable<unknown>, bounds: ScriptBounds): re
 }
 
 function refusal(index: number, wrong: string): CardumenError {
-  return new CardumenError('option-invalid', `Fault ${index} of the script: ${wrong}.`, {
-    hint,
-  })
+  return new CardumenError('option-invalid', `Fault ${index} of the script: ${wrong}.`, { hint })
 }
 
 function isIterable(script: unknown): script is Iterable<unknown> {

@@ -84,8 +84,14 @@ export class NetworkConditions {
   between(from: string, to: string): LinkConditions {
     const { delay, bytesPerMs } = this.#options
     const conditions = {
-      ...{ isCut: false, lossRate: 0, duplicateRate: 0, reorderRate: 0, laterMsMax: 0, breakRate: 0 },
-      ...{ delay, bytesPerMs },
+      isCut: false,
+      lossRate: 0,
+      duplicateRate: 0,
+      reorderRate: 0,
+      laterMsMax: 0,
+      breakRate: 0,
+      delay,
+      bytesPerMs,
     }
     if (from === to) return conditions
     for (const fault of this.#inForce) {

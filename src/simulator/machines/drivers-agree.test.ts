@@ -74,7 +74,10 @@ function seenByExplorer(calls: readonly (readonly Act[])[]): ReadonlySet<string>
 function endOfWorld(calls: readonly (readonly Act[])[], seed: number, faults: readonly Fault[]): string {
   const told: string[] = []
   const world = new MachineWorld({
-    ...{ machine: diarist, seed, names, faults },
+    machine: diarist,
+    seed,
+    names,
+    faults,
     initial: (): Diary => ({ notes: [] }),
     onOutcome: (_member, { notes }) => void told.push(notes.join()),
   })

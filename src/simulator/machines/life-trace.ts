@@ -80,8 +80,14 @@ export class LifeTrace {
   end(atMs: number, input: AnyInput, lamport: number): void {
     this.#sequence++
     this.#hook({
-      ...{ v: 1, atMs, machine: this.#machine, member: this.#member, sequence: this.#sequence },
-      ...{ lamport: this.#lamport.time, input: this.#inputOf(input, lamport), effects: this.#effects },
+      v: 1,
+      atMs,
+      machine: this.#machine,
+      member: this.#member,
+      sequence: this.#sequence,
+      lamport: this.#lamport.time,
+      input: this.#inputOf(input, lamport),
+      effects: this.#effects,
     })
     this.#effects = []
   }

@@ -115,15 +115,31 @@ describe('a trace of a world', () => {
     const sent = { kind: 'send', to: 'b#1', id: 'a#1:2', type: 'note', detail: { text: 'x' } }
     assert.deepEqual(events, [
       {
-        ...{ ...base, atMs: 0, machine: 'scribe', member: 'a#1', sequence: 1, lamport: 2 },
-        ...{ input: { kind: 'call', type: 'send', detail: { to: 'b#1', text: 'x' } }, effects: [sent] },
+        ...base,
+        atMs: 0,
+        machine: 'scribe',
+        member: 'a#1',
+        sequence: 1,
+        lamport: 2,
+        input: { kind: 'call', type: 'send', detail: { to: 'b#1', text: 'x' } },
+        effects: [sent],
       },
       {
-        ...{ ...base, atMs: 1, machine: 'scribe', member: 'b#1', sequence: 1, lamport: 3 },
+        ...base,
+        atMs: 1,
+        machine: 'scribe',
+        member: 'b#1',
+        sequence: 1,
+        lamport: 3,
         input: { kind: 'message', from: 'a#1', id: 'a#1:2', type: 'note', detail: { text: 'x' } },
       },
       ...[true, false].map((isOn, index) => ({
-        ...{ ...base, atMs: 2 + index, machine: 'world', member: 'world#0', sequence: index + 1, lamport: 0 },
+        ...base,
+        atMs: 2 + index,
+        machine: 'world',
+        member: 'world#0',
+        sequence: index + 1,
+        lamport: 0,
         input: { kind: 'call', type: 'delay', detail: { ...detail, isOn } },
       })),
     ])

@@ -78,8 +78,16 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
     this.#agenda = new Agenda(options.order === 'caused' ? firstInOrder : randomStream(seed, 'ties'))
     this.#network = new NetworkConditions(options.network ?? usualNetwork, names)
     this.#counts = {
-      ...{ events: 0, sent: 0, delivered: 0, lost: 0, duplicated: 0 },
-      ...{ recordsSynced: 0, recordsFailed: 0, recordsLost: 0, recordsTorn: 0, recordsDamaged: 0 },
+      events: 0,
+      sent: 0,
+      delivered: 0,
+      lost: 0,
+      duplicated: 0,
+      recordsSynced: 0,
+      recordsFailed: 0,
+      recordsLost: 0,
+      recordsTorn: 0,
+      recordsDamaged: 0,
     }
     this.counts = this.#counts
     for (const name of names) this.#addMember(name)
@@ -249,8 +257,16 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
     const { seed } = this.#options
     const disk = new RecordDisk<Persisted>(randomStream(seed, `disk ${name}`), this.#counts)
     this.#members.set(memberId(name), {
-      ...{ index: this.#members.size, name, id: memberId(name), clock: new LocalTime(0, 0), disk, slowMs: 0 },
-      ...{ random: randomStream(seed, `machine ${name}`), links: new Map(), incarnation: 0, life: undefined },
+      index: this.#members.size,
+      name,
+      id: memberId(name),
+      clock: new LocalTime(0, 0),
+      disk,
+      slowMs: 0,
+      random: randomStream(seed, `machine ${name}`),
+      links: new Map(),
+      incarnation: 0,
+      life: undefined,
     })
   }
 

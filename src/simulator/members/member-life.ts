@@ -130,10 +130,16 @@ export class MemberLife {
           throw error
         })
         return await System.start(member, {
-          ...{ stateFolder: `simulated:${this.name}`, workers, processes, threadsDefault: threadsOfMember },
+          stateFolder: `simulated:${this.name}`,
+          workers,
+          processes,
+          threadsDefault: threadsOfMember,
           freeMegabytes: () => freeMegabytes,
           processStatus: () => ({
-            ...{ pid: edges.process.pid, residentBytes: 0, cpuMs: 0, nodeVersion: 'simulated' },
+            pid: edges.process.pid,
+            residentBytes: 0,
+            cpuMs: 0,
+            nodeVersion: 'simulated',
             upMs: process.timeline.nowMs,
           }),
           warn: (text) => this.#events.onProgramFailed(new CardumenError('engine-failed', text)),

@@ -74,7 +74,8 @@ export function memberScenario(options: MemberScenarioOptions, director: Directo
     throw refused(`membersMin must be a whole number from 1, not ${membersMin}.`)
   checkedNetwork(options.network)
   return {
-    ...{ name, about: options.about ?? `the simulation "${name}"` },
+    name,
+    about: options.about ?? `the simulation "${name}"`,
     members: { min: Math.min(membersMin, usual), usual, max: names === undefined ? membersMax : usual },
     ...(names !== undefined && { names }),
     durationMs: options.durationMs ?? durationMsDefault,

@@ -169,22 +169,32 @@ export class MemberWorld {
     const disk = this.#disks.get(name)
     if (disk === undefined) return
     const client = {
-      ...{ name, deliver: (run: () => void) => process.post(this.timeline.nowMs, run) },
-      ...{ isLive: () => process.isAlive, isStopped: () => process.isPaused, monotonicNow: () => process.localMs },
+      name,
+      deliver: (run: () => void) => process.post(this.timeline.nowMs, run),
+      isLive: () => process.isAlive,
+      isStopped: () => process.isPaused,
+      monotonicNow: () => process.localMs,
     }
     const life: MemberLife = new MemberLife(
       {
-        ...{ number, process, clock },
+        number,
+        process,
+        clock,
         disk: disk.edgeFor((delayMs, run) => process.post(this.timeline.nowMs + delayMs, run)),
         connectEngine: () => this.#engine.connect(client),
         edges: {
-          ...{ clock, random, network: this.#links.edgeFor(process) },
+          clock,
+          random,
+          network: this.#links.edgeFor(process),
           crypto: new VirtualCrypto(randomStream(seed, `${purpose}, secrets`), this.#keys),
           process: { pid: ++this.#pids, host: name, user: 'simulated' },
         },
         workers: new VirtualWorkers({ clock, random, modules }),
         processes: virtualProcesses({
-          ...{ clock, random, programs, nextPid: () => ++this.#pids },
+          clock,
+          random,
+          programs,
+          nextPid: () => ++this.#pids,
         }),
       },
       program,

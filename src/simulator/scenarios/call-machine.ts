@@ -22,10 +22,22 @@ import { CallMachineWatch } from './call-machine-watch.ts'
 import { MachineRun, machineScenario, type RunOptions } from './machine-run.ts'
 
 const limits: Limits = {
-  ...{ ...defaultLimits, slotsMax: 4, windowMax: 8, waitingMax: 5, callersMax: 12, partedMax: 16 },
-  ...{ mailboxBytesMax: 500, retainedBytesMax: 400, enquireAfterMs: 100, enquiriesUntilSilent: 2 },
-  ...{ enquireMsMax: 400, backOffMaxMs: 100, cancelGraceMs: 30, acknowledgeAfterMs: 30 },
-  ...{ largeBytes: 150, slowestBytesPerMs: 1 },
+  ...defaultLimits,
+  slotsMax: 4,
+  windowMax: 8,
+  waitingMax: 5,
+  callersMax: 12,
+  partedMax: 16,
+  mailboxBytesMax: 500,
+  retainedBytesMax: 400,
+  enquireAfterMs: 100,
+  enquiriesUntilSilent: 2,
+  enquireMsMax: 400,
+  backOffMaxMs: 100,
+  cancelGraceMs: 30,
+  acknowledgeAfterMs: 30,
+  largeBytes: 150,
+  slowestBytesPerMs: 1,
 }
 const quietMs = 30_000
 /** Longer than any message takes. */
@@ -127,8 +139,10 @@ export class CallMachineRun extends MachineRun<State, Message, Timer, Call, Outc
   /** Listens with the same limits each time, because calls that run or wait under higher limits are not withdrawn. */
   #listen(self: Address): void {
     const listen: CallOf<'listen'> = this.#listens.get(self) ?? {
-      ...{ kind: 'listen', port: servedPort },
-      ...{ concurrency: 1 + this.#kernel.below(3), mailboxMax: this.#kernel.below(4) },
+      kind: 'listen',
+      port: servedPort,
+      concurrency: 1 + this.#kernel.below(3),
+      mailboxMax: this.#kernel.below(4),
     }
     this.#listens.set(self, listen)
     this.world.submit(self, listen)
@@ -154,8 +168,16 @@ export class CallMachineRun extends MachineRun<State, Message, Timer, Call, Outc
     const servingPort = random.next() < 0.05 ? port('f'.repeat(32)) : servedPort
     this.#ledger.open({ token, from, to, window })
     this.world.submit(from, {
-      ...{ kind: 'call', token, to, port: servingPort, semantics, priority: random.below(4), timeoutMs, window },
-      ...{ selector: new Uint8Array(0), body },
+      kind: 'call',
+      token,
+      to,
+      port: servingPort,
+      semantics,
+      priority: random.below(4),
+      timeoutMs,
+      window,
+      selector: new Uint8Array(0),
+      body,
     })
     if (random.next() < 0.2)
       this.world.after(random.next() * 300, () => this.world.submit(from, { kind: 'cancel', token, to }))

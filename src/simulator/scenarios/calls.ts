@@ -160,9 +160,13 @@ class CallsRun extends SystemRun<TallyVariant> {
     const semantics = this.pick([undefined, undefined, 'at-most-once', 'at-least-once', 'maybe'])
     const isLarge = random.next() < 0.03
     return {
-      ...{ call: `call ${++this.#calls}`, operation, target: this.#drawTarget(), semantics },
+      call: `call ${++this.#calls}`,
+      operation,
+      target: this.#drawTarget(),
+      semantics,
       options: {
-        ...{ timeoutMs: 20 + random.next() ** 3 * timeoutMsMax, priority: this.pick([0, 1, 2, 3]) },
+        timeoutMs: 20 + random.next() ** 3 * timeoutMsMax,
+        priority: this.pick([0, 1, 2, 3]),
         ...(semantics !== undefined && { semantics }),
       },
       givenUpAfterMs: random.next() < 0.15 ? random.next() ** 3 * 1_000 : undefined,

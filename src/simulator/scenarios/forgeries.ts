@@ -31,7 +31,9 @@ export function forgeriesScenario(variant: ForgeriesVariant = 'right'): Scenario
     {
       name: 'forgeries',
       about: 'a forged capability opens nothing',
-      ...{ members: 2, membersMin: 2, durationMs: 1_000 },
+      members: 2,
+      membersMin: 2,
+      durationMs: 1_000,
     },
     (world) => tryAll(world, variant),
   )

@@ -118,7 +118,9 @@ class LockRun extends SystemRun<LockVariant> {
     // The engine's revisions serve as times and as tokens.
     const tenures = this.#acquisitions.map(({ holder, token }): Tenure => ({ holder, token, fromMs: token }))
     const writes = written.map(({ value, revision }) => ({
-      ...{ token: Number(fromUtf8Lenient(value)), atMs: revision, isAccepted: true },
+      token: Number(fromUtf8Lenient(value)),
+      atMs: revision,
+      isAccepted: true,
     }))
     world.check(checkExclusion({ tenures, writes }))
     world.check(checkTokensGrow(this.#acquisitions))

@@ -24,8 +24,14 @@ export type Locate = Machine<State, Message, Timer, Call, Outcome>
 
 /** Small limits, so that every one is reached. */
 const limits: Limits = {
-  ...{ ...defaultLimits, cacheMax: 3, searchesMax: 3, waitingMax: 2, servedMax: 3, toldMax: 2 },
-  ...{ firstRoundPeers: 1, roundMs: 50 },
+  ...defaultLimits,
+  cacheMax: 3,
+  searchesMax: 3,
+  waitingMax: 2,
+  servedMax: 3,
+  toldMax: 2,
+  firstRoundPeers: 1,
+  roundMs: 50,
 }
 const ports = Array.from({ length: 6 }, (_, index) => portNamed((index + 1).toString(16).padStart(32, '0')))
 const quietMsUsual = 30_000

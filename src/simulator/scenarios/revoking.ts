@@ -150,8 +150,14 @@ class RevokingRun extends SystemRun {
     const before = this.#memory.generations.get(object) ?? 0
     this.#memory.generations.set(object, Math.max(before, generation))
     this.#add({
-      ...{ capability, object, generation, parent: undefined, rights: allRights, operations: vaultOperations },
-      ...{ expiresAtMs: Number.POSITIVE_INFINITY, holder: undefined },
+      capability,
+      object,
+      generation,
+      parent: undefined,
+      rights: allRights,
+      operations: vaultOperations,
+      expiresAtMs: Number.POSITIVE_INFINITY,
+      holder: undefined,
       // A revocation requested earlier may still be in transit.
       revoked: (this.#doubted.get(object) ?? 0) === 0 ? 'no' : 'asked',
     })

@@ -66,8 +66,11 @@ const lookAgainMs = 5_000
  * ago.
  */
 const losses: ReadonlySet<string> = new Set([
-  ...['member-died', 'address-unknown', 'process-unknown'],
-  ...['closed', 'lease-lost'],
+  'member-died',
+  'address-unknown',
+  'process-unknown',
+  'closed',
+  'lease-lost',
 ])
 
 export function runScenario(variant: RunVariant = 'right', counts?: Counts): Scenario {
@@ -168,7 +171,8 @@ class JobsRun extends SystemRun<RunVariant> {
   async #map(system: System, call: string, timeoutMs: number): Promise<End> {
     const isIdempotent = system.random.next() < 0.5
     const inputs = Array.from({ length: system.random.below(mappedMax + 1) }, (_, index) => ({
-      ...{ call: `${call}, item ${index + 1}`, delayMs: Math.floor(system.random.next() * 50) },
+      call: `${call}, item ${index + 1}`,
+      delayMs: Math.floor(system.random.next() * 50),
     }))
     const source = signalSource()
     const cancel = system.clock.after(timeoutMs, () => source.abort('too late'))

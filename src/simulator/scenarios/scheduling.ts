@@ -67,9 +67,14 @@ export class SchedulingRun extends MachineRun<State, Message, Timer, Call, Outco
   protected initial(self: Address, number: number): State {
     const random = randomStream(this.plan.seed, `computer ${self}`)
     const settings: Settings = {
-      ...{ ...defaultSettings, rule: pick(random, ruleNames), cores: 1 + random.below(3) },
-      ...{ quantumMs: 1 + random.below(10), sliceThreshold: 70, tasksMax: tasksMax + 1 },
-      ...{ ageingMs: random.next() < 0.3 ? 20 : Number.POSITIVE_INFINITY, boostMs: 50 + random.below(200) },
+      ...defaultSettings,
+      rule: pick(random, ruleNames),
+      cores: 1 + random.below(3),
+      quantumMs: 1 + random.below(10),
+      sliceThreshold: 70,
+      tasksMax: tasksMax + 1,
+      ageingMs: random.next() < 0.3 ? 20 : Number.POSITIVE_INFINITY,
+      boostMs: 50 + random.below(200),
     }
     const ledger = new SchedulingLedger(settings, this.violations)
     const computer = new SimulatedComputer({

@@ -6,7 +6,7 @@
  * lottery rule) follow from the seed.
  */
 import { assert } from '../../base/assert.ts'
-import { type Call, type Message, type Outcome, type Timer } from '../../protocols/scheduling/messages.ts'
+import type { Call, Message, Outcome, Timer } from '../../protocols/scheduling/messages.ts'
 import {
   emptySchedule,
   recordArrival,
@@ -28,7 +28,10 @@ export function playWorkload(workload: Workload, seed = 1): Schedule {
   const schedule = emptySchedule()
   const { rule, cores, quantumMs, ageingMs, boostMs } = workload
   const world = new MachineWorld<State, Message, Timer, Call, Outcome>({
-    ...{ machine: scheduling, seed, names: [computerName], order: 'caused' },
+    machine: scheduling,
+    seed,
+    names: [computerName],
+    order: 'caused',
     initial: () => initialState({ rule, cores, quantumMs, ageingMs, boostMs }),
     onOutcome: (_member, outcome) => computer.onOutcome(outcome),
   })

@@ -14,13 +14,20 @@ const surroundings = { macrotask: (run: () => void): void => void setImmediate(r
 /** Breaks `claim` where `isBroken` says so of the plan. */
 function scenarioThat(isBroken: (plan: Plan) => string | undefined): Scenario {
   return {
-    ...{ name: 'toy', about: 'breaks as it is told', members: { min: 2, usual: 5, max: 8 }, durationMs: 8_000 },
+    name: 'toy',
+    about: 'breaks as it is told',
+    members: { min: 2, usual: 5, max: 8 },
+    durationMs: 8_000,
     faultKinds: ['pause', 'crash', 'loss', 'partition'],
     run: (plan) => {
       const claim = isBroken(plan)
       const report: Report = {
         violations: claim === undefined ? [] : [{ claim, text: 'as it was told' }],
-        ...{ virtualMs: plan.durationMs, events: 10, checked: 1, faults: { pause: 1 }, digest: '0'.repeat(16) },
+        virtualMs: plan.durationMs,
+        events: 10,
+        checked: 1,
+        faults: { pause: 1 },
+        digest: '0'.repeat(16),
       }
       return Promise.resolve(report)
     },

@@ -1,8 +1,8 @@
 /** That what other programs are given says the same as the trace: clocks, arrows, and no markup of a trace's own. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { TraceEvent } from '../../platform/trace.ts'
 import type { Address } from '../../base/identifiers.ts'
+import type { TraceEvent } from '../../platform/trace.ts'
 import { exportKinds, exportTrace } from './export-trace.ts'
 import { generatedTrace } from './fixtures/generated-trace.ts'
 import type { PerfettoEvent } from './perfetto.ts'
@@ -130,7 +130,10 @@ describe('a Perfetto trace', () => {
     const skewed: readonly TraceEvent[] = [
       { ...base, atMs: 5, member: 'm2#1' as Address, input, effects: [] },
       {
-        ...{ ...base, atMs: 9, member: 'm1#1' as Address, input: { kind: 'call', type: 'call', detail: {} } },
+        ...base,
+        atMs: 9,
+        member: 'm1#1' as Address,
+        input: { kind: 'call', type: 'call', detail: {} },
         effects: [{ kind: 'send', to: 'm2#1' as Address, id: 'm1#1:1', type: 'REQ', detail: {} }],
       },
     ]
@@ -146,7 +149,12 @@ describe('the HTML page of a trace', () => {
   it('holds no markup that came from the trace or its title', () => {
     const evil = '</script><img src=x onerror=alert(1)>"\'&'
     const hostile: TraceEvent = {
-      ...{ v: 1, atMs: 0, machine: evil, member: 'm1#1' as Address, sequence: 1, lamport: 1 },
+      v: 1,
+      atMs: 0,
+      machine: evil,
+      member: 'm1#1' as Address,
+      sequence: 1,
+      lamport: 1,
       input: { kind: 'message', from: 'm2#1' as Address, id: evil, type: evil, detail: { [evil]: evil } },
       effects: [
         { kind: 'send', to: 'm2#1' as Address, id: 'm1#1:1', type: evil, detail: { evil } },
