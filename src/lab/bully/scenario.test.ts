@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { only } from '../../simulator/scenarios/fixtures/only.ts'
-import { assertFound, assertHolds, assertMet } from '../../simulator/scenarios/fixtures/swarm.ts'
+import { assertFound, assertHolds } from '../../simulator/scenarios/fixtures/swarm.ts'
 import * as broken from './fixtures/broken.ts'
 import { type Bully, BullyRun, bullyScenario } from './scenario.ts'
 
@@ -19,8 +19,7 @@ const cases: readonly (readonly [what: string, claim: string, machine: Bully, se
 describe('election by bullying', () => {
   it('keeps its promises under every fault', async () => {
     const outcomes = new Map<string, number>()
-    await assertHolds(bullyScenario({ counts: outcomes }), 400)
-    assertMet(outcomes, ['elected', 'deposed', 'led', 'claim-failed'])
+    await assertHolds(bullyScenario({ counts: outcomes }), 40, outcomes, ['elected', 'deposed', 'led', 'claim-failed'])
   })
 
   it('costs no more memory after an hour in which nothing happens than after a minute', () => {

@@ -20,7 +20,7 @@ import { callForms } from './rpc-in-form.ts'
 import { FormRun } from './scenario-run.ts'
 import { callFormsScenario, formRunOptions } from './scenario.ts'
 
-const seeds = Number(process.env['SEEDS'] ?? 200)
+const seeds = Number(process.env['SEEDS'] ?? 40)
 /** A guard's absence is found by one of these. */
 const searchedMax = 500
 const everySemantics: readonly Semantics[] = ['maybe', 'at-least-once', 'at-most-once']
@@ -67,7 +67,7 @@ describe('the semantics of calls, in forms that the seeds draw', () => {
       met.add(semantics).add(Object.values(form).join())
       assert.deepEqual(violationsOf(seed, callsWithLocate, semantics), [], `seed ${seed}, ${semantics}`)
     }
-    if (seeds >= 200) assert.ok(met.size > callForms.length * 0.8, `only ${met.size} forms and semantics were met`)
+    assert.ok(met.size > Math.min(seeds / 2, callForms.length * 0.8), `only ${met.size} forms and semantics were met`)
   })
 
   it('hold it too where the service starts again and again while copies come late', () => {

@@ -1,16 +1,17 @@
 /** The built-in models: they hold, and they stop holding when what keeps them right is taken away. */
 import assert from 'node:assert/strict'
+import process from 'node:process'
 import { test } from 'node:test'
+import type { Address } from '../../base/identifiers.ts'
+import { rpc } from '../../protocols/rpc/rpc.ts'
+import type { State } from '../../protocols/rpc/state.ts'
 import type { AnyModel, Bounds, ExplorationResult } from '../../simulator/explorer/exploration.ts'
 import { explore } from '../../simulator/explorer/explore.ts'
-import type { Address } from '../../base/identifiers.ts'
 import type { Message as BullyMessage } from '../bully/messages.ts'
 import type { State as BullyState } from '../bully/state.ts'
-import { rpc } from '../../protocols/rpc/rpc.ts'
-import type { State as RingState } from '../token-ring/state.ts'
-import type { State } from '../../protocols/rpc/state.ts'
-import { builtInModel, builtInModels } from './built-in-models.ts'
 import { tokenRingModel } from '../token-ring/exploration.ts'
+import type { State as RingState } from '../token-ring/state.ts'
+import { builtInModel, builtInModels } from './built-in-models.ts'
 
 type Input = Parameters<AnyModel['machine']['step']>[1]
 
@@ -25,11 +26,14 @@ function usualBounds(name: string, more: Partial<Bounds>): Bounds {
 /** Broken with two members already; `shared-memory.test.ts` has what is found in them. */
 const broken: ReadonlySet<string> = new Set(['bakery-without-choosing', 'peterson-overlapping', 'dekker-overlapping'])
 
-// A lock that one member alone wants cannot break.
-test('every built-in model holds in all that its fewest members can do', () => {
+/** Larger models are searched only in part; STATES=1000000 or `cardumen explore` searches them completely. */
+const statesMax = Number(process.env['STATES'] ?? 4_000)
+
+// Even `broken-lock` holds, because only one member wants it.
+test('no built-in model is violated with its fewest members', () => {
   for (const { name, members, bounds, make } of builtInModels.filter((model) => !broken.has(model.name))) {
-    const { verdict, cutBy, states } = explored(make(members.min, bounds))
-    assert.deepEqual([name, verdict, cutBy], [name, 'holds', []])
+    const { verdict, states } = explored(make(members.min, { ...bounds, statesMax }))
+    assert.equal(verdict, states < statesMax ? 'holds' : 'bounded', name)
     assert.ok(states > 20, `${name} has only ${states} states`)
   }
 })

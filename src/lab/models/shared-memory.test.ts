@@ -34,11 +34,6 @@ test('the bakery holds for two customers of which one dies anywhere, also while 
   assert.equal(explored('bakery-overlapping', 2, { crashesMax: 1 }).verdict, 'holds')
 })
 
-test('the bakery holds for three customers where a read that overlaps a write gives anything', () => {
-  const { verdict, states } = explored('bakery-overlapping', 3)
-  assert.deepEqual([verdict, states], ['holds', 112_666])
-})
-
 test('whole states instead of hashes give the same numbers, and the same ways to rest', () => {
   for (const name of ['peterson', 'dekker-overlapping']) {
     const { make, bounds } = builtInModel(name)

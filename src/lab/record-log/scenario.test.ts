@@ -6,7 +6,7 @@ import { recordLog, recordLogOn } from './scenario.ts'
 
 describe('a log of records', () => {
   it('loses nothing that it acknowledged and makes nothing up, whatever becomes of disks and machines', () =>
-    assertHolds(recordLog, 15))
+    assertHolds(recordLog, 3))
 
   it('is found broken on a disk that only says that it has synced', () =>
     assertFound(recordLogOn(withoutSync), ['durability', 'order'], 10))

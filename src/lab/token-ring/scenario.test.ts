@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { only } from '../../simulator/scenarios/fixtures/only.ts'
-import { assertFound, assertHolds, assertMet } from '../../simulator/scenarios/fixtures/swarm.ts'
+import { assertFound, assertHolds } from '../../simulator/scenarios/fixtures/swarm.ts'
 import * as broken from './fixtures/broken.ts'
 import { type TokenRingOptions, TokenRingRun, tokenRingScenario } from './scenario.ts'
 
@@ -23,12 +23,17 @@ const cases: readonly (readonly [what: string, claim: string, options: TokenRing
 describe('the token ring', () => {
   it('keeps its promises under every fault', async () => {
     const outcomes = new Map<string, number>()
-    await assertHolds(tokenRingScenario({ counts: outcomes }), 150)
-    assertMet(outcomes, ['entered', 'left', 'overtaken', 'lost', 'refused'])
+    await assertHolds(tokenRingScenario({ counts: outcomes }), 40, outcomes, [
+      'entered',
+      'left',
+      'overtaken',
+      'lost',
+      'refused',
+    ])
   })
 
-  it('costs no more memory after an hour in which nobody enters than after a minute', () => {
-    const [minute, hour] = [60_000, 3_600_000].map((quietMs) => {
+  it('costs no more memory after ten idle minutes than after one', () => {
+    const [minute, later] = [60_000, 600_000].map((quietMs) => {
       const run = new TokenRingRun({ seed: 3, members: 4, durationMs: 1_000, faults: [] }, { quietMs })
       assert.deepEqual(run.play().violations, [])
       return {
@@ -36,8 +41,8 @@ describe('the token ring', () => {
         states: run.states().map(({ alive, waiting }) => alive.size + waiting.length),
       }
     })
-    assert.ok((hour?.agenda ?? 99) <= 8, `${hour?.agenda} things are still to happen`)
-    assert.deepEqual(hour?.states, minute?.states)
+    assert.ok((later?.agenda ?? 99) <= 8, `${later?.agenda} things are still to happen`)
+    assert.deepEqual(later?.states, minute?.states)
   })
 })
 

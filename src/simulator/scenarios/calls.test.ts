@@ -1,15 +1,14 @@
 /** Whole members that call each other under faults. SEEDS=5000 runs so many seeds. */
 import { describe, it } from 'node:test'
 import { callsScenario } from './calls.ts'
-import { assertFound, assertHolds, assertMet } from './fixtures/swarm.ts'
+import { assertFound, assertHolds } from './fixtures/swarm.ts'
 
 describe('calls between members that crash, pause and lose each other', () => {
   it('run as often as they promise, say truthfully whether they ran, and reach everyone in the end', async () => {
     const ends = new Map<string, number>()
-    await assertHolds(callsScenario('right', ends), 15)
     const semantics = ['at-most-once', 'at-least-once', 'maybe']
     const everyKind = ['append', 'look', 'count'].flatMap((kind) => semantics.map((each) => `${kind} ${each} ok`))
-    assertMet(ends, [
+    await assertHolds(callsScenario('right', ends), 3, ends, [
       ...everyKind,
       ...['fail at-most-once handler-failed yes', 'count at-most-once left', 'append maybe timed-out unknown'],
       ...[

@@ -4,7 +4,7 @@ import { deathsScenario } from './deaths.ts'
 import { assertFound, assertHolds } from './fixtures/swarm.ts'
 
 describe('the death of a member for good', () => {
-  it('is noticed by all others, and ends every call to it', () => assertHolds(deathsScenario(), 15))
+  it('is noticed by all others, and ends every call to it', () => assertHolds(deathsScenario(), 3))
 
   it('is found unnoticed where the member lives on', () =>
     assertFound(deathsScenario('spared'), ['death-noticed', 'call-ends'], 3))

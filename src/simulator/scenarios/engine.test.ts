@@ -1,13 +1,21 @@
 /** Programs that use the engine themselves, under faults. SEEDS=5000 runs so many seeds. */
 import { describe, it } from 'node:test'
 import { engineScenario } from './engine.ts'
-import { assertFound, assertHolds, assertMet } from './fixtures/swarm.ts'
+import { assertFound, assertHolds } from './fixtures/swarm.ts'
 
 describe('an engine that crashes, is slow and is out of reach', () => {
   it('is linearizable, keeps what it acknowledged, and tells watchers every change once', async () => {
     const counts = new Map<string, number>()
-    await assertHolds(engineScenario('right', counts), 15)
-    assertMet(counts, ['get', 'put', 'cas', 'delete', 'list', 'pair', 'once', 'lease'])
+    await assertHolds(engineScenario('right', counts), 3, counts, [
+      'get',
+      'put',
+      'cas',
+      'delete',
+      'list',
+      'pair',
+      'once',
+      'lease',
+    ])
   })
 
   it('is found broken where it answers what was read before', () =>

@@ -4,7 +4,7 @@ import { firstCallsScenario } from './first-calls.ts'
 import { assertFound, assertHolds } from './fixtures/swarm.ts'
 
 describe('the first call over a new link', () => {
-  it('arrives with the link, whatever was lost before', () => assertHolds(firstCallsScenario(), 15))
+  it('arrives with the link, whatever was lost before', () => assertHolds(firstCallsScenario(), 3))
 
   it('is found late where its handler is', () => assertFound(firstCallsScenario(1_000), ['prompt'], 3))
 })

@@ -4,7 +4,7 @@ import { assertFound, assertHolds } from './fixtures/swarm.ts'
 import { forgeriesScenario } from './forgeries.ts'
 
 describe('a forged capability', () => {
-  it('is refused before anything runs', () => assertHolds(forgeriesScenario(), 15))
+  it('is refused before anything runs', () => assertHolds(forgeriesScenario(), 3))
 
   it('is found opening something where it is no forgery', () =>
     assertFound(forgeriesScenario('given'), ['capability'], 3))

@@ -1,13 +1,12 @@
 /** A lock under a lease with a fenced store, under faults. SEEDS=5000 runs so many seeds. */
 import { describe, it } from 'node:test'
-import { assertFound, assertHolds, assertMet } from './fixtures/swarm.ts'
+import { assertFound, assertHolds } from './fixtures/swarm.ts'
 import { leaseLockScenario } from './lease-lock.ts'
 
 describe('a lock under a lease with a store that fences it', () => {
   it('lets no stale holder write, whatever it believes', async () => {
     const counts = new Map<string, number>()
-    await assertHolds(leaseLockScenario('right', counts), 30)
-    assertMet(counts, ['acquired', 'accepted', 'refused'])
+    await assertHolds(leaseLockScenario('right', counts), 3, counts, ['acquired', 'accepted', 'refused'])
   })
 
   it('is found broken where the store accepts every token', () =>

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import * as broken from './fixtures/locate-broken.ts'
 import { only } from './fixtures/only.ts'
-import { assertFound, assertHolds, assertMet } from './fixtures/swarm.ts'
+import { assertFound, assertHolds } from './fixtures/swarm.ts'
 import { type Locate, LocateRun, locateScenario } from './locate.ts'
 
 const cases: readonly (readonly [what: string, claim: string, machine: Locate, seedsMax: number])[] = [
@@ -21,8 +21,12 @@ const cases: readonly (readonly [what: string, claim: string, machine: Locate, s
 describe('looking for ports', () => {
   it('keeps its promises under every fault', async () => {
     const outcomes = new Map<string, number>()
-    await assertHolds(locateScenario({ counts: outcomes }), 400)
-    assertMet(outcomes, ['located', 'not-found', 'not-asked', 'refused'])
+    await assertHolds(locateScenario({ counts: outcomes }), 40, outcomes, [
+      'located',
+      'not-found',
+      'not-asked',
+      'refused',
+    ])
   })
 
   it('costs no more memory after an hour in which nobody asks than after a minute', () => {

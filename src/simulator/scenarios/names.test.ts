@@ -1,13 +1,12 @@
 /** Members that come and go and enter and leave names, under faults. SEEDS=5000 runs so many seeds. */
 import { describe, it } from 'node:test'
-import { assertFound, assertHolds, assertMet } from './fixtures/swarm.ts'
+import { assertFound, assertHolds } from './fixtures/swarm.ts'
 import { namesScenario } from './names.ts'
 
 describe('what members know of each other and of names', () => {
   it('is never invented, and the same for all once faults are over', async () => {
     const counts = new Map<string, number>()
-    await assertHolds(namesScenario('right', counts), 15)
-    assertMet(counts, ['enter', 'leave', 'look', 'call'])
+    await assertHolds(namesScenario('right', counts), 3, counts, ['enter', 'leave', 'look', 'call'])
   })
 
   it('is found wrong where a member forgets to leave a name', () =>

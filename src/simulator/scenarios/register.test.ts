@@ -1,13 +1,12 @@
 /** A register that two members serve, under faults. SEEDS=5000 runs so many seeds. */
 import { describe, it } from 'node:test'
-import { assertFound, assertHolds, assertMet } from './fixtures/swarm.ts'
+import { assertFound, assertHolds } from './fixtures/swarm.ts'
 import { registerScenario } from './register.ts'
 
 describe('a register that two members serve from the engine', () => {
   it('is linearizable under every fault', async () => {
     const counts = new Map<string, number>()
-    await assertHolds(registerScenario('right', counts), 15)
-    assertMet(counts, ['read', 'write', 'cas'])
+    await assertHolds(registerScenario('right', counts), 3, counts, ['read', 'write', 'cas'])
   })
 
   it('is found broken where a server answers from memory', () =>

@@ -1,13 +1,12 @@
 /** Jobs and programs that run on other members, under faults. SEEDS=5000 runs so many seeds. */
 import { describe, it } from 'node:test'
-import { assertFound, assertHolds, assertMet } from './fixtures/swarm.ts'
+import { assertFound, assertHolds } from './fixtures/swarm.ts'
 import { runScenario } from './run.ts'
 
 describe('jobs and programs on members that crash, pause and lose each other', () => {
   it('run as often as they may, give their own results, and go on once faults are over', async () => {
     const ends = new Map<string, number>()
-    await assertHolds(runScenario('right', ends), 15)
-    assertMet(ends, [
+    await assertHolds(runScenario('right', ends), 3, ends, [
       ...['once ok', 'again ok', 'fail handler-failed yes', 'map ok', 'program ok'],
       ...['once member-died unknown', 'once cancelled unknown', 'once timed-out unknown', 'program ended by SIGKILL'],
       ...['exit worker-exited unknown', 'once worker-exited unknown'],

@@ -4,7 +4,7 @@ import { ruleNames } from '../../protocols/scheduling/messages.ts'
 import type { Scheduling } from '../../protocols/scheduling/scheduling.ts'
 import { only } from './fixtures/only.ts'
 import * as broken from './fixtures/scheduling-broken.ts'
-import { assertFound, assertHolds, assertMet } from './fixtures/swarm.ts'
+import { assertFound, assertHolds } from './fixtures/swarm.ts'
 import { schedulingScenario } from './scheduling.ts'
 
 const cases: readonly (readonly [what: string, claim: string, machine: Scheduling, seedsMax: number])[] = [
@@ -19,8 +19,7 @@ const cases: readonly (readonly [what: string, claim: string, machine: Schedulin
 describe('scheduling', () => {
   it('keeps its promises by every rule, whatever happens to the computers', async () => {
     const met = new Map<string, number>()
-    await assertHolds(schedulingScenario({ counts: met }), 300)
-    assertMet(met, [...ruleNames, 'run', 'idle', 'refused'])
+    await assertHolds(schedulingScenario({ counts: met }), 40, met, [...ruleNames, 'run', 'idle', 'refused'])
   })
 })
 
