@@ -1,4 +1,4 @@
-/** What the machines cost is what theory says, for each size and row of the tables. */
+/** The measured costs match the formulas, for each size and row of the tables. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { costRows, tableNames } from './cost-tables.ts'

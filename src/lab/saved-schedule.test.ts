@@ -1,4 +1,4 @@
-/** Counterexamples that are saved, read and run again, and headers that somebody forged. */
+/** Counterexamples that are saved, read and run again, and headers that were forged. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { explore } from '../simulator/explorer/explore.ts'
@@ -49,7 +49,7 @@ test('a choice that the model does not offer is refused by its number, after all
   }
 })
 
-test('settings that cannot be are refused', () => {
+test('invalid settings are refused', () => {
   const { header } = brokenLock()
   for (const settings of [{ members: 1_000 }, { members: 'three' }, { bounds: null }, { bounds: { lossesMax: -1 } }]) {
     assert.throws(() => replaySchedule({ ...header, settings }), { code: 'option-invalid' })

@@ -1,4 +1,4 @@
-/** Whatever is lost, repeated, late, unwritten or dies: what elections claim holds in every order that fast-check finds. */
+/** The claims of elections hold in every order of losses, duplicates, delays, failed writes and crashes. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -42,7 +42,7 @@ describe('in every order of events', () => {
     )
   })
 
-  it('once nothing fails any more, all that are alive come to follow the highest of them', () => {
+  it('after the last fault, all live members follow the highest of them', () => {
     fc.assert(
       fc.property(choices, (list) => {
         const members = electorateOf(names)

@@ -1,4 +1,4 @@
-/** What elections do, one fact a test: plain state in, effects out. */
+/** What elections do, one fact per test: plain state in, effects out. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { election } from './election.ts'
@@ -32,13 +32,13 @@ function elected(): Electorate {
 }
 
 describe('an election', () => {
-  it('is won by the highest in rank at once, and nobody is asked', () => {
+  it('is won at once by the highest member, which asks no other', () => {
     const members = elected()
     assert.deepEqual(sent(members), ['c#1 a#1 COORDINATOR 2', 'c#1 b#1 COORDINATOR 2'])
     assert.deepEqual(kinds(members), ['c#1 elected', 'a#1 led', 'b#1 led'])
   })
 
-  it('ends with the highest that is alive, whoever starts it', () => {
+  it('ends with the highest live member, whichever member starts it', () => {
     const members = elected()
     members.crash('c', 'unseen')
     members.submit('a', { kind: 'start' })
@@ -48,7 +48,7 @@ describe('an election', () => {
     assert.deepEqual([ledBy(members, 'a'), ledBy(members, 'b')], ['b#1 in 4', 'b#1 in 4'])
   })
 
-  it('is held again where somebody answered and nobody became leader', () => {
+  it('is repeated if a member answered but none became leader', () => {
     const members = elected()
     members.crash('c', 'unseen')
     members.submit('a', { kind: 'start' })
@@ -77,7 +77,7 @@ describe('an election', () => {
     assert.deepEqual(leaders, ['c#2 in 5', 'c#2 in 5', 'c#2 in 5'])
   })
 
-  it('held again by a start while one is under way is the same election', () => {
+  it('is not restarted by a start while it is in progress', () => {
     const members = electorateOf(names)
     for (let time = 0; time < 3; time++) members.submit('a', { kind: 'start' })
     assert.equal(members.sent.length, 2)
@@ -133,7 +133,7 @@ describe('a leader', () => {
     assert.deepEqual(sent(members).slice(before), ['c#1 a#1 ANSWER 2', 'c#1 a#1 COORDINATOR 2'])
   })
 
-  it('of a lower rank is bullied by whoever ranks above it and hears it', () => {
+  it('of a lower rank is bullied by any higher member that hears it', () => {
     const members = elected()
     members.inject(life('b'), 'c', { kind: 'COORDINATOR', epoch: 4 })
     members.deliver()
@@ -149,7 +149,7 @@ describe('a leader', () => {
     assert.equal(ledBy(members, 'a'), 'c#1 in 5')
   })
 
-  it('that has heard of a greater epoch takes one that is greater still before it says again that it leads', () => {
+  it('that learns of a greater epoch takes an even greater one before it announces itself again', () => {
     const members = elected()
     members.state('c').epoch = 7
     members.fire('c', announce)

@@ -1,4 +1,4 @@
-/** The stories of `fixtures/stories.ts` go as `transcripts/*.txt` tell them. */
+/** The stories in `fixtures/stories.ts` match `transcripts/*.txt`. */
 import { fileURLToPath } from 'node:url'
 import { describeTranscripts } from '../../protocols/fixtures/transcripts.ts'
 import { stories } from './fixtures/stories.ts'

@@ -1,4 +1,4 @@
-/** Election by bullying under faults, and that each of its claims can fail. SEEDS=5000 runs so many seeds. */
+/** Election by bullying under faults; each claim can fail. SEEDS=5000 runs that many seeds. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { only } from '../../simulator/scenarios/fixtures/only.ts'
@@ -12,8 +12,8 @@ const cases: readonly (readonly [what: string, claim: string, machine: Bully, se
   ['forgets which epochs it took', 'epochs-grow', broken.forgetsItsRecords, 200],
   ['follows a leader of an older epoch', 'stale-leader', broken.believesTheStale, 200],
   ['says only once that it leads', 'calm', broken.neverRepeatsItself, 200],
-  ['follows whoever ranks below it', 'invariant', broken.followsAnybody, 50],
-  ['does not wait for whoever has answered', 'highest-leads', broken.ignoresAnswers, 50],
+  ['follows a lower member', 'invariant', broken.followsAnybody, 50],
+  ['does not wait for a member that has answered', 'highest-leads', broken.ignoresAnswers, 50],
 ]
 
 describe('election by bullying', () => {

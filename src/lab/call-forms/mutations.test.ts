@@ -1,5 +1,5 @@
 /**
- * That each promise of a call rests on its guard: with the guard taken away, some seed breaks the promise soon, and
+ * Each promise of a call depends on its guard: without the guard, some seed soon breaks the promise, and
  * with it in place none does. `SEEDS=5000 node --test` on this file plays more of them.
  */
 import assert from 'node:assert/strict'
@@ -21,7 +21,7 @@ import { FormRun } from './scenario-run.ts'
 import { callFormsScenario, formRunOptions } from './scenario.ts'
 
 const seeds = Number(process.env['SEEDS'] ?? 40)
-/** A guard's absence is found by one of these. */
+/** The most seeds tried to find a missing guard. */
 const searchedMax = 500
 const everySemantics: readonly Semantics[] = ['maybe', 'at-least-once', 'at-most-once']
 
@@ -29,12 +29,12 @@ interface Guard {
   readonly what: string
   readonly machine: CallsWithLocate
   readonly claims: readonly string[]
-  /** Usual: what the swarm draws for the seed. */
+  /** Default: the faults that the swarm draws for the seed. */
   readonly faults?: readonly Fault[]
 }
 
 const rest = { atMs: 0, untilMs: 3_000 } as const
-/** The first home of the service dies again and again and is back at once, while copies of requests come late. */
+/** The first server restarts repeatedly while duplicate requests arrive late. */
 const restarts: readonly Fault[] = [
   { kind: 'duplicate', ...rest, rate: 0.5 },
   { kind: 'reorder', ...rest, rate: 0.5, laterMsMax: 200 },
@@ -60,7 +60,7 @@ const guards: readonly Guard[] = [
 ]
 
 describe('the semantics of calls, in forms that the seeds draw', () => {
-  it('hold what they promise under every fault, in every form', () => {
+  it('keep their promises under every fault', () => {
     const met = new Set<string>()
     for (let seed = 1; seed <= seeds; seed++) {
       const { form, semantics } = formRunOptions(planOf(seed))
@@ -70,7 +70,7 @@ describe('the semantics of calls, in forms that the seeds draw', () => {
     assert.ok(met.size > Math.min(seeds / 2, callForms.length * 0.8), `only ${met.size} forms and semantics were met`)
   })
 
-  it('hold it too where the service starts again and again while copies come late', () => {
+  it('keep them while the service restarts repeatedly and duplicates arrive late', () => {
     for (let seed = 1; seed <= seeds / 4; seed++) {
       const { semantics } = formRunOptions(planOf(seed))
       assert.deepEqual(violationsOf(seed, callsWithLocate, semantics, restarts), [], `seed ${seed}, ${semantics}`)

@@ -28,7 +28,7 @@ describe('request-ack-reply-ack', () => {
     assert.equal(kept(stage), 0)
   })
 
-  it('acknowledges no second time when the slot has rested', () => {
+  it('does not acknowledge again after the slot was idle', () => {
     const stage = formStage({ reliability: 'request-ack-reply-ack' })
     stage.call('a', 'b')
     stage.run(1_000)
@@ -56,7 +56,7 @@ describe('request-ack-reply-ack', () => {
 })
 
 describe('no reliability', () => {
-  it('takes two messages a call, ever', () => {
+  it('always takes two messages per call', () => {
     const stage = formStage({ reliability: 'none' })
     const token = stage.call('a', 'b')
     stage.run(5_000)
@@ -74,7 +74,7 @@ describe('no reliability', () => {
     assert.deepEqual([stage.sent('REQ'), stage.sent('AYA')], [1, 0])
   })
 
-  it('asks nothing when a link stands again', () => {
+  it('sends no enquiry when a link is restored', () => {
     const stage = formStage({ reliability: 'none' }, {}, () => [])
     stage.call('a', 'b', { timeoutMs: 4_000 })
     stage.at(10, () => stage.link('a', 'b'))
@@ -82,7 +82,7 @@ describe('no reliability', () => {
     assert.equal(stage.sent('AYA'), 0)
   })
 
-  it('does not try again where there was no room', () => {
+  it('does not try again if there was no room', () => {
     const stage = formStage({ reliability: 'none' }, { concurrency: 0, mailboxMax: 0 })
     const token = stage.call('a', 'b')
     stage.run(100)
@@ -90,7 +90,7 @@ describe('no reliability', () => {
     assert.equal(stage.sent('REQ'), 1)
   })
 
-  it('still runs a repeated request once, and says nothing to the copies', () => {
+  it('still runs a repeated request once, and ignores the duplicates', () => {
     const stage = formStage({ reliability: 'none' })
     for (let copy = 0; copy < 3; copy++) stage.inject('a', 'b', req({ slot: 0, sequence: 1 }))
     stage.run(50)
@@ -98,7 +98,7 @@ describe('no reliability', () => {
     assert.deepEqual([stage.runs, stage.sent('REP'), stage.sent('IAA')], [1, 1, 0])
   })
 
-  it('ends the handler of a call that was given up, also when the first word of it is lost', () => {
+  it('aborts the handler of a cancelled call, even if the first cancellation is lost', () => {
     const stage = formStage({ reliability: 'none' }, { items: ['1', '2', '3'] }, ({ kind }) =>
       kind === 'CRE' || kind === 'CAN' ? [] : undefined,
     )
@@ -114,8 +114,8 @@ describe('no reliability', () => {
   })
 })
 
-describe('what finds no free handler', () => {
-  it('is dropped without a word where it is discarded, and runs when it comes again', () => {
+describe('a request that finds no free handler', () => {
+  it('is discarded silently, and runs when it is sent again', () => {
     const stage = formStage({ buffering: 'discard' }, busy)
     const tokens = [stage.call('a', 'b'), stage.call('a', 'b')]
     stage.run(15)
@@ -129,7 +129,7 @@ describe('what finds no free handler', () => {
     isSound(stage)
   })
 
-  it('is lost where it is discarded and nothing is asked', () => {
+  it('is lost if it is discarded and the caller does not enquire', () => {
     const stage = formStage({ buffering: 'discard', reliability: 'none' }, busy)
     const tokens = [stage.call('a', 'b', { timeoutMs: 2_000 }), stage.call('a', 'b', { timeoutMs: 2_000 })]
     stage.run(2_100)
@@ -139,7 +139,7 @@ describe('what finds no free handler', () => {
     )
   })
 
-  it('runs where it is held for long enough', () => {
+  it('runs if it is held for long enough', () => {
     const stage = formStage({ buffering: 'hold', holdMs: 30 }, busy)
     stage.call('a', 'b')
     const token = stage.call('a', 'b')
@@ -149,7 +149,7 @@ describe('what finds no free handler', () => {
     isSound(stage)
   })
 
-  it('is forgotten where it was held for too long: a caller that asks hears that it has never been seen', () => {
+  it('is forgotten if it was held for too long: a caller that asks hears that it has never been seen', () => {
     const stage = formStage({ buffering: 'hold', holdMs: 10 }, busy)
     stage.inject('a', 'b', req({ slot: 0, sequence: 1 }))
     stage.inject('a', 'b', req({ slot: 1, sequence: 1 }))
@@ -173,7 +173,7 @@ describe('what finds no free handler', () => {
     assert.equal(stage.runs, 1)
   })
 
-  it('makes room for another where it was held for too long, and is dropped where nothing makes room', () => {
+  it('makes room for another if it was held for too long, and is dropped if nothing makes room', () => {
     const stage = formStage({ buffering: 'hold', holdMs: 10 }, { ...busy, handlerMs: 100, mailboxMax: 1 })
     for (const slot of [0, 1, 2]) stage.inject('a', 'b', req({ slot, sequence: 1 }))
     const waiting = (): unknown => [...stage.stateOf('b').mailboxes.values()][0]?.waiting.map(({ slot }) => slot)

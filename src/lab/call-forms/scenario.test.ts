@@ -1,4 +1,4 @@
-/** What the 81 forms of a call cost beside each other, and that their runs follow from the seed. */
+/** Compares the costs of the 81 forms of a call, and checks that the seed determines their runs. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
@@ -35,20 +35,20 @@ describe('the 81 forms of a call, over a network that loses one message in twent
     assert.ok(sum((row) => row.duplicatesFiltered, {}) > 81)
   })
 
-  it('account for every call: completed, or failed, of which some are lost', () => {
+  it('account forevery call: completed, or failed, of which some are lost', () => {
     for (const { calls, completed, failed, lost } of figures) {
       assert.equal(completed + failed, calls)
       assert.ok(lost <= failed)
     }
   })
 
-  it('lose most where nothing is asked, and then need the fewest messages', () => {
+  it('lose most calls without enquiries, and then need the fewest messages', () => {
     const [none, asked] = [{ reliability: 'none' }, { reliability: 'request-reply-ack' }] as const
     assert.ok(sum((row) => row.lost, none) > 4 * sum((row) => row.lost, asked))
     assert.ok(sum((row) => row.messagesPerCall, none) < sum((row) => row.messagesPerCall, asked))
   })
 
-  it('need more messages where all is acknowledged', () => {
+  it('need more messages if all is acknowledged', () => {
     const all = sum((row) => row.messagesPerCall, { reliability: 'request-ack-reply-ack' })
     assert.ok(all > 1.2 * sum((row) => row.messagesPerCall, { reliability: 'request-reply-ack' }))
   })
@@ -60,14 +60,14 @@ describe('the 81 forms of a call, over a network that loses one message in twent
     assert.ok(mailbox < hold && hold < discard, `${mailbox} ${hold} ${discard}`)
   })
 
-  it('fail most where the program knows a machine that the service has left', () => {
+  it('fail most if the program knows a machine that the service has left', () => {
     const failed = (addressing: CallForm['addressing']): number =>
       sum((row) => row.failed, { addressing, reliability: 'request-reply-ack' })
     assert.ok(failed('machine-number') > 3 * failed('name-server'))
     assert.ok(failed('machine-number') > 3 * failed('sparse-address'))
   })
 
-  it('let the processor stand still longest where sending blocks, and cost most where it copies', () => {
+  it('let the processor stand still longest if sending blocks, and cost most if it copies', () => {
     const usual = { buffering: 'mailbox', reliability: 'request-reply-ack' } as const
     const [blocking = 0, interrupting = 0] = (['blocking', 'interrupting'] as const).map((each) =>
       sum((row) => row.idleMsPerCall, { ...usual, blocking: each }),
@@ -93,7 +93,7 @@ describe('the 81 forms of a call, over a network that loses one message in twent
 describe('docs/call-forms.md', () => {
   const page = readFileSync(new URL('../../../docs/call-forms.md', import.meta.url), 'utf8')
 
-  it('shows what is measured; where it does not any more, put in what `cardumen tables calls` prints', () => {
+  it('shows the measured figures; if not, paste the output of `cardumen tables calls`', () => {
     const lines = page.split('\n').map((line) => line.trim().split(/\s+/).join(' '))
     for (const row of figures) {
       const counts = [row.completed, row.lost, row.messagesPerCall.toFixed(2), row.latencyMeanMs.toFixed(1)]
@@ -105,8 +105,8 @@ describe('docs/call-forms.md', () => {
   })
 })
 
-describe('without loss, where the service does not hurry', () => {
-  it('every call completes but those that its move meets', () => {
+describe('without losses', () => {
+  it('every call completes, except those made while the service moves', () => {
     for (const form of callForms) {
       if (form.buffering !== 'mailbox' || form.reliability === 'none') continue
       const { failed, lost } = runForm(form, { seed: 3, lossRate: 0 })
@@ -117,7 +117,7 @@ describe('without loss, where the service does not hurry', () => {
 })
 
 describe('the scenario of the forms', () => {
-  it('goes the same way in two runs of one plan, traced or not, and another way from another seed', async () => {
+  it('runs the same way in two runs of one plan, traced or not, and another way from another seed', async () => {
     const { durationMs, faultKinds: kinds } = callFormsScenario
     const names = memberNames(5)
     const plan = { seed: 5, members: 5, durationMs, faults: swarmFaults({ seed: 5, names, durationMs, kinds }) }

@@ -1,4 +1,4 @@
-/** The built-in models: they hold, and they stop holding when what keeps them right is taken away. */
+/** The built-in models hold, and are violated when a safeguard is removed. */
 import assert from 'node:assert/strict'
 import process from 'node:process'
 import { test } from 'node:test'
@@ -78,7 +78,7 @@ test('a token ring that regenerates a token which was not lost is caught by its 
   assert.equal(explored(twice).verdict, 'violated')
 })
 
-/** The machine with something done to it before each step. */
+/** Changes the state or the input before each step. */
 function spoilt(model: AnyModel, spoil: (state: unknown, input: Input) => Input): AnyModel {
   const { machine } = model
   const step: AnyModel['machine']['step'] = (state, input, context, effects) =>
@@ -86,7 +86,7 @@ function spoilt(model: AnyModel, spoil: (state: unknown, input: Input) => Input)
   return { ...model, machine: { ...machine, step } }
 }
 
-test('a token ring that takes a copy of the token for the token makes two of it', () => {
+test('a token ring that accepts a duplicate of the token ends up with two tokens', () => {
   const model = builtInModel('token-ring').make(2, usualBounds('token-ring', {}))
   const forgetful = spoilt(model, (state, input) => {
     const member = state as RingState
@@ -112,7 +112,7 @@ test('a token ring that lets a second request in while the first is inside is ca
 
 type BullyInput = Input & { readonly message?: BullyMessage; readonly from: Address }
 
-/** The machine with COORDINATORs handed to it in a way of our own. */
+/** Changes how the machine receives COORDINATOR messages. */
 function misled(model: AnyModel, deliver: (state: BullyState, input: BullyInput, step: () => void) => void): AnyModel {
   const { machine } = model
   const step: AnyModel['machine']['step'] = (state, input, context, effects) => {
@@ -131,7 +131,7 @@ const bullyBugs: readonly (readonly [what: string, violation: RegExp, plant: (mo
     (model) => spoilt(model, (_state, input) => (input.kind === 'recovered' ? { ...input, records: [] } : input)),
   ],
   [
-    'follows whoever says that it leads, also from below',
+    'follows a lower member that claims to lead',
     /follows a member that ranks below it/,
     (model) =>
       misled(model, (state, _input, step) => {

@@ -62,7 +62,7 @@ test('the bakery without "choosing" lets two customers in, in twelve steps at le
   ])
 })
 
-test('a counterexample with draws can be gone through again', () => {
+test('a counterexample with draws can be replayed', () => {
   const { make, members, bounds } = builtInModel('peterson-overlapping')
   const model = make(members.usual, bounds)
   const { counterexample } = explore(model, { nowMs: () => 0 })
@@ -72,7 +72,7 @@ test('a counterexample with draws can be gone through again', () => {
   assert.equal(steps.at(-1)?.violation, counterexample.violation)
 })
 
-test('a path after which somebody waits for ever is told as that when it is gone through again', () => {
+test('the replay of a path into an endless wait reports it at the last step', () => {
   const { make, members, bounds } = builtInModel('dekker-overlapping')
   const model = make(members.usual, bounds)
   const { counterexample } = explore(model, { nowMs: () => 0 })
@@ -81,7 +81,7 @@ test('a path after which somebody waits for ever is told as that when it is gone
   assert.deepEqual(new Set(told.slice(0, -1)), new Set([undefined]))
 })
 
-test('a saved draw that cannot be is refused', () => {
+test('an impossible saved draw is refused', () => {
   const { make, members, bounds } = builtInModel('peterson-overlapping')
   const model = make(members.usual, bounds)
   const { counterexample } = explore(model, { nowMs: () => 0 })
@@ -91,7 +91,7 @@ test('a saved draw that cannot be is refused', () => {
   assert.throws(() => [...replay(model, edited ?? [])], { code: 'option-invalid' })
 })
 
-test('Peterson lets two in, and Dekker lets one wait for ever, where a read that overlaps a write gives anything', () => {
+test('Peterson lets two in, and Dekker lets one wait forever, where a read that overlaps a write gives anything', () => {
   const found = ['peterson-overlapping', 'dekker-overlapping'].map(
     (name) => explored(name, 2).counterexample?.violation,
   )
@@ -101,7 +101,7 @@ test('Peterson lets two in, and Dekker lets one wait for ever, where a read that
   ])
 })
 
-test('a bakery that compares numbers only, and no identifiers, lets two wait for each other for ever', () => {
+test('a bakery that compares numbers only, and no identifiers, lets two wait for each other forever', () => {
   const { verdict, counterexample } = variantOf(bakery, {
     resume: (state, value) =>
       state.at === 'L3' && value !== 0 && value === state.number && state.other !== state.self
@@ -119,7 +119,7 @@ test('a bakery whose customers all draw the number 1 does not serve them as they
   assert.equal(counterexample?.violation, 'm1 is served before m2, which was waiting when it came')
 })
 
-test('a turn of Dekker that does not pass on with a death leaves the other one standing by for ever', () => {
+test('in Dekker, a turn that is not passed on after a death makes the other customer wait forever', () => {
   const registers = dekker.registersOf(2).map(({ name, owner, valueMax }) => ({ name, owner, valueMax }))
   assert.equal(variantOf(dekker, {}, 1).verdict, 'holds')
   const { counterexample } = variantOf(dekker, { registersOf: () => registers }, 1)
@@ -127,14 +127,14 @@ test('a turn of Dekker that does not pass on with a death leaves the other one s
 })
 
 for (const program of [bakery, peterson, dekker, testAndSet] as readonly RegisterProgram[])
-  test(`a customer of ${program.name} that gives up wherever it is to look again keeps nobody waiting for ever`, () => {
+  test(`a customer of ${program.name} that gives up instead of polling blocks no other`, () => {
     const { verdict } = variantOf(program, {
       resume: (state, value) => program.resume(state, value) || (state.self === 1 && program.withdraw(state)),
     })
     assert.equal(verdict, 'holds')
   })
 
-test('a customer of Dekker that gives up without passing its turn on leaves the other one standing by for ever', () => {
+test('a customer of Dekker that gives up without passing its turn on leaves the other one standing by forever', () => {
   const withdraw = (state: { at: string }): boolean => {
     state.at = 'leaving'
     return true

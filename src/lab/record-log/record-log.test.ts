@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
-import type { Disk, DiskFile } from '../../platform/disk.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { seededRandom } from '../../base/random.ts'
+import type { Disk, DiskFile } from '../../platform/disk.ts'
 import { VirtualDisk } from '../../simulator/disk/virtual-disk.ts'
 import { RecordLog } from './record-log.ts'
 
@@ -40,7 +40,7 @@ class HandDisk {
     for (const run of this.#waiting.splice(0)) run()
   }
 
-  /** Carries out the operations that wait now, so many of them. */
+  /** Carries out this many of the pending operations. */
   step(count: number): void {
     for (const run of this.#waiting.splice(0, count)) run()
   }
@@ -53,7 +53,7 @@ class HandDisk {
   }
 }
 
-/** One file, on a system that after a failed sync takes for written what is not. */
+/** One file, on a system that wrongly treats data as written after a failed sync. */
 class ForgetfulDisk {
   isFailing = false
   #seen = new Uint8Array(0)
@@ -109,7 +109,7 @@ async function contents(disk: Disk): Promise<readonly string[]> {
 }
 
 describe('a record log', () => {
-  it('gives back what was appended, in its order, to whoever opens it next', async () => {
+  it('returns the appended records in order when it is opened again', async () => {
     const disk = new HandDisk()
     const log = await RecordLog.open(disk.edge(), 'log')
     await Promise.all(['a', '', 'c'.repeat(5_000)].map((each) => log.append(record(each))))
@@ -136,7 +136,7 @@ describe('a record log', () => {
     assert.equal(isAcknowledged, true)
   })
 
-  it('keeps what was acknowledged and nothing half, wherever a crash of the machine falls, torn or not', async () => {
+  it('keeps acknowledged records and no partial ones, whenever the machine crashes', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(), fc.array(fc.nat(12), { maxLength: 6 }), fc.boolean(), async (seed, steps, tears) => {
         const disk = new HandDisk(seed)
@@ -176,7 +176,7 @@ describe('a record log', () => {
     [0, 'length'],
     [17, 'checksum'],
   ] as const)
-    it(`refuses to open where the ${what} of a record was changed that later ones stand behind`, async () => {
+    it(`refuses to open if the ${what} of a record before later ones was changed`, async () => {
       const disk = new HandDisk()
       const log = await RecordLog.open(disk.edge(), 'log')
       for (const each of ['first', 'second', 'third']) await log.append(record(each))
@@ -206,7 +206,7 @@ describe('a record log', () => {
     )
   })
 
-  it('goes on after the disk was full, with nothing of what did not fit', async () => {
+  it('continues after the disk was full, without the records that did not fit', async () => {
     const disk = new HandDisk()
     const log = await RecordLog.open(disk.edge(), 'log')
     await log.append(record('a'))
@@ -220,7 +220,7 @@ describe('a record log', () => {
     assert.deepEqual(await contents(disk.edge()), ['a', 'b'])
   })
 
-  it('has nothing, after any crash, of what a full disk refused', async () => {
+  it('never recovers a record that a full disk refused', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const disk = new HandDisk(seed)
       const log = await RecordLog.open(disk.edge(), 'log')
@@ -234,7 +234,7 @@ describe('a record log', () => {
     }
   })
 
-  it('gives nobody a record that a later crash could still take', async () => {
+  it('returns no record that a later crash could still lose', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const disk = new HandDisk(seed)
       const log = await RecordLog.open(disk.edge(), 'log')
@@ -249,7 +249,7 @@ describe('a record log', () => {
     }
   })
 
-  it('gives nobody a record of a failed sync that only the system believes to be written', async () => {
+  it('returns no record of a failed sync that only the system believes to be written', async () => {
     const disk = new ForgetfulDisk()
     const log = await RecordLog.open(disk.edge(), 'log')
     await log.append(record('a'))
@@ -262,7 +262,7 @@ describe('a record log', () => {
     assert.deepEqual(await contents(disk.edge()), ['a', 'b'])
   })
 
-  it('takes no record for damaged because it holds bytes of another log', async () => {
+  it('does not report damage because a record contains the bytes of another log', async () => {
     const other = new HandDisk()
     const otherLog = await RecordLog.open(other.edge(), 'log')
     for (let index = 0; index < 5; index++) await otherLog.append(record(`${index}`))
@@ -283,7 +283,7 @@ describe('a record log', () => {
     }
   })
 
-  it('refuses what it has no room for, and nothing else that comes with it', async () => {
+  it('refuses only the records that do not fit', async () => {
     const disk = new HandDisk()
     const log = await RecordLog.open(disk.edge(), 'log')
     const appends = Array.from({ length: 63 }, () => log.append(new Uint8Array(1_048_576)))
@@ -294,7 +294,7 @@ describe('a record log', () => {
     assert.equal((await contents(disk.edge())).length, 64)
   })
 
-  it('is closed for everybody who closes it only once its file is', async () => {
+  it('resolves every close only after its file is closed', async () => {
     const disk = new HandDisk()
     const log = await RecordLog.open(disk.edge(), 'log')
     disk.hold()
@@ -309,7 +309,7 @@ describe('a record log', () => {
     await Promise.all(closes)
   })
 
-  it('takes nothing more after a sync that failed, until it is opened anew', async () => {
+  it('takes nothing more after a sync that failed, until it is opened again', async () => {
     const disk = new HandDisk()
     const log = await RecordLog.open(disk.edge(), 'log')
     await log.append(record('a'))

@@ -1,11 +1,11 @@
-/** A log of records on failing disks, under faults. SEEDS=5000 runs so many seeds. */
+/** A log of records on failing disks, under faults. SEEDS=5000 runs that many seeds. */
 import { describe, it } from 'node:test'
 import type { Disk } from '../../platform/disk.ts'
 import { assertFound, assertHolds } from '../../simulator/scenarios/fixtures/swarm.ts'
 import { recordLog, recordLogOn } from './scenario.ts'
 
 describe('a log of records', () => {
-  it('loses nothing that it acknowledged and makes nothing up, whatever becomes of disks and machines', () =>
+  it('loses no acknowledged record and invents none, under faults of disks and machines', () =>
     assertHolds(recordLog, 3))
 
   it('is found broken on a disk that only says that it has synced', () =>

@@ -1,4 +1,4 @@
-/** Whatever is lost, repeated, late or dies: what the token ring claims holds in every order that fast-check finds. */
+/** The claims of the token ring hold in every order of losses, duplicates, delays and crashes. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -21,7 +21,7 @@ function begin(): Run {
   return { ring, generation: 1, request: 0 }
 }
 
-/** Mostly something that is under way goes on; now and then a program acts, or a member crashes or starts again. */
+/** Most events continue pending work; sometimes a program acts, or a member crashes or restarts. */
 function act(run: Run, kind: number, choice: number, withCrashes: boolean): void {
   const { ring } = run
   const name = ring.alive[choice % ring.alive.length] ?? 'a'
@@ -63,7 +63,7 @@ describe('in every order of events', () => {
     )
   })
 
-  it('lost and repeated messages never lose the token: everybody who wants to enters', () => {
+  it('lost and duplicate messages never lose the token: every request enters', () => {
     fc.assert(
       fc.property(choices, (list) => {
         const run = begin()
@@ -84,7 +84,7 @@ describe('in every order of events', () => {
   })
 })
 
-/** From now on nothing is lost, and whoever is inside leaves. */
+/** From now on nothing is lost, and every entry leaves. */
 function serveEverybody(ring: Ring): void {
   const isServed = (): boolean =>
     ring.states.every(({ waiting, inside }) => waiting.length === 0 && inside === undefined)

@@ -1,4 +1,4 @@
-/** What the token ring does, one fact a test: plain state in, effects out. */
+/** What the token ring does, one fact per test: plain state in, effects out. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { life, type Ring, ringOf } from './fixtures/ring.ts'
@@ -31,7 +31,7 @@ describe('the token', () => {
     assert.equal(ring.sent.length, 0)
   })
 
-  it('walks on after an entry, and its entry number grows', () => {
+  it('moves on after an entry, and its entry number grows', () => {
     const ring = started()
     for (const name of names) ring.submit(name, { kind: 'enter', request: 1 })
     for (const name of names) {
@@ -41,7 +41,7 @@ describe('the token', () => {
     assert.deepEqual(entries(ring), ['a#1 1/1', 'b#1 1/2', 'c#1 1/3'])
   })
 
-  it('comes to everybody else before the same member enters again', () => {
+  it('reaches all other members before the same member enters again', () => {
     const ring = started()
     for (const request of [1, 2]) ring.submit('a', { kind: 'enter', request })
     ring.submit('b', { kind: 'enter', request: 1 })
@@ -74,7 +74,7 @@ describe('the token', () => {
     assert.equal(ring.state('a').passing, undefined)
   })
 
-  it('of which a copy comes after it was passed on is not taken again', () => {
+  it('is not taken again from a duplicate that arrives after it was passed on', () => {
     const ring = started()
     ring.fire('a', { kind: 'rest' })
     ring.deliver()
@@ -96,7 +96,7 @@ describe('the token', () => {
     assert.equal(ring.sent.at(-1)?.to, life('b', 2))
   })
 
-  it('stays where it is while its holder is alone, and goes on when somebody joins', () => {
+  it('stays where it is while its holder is alone, and continues when a member joins', () => {
     const ring = started()
     ring.crash('b')
     ring.crash('c')
@@ -129,7 +129,7 @@ describe('the token', () => {
     assert.deepEqual(kinds(ring), ['a#1 lost'])
   })
 
-  it('whose taker dies with it is not reported lost where the acknowledgement comes before the news', () => {
+  it('is not reported lost if its receiver dies, but the acknowledgement arrives before that is known', () => {
     const ring = started()
     ring.fire('a', { kind: 'rest' })
     ring.inject(life('a'), 'b', { kind: 'TOKEN', generation: 1, hop: 1, entry: 0 })
@@ -151,7 +151,7 @@ describe('the token', () => {
     assert.equal(ring.state('a').passing, undefined)
   })
 
-  it('of an older generation goes on where the newer one died with its holder, until a later one still is made', () => {
+  it('of an older generation continues if the newer one died with its holder, until a later one still is made', () => {
     const ring = started()
     ring.submit('a', { kind: 'enter', request: 1 })
     ring.submit('c', { kind: 'regenerate', generation: 2 })
@@ -160,7 +160,7 @@ describe('the token', () => {
     ring.submit('b', { kind: 'enter', request: 1 })
     ring.submit('a', { kind: 'leave', request: 1 })
     ring.deliver()
-    // Nobody was told of generation 2, and a store that has met it refuses b.
+    // No member was told of generation 2, and a store that has seen it refuses b.
     assert.deepEqual(kinds(ring), ['a#1 entered', 'c#1 entered', 'a#1 left', 'b#1 entered'])
     ring.submit('a', { kind: 'regenerate', generation: 3 })
     ring.submit('a', { kind: 'enter', request: 2 })

@@ -1,4 +1,4 @@
-/** Where the token counts as there, one case a test: rings of members in an order that the test chooses. */
+/** Where the token counts as there, one case per test: rings of members in an order that the test chooses. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { life, type Ring, ringOf } from './fixtures/ring.ts'
@@ -39,7 +39,7 @@ describe('the token', () => {
     assert.equal(isTokenThere(ring.states, 1), false)
   })
 
-  it('is there with whoever had it from the dead one', () => {
+  it('exists at the member that received it from the dead one', () => {
     const ring = ringWithTokenAt('its way')
     const { message } = ring.sent[0] ?? assert.fail('nothing was sent')
     ring.inject(life('a'), 'b', message)
@@ -51,7 +51,7 @@ describe('the token', () => {
     assert.equal(isTokenThere(ring.states, 1), true)
   })
 
-  it('that its receiver took and lost with its own death further on is gone, though the sender waits for its ACK', () => {
+  it('is gone if it was lost further along the ring, although the sender still waits for its ACK', () => {
     const ring = ringWithTokenAt('its way')
     const { message } = ring.sent[0] ?? assert.fail('nothing was sent')
     ring.inject(life('a'), 'b', message)

@@ -1,4 +1,4 @@
-/** The token ring under faults, and that each of its claims can fail. SEEDS=5000 runs so many seeds. */
+/** The token ring under faults; each claim can fail. SEEDS=5000 runs that many seeds. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { only } from '../../simulator/scenarios/fixtures/only.ts'
@@ -8,8 +8,8 @@ import { type TokenRingOptions, TokenRingRun, tokenRingScenario } from './scenar
 
 const cases: readonly (readonly [what: string, claim: string, options: TokenRingOptions, seedsMax: number])[] = [
   ['takes a copy of the token for the token', 'one-holder', { machine: broken.takesCopies }, 50],
-  ['lets somebody in without the token', 'exclusion', { machine: broken.entersWithoutToken }, 20],
-  ['lets the same wish in twice', 'entered-once', { machine: broken.entersWithoutToken }, 20],
+  ['lets a request in without the token', 'exclusion', { machine: broken.entersWithoutToken }, 20],
+  ['lets the same request in twice', 'entered-once', { machine: broken.entersWithoutToken }, 20],
   ['gives the same fencing token twice', 'fencing-grows', { machine: broken.repeatsFencingTokens }, 20],
   ['has a store that compares no fencing tokens', 'no-lost-update', { isFenced: false }, 200],
   ['does not send the token again', 'progress', { machine: broken.neverSendsAgain }, 50],
@@ -17,7 +17,7 @@ const cases: readonly (readonly [what: string, claim: string, options: TokenRing
   ['takes silence for the loss of the token', 'token-kept', { machine: broken.givesUpSoon }, 50],
   ['makes tokens by itself', 'generation-given', { machine: broken.makesTokensByItself }, 5],
   ['makes no third token after the second has died', 'token-current', { machine: broken.makesNoThirdToken }, 200],
-  ['lets wishes wait without bound', 'invariant', { machine: broken.waitsWithoutBound }, 50],
+  ['lets requests wait without bound', 'invariant', { machine: broken.waitsWithoutBound }, 50],
 ]
 
 describe('the token ring', () => {

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
+import { checkCausal } from './causal.ts'
+import { checkConsistency, type ConsistencyName } from './check-consistency.ts'
+import { checkEventual } from './eventual.ts'
 import { isPram, isSequential } from './fixtures/brute-force.ts'
 import { historyOf, modelOf } from './fixtures/histories.ts'
 import { randomHistory } from './fixtures/random-history.ts'
-import { checkCausal } from './causal.ts'
-import { type ConsistencyName, checkConsistency } from './check-consistency.ts'
-import { checkEventual } from './eventual.ts'
 import { type HistoryEvent, pairEvents } from './history.ts'
 import { modelNames } from './models/model-named.ts'
 import { checkPram } from './pram.ts'
@@ -170,7 +170,7 @@ describe('causal consistency', () => {
     assert.ok(broken > 20, String(broken))
   })
 
-  it('cannot be judged where a value is written twice, or appended', () => {
+  it('cannot be judged if a value is written twice, or appended', () => {
     assert.throws(
       () => checkCausal(historyOf('register', [...write(0, 'x', 1), ...write(1, 'x', 1)]), modelOf('register')),
       /written twice/,
@@ -191,7 +191,7 @@ describe('causal consistency', () => {
 })
 
 describe('convergence', () => {
-  it('cannot be judged where nobody read after the last change', () => {
+  it('cannot be judged without a read after the last change', () => {
     assert.equal(
       checkEventual(historyOf('register', [...read(0, 'x', null), ...write(0, 'x', 1)]), modelOf('register')).holds,
       undefined,

@@ -1,4 +1,4 @@
-/** What a recorder makes of calls that end well, that surely did not run, and of which nobody knows. */
+/** How a recorder treats calls that succeed, that certainly did not run, and whose outcome is unknown. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -25,7 +25,7 @@ const cases: readonly (readonly [error: unknown, type: string, sameProcess: bool
 for (const [error, type, isSame] of cases) {
   const what =
     error instanceof CardumenError ? `an error that says executed ${error.executed}` : 'an error of any other kind'
-  test(`${what} is recorded as ${type}, and its client goes on under ${isSame ? 'its' : 'a fresh'} number`, async () => {
+  test(`${what} is recorded as ${type}, and its client continues under ${isSame ? 'its' : 'a fresh'} number`, async () => {
     const { events } = await recorded(error)
     assert.deepEqual(
       events.map((each) => each.type),
@@ -60,7 +60,7 @@ test('a history keeps its order of time though the clock runs back', async () =>
   )
 })
 
-test('a broken history names its clients, also those that go on under a fresh number', async () => {
+test('a broken history names its clients, also those that continue under a fresh number', async () => {
   const recorder = new HistoryRecorder(() => 0)
   await assert.rejects(recorder.record('ann', { f: 'write', value: 1 }, () => Promise.reject(new Error('lost'))))
   await recorder.record('ann', { f: 'write', value: 2 }, () => Promise.resolve())

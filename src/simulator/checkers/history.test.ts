@@ -1,4 +1,4 @@
-/** Histories are read strictly: what is wrong is refused by its line. */
+/** Histories are read strictly: errors name their line. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -79,7 +79,7 @@ describe('a history is refused for', () => {
 })
 
 describe('a history is read', () => {
-  it('with what it does not know passed over, and what never completed as unknown', () => {
+  it('ignoring unknown fields, and treating incomplete operations as unknown', () => {
     const lines = [
       invoke.replace('"f"', '"node":"n1","f"'),
       '{"process":"nemesis","type":"info","f":"partition"}',
@@ -156,7 +156,7 @@ describe('whole numbers beyond 2^53', () => {
     ['kv', 'put', 'get'],
     ['queue', 'enqueue', 'dequeue'],
   ] as const) {
-    it(`are told apart in a ${model}, and are equal where they are`, () => {
+    it(`are compared exactly in a ${model}`, () => {
       for (const given of near)
         for (const result of near) {
           const history = readHistory(lines(f, given, other, result), modelOf(model))
@@ -182,7 +182,7 @@ describe('whole numbers beyond 2^53', () => {
     assert.equal(tokens(near[0] ?? '', near[0] ?? ''), false)
   })
 
-  it('may be sums on the way of a counter', () => {
+  it('may be intermediate sums of a counter', () => {
     const max = Number.MAX_SAFE_INTEGER
     const events = [max, 2, -max].flatMap((value) =>
       ['invoke', 'ok'].map((type) => `{"process":1,"type":"${type}","f":"add","value":${value}}`),

@@ -246,7 +246,7 @@ describe('the search', () => {
     assert.ok(seen.held > 80 && seen.broken > 80, JSON.stringify(seen))
   })
 
-  it('shows a part that is broken by itself, with no operation of which it could be rid', () => {
+  it('shows a minimal part that is a violation by itself', () => {
     fc.assert(
       fc.property(small, ({ model, seed, mutations }) => {
         const right = randomHistory(model, { seed, operations: 12, processes: 3, keys: 2, unknown: 0.1, values: 4 })
@@ -277,7 +277,7 @@ describe('the search', () => {
     }
   })
 
-  it('agrees with trying every order where most outcomes are unknown', () => {
+  it('agrees with trying every order if most outcomes are unknown', () => {
     const seen = { held: 0, broken: 0 }
     const drawn = fc.record({ ...draw, model: fc.constantFrom<ModelName>('register', 'kv', 'counter') })
     fc.assert(
@@ -344,7 +344,7 @@ describe('the search', () => {
     })
   }
 
-  it('finds one stale read among 10,000 operations, and shows it with little beside', () => {
+  it('finds one stale read among 10,000 operations, and shows few others with it', () => {
     const events = randomHistory('register', { seed: 9, operations: 10_000, processes: 10, keys: 50, unknown: 0.05 })
     const stale = events.findLastIndex((each) => each.type === 'ok' && each.f === 'read')
     const planted = events.with(stale, { ...(events[stale] as HistoryEvent), value: null })
@@ -369,7 +369,7 @@ describe('the search', () => {
     }
   })
 
-  it('says that it has not decided where its bound is too small, and never that it holds', () => {
+  it('says that it has not decided if its bound is too small, and never that it holds', () => {
     const events = randomHistory('register', { seed: 1, operations: 200, processes: 5, keys: 1, unknown: 0 })
     const verdict = checkLinearizable(pairEvents(events, modelOf('register')), modelOf('register'), {
       configurationsMax: 50,

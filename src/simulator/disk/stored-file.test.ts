@@ -10,7 +10,7 @@ const change = fc.oneof(
   fc.nat(25),
 )
 
-/** The slow definition: a file is what all its changes make of nothing. */
+/** The reference: applies all changes to an empty file. */
 function after(changes: readonly (number | { offset: number; bytes: Uint8Array })[]): number[] {
   let bytes: number[] = []
   for (const each of changes) {
@@ -24,7 +24,7 @@ function after(changes: readonly (number | { offset: number; bytes: Uint8Array }
 const contents = (file: StoredFile): number[] => [...file.read(0, 1_000)]
 
 describe('a stored file', () => {
-  it('keeps what was synced over a crash, and of the rest a beginning and at most a part of the next write', () => {
+  it('keeps synced changes over a crash, a prefix of the others, and at most a part of the next write', () => {
     fc.assert(
       fc.property(
         fc.array(change, { size: 'max', maxLength: 12 }),
@@ -73,7 +73,7 @@ describe('a stored file', () => {
     )
   })
 
-  it('turns one bit round within the range, for good', () => {
+  it('flips one bit within the range permanently', () => {
     const file = new StoredFile()
     file.change({ offset: 0, bytes: new Uint8Array(10) })
     file.flipBit(2, 3, seededRandom(1))
@@ -96,7 +96,7 @@ describe('a stored file', () => {
     assert.deepEqual(contents(file), [1])
   })
 
-  it('remembers only so much that nobody syncs: the oldest of it is written back', () => {
+  it('writes back the oldest changes if too many are unsynced', () => {
     const file = new StoredFile()
     const bytes = new Uint8Array(1_048_576)
     // The first write replaces nothing, each later one as much as it brings.

@@ -1,11 +1,11 @@
-/** When a holder that has doubted its lease may believe in it again: where it has stood all the while, and only there. */
+/** A holder may trust a doubted lease again only if it never ended. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Lease } from '../../platform/engine.ts'
 import { toUtf8 } from '../../base/text.ts'
+import type { Lease } from '../../platform/engine.ts'
 import { TestClient, TestTime } from './fixtures/test-time.ts'
-import type { VirtualEngine } from './virtual-engine.ts'
 import { VirtualEngineStore } from './virtual-engine-store.ts'
+import type { VirtualEngine } from './virtual-engine.ts'
 
 const ttlMs = 3_000
 
@@ -26,7 +26,7 @@ async function holderOfKey(seed: number): Promise<World> {
 }
 
 describe('a lease that its holder has doubted', () => {
-  it('is not believed in again once its end is decided, though the holder is back before that is on disk', async () => {
+  it('is not trusted again once its end is decided, even if the holder returns before that is on disk', async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const { time, store, lease } = await holderOfKey(seed)
       store.setUnreachable('m1', true)
@@ -41,7 +41,7 @@ describe('a lease that its holder has doubted', () => {
     }
   })
 
-  it('is believed in again after the engine was down, since nobody could end it meanwhile', async () => {
+  it('is trusted again after the engine was down, since it could not end meanwhile', async () => {
     const { time, store, engine, lease } = await holderOfKey(1)
     store.crash()
     await time.runUntil(2 * ttlMs)

@@ -57,7 +57,7 @@ async function has(time: TestTime, { engine }: Member, key: string): Promise<boo
 }
 
 describe('leases and death', () => {
-  it('a lease with nobody in its way costs no events and stays', async () => {
+  it('an undisturbed lease lasts and costs no events', async () => {
     const { time, join } = world()
     const [holder, other] = [join('m1'), join('m2')]
     const lease = await leased(holder, time, 'key')
@@ -67,7 +67,7 @@ describe('leases and death', () => {
     assert.equal(await has(time, other, 'key'), true)
   })
 
-  it('the lease of a dead process ends after the notice, or at once when somebody suspects', async () => {
+  it('the lease of a dead process ends when the death is noticed, or at once on a suspicion', async () => {
     for (const isSuspected of [false, true]) {
       const { time, store, join } = world()
       const [holder, other] = [join('m1'), join('m2')]
@@ -84,7 +84,7 @@ describe('leases and death', () => {
     }
   })
 
-  it('the lease of a dead machine ends by time only, whoever suspects', async () => {
+  it('the lease of a dead machine ends only by expiry, even on a suspicion', async () => {
     const { time, store, join } = world()
     const [holder, other] = [join('m1'), join('m2')]
     const lease = await leased(holder, time, 'key')
@@ -98,7 +98,7 @@ describe('leases and death', () => {
     assert.equal(await has(time, other, 'key'), false)
   })
 
-  it('a suspicion of the living does no harm', async () => {
+  it('suspecting a live holder does no harm', async () => {
     const { time, join } = world()
     const [holder, other] = [join('m1'), join('m2')]
     const lease = await leased(holder, time, 'key')
@@ -137,7 +137,7 @@ describe('leases and death', () => {
     })
   })
 
-  it('a leap of the monotonic clock makes the holder doubt its lease until the next renewal', async () => {
+  it('a jump of the monotonic clock makes the holder doubt its lease until the next renewal', async () => {
     const { time, store, join } = world()
     const holder = join('m1')
     const lease = await leased(holder, time, 'key')
@@ -151,7 +151,7 @@ describe('leases and death', () => {
     assert.equal(lease.isLive(), true)
   })
 
-  it('a lease that ends under a live holder is believed in until the holder is told', async () => {
+  it('a lease that ends under a live holder is trusted until the holder is told', async () => {
     const { time, store, join } = world()
     const [holder, other] = [join('m1'), join('m2')]
     const lease = await leased(holder, time, 'key')
@@ -233,7 +233,7 @@ describe('an unreachable engine', () => {
     await time.settled(lease.ended)
   })
 
-  it('keeps watches silent; they go on after a short cut and fail in a long one', async () => {
+  it('keeps watches silent; they continue after a short cut and fail in a long one', async () => {
     const { time, store, join } = world()
     const [cut, other] = [join('m1'), join('m2')]
     const watch = cut.engine.watch('')[Symbol.asyncIterator]()
@@ -275,7 +275,7 @@ describe('a crash of the engine', () => {
     assert.equal(await has(time, { engine } as Member, 'refused'), false)
   })
 
-  it('gives every lease its time to live again, and those of the dead their end', async () => {
+  it('gives every lease its full time to live again, and ends those of dead holders', async () => {
     const { time, store, join } = world()
     const [holder, dead, other] = [join('m1'), join('m2'), join('m3')]
     const lease = await leased(holder, time, 'alive')
@@ -292,8 +292,8 @@ describe('a crash of the engine', () => {
   })
 })
 
-describe('a crash of the engine, of leases', () => {
-  it('an end that was not synced is forgotten, and comes again by time', async () => {
+describe('leases after a crash of the engine', () => {
+  it('an unsynced end is forgotten, and the lease expires later', async () => {
     const { time, store, join } = world()
     const [holder, other] = [join('m1'), join('m2')]
     await leased(holder, time, 'key')
@@ -310,7 +310,7 @@ describe('a crash of the engine, of leases', () => {
 })
 
 describe('a grant whose answer finds its member paused', () => {
-  it('is held on to where the pause was short, and ends where it was long', async () => {
+  it('is kept after a short pause, and ends after a long one', async () => {
     for (const pauseMs of [ttlMs / 2, ttlMs * 2]) {
       const { time, store, join } = world()
       const holder = join('m1')

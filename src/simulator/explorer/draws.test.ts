@@ -13,7 +13,7 @@ function allPaths(draws: Draws, step: () => void): (readonly number[])[] {
   return paths
 }
 
-test('each number is drawn once, also where what is drawn next depends on it', () => {
+test('each number is drawn once, even if what is drawn next depends on it', () => {
   const draws = new Draws(true)
   const paths = allPaths(draws, () => {
     if (draws.below(3) === 1) draws.below(2)
@@ -21,7 +21,7 @@ test('each number is drawn once, also where what is drawn next depends on it', (
   assert.deepEqual(paths, [[0], [1, 0], [1, 1], [2]])
 })
 
-test('a step that draws nothing goes one way', () => {
+test('a step that draws nothing has one path', () => {
   assert.deepEqual(
     allPaths(new Draws(true), () => undefined),
     [[]],

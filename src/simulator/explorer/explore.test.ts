@@ -1,12 +1,12 @@
-/** The search on toys whose states can be counted by hand: what is reached, what is found, what is cut off. */
+/** The search on models small enough to count by hand: what it reaches, finds and cuts off. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { memberId } from '../../base/identifiers.ts'
+import { lockModel } from '../../lab/models/lock.ts'
 import type { AnyModel, ExplorationResult } from './exploration.ts'
 import { explore } from './explore.ts'
-import { memberId } from '../../base/identifiers.ts'
 import { counters, greetings, smallBounds } from './fixtures/counters.ts'
 import { storeModel } from './fixtures/store.ts'
-import { lockModel } from '../../lab/models/lock.ts'
 
 function explored(model: AnyModel, isExact = false): ExplorationResult {
   return explore(model, { nowMs: () => 0, isExact })
@@ -18,10 +18,10 @@ test('every combination of three counters that each count to four is seen once',
   assert.deepEqual({ verdict, states, edges, depth }, { verdict: 'holds', states: 125, edges: 300, depth: 12 })
 })
 
-test('interchangeable members make of n! states one', () => {
+test('interchangeable members reduce n! states to one', () => {
   const model = counters(3, 4)
   const { verdict, states } = explored({ ...model, symmetric: model.members } as AnyModel)
-  // Multisets of three numbers out of five: 7 over 3.
+  // Multisets of three numbers out of five: 7 choose 3.
   assert.deepEqual({ verdict, states }, { verdict: 'holds', states: 35 })
 })
 
@@ -59,7 +59,7 @@ test('a bug that needs seven steps is found by a run of seven steps, whatever el
   )
 })
 
-test('two messages arrive in both orders on a link without order, and in one where it keeps order', () => {
+test('two messages arrive in both orders on a link without order, and in one if it keeps order', () => {
   // Before the call; both under way; a or b has come; both have come, in two orders.
   assert.equal(explored(greetings(['a', 'b'])).states, 6)
   assert.equal(explored(greetings(['a', 'b'], { links: 'ordered' })).states, 4)
@@ -129,7 +129,7 @@ test('a store that answers before it writes is caught in three steps', () => {
   )
 })
 
-test('a search that is cut off says by what, and never that everything holds', () => {
+test('a search that is cut off names the limit, and never says that everything holds', () => {
   const bounded = (more: object): AnyModel => ({
     ...(greetings(['a', 'b']) as AnyModel),
     bounds: { ...smallBounds, ...more },
@@ -144,7 +144,7 @@ test('a search that is cut off says by what, and never that everything holds', (
   }
 })
 
-test('a state that holds what is no plain data is refused with a code', () => {
+test('a state that is not plain data is refused with a code', () => {
   const model = { ...counters(1, 1), initialState: () => ({ ticks: 0, when: new Date(0) }) } as AnyModel
   assert.throws(() => explored(model), { code: 'cannot-travel' })
 })
@@ -163,7 +163,7 @@ function ringing(more: Partial<ReturnType<typeof greetings>>): AnyModel {
   return { ...model, machine }
 }
 
-test('a timer that nobody lets fire is never fired, and time moves only where one fires', () => {
+test('no timer fires beyond the bound, and time moves only when one fires', () => {
   const heardAfter = (timerFiringsMax: number, time: 'still' | 'by-timers'): unknown[] => {
     const seen = new Set<string>()
     explored(

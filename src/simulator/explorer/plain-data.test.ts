@@ -20,7 +20,7 @@ const plain = fc.letrec((tie) => ({
 })).value
 const sorted = { renamed: undefined, isSorted: true }
 
-test('a copy equals what it was made of, and has the same canonical text', () => {
+test('a copy equals its original, and has the same canonical text', () => {
   fc.assert(
     fc.property(plain, (value) => {
       const copy = clonePlain(value)
@@ -40,7 +40,7 @@ test('different data have different canonical texts', () => {
   )
 })
 
-test('a change of the copy leaves what it was made of alone', () => {
+test('changing the copy does not change the original', () => {
   const source = { list: [{ count: 1 }], byName: new Map([['a', new Set([1])]]) }
   const copy = clonePlain(source)
   copy.list[0] = { count: 2 }

@@ -13,7 +13,7 @@ function firstWithout(states: number, edges: readonly Edge[], rest: readonly num
   return reachable.firstWithout(states)
 }
 
-test('where every state has a way to rest, none is told', () => {
+test('no state is reported if all can reach rest', () => {
   const edges: Edge[] = [
     [0, 1],
     [1, 0],
@@ -22,7 +22,7 @@ test('where every state has a way to rest, none is told', () => {
   assert.equal(firstWithout(3, edges, [2]), undefined)
 })
 
-test('of states that go round in circles the first is told', () => {
+test('the first state of an endless cycle is reported', () => {
   const edges: Edge[] = [
     [0, 1],
     [0, 2],

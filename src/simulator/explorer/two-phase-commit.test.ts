@@ -1,5 +1,5 @@
 /**
- * Two-phase commit as a textbook has it: right where it writes before it speaks, and caught where it leaves that out.
+ * Textbook two-phase commit is correct if it persists before it sends, and is caught if it does not.
  * The same machine runs in a world of machines, where a seed draws the faults.
  */
 import assert from 'node:assert/strict'
@@ -27,7 +27,7 @@ type Sink = Effects<Message, 'give-up', Decision, Kept>
 const names = ['coordinator', 'a', 'b']
 const isCoordinator = ({ self }: Party): boolean => memberOf(self) === 'coordinator'
 
-/** `forgets`: what it says without having written it down. */
+/** `forgets`: what it sends without persisting it. */
 function twoPhaseCommit(forgets?: 'vote' | 'decision'): Machine<Party, Message, 'give-up', 'begin', Decision, Kept> {
   const decide = (party: Party, decision: Decision, effects: Sink): void => {
     if (party.decision !== undefined) return
@@ -63,7 +63,7 @@ function twoPhaseCommit(forgets?: 'vote' | 'decision'): Machine<Party, Message, 
       party.decision = input.records.find((record) => record !== 'voted')
       if (party.decision !== undefined && isCoordinator(party))
         for (const other of party.others) effects.send(other, party.decision)
-      // Who did not vote, and a coordinator that did not decide, may abort; who voted has to ask.
+      // A participant that has not voted and an undecided coordinator may abort; after voting, it must ask.
       else if (party.decision === undefined && (isCoordinator(party) || !party.hasVoted))
         decide(party, 'abort', effects)
       else for (const other of party.others) effects.send(other, 'ASK')
@@ -98,12 +98,12 @@ function modelOf(forgets?: 'vote' | 'decision'): AnyModel {
 }
 
 describe('two-phase commit', () => {
-  it('is not blamed where each party writes before it speaks', () => {
+  it('holds if each participant persists before it sends', () => {
     assert.equal(explore(modelOf(), { nowMs: () => 0 }).verdict, 'holds')
   })
 
   for (const forgets of ['vote', 'decision'] as const)
-    it(`is caught where a ${forgets} is not written down`, () => {
+    it(`is caught if a ${forgets} is not written down`, () => {
       assert.equal(explore(modelOf(forgets), { nowMs: () => 0 }).verdict, 'violated')
     })
 

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { hash64 } from './canonical-form.ts'
 import { VisitedStates } from './visited-states.ts'
 
-test('a hundred thousand states are known again after the table has grown, each with its origin', () => {
+test('100,000 states are found again after the table has grown, each with its origin', () => {
   for (const isExact of [false, true]) {
     const visited = new VisitedStates(isExact)
     const formOf = (number: number) => ({ ...hash64(`state ${number}`), text: isExact ? `state ${number}` : '' })

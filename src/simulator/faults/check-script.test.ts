@@ -64,7 +64,7 @@ describe('a fault script', () => {
     )
   })
 
-  it('of any shape is either right or refused, and never crashes', () => {
+  it('of any shape is either accepted or refused, and never crashes', () => {
     fc.assert(
       fc.property(fc.array(fc.anything()), (script) => {
         try {
@@ -82,7 +82,7 @@ describe('a swarm', () => {
     swarmFaults({ seed, names, durationMs: 5_000, kinds: allFaultKinds }),
   )
 
-  it('draws only scripts that are right, and that end within the duration', () => {
+  it('draws only valid scripts that end within the duration', () => {
     for (const script of scripts) {
       checkScript(script, bounds)
       for (const { untilMs = Number.POSITIVE_INFINITY } of script) assert.ok(untilMs <= 5_000)
@@ -97,7 +97,7 @@ describe('a swarm', () => {
     assert.ok(scripts.some((script) => script.length === 0))
   })
 
-  it('draws the same from the same seed, and leaves the rest as it was where a kind is taken out', () => {
+  it('draws the same from the same seed, and leaves the rest as it was if a kind is taken out', () => {
     const options = { seed: 7, names, durationMs: 5_000 }
     assert.deepEqual(
       swarmFaults({ ...options, kinds: allFaultKinds }),

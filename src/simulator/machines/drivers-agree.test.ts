@@ -21,7 +21,7 @@ interface Diary {
 
 type Page = Readonly<Diary>
 
-/** Passes on its own notes, which it goes on changing. */
+/** Passes on its own notes, which it continues changing. */
 const diarist: Machine<Diary, Page, { readonly kind: 'ring' }, readonly Act[], Page, Page> = {
   name: 'diarist',
   step(state, input, _context, effects) {

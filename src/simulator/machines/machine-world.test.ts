@@ -1,4 +1,4 @@
-/** What a world promises as a whole: the seed decides, memory stays, a trace tells everything. */
+/** The seed determines a run, memory use stays constant, and the trace is complete. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { TraceEvent } from '../../platform/trace.ts'
@@ -21,13 +21,13 @@ function played(seed: number, onTrace?: (event: TraceEvent) => void): ScribeWorl
 }
 
 describe('a world of machines', () => {
-  it('goes the same way from the same seed, and another way from another', () => {
+  it('runs the same with the same seed, and differently with another', () => {
     assert.equal(played(5).world.digest, played(5).world.digest)
     assert.deepEqual(played(5).notesOf('c#1'), played(5).notesOf('c#1'))
     assert.notEqual(played(5).world.digest, played(6).world.digest)
   })
 
-  it('goes the same way whether or not it is traced, to the byte', () => {
+  it('runs the same way whether or not it is traced, to the byte', () => {
     const [one, other]: [string[], string[]] = [[], []]
     const traced = played(5, (event) => void one.push(JSON.stringify(event)))
     played(5, (event) => void other.push(JSON.stringify(event)))
@@ -47,7 +47,7 @@ describe('a world of machines', () => {
     assert.notDeepEqual(lossy.notesOf('b#1'), quiet.notesOf('b#1'))
   })
 
-  it('draws the order of what happens at one moment, unless it is told to keep that of the causes', () => {
+  it('draws the order of simultaneous events, unless its order is "caused"', () => {
     const orderOf = (seed: number, order: 'drawn' | 'caused'): string => {
       const stage = new ScribeWorld({ seed, order })
       for (const text of ['0', '1', '2', '3', '4', '5']) stage.send(stage.a, stage.b, text)
@@ -73,14 +73,14 @@ describe('a world of machines', () => {
     assert.equal(stage.world.agendaSize, 6)
   })
 
-  it('that runs in a circle says so', () => {
+  it('reports an endless loop', () => {
     const stage = new ScribeWorld()
     const again = (): void => stage.world.after(0, again)
     again()
     assert.throws(() => stage.world.run(1), /in an endless loop at 0 ms/)
   })
 
-  it('lifts every fault when it is healed, and lets no further one come', () => {
+  it('lifts every fault when it is healed, and begins no new one', () => {
     const stage = new ScribeWorld({
       faults: [
         { kind: 'loss', atMs: 0, rate: 1 },

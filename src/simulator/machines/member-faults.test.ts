@@ -38,7 +38,7 @@ describe('a member', () => {
     }
   })
 
-  it('that is paused finds everything in its order when it goes on', () => {
+  it('that is paused handles everything in order when it resumes', () => {
     const stage = new ScribeWorld({ faults: [{ kind: 'pause', member: 'b', atMs: 1.5, untilMs: 50 }] })
     stage.world.submit(stage.b, { kind: 'wait', name: 'once', delayMs: 2.5 })
     stage.sendMany(4)
@@ -47,7 +47,7 @@ describe('a member', () => {
     assert.deepEqual(stage.notesOf('b#1'), expected)
   })
 
-  it('that is slow gets to its events one after the other', () => {
+  it('that is slow handles its events one after another', () => {
     const stage = new ScribeWorld({ faults: [{ kind: 'slow', member: 'b', atMs: 0, untilMs: 100, eventMs: 10 }] })
     stage.world.run(0)
     stage.sendMany(3)
@@ -110,7 +110,7 @@ describe('a member', () => {
     assert.equal(stage.world.clockMs('b'), 200)
   })
 
-  it('that sets a timer anew, or clears it, does not hear the earlier one', () => {
+  it('that sets a timer again, or clears it, does not hear the earlier one', () => {
     const stage = new ScribeWorld()
     stage.world.submit(stage.a, { kind: 'wait', name: 'one', delayMs: 10 })
     stage.world.submit(stage.a, { kind: 'wait', name: 'one', delayMs: 20 })

@@ -6,7 +6,7 @@ import { ScribeWorld } from './fixtures/scribe.ts'
 
 const window = { atMs: 0, untilMs: 10_000 }
 
-/** The numbers of the messages that came to b, in their order. */
+/** The numbers of the messages that came to b, in order. */
 function arrived(stage: ScribeWorld, at = 'b#1'): readonly number[] {
   return stage.notesOf(at).map((note) => Number(note.split(': ')[1]))
 }
@@ -72,7 +72,7 @@ describe('a fault of the network', () => {
     )
   })
 
-  it('that starves a link loses what would wait for it without end', () => {
+  it('that starves a link loses messages that would wait too long', () => {
     const stage = new ScribeWorld({ faults: [{ kind: 'bandwidth', ...window, bytesPerMs: 1 }], sizeOf: () => 4_000 })
     stage.world.run(0)
     for (const text of ['0', '1', '2', '3']) stage.send(stage.a, stage.b, text)

@@ -1,4 +1,4 @@
-/** Faults of one kind whose windows overlap, in a world of machines: the end of one is not that of the other. */
+/** Overlapping faults of one kind in a world of machines: the end of one does not end the other. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Fault } from '../faults/fault.ts'
@@ -48,7 +48,7 @@ describe('faults of one kind whose windows overlap', () => {
     }
   })
 
-  it('leave the slowness that goes on in force when the other ends', () => {
+  it('keep the remaining slowness when the other ends', () => {
     const faults: readonly Fault[] = [
       { kind: 'slow', ...outer, eventMs: 7 },
       { kind: 'slow', ...inner, eventMs: 2 },
@@ -63,7 +63,7 @@ describe('faults of one kind whose windows overlap', () => {
     assert.deepEqual(times, [25, 27, 50, 57, 150, 150])
   })
 
-  it('leave the drift that goes on in force when the other ends', () => {
+  it('keep the remaining drift when the other ends', () => {
     const faults: readonly Fault[] = [
       { kind: 'clock-drift', ...outer, rate: 1 },
       { kind: 'clock-drift', ...inner, rate: -0.5 },

@@ -65,7 +65,7 @@ describe('what follows a record', () => {
     [{ kind: 'sync-failure', member: 'a', ...whole, rate: 1 }, 'disk-failed'],
   ]
   for (const [fault, code] of failing) {
-    it(`never leaves where the record could not be kept (${code}), nor does what came since`, () => {
+    it(`never leaves if the record could not be kept (${code}), nor does what came since`, () => {
       const stage = ready([fault])
       stage.keep(stage.a, ['x', 'y'])
       stage.world.after(2, () => stage.keep(stage.a, ['z']))
@@ -160,7 +160,7 @@ const aFault = fc
   })
 
 describe('whatever a disk, a crash or a pause does', () => {
-  it('nothing that was said after a record is known to anyone while the record is not on disk', () => {
+  it('nothing sent after a record is seen before the record is on disk', () => {
     fc.assert(
       fc.property(fc.integer(), fc.array(aFault, { maxLength: 6 }), (seed, faults) => {
         const { stage, kept } = keptUnder(seed, faults)

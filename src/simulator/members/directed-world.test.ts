@@ -1,4 +1,4 @@
-/** What the director of a simulation can do to its world, wait for and check in it, and what it is told when it errs. */
+/** What the director can do, wait for and check, and the errors that it gets. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isCardumenError } from '../../base/cardumen-error.ts'
@@ -20,7 +20,7 @@ async function play(director: Director, { faults = [], program, seed = 1 }: Play
   return scenario.run({ seed, members: 2, durationMs: 1_000, faults }, { macrotask })
 }
 
-/** Fails where a claim is broken. */
+/** Fails if a claim is broken. */
 async function playWell(director: Director, options?: PlayOptions): Promise<Report> {
   const report = await play(director, options)
   assert.deepEqual(report.violations, [])
@@ -41,7 +41,7 @@ describe('the director of a world', () => {
     })
   })
 
-  it('runs things on a member, and is told whether what failed with its death may have run', async () => {
+  it('runs functions on a member, and learns whether one that failed by its death may have run', async () => {
     await playWell(async (world) => {
       assert.equal(await answer(world), 42)
       const underWay = world.on('m1', (system) => system.sleep(500))
@@ -58,7 +58,7 @@ describe('the director of a world', () => {
     })
   })
 
-  it('lets go for good of what it paused, whichever life comes next', async () => {
+  it('resumes a paused member for all its later lives', async () => {
     await playWell(async (world) => {
       world.pause('m1')
       await world.sleep(50)
@@ -70,7 +70,7 @@ describe('the director of a world', () => {
     })
   })
 
-  it('restarts and resumes as well what a script holds', async () => {
+  it('also restarts and resumes members that the script stopped', async () => {
     const faults: readonly Fault[] = [
       { kind: 'crash', member: 'm1', how: 'process', atMs: 10 },
       { kind: 'pause', member: 'm2', atMs: 10 },
@@ -86,7 +86,7 @@ describe('the director of a world', () => {
     )
   })
 
-  it('keeps down whom it crashed while its next life was on its way', async () => {
+  it('keeps a member down that it crashed just before a restart', async () => {
     await playWell(async (world) => {
       world.inject({ kind: 'lease-expiry', member: 'm1', atMs: 0 })
       await world.until(() => !world.isUp('m1'), { withinMs: 10_000 })
@@ -97,7 +97,7 @@ describe('the director of a world', () => {
     })
   })
 
-  it('orders faults whose times count from then, and lifts them before their end', async () => {
+  it('injects faults whose times count from now, and can lift them early', async () => {
     const report = await playWell(async (world) => {
       await world.sleep(100)
       const offset = (): number => Math.round(world.system('m1').clock.wallMs() - world.system('m2').clock.wallMs())
@@ -113,11 +113,11 @@ describe('the director of a world', () => {
       await world.sleep(1_000)
       assert.deepEqual([...seen, offset()], [0, 7_000, 0, 0])
     })
-    // The one that was lifted before it began never was.
+    // The fault that was lifted before it began is not counted.
     assert.equal(report.faults['clock-offset'], 1)
   })
 
-  it('may order one fault twice, and each has its own end', async () => {
+  it('may inject one fault twice, and each has its own end', async () => {
     await playWell(async (world) => {
       const fault: Fault = { kind: 'pause', member: 'm1', atMs: 0 }
       const [one, two] = [world.inject(fault), world.inject(fault)]
@@ -132,7 +132,7 @@ describe('the director of a world', () => {
     })
   })
 
-  it('waits for a condition in virtual time, and is told by its own words that it did not come true', async () => {
+  it('waits for a condition in virtual time, and gets a timeout that names it', async () => {
     await playWell(async (world) => {
       const began = world.nowMs
       await world.until(() => world.nowMs >= began + 20, { withinMs: 100 })
@@ -144,7 +144,7 @@ describe('the director of a world', () => {
     })
   })
 
-  it('finds no calm while a member has lost its lease and does not know it yet', async () => {
+  it('waits in calm while a member has lost its lease without knowing it', async () => {
     const faults: readonly Fault[] = [
       { kind: 'pause', member: 'm1', atMs: 100, untilMs: 400 },
       { kind: 'lease-expiry', member: 'm1', atMs: 200, untilMs: 210 },
@@ -158,7 +158,7 @@ describe('the director of a world', () => {
     )
   })
 
-  it('finds calm once the last fault is over and everybody is up, and not before', async () => {
+  it('returns from calm once the last fault is over and all members are up', async () => {
     const crash = { kind: 'crash', member: 'm1', how: 'process', atMs: 100 } as const
     const offset = { kind: 'clock-offset', member: 'm2', offsetMs: 1, atMs: 0, untilMs: 900 } as const
     await playWell(
@@ -176,7 +176,7 @@ describe('the director of a world', () => {
     assert.match(gone.violations[0]?.text ?? '', /all members to be ready again/)
   })
 
-  it('is refused what makes no sense, by its name or number', async () => {
+  it('gets errors that name its invalid arguments', async () => {
     await playWell(async (world) => {
       for (const act of [() => world.system('m7'), () => world.isUp('m7'), () => world.resume('m7')])
         assert.throws(act, isError('name-unknown'))
@@ -220,7 +220,7 @@ describe('the director of a world', () => {
   })
 })
 
-describe('a director that waits for ever', () => {
+describe('a director that waits forever', () => {
   const never = (): Promise<void> => new Promise(() => undefined)
   const stuck = async (director: Director, program?: MemberProgram): Promise<string> => {
     const { violations } = await play(director, program && { program })
@@ -228,7 +228,7 @@ describe('a director that waits for ever', () => {
     return `${violations[0]?.claim}: ${violations[0]?.text}`
   }
 
-  it('is told for what: an operation, a sleep, a promise of its own', async () => {
+  it('is reported with what it waits for: an operation, a sleep or its own promise', async () => {
     assert.match(
       await stuck(async (world) => void (await Promise.all([world.on('m1', never), world.on('m1', never)]))),
       /^stuck: .*no event is left.*\n.*waits for an operation on m1 \(2 times\)\nm1: ready, operations .* under way: 2\n/,
@@ -240,20 +240,20 @@ describe('a director that waits for ever', () => {
     assert.match(await stuck(never), /^stuck: .*\nthe simulation waits for a promise of its own\n/)
   })
 
-  it('and one that goes in a circle without letting time pass, are ended', async () => {
+  it('is stopped, as is one that loops without letting time pass', async () => {
     const circle = await stuck(async (world) => {
       for (;;) await world.sleep(0)
     })
     assert.match(circle, /^stuck: The simulation is in an endless loop/)
   })
 
-  it('never begins where a program does not become ready, which is told', async () => {
+  it('never begins if a program does not become ready, and the report says so', async () => {
     assert.match(await stuck(never, never), /^progress: .*\nm1: its program has not become ready\n/)
   })
 })
 
 describe('chance in a world', () => {
-  it('is the same for the same seed, for the director and for every member', async () => {
+  it('is the same for the same seed, for the director and forevery member', async () => {
     const drawn = async (seed: number): Promise<string> => {
       const numbers: number[] = []
       const report = await playWell(

@@ -28,7 +28,7 @@ async function duringAndAfter(world: World, act: () => Promise<number | undefine
   return [during, await often()]
 }
 
-/** Whose message passes to whom just now, as "from>to". */
+/** The pairs of members that can communicate now, as "from>to". */
 async function passing(world: World): Promise<readonly string[]> {
   const pairs = world.names.flatMap((from) => world.names.filter((to) => to !== from).map((to) => [from, to] as const))
   const passed = await Promise.all(
@@ -100,7 +100,7 @@ describe('a fault of links, in a world of whole members', () => {
     })
   })
 
-  it('break: a call whose connection breaks again and again fails, and goes through afterwards', async () => {
+  it('break: a call whose connection breaks repeatedly fails, and goes through afterwards', async () => {
     await play([{ kind: 'break', rate: 1, ...window }], async (world) => {
       await until(world, window.atMs + 1)
       assert.equal(await took(world, 'm2', 'm1', 'hello', 500), undefined)
@@ -175,7 +175,7 @@ describe('a fault of a whole member', () => {
     })
   })
 
-  it('pause: it stands still, and does afterwards what came for it', async () => {
+  it('pause: it stops, and handles its pending events afterwards', async () => {
     await play([{ kind: 'pause', member: 'm1', ...window }], async (world) => {
       await until(world, window.atMs + 100)
       const asked = took(world, 'm2', 'm1', 'hello', 5_000)
@@ -221,7 +221,7 @@ describe('a fault of the clocks of a whole member', () => {
     assert.deepEqual(seen, { wallMs: [50, 100], monotonicMs: [50, 100] })
   })
 
-  it('clock-jump: its wall clock leaps back or forward and stays there', async () => {
+  it('clock-jump: its wall clock jumps back or forward and stays there', async () => {
     const seen = await gained({ kind: 'clock-jump', member: 'm1', jumpMs: -700, ...window })
     assert.deepEqual(seen, { wallMs: [-700, -700], monotonicMs: [0, 0] })
   })
@@ -328,7 +328,7 @@ describe('a fault of the engine of whole members', () => {
     })
   })
 
-  it('engine-crash: nobody can use it until it goes on', async () => {
+  it('engine-crash: no member can use it until it restarts', async () => {
     await play([{ kind: 'engine-crash', ...window }], async (world) => {
       await until(world, window.atMs + 1)
       assert.deepEqual([await put(world, 'm1', 200), await put(world, 'm2', 200)], [undefined, undefined])
@@ -339,7 +339,7 @@ describe('a fault of the engine of whole members', () => {
     })
   })
 
-  it('lease-expiry: its holder is no member any more, and is started again', async () => {
+  it('lease-expiry: its holder loses its membership and is restarted', async () => {
     await play([{ kind: 'lease-expiry', member: 'm1', atMs: window.atMs }], async (world) => {
       await until(world, window.atMs + 1)
       await world.until(() => !world.isUp('m1'), { withinMs: 10_000 })
@@ -351,7 +351,7 @@ describe('a fault of the engine of whole members', () => {
 })
 
 describe('the kinds of faults', () => {
-  it('are all tried above, but for the one that streams cannot have', () => {
+  it('are all tested above, except the one that streams cannot have', () => {
     assert.deepEqual([...tried].sort(), [...memberFaultKinds].sort())
   })
 })

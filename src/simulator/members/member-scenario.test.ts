@@ -1,4 +1,4 @@
-/** What a simulation of whole members refuses before it runs, whoever wrote it and in whichever language. */
+/** The options that a simulation refuses before it runs, also from plain JavaScript. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isCardumenError } from '../../base/cardumen-error.ts'
@@ -36,7 +36,7 @@ describe('a simulation of whole members', () => {
     }
   })
 
-  it('draws every kind of fault but copies, which streams do not have', () => {
+  it('draws every kind of fault except duplicates, which streams do not have', () => {
     const { faultKinds, members } = memberScenario({ name: 'usual', membersMin: 9 }, () => Promise.resolve())
     assert.equal(faultKinds.length, 20)
     assert.ok(!faultKinds.includes('duplicate'))

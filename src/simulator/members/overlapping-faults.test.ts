@@ -1,4 +1,4 @@
-/** Faults of one kind whose windows overlap, in a world of whole members: the end of one is not that of the other. */
+/** Overlapping faults of one kind in a world of whole members: the end of one does not end the other. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isCardumenError } from '../../base/cardumen-error.ts'
@@ -28,7 +28,7 @@ describe('faults of one kind whose windows overlap', () => {
     }
   })
 
-  it('leave the one that goes on in force when the other ends', async () => {
+  it('keep the remaining fault in force when the other ends', async () => {
     const offset = { kind: 'clock-offset', member: 'm1' } as const
     const slow = { kind: 'slow', member: 'm1' } as const
     const engineSlow = (ms: number) => ({ kind: 'engine-slow', delay: { kind: 'constant', ms } }) as const

@@ -14,7 +14,7 @@ function flipped(bytes: Uint8Array): Uint8Array {
   return copy
 }
 
-test('hashes are those of the world outside', () => {
+test('hashes are real SHA-256', () => {
   const crypto = new VirtualCrypto(seededRandom(1), new VirtualKeys())
   assert.equal(Buffer.from(crypto.sha256(message)).toString('hex'), createHash('sha256').update(message).digest('hex'))
 })

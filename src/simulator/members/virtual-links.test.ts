@@ -33,7 +33,7 @@ test('links prove who they are, and messages of every size arrive whole and in o
   assert.deepEqual(ana.received, ['answer'])
 })
 
-test('links that break under way are made anew, and what had not left is sent', async () => {
+test('links that break under way are made again, and what had not left is sent', async () => {
   const { site, ana, bruno } = await two()
   ana.send(bruno, 'first')
   await site.advance(10)
@@ -47,7 +47,7 @@ test('links that break under way are made anew, and what had not left is sent', 
   assert.deepEqual(bruno.received, ['first', '8000000 bytes'])
 })
 
-test('idle links are let go by both sides without an error, and then nothing happens at all', async () => {
+test('both sides close idle links without an error, and no events follow', async () => {
   const { site, ana, bruno } = await two(1_000)
   ana.send(bruno, 'once')
   await site.advance(10_000)
@@ -57,7 +57,7 @@ test('idle links are let go by both sides without an error, and then nothing hap
   assert.equal(site.timeline.events - before, 1)
 })
 
-test('a member whose machine is down is unreachable within the patience of a dial', async () => {
+test('a member whose machine is down is unreachable within the timeout of a dial', async () => {
   const { site, ana, bruno } = await two()
   bruno.life.process.crash('machine')
   ana.send(bruno, 'anybody?')

@@ -56,7 +56,7 @@ test('a segment that is late delays those behind it', async () => {
   assert.equal(behindMs, lateMs)
 })
 
-test('with losses everything arrives in its order, after waits of 200 ms, 600 ms…', async () => {
+test('with losses everything arrives in order, after waits of 200 ms, 600 ms…', async () => {
   const site = new VirtualSite()
   const { dialler, acceptor } = await site.connected()
   site.inForce({ kind: 'loss', rate: 0.3, atMs: 0 })
@@ -71,7 +71,7 @@ test('with losses everything arrives in its order, after waits of 200 ms, 600 ms
   assert.ok(waits.size > 1)
 })
 
-test('a cut holds segments, and the first retransmission after it heals brings them in their order', async () => {
+test('a cut holds segments, and the first retransmission after it heals brings them in order', async () => {
   const site = new VirtualSite()
   const { dialler, acceptor } = await site.connected()
   const heal = site.partition('both-ways', 'm1', 'm2')
@@ -86,7 +86,7 @@ test('a cut holds segments, and the first retransmission after it heals brings t
   assert.equal(site.network.stalled.size, 0)
 })
 
-test('a cut of 15 seconds breaks the connection of one who writes, and leaves the other half-open', async () => {
+test('a cut of 15 seconds breaks the connection of the writer, and leaves the other end half-open', async () => {
   const site = new VirtualSite()
   const { dialler, acceptor } = await site.connected()
   const heal = site.partition('both-ways', 'm1', 'm2')
@@ -148,7 +148,7 @@ test('what was read while the way back was cut opens the window once it heals', 
   assert.equal(acceptor.bytes, 300_000)
 })
 
-test('a cut that nobody writes through is not noticed', async () => {
+test('a cut without traffic is not noticed', async () => {
   const site = new VirtualSite()
   const { dialler, acceptor } = await site.connected()
   const heal = site.partition('both-ways', 'm1', 'm2')

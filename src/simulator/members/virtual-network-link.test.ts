@@ -1,4 +1,4 @@
-/** When a link carries what, and when a try that failed comes again. */
+/** When a link delivers segments, and when it retransmits them. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -6,7 +6,7 @@ import { seededRandom } from '../../base/random.ts'
 import { NetworkConditions, usualNetwork } from '../faults/network-conditions.ts'
 import { nextTryAtMs, VirtualLink } from './virtual-network-link.ts'
 
-describe('sending again what nobody answered', () => {
+describe('a retransmission', () => {
   it('happens after 200, 600, 1,400 and 3,000 ms', () => {
     const moments = [0]
     for (let count = 0; count < 4; count++) moments.push(nextTryAtMs(0, moments.at(-1) ?? 0))
@@ -14,7 +14,7 @@ describe('sending again what nobody answered', () => {
   })
 
   // Found by seed 6 of the scenario `calls`: at 425.15…, say, first + 600 - first is a little less than 600.
-  it('is always later than now, also where now was the moment of a try before', () => {
+  it('is always later than now, even if now was the moment of a try before', () => {
     fc.assert(
       fc.property(fc.double({ min: 0, max: 1e9, noNaN: true }), fc.integer({ min: 1, max: 12 }), (firstMs, tries) => {
         let nowMs = firstMs
@@ -30,7 +30,7 @@ describe('sending again what nobody answered', () => {
 
 describe('a link that was narrow', () => {
   // Found by seed 2872 of the scenario `calls`: a quarter of a mebibyte held the link up for minutes after the fault.
-  it('carries what is under way at its new width once it is wide again', () => {
+  it('speeds up data in transit when its bandwidth is restored', () => {
     const conditions = new NetworkConditions({ ...usualNetwork, bytesPerMs: 1_000 }, ['m1', 'm2'])
     const link = new VirtualLink('m1', 'm2', conditions, seededRandom(1))
     const fault = { kind: 'bandwidth', atMs: 0, bytesPerMs: 1 } as const

@@ -1,4 +1,4 @@
-/** Connections of the virtual network where nothing is wrong with it: what a socket would do. */
+/** Connections of the virtual network if nothing is wrong with it: what a socket would do. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isCardumenError } from '../../base/cardumen-error.ts'
@@ -50,7 +50,7 @@ test('a long segment is lent only: its bytes are there until its receiver return
   )
 })
 
-test('a dial of an endpoint that nobody ever had, that is closed, or whose process has died is refused', async () => {
+test('a dial is refused if the endpoint is unknown or closed, or its process has died', async () => {
   const site = new VirtualSite()
   const [near, far] = [site.life('m1'), site.life('m2')]
   const never = near.network.dial('tcp:127.0.0.1:80', { timeoutMs: 1_000 })
@@ -134,7 +134,7 @@ test('a destroyed end hears of its close, and the other side of the end after wh
   assert.deepEqual(acceptor.heard, ['3 last words', '3 closed'])
 })
 
-test('a reader that pauses stops its sender at the window, and lets it go on when it reads again', async () => {
+test('a reader that pauses stops its sender at the window, and lets it continue when it reads again', async () => {
   const site = new VirtualSite()
   const { dialler, acceptor } = await site.connected()
   acceptor.connection.pause()
@@ -164,7 +164,7 @@ test('a bandwidth is shared by all connections of a direction', async () => {
   assert.deepEqual(acceptor.heard, ['15 1000 bytes', '25.1 behind both'])
 })
 
-test('a paused member is connected to all the same, and gets everything in order when it goes on', async () => {
+test('a paused member is connected to all the same, and gets everything in order when it continues', async () => {
   const site = new VirtualSite()
   const [near, far] = [site.life('m1'), site.life('m2')]
   const accepted: End[] = []

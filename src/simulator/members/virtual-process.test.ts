@@ -22,7 +22,7 @@ async function advance(timeline: Timeline, ms: number): Promise<void> {
   await timeline.run({ isDone: () => false, untilMs })
 }
 
-test('what is to happen on a member happens at its time, unless it is cancelled', async () => {
+test('a task runs at its time, unless it is cancelled', async () => {
   const { timeline, process, ran, note } = born()
   process.at(2, note('second'))
   process.at(1, note('first'))
@@ -33,7 +33,7 @@ test('what is to happen on a member happens at its time, unless it is cancelled'
   assert.deepEqual(ran, ['1 first', '2 second'])
 })
 
-test('a crash drops everything that was to happen, and nothing new begins', async () => {
+test('a crash drops all pending tasks, and no new one begins', async () => {
   const { timeline, process, clock, ran, note } = born()
   process.onEnded((how) => ran.push(`ended: ${how}`))
   process.at(2, note('at'))
@@ -50,7 +50,7 @@ test('a crash drops everything that was to happen, and nothing new begins', asyn
   assert.equal(process.isAlive, false)
 })
 
-test('a paused member does nothing, and then everything in its order, each thing once', async () => {
+test('a paused member does nothing, and then everything in order, each thing once', async () => {
   const { timeline, process, clock, ran, note } = born()
   for (let index = 1; index <= 5; index++) process.at(index, note(`${index}`))
   clock.after(2.5, note('timer'))
@@ -64,7 +64,7 @@ test('a paused member does nothing, and then everything in its order, each thing
   assert.deepEqual(ran, ['10 1', '10 2', '10 timer', '10 3', '10 4', '10 5'])
 })
 
-test('what comes new at the end of a pause waits behind what was held', async () => {
+test('new tasks at the end of a pause wait behind the held ones', async () => {
   const { timeline, process, ran, note } = born()
   const held = Array.from({ length: 8 }, (_, index) => `held ${index}`)
   for (const [index, what] of held.entries())
@@ -112,7 +112,7 @@ test('a slow member does one thing, is busy, and does the next', async () => {
   assert.deepEqual(ran.slice(4), ['101 busy', '103 waits'])
 })
 
-test('what waits on a paused member keeps no world going, and background work on a slow one neither', async () => {
+test('neither tasks of a paused member nor background tasks of a slow one keep the world running', async () => {
   const { timeline, process, note } = born()
   process.at(1, note('held'))
   process.pause()
@@ -129,7 +129,7 @@ test('what waits on a paused member keeps no world going, and background work on
   assert.deepEqual(slow.ran, ['1 foreground', '11 background', '21 foreground'])
 })
 
-test('what is put off runs within the moment, in its order, after the promises at hand', async () => {
+test('deferred work runs at the same moment, in order, after pending promises', async () => {
   const { timeline, process, clock, ran, note } = born()
   process.at(1, () => {
     for (let index = 0; index < 20; index++) clock.soon(note(`${index}`))
@@ -162,7 +162,7 @@ test('a clock that drifts has its timers late or early by as much, and on time f
   assert.deepEqual(ran.slice(1), ['220 slows down'])
 })
 
-test('the wall clock can be off and leap either way, and no timer minds', async () => {
+test('offsets and jumps of the wall clock do not affect timers', async () => {
   const { timeline, process, clock, ran, note } = born()
   const [startMs, startWallMs] = [clock.now(), clock.wallMs()]
   clock.after(10, note('timer'))
@@ -177,7 +177,7 @@ test('the wall clock can be off and leap either way, and no timer minds', async 
   assert.deepEqual(ran, ['10 timer'])
 })
 
-test('a leap of the monotonic clock brings on the timers whose time is thereby over', async () => {
+test('a jump of the monotonic clock fires the timers that it passes', async () => {
   const { timeline, process, clock, ran, note } = born()
   const startMs = clock.now()
   clock.after(100, note('soon over'))
@@ -208,7 +208,7 @@ test('a local time is reached at the virtual time that is worked out for it, wha
   }
 })
 
-test('whatever is ordered, monotonic time never goes back and no timer finds that its time has not come', async () => {
+test('under any faults, monotonic time never goes back and no timer fires early', async () => {
   const step = fc.oneof(
     fc.record({ kind: fc.constant('drift' as const), rate: fc.double({ min: -0.9, max: 3, noNaN: true }) }),
     fc.record({ kind: fc.constant('jump' as const), ms: fc.double({ min: 0, max: 1e6, noNaN: true }) }),

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
-import { capabilitiesVariable, parseCapabilities, rootName } from '../../services/environment.ts'
 import { sleep } from '../../kernel/sleep.ts'
 import { installGuards } from '../../node/simulation/guards/guards.ts'
+import { capabilitiesVariable, parseCapabilities, rootName } from '../../services/environment.ts'
 import { memberScenario } from '../members/member-scenario.ts'
-import type { Report } from '../scenario.ts'
 import type { Director, MemberProgram } from '../members/world.ts'
+import type { Report } from '../scenario.ts'
 import type { Programs } from './virtual-processes.ts'
 import type { Modules } from './virtual-workers.ts'
 
@@ -62,7 +62,7 @@ describe('running things in a simulated world', () => {
     assert.ok(report.virtualMs >= 500)
   })
 
-  it('tells of a job whose member died that it may have run', async () => {
+  it('reports that a job whose member died may have run', async () => {
     const report = await run(async (world) => {
       world.crash('m3')
       const job = world.system('m1').import<Jobs>('file:///anywhere/jobs.ts').slow(10_000)

@@ -1,14 +1,14 @@
 /** Virtual processes, alone and under the table that keeps the real ones. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { ExitStatus } from '../../platform/processes.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { address, incarnation, memberId } from '../../base/identifiers.ts'
 import { seededRandom } from '../../base/random.ts'
 import { signalSource } from '../../base/signal.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
-import { ProgramTable } from '../../services/run/program-table.ts'
 import { sleep } from '../../kernel/sleep.ts'
+import type { ExitStatus } from '../../platform/processes.ts'
+import { ProgramTable } from '../../services/run/program-table.ts'
 import { HandTime } from './fixtures/hand-time.ts'
 import { outputHeldBytesMax, pipeBytesMax } from './virtual-child.ts'
 import { type Programs, virtualProcesses } from './virtual-processes.ts'
@@ -123,7 +123,7 @@ describe('a virtual process', () => {
     assert.equal(seen.drains, 1)
   })
 
-  it('waits with its output while nobody reads, and goes on after', async () => {
+  it('waits while its output is not read, and continues afterwards', async () => {
     const { time, process, seen } = await begun('flood.ts')
     process.pauseOutput()
     await time.pass(10)
@@ -137,7 +137,7 @@ describe('a virtual process', () => {
     assert.deepEqual(seen.exit, { code: undefined, signal: 'SIGKILL' })
   })
 
-  it('that never waits with its output ends over the bound', async () => {
+  it('that never awaits its writes ends at the limit', async () => {
     const { time, process, seen } = await begun('rude-flood.ts')
     process.pauseOutput()
     await time.pass(1)
@@ -215,7 +215,7 @@ describe('a table of virtual programs', () => {
     assert.deepEqual(await program.wait(), { code: 4, signal: undefined })
   })
 
-  it('kills what a member that has parted left behind', async () => {
+  it('kills the programs of a member that has left', async () => {
     const { time, processes } = newProcesses()
     const table = new ProgramTable(processes, time.clock)
     const owner = address(memberId('owner'), incarnation(1))

@@ -1,4 +1,4 @@
-/** That the scenario of the call machine notices: each of its claims is broken once on purpose. */
+/** Each claim of the scenario `call-machine` is broken once on purpose. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { address, incarnation, memberId } from '../../base/identifiers.ts'
@@ -73,7 +73,7 @@ describe('the scenario finds a call that', () => {
     })
   }
 
-  it('goes well, and says nothing', () => {
+  it('is correct, and reports nothing', () => {
     const violations = new ViolationList(() => 7)
     const ledger = new CallLedger(violations)
     const made = ledger.open({ token: 1, from, to, window: 2 })

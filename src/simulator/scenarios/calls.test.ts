@@ -1,4 +1,4 @@
-/** Whole members that call each other under faults. SEEDS=5000 runs so many seeds. */
+/** Whole members that call each other under faults. SEEDS=5000 runs that many seeds. */
 import { describe, it } from 'node:test'
 import { callsScenario } from './calls.ts'
 import { assertFound, assertHolds } from './fixtures/swarm.ts'
@@ -19,14 +19,13 @@ describe('calls between members that crash, pause and lose each other', () => {
     ])
   })
 
-  it('are found broken where a handler runs twice', () =>
+  it('are found broken if a handler runs twice', () =>
     assertFound(callsScenario('runs-twice'), ['at-most-once', 'maybe'], 3))
-  it('are found broken where an answer is that of another call', () =>
+  it('are found broken if an answer is that of another call', () =>
     assertFound(callsScenario('wrong-answer'), ['own-answer'], 3))
-  it('are found broken where the bodies of answers are those of others', () =>
+  it('are found broken if the bodies of answers are those of others', () =>
     assertFound(callsScenario('mixes-bodies'), ['own-content'], 3))
-  it('are found broken where a stream leaves an item out', () =>
+  it('are found broken if a stream leaves an item out', () =>
     assertFound(callsScenario('skips-item'), ['stream-order'], 3))
-  it('are found broken where a handler never answers', () =>
-    assertFound(callsScenario('never-answers'), ['progress'], 3))
+  it('are found broken if a handler never answers', () => assertFound(callsScenario('never-answers'), ['progress'], 3))
 })

@@ -1,4 +1,4 @@
-/** What the model of the directory allows where rows share a version: histories by hand, one operation after the other. */
+/** What the model of the directory allows if rows share a version: histories by hand, one operation after the other. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { type HistoryEvent, pairEvents } from '../checkers/history.ts'
@@ -32,7 +32,7 @@ describe('the model of the directory', () => {
     assert.ok(isAllowed([...bothWritten, swapped, replaced, seen('q/y', shownOf('v4', narrow))]))
   })
 
-  it('refuses one where the row has been changed since that install', () => {
+  it('refuses one if the row has been changed since that install', () => {
     const since = change(['chmod', 'q/y', 0x1_ffff])
     const replaced = change(['replace', 'q/y', 'v4', shownOf("v3'", whole)])
     assert.ok(!isAllowed([...bothWritten, swapped, since, replaced]))

@@ -1,4 +1,4 @@
-/** Watchers of directories under every fault. SEEDS=5000 runs so many seeds. */
+/** Watchers of directories under every fault. SEEDS=5000 runs that many seeds. */
 import { describe, it } from 'node:test'
 import { directoryWatchScenario } from './directory-watch.ts'
 import { assertHolds } from './fixtures/swarm.ts'

@@ -1,4 +1,4 @@
-/** Programs that use the engine themselves, under faults. SEEDS=5000 runs so many seeds. */
+/** Programs that use the engine themselves, under faults. SEEDS=5000 runs that many seeds. */
 import { describe, it } from 'node:test'
 import { engineScenario } from './engine.ts'
 import { assertFound, assertHolds } from './fixtures/swarm.ts'
@@ -18,13 +18,12 @@ describe('an engine that crashes, is slow and is out of reach', () => {
     ])
   })
 
-  it('is found broken where it answers what was read before', () =>
+  it('is found broken if it answers what was read before', () =>
     assertFound(engineScenario('stale-get'), ['linearizable'], 5))
-  it('is found broken where a watch leaves changes out', () =>
+  it('is found broken if a watch leaves changes out', () =>
     assertFound(engineScenario('gap-in-watch'), ['ordered-delivery', 'timed-out'], 30))
-  it('is found broken where a listing is of two moments', () =>
-    assertFound(engineScenario('torn-list'), ['atomic'], 30))
-  it('is found broken where an acknowledged write is lost', () =>
+  it('is found broken if a listing mixes two moments', () => assertFound(engineScenario('torn-list'), ['atomic'], 30))
+  it('is found broken if an acknowledged write is lost', () =>
     assertFound(engineScenario('lost-write'), ['durability'], 5))
-  it('is found broken where a key outlives its lease', () => assertFound(engineScenario('lasting-lease'), ['lease'], 5))
+  it('is found broken if a key outlives its lease', () => assertFound(engineScenario('lasting-lease'), ['lease'], 5))
 })

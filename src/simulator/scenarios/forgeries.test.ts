@@ -1,4 +1,4 @@
-/** Forged capabilities. SEEDS=5000 runs so many seeds. */
+/** Forged capabilities. SEEDS=5000 runs that many seeds. */
 import { describe, it } from 'node:test'
 import { assertFound, assertHolds } from './fixtures/swarm.ts'
 import { forgeriesScenario } from './forgeries.ts'
@@ -6,6 +6,5 @@ import { forgeriesScenario } from './forgeries.ts'
 describe('a forged capability', () => {
   it('is refused before anything runs', () => assertHolds(forgeriesScenario(), 3))
 
-  it('is found opening something where it is no forgery', () =>
-    assertFound(forgeriesScenario('given'), ['capability'], 3))
+  it('is reported if a valid one takes its place', () => assertFound(forgeriesScenario('given'), ['capability'], 3))
 })

@@ -1,4 +1,4 @@
-/** Looking for ports under faults, and that each claim about it can fail. SEEDS=5000 runs so many seeds. */
+/** Looking for ports under faults; each claim can fail. SEEDS=5000 runs that many seeds. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import * as broken from './fixtures/locate-broken.ts'
@@ -14,7 +14,7 @@ const cases: readonly (readonly [what: string, claim: string, machine: Locate, s
   ['insists on a place that proved wrong', 'calm', broken.insists, 100],
   ['asks each of its peers once only', 'calm', broken.asksOnce, 20],
   ['answers twice', 'answered-once', broken.answersTwice, 5],
-  ['waits for an answer for ever', 'progress', broken.waitsForEver, 5],
+  ['waits for an answer forever', 'progress', broken.waitsForEver, 5],
   ['remembers without bound', 'invariant', broken.remembersWithoutBound, 50],
 ]
 
@@ -29,7 +29,7 @@ describe('looking for ports', () => {
     ])
   })
 
-  it('costs no more memory after an hour in which nobody asks than after a minute', () => {
+  it('costs no more memory after an idle hour than after a minute', () => {
     const [minute, hour] = [60_000, 3_600_000].map((quietMs) => {
       const run = new LocateRun({ seed: 3, members: 4, durationMs: 1_000, faults: [] }, { quietMs })
       assert.deepEqual(run.play().violations, [])

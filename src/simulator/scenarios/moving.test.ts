@@ -1,4 +1,4 @@
-/** A server with a kept identity that moves, dies and is replaced under faults. SEEDS=5000 runs so many seeds. */
+/** A server with a kept identity that moves, dies and is replaced under faults. SEEDS=5000 runs that many seeds. */
 import { describe, it } from 'node:test'
 import { assertHolds } from './fixtures/swarm.ts'
 import { movingScenario } from './moving.ts'

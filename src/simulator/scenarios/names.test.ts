@@ -1,4 +1,4 @@
-/** Members that come and go and enter and leave names, under faults. SEEDS=5000 runs so many seeds. */
+/** Members that come and go and enter and leave names, under faults. SEEDS=5000 runs that many seeds. */
 import { describe, it } from 'node:test'
 import { assertFound, assertHolds } from './fixtures/swarm.ts'
 import { namesScenario } from './names.ts'
@@ -9,8 +9,8 @@ describe('what members know of each other and of names', () => {
     await assertHolds(namesScenario('right', counts), 3, counts, ['enter', 'leave', 'look', 'call'])
   })
 
-  it('is found wrong where a member forgets to leave a name', () =>
+  it('is found wrong if a member forgets to leave a name', () =>
     assertFound(namesScenario('forgets-to-leave'), ['agreement'], 3))
-  it('is found wrong where a server says that it is another', () =>
+  it('is found wrong if a server says that it is another', () =>
     assertFound(namesScenario('wrong-address'), ['names'], 3))
 })

@@ -1,4 +1,4 @@
-/** A register that two members serve, under faults. SEEDS=5000 runs so many seeds. */
+/** A register that two members serve, under faults. SEEDS=5000 runs that many seeds. */
 import { describe, it } from 'node:test'
 import { assertFound, assertHolds } from './fixtures/swarm.ts'
 import { registerScenario } from './register.ts'
@@ -9,8 +9,8 @@ describe('a register that two members serve from the engine', () => {
     await assertHolds(registerScenario('right', counts), 3, counts, ['read', 'write', 'cas'])
   })
 
-  it('is found broken where a server answers from memory', () =>
+  it('is found broken if a server answers from memory', () =>
     assertFound(registerScenario('stale'), ['linearizable'], 5))
-  it('is found broken where a compare-and-set looks first and writes then', () =>
+  it('is found broken if a compare-and-set reads and writes in two steps', () =>
     assertFound(registerScenario('careless-cas'), ['linearizable'], 20))
 })

@@ -1,4 +1,4 @@
-/** The scheduler's machine under faults, and that each of its claims can fail. SEEDS=5000 runs so many seeds. */
+/** The scheduler's machine under faults; each claim can fail. SEEDS=5000 runs that many seeds. */
 import { describe, it } from 'node:test'
 import { ruleNames } from '../../protocols/scheduling/messages.ts'
 import type { Scheduling } from '../../protocols/scheduling/scheduling.ts'
@@ -8,12 +8,12 @@ import { assertFound, assertHolds } from './fixtures/swarm.ts'
 import { schedulingScenario } from './scheduling.ts'
 
 const cases: readonly (readonly [what: string, claim: string, machine: Scheduling, seedsMax: number])[] = [
-  ['lets turns go on for ever', 'no-starvation', broken.neverSlices, 100],
+  ['lets turns go on forever', 'no-starvation', broken.neverSlices, 100],
   ['slices time above the threshold', 'not-sliced', broken.slicesEverybody, 200],
   ['lets the urgent wait', 'urgent-first', broken.neverPreempts, 100],
   ['runs a task on two cores', 'one-core-a-task', broken.runsItTwice, 20],
-  ['forgets who wakes', 'progress', broken.forgetsTheWoken, 20],
-  ['leaves a core idle while somebody waits', 'work-conserving', broken.saysTooLittle, 20],
+  ['forgets tasks that wake', 'progress', broken.forgetsTheWoken, 20],
+  ['leaves a core idle while a task waits', 'work-conserving', broken.saysTooLittle, 20],
 ]
 
 describe('scheduling', () => {

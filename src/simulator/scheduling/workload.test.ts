@@ -1,4 +1,4 @@
-/** Workloads on the scheduler: what textbooks say of them, and what of a file is refused. */
+/** Workloads give the results of the textbooks, and invalid files are refused. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -46,7 +46,7 @@ const five: readonly Row[] = [
   [0, 5],
 ]
 
-/** Of the examples in Silberschatz, Galvin and Gagne, Operating System Concepts, and of two that were reckoned by hand. */
+/** The examples of Silberschatz, Galvin and Gagne, Operating System Concepts, and two that were calculated. */
 const golden: readonly (readonly [what: string, workload: object, waitingMeanMs: number])[] = [
   ['first come: a long burst first', { rule: 'first-come', tasks: tasksOf(together) }, 17],
   ['first come: a long burst last', { rule: 'first-come', tasks: tasksOf([...together].reverse()) }, 3],
@@ -102,7 +102,7 @@ describe('a workload', () => {
     )
   })
 
-  it('has its figures below each other where they do not fit beside each other', () => {
+  it('has its figures below each other if they do not fit beside each other', () => {
     const schedule = playWorkload(checkWorkload({ tasks: tasksOf(together) }))
     const figures = ganttOf(schedule, { width: 40, tableWidth: 40 }).split('\n').slice(6)
     assert.ok(figures.every((line) => line.length <= 40))
@@ -112,7 +112,7 @@ describe('a workload', () => {
     )
   })
 
-  it('is drawn within its width, also where the last label of the axis would not fit', () => {
+  it('is drawn within its width, even if the last label of the axis would not fit', () => {
     const spans = fc.integer({ min: 1, max: 100_000 })
     fc.assert(
       fc.property(spans, fc.integer({ min: 30, max: 200 }), (burstMs, width) => {
@@ -122,7 +122,7 @@ describe('a workload', () => {
     )
   })
 
-  it('is drawn in columns whatever letters its names have, and with none that a terminal obeys', () => {
+  it('is aligned whatever characters its names have, and contains no terminal controls', () => {
     const names = [
       '日本語の長い名前です',
       '👩‍👩‍👧‍👦'.repeat(3),
@@ -141,7 +141,7 @@ describe('a workload', () => {
     assert.match(sixth ?? '', /^(😀){7}…  ░/u)
   })
 
-  it('by Chorus: above the threshold nobody is time-sliced, and the more urgent takes the core', () => {
+  it('by Chorus: no task above the threshold is time-sliced, and the more urgent takes the core', () => {
     const { tasks } = figuresOf(playWorkload(checkWorkload(textbookWorkloads['threads'])))
     const ends = Object.fromEntries(tasks.map((task) => [task.name, [task.endedMs, task.switches]]))
     // B from 8; A, more urgent, from 12 to 24; B to 32. C and D share the rest in quanta of 5, whose rest is kept.
@@ -150,7 +150,7 @@ describe('a workload', () => {
     assert.equal(Math.max(...tasks.map((task) => task.endedMs ?? 0)), 64)
   })
 
-  it('by stride gets shares as its tickets are, to within a quantum', () => {
+  it('by stride: shares are proportional to tickets, to within a quantum', () => {
     const { tasks } = figuresOf(playWorkload(checkWorkload(textbookWorkloads['shares'])))
     for (const task of tasks) assert.ok((task.endedMs ?? 0) >= 60 - 12, `${task.name} ended at ${task.endedMs}`)
   })
@@ -170,7 +170,7 @@ describe('a workload', () => {
     assert.notEqual(chart(1), chart(2))
   })
 
-  it('by feedback: what waits for people answers at once although much is computed', () => {
+  it('by feedback: an interactive task responds at once under load', () => {
     const hogs: readonly Row[] = [
       [0, 200],
       [0, 200],

@@ -101,7 +101,7 @@ describe('shrinking', () => {
     return (await shrink(scenario, plan, report, surroundings)).plan
   }
 
-  it('leaves nothing of what a failure does not need', async () => {
+  it('removes everything that a failure does not need', async () => {
     const plan = await shrunkOf(always, noise)
     assert.deepEqual({ ...plan, durationMs: 0 }, { seed: 1, members: 2, durationMs: 0, faults: [] })
     assert.ok(plan.durationMs < 200)

@@ -1,4 +1,4 @@
-/** What is to happen happens in the order of time, however it was entered and cancelled. */
+/** Events happen in order of time, however they were entered and cancelled. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -57,7 +57,7 @@ describe('an agenda', () => {
     assert.equal(new Set([1, 2, 3, 4, 5].map(orderOf)).size, 5)
   })
 
-  it('stays as small as what is still to happen when timers are set and cancelled for ever', () => {
+  it('stays small when timers are set and cancelled repeatedly', () => {
     const agenda = new Agenda(seededRandom(1))
     let latest = agenda.enter(1, () => undefined)
     for (let atMs = 2; atMs < 100_000; atMs++) {

@@ -31,7 +31,7 @@ describe('a timeline', () => {
     assert.equal(order.length, events)
   })
 
-  it('runs nothing more once the goal is reached, and goes on there in the next run', async () => {
+  it('runs nothing more once the goal is reached, and continues there in the next run', async () => {
     const timeline = newTimeline()
     let ran = 0
     for (let atMs = 1; atMs <= events; atMs++) timeline.enter(atMs, () => void ran++)

@@ -1,4 +1,4 @@
-/** That what other programs are given says the same as the trace: clocks, arrows, and no markup of a trace's own. */
+/** Exports agree with the trace in clocks and arrows, and contain no markup from it. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Address } from '../../base/identifiers.ts'
@@ -35,7 +35,7 @@ function dominates(later: ShivizEvent, earlier: ShivizEvent): boolean {
 describe('a ShiViz log', () => {
   const read = readShiviz(exportTrace('shiviz', events, 'a run'))
 
-  it('has every event, each with a clock that counts its host on by one', () => {
+  it('has every event, each with a clock that advances its host by one', () => {
     assert.equal(read.length, events.length)
     const counts = new Map<string, number>()
     for (const { host, clock, event } of read) {
@@ -124,7 +124,7 @@ describe('a Perfetto trace', () => {
     assert.ok(Math.abs((end?.ts ?? 0) - (begin?.ts ?? 0) - 4_000) < 1)
   })
 
-  it('keeps arrows forward where the clocks of two hosts differ', () => {
+  it('keeps arrows forward if the clocks of two hosts differ', () => {
     const input = { kind: 'message', from: 'm1#1' as Address, id: 'm1#1:1', type: 'REQ', detail: {} } as const
     const base = { v: 1, machine: 'rpc', sequence: 1, lamport: 1 } as const
     const skewed: readonly TraceEvent[] = [
@@ -182,7 +182,7 @@ describe('the HTML page of a trace', () => {
 
 describe('every export', () => {
   for (const kind of exportKinds)
-    it(`can be made of nothing, and is the same each time: ${kind}`, () => {
+    it(`can be made from an empty trace, and is the same each time: ${kind}`, () => {
       assert.ok(exportTrace(kind, [], '').length > 0)
       assert.equal(exportTrace(kind, events, 'a run'), exportTrace(kind, events, 'a run'))
     })

@@ -1,4 +1,4 @@
-/** That a saved trace reads back as it was, and that nothing else is taken for one. */
+/** A saved trace reads back unchanged, and other files are refused. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -116,7 +116,7 @@ describe('a saved trace', () => {
     assert.deepEqual(decodeTrace(text).events, [events[0]])
   })
 
-  it('is refused where it is cut off, wherever that is', () => {
+  it('is refused if it is cut off, wherever that is', () => {
     const text = encodeTrace(header, events)
     fc.assert(
       fc.property(fc.integer({ min: 0, max: text.length - 2 }), (length) => {
@@ -220,7 +220,7 @@ describe('a saved trace', () => {
       refused([changed, ...rest].join('\n'), 'trace-invalid', pattern)
     })
 
-  it('never changes what all objects have, and never throws anything but its refusal', () => {
+  it('never pollutes prototypes, and throws only its own errors', () => {
     fc.assert(
       fc.property(
         fc.oneof(

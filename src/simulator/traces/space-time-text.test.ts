@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
-import type { TraceEffect, TraceEvent, TraceInput } from '../../platform/trace.ts'
 import type { Address } from '../../base/identifiers.ts'
+import type { TraceEffect, TraceEvent, TraceInput } from '../../platform/trace.ts'
 import { describeEvent } from './describe-event.ts'
 import { generatedTrace } from './fixtures/generated-trace.ts'
-import { spaceTimeOf } from './space-time.ts'
 import { spaceTimeText } from './space-time-text.ts'
+import { spaceTimeOf } from './space-time.ts'
 
 function event(atMs: number, member: string, input: TraceInput, effects: readonly TraceEffect[] = []): TraceEvent {
   const [v, machine] = [1, 'rpc'] as const
@@ -96,7 +96,7 @@ describe('the diagram of space and time in text', () => {
     )
   })
 
-  it('gives a line for each event where there are too many members for columns', () => {
+  it('gives a line for each event if there are too many members for columns', () => {
     const events = generatedTrace({ seed: 2, members: 20, events: 50 })
     const lines = spaceTimeText(events, { width: 100 }).trimEnd().split('\n')
     assert.equal(lines.length, events.length + 1)
@@ -107,7 +107,7 @@ describe('the diagram of space and time in text', () => {
     assert.deepEqual(spaceTimeText([]).trim().split('\n').length, 1)
   })
 
-  it('draws a fault at the member that it names, also where it is an event of the world itself', () => {
+  it('draws a fault at the member that it names, even if it is an event of the world itself', () => {
     const on = world(1, 'world#0', 'crash', { isOn: true, atMs: 1, member: 'm1', how: 'machine' })
     const off = world(2, 'world#0', 'crash', { isOn: false, atMs: 1, member: 'm1', how: 'machine' })
     const lines = spaceTimeText([event(0, 'm1#1', call), on, off, world(3, 'm1#0', 'start', { life: 2 })]).split('\n')
@@ -119,12 +119,12 @@ describe('the diagram of space and time in text', () => {
     ])
   })
 
-  it('counts from the first event where times are those of a host', () => {
+  it('counts from the first event if times are those of a host', () => {
     const text = spaceTimeText([event(1_795_325_902_299, 'm1#1', call), event(1_795_325_902_301, 'm1#1', call)])
     assert.match(text, / 2\.000 {2}o call call/)
   })
 
-  it('shows a message after its sending, also where the clocks of two hosts differ', () => {
+  it('shows a message after its sending, even if the clocks of two hosts differ', () => {
     const text = spaceTimeText([
       event(1, 'm2#1', receipt('m1#1', 'm1#1:1')),
       event(9, 'm1#1', call, [send('m2#1', 'm1#1:1')]),
@@ -132,7 +132,7 @@ describe('the diagram of space and time in text', () => {
     assert.ok(text.indexOf('REQ 1 to m2') < text.indexOf('─ REQ 1 ─') && text.includes('REQ 1 to m2'))
   })
 
-  it('holds nothing that a terminal would obey', () => {
+  it('contains no terminal controls', () => {
     const evil = '\u001b[2J\u0007\u009b31m\u202eX\nY'
     const events = [
       event(0, 'm1#1', { kind: 'call', type: evil, detail: { [evil]: evil } }, [send('m2#1', 'm1#1:1', evil)]),
@@ -159,7 +159,7 @@ describe('the description of an event', () => {
     )
   })
 
-  it('is no longer than it may be', () => {
+  it('keeps to its length limit', () => {
     const step = event(1, 'm1#1', { kind: 'call', type: 'x'.repeat(500), detail: { y: 'z'.repeat(9_000) } })
     assert.equal(describeEvent(step, 80).length, 80)
   })

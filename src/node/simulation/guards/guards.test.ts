@@ -1,4 +1,4 @@
-/** The guards, with the functions of this very process: what is refused inside, and what stays as it is outside. */
+/** The guards refuse real functions inside a simulation, and leave them unchanged outside. */
 import assert from 'node:assert/strict'
 import * as childProcess from 'node:child_process'
 import * as nodeCrypto from 'node:crypto'
@@ -144,14 +144,14 @@ describe('code inside a simulation', () => {
     })
   }
 
-  it('is refused the promise of a function too, which fails', async () => {
+  it('gets a rejection from the promise form of a function', async () => {
     using guards = installGuards()
     const isRefusal = (error: unknown): boolean => isCardumenError(error, 'real-world')
     await guards.run('m1', () => assert.rejects(promisify(fs.readFile)(thisFile), isRefusal))
     assert.equal(guards.touched.length, 1)
   })
 
-  it('keeps what is a function of its arguments', () => {
+  it('may use functions that depend only on their arguments', () => {
     using guards = installGuards()
     guards.run('m1', () => {
       assert.equal(new Date(0).toISOString(), '1970-01-01T00:00:00.000Z')
@@ -176,7 +176,7 @@ describe('code inside a simulation', () => {
     assert.deepEqual(guards.touched, [])
   })
 
-  it('is known after promises, in callbacks of its own and in generators', async () => {
+  it('is recognised after promises, in callbacks and in generators', async () => {
     using guards = installGuards()
     const settled = Promise.withResolvers<void>()
     const inside = guards.run('m3', async () => {
@@ -194,7 +194,7 @@ describe('code inside a simulation', () => {
     assert.match(first?.message ?? '', /^m4 /)
   })
 
-  it('fails its run even where it swallows the error, and the list of what it touched is bounded', () => {
+  it('fails its run even if it swallows the error, and the list of what it touched is bounded', () => {
     using guards = installGuards()
     guards.run('m1', () => {
       for (let count = 0; count < touchedMax + 5; count++) assert.throws(() => Date.now())
@@ -227,7 +227,7 @@ describe('code outside of a simulation', () => {
     assert.equal(guards.touched.length, 1)
   })
 
-  it('knows of each simulation what was touched in it, where two run at once', () => {
+  it('attributes each use to its own simulation if two run at once', () => {
     using one = installGuards()
     using two = installGuards()
     one.run('a', () => refusalOf(() => Date.now()))
@@ -255,7 +255,7 @@ describe('code outside of a simulation', () => {
     two.run('m1', () => Date.now())
   })
 
-  it('keeps what somebody else put in the place of a function meanwhile', () => {
+  it('keeps a function that other code replaced meanwhile', () => {
     const original = Math.random
     try {
       const guards = installGuards()
