@@ -18,7 +18,6 @@ const checkers = {
   eventual: (history: readonly Operation[], model: Model) => checkEventual(history, model),
 }
 export type ConsistencyName = keyof typeof checkers
-export const consistencyNames = Object.keys(checkers) as ConsistencyName[]
 
 /** @throws CardumenError `history-invalid` if this model cannot be checked on such a history. */
 export function checkConsistency(

@@ -1,5 +1,7 @@
 /**
  * The service of the scenario `calls`: its contract, and handlers that record each execution and each corrupted body.
+ *
+ * Variants with a planted fault show that the checkers find it.
  */
 import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
