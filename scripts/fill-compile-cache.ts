@@ -1,0 +1,33 @@
+/**
+ * Fills Node's compile cache with the modules that tests run in other processes and threads: `node scripts/fill-compile-cache.ts [threads]`.
+ *
+ * Node writes the cache when a process or thread ends normally. Tests kill most of theirs, so each one would load the type stripper and compile the
+ * same modules again. Our threads run with a V8 flag of their own, for which Node keeps a separate cache.
+ */
+import nodeModule from 'node:module'
+import { join } from 'node:path'
+import process from 'node:process'
+import { pathToFileURL } from 'node:url'
+import { sourceFiles } from './source-files.ts'
+import { root } from './tools.ts'
+
+const started = /^(?:test|src\/(?:threads|workers|node))\/(?:.*\/)?fixtures\/|-(?:main|thread)\.ts$|^src\/[\w-]+\.ts$/
+
+export async function compileAll(): Promise<void> {
+  for (const { path } of sourceFiles(root, ['src', 'test'], ['.ts'])) {
+    if (!started.test(path)) continue
+    // Linking fails after the module and its imports were compiled, and before any of them runs.
+    const text = `import { noSuchExport } from ${JSON.stringify(pathToFileURL(join(root, path)))}`
+    await import(`data:text/javascript,${encodeURIComponent(text)}`).catch(() => undefined)
+  }
+  nodeModule.flushCompileCache()
+}
+
+if (import.meta.main) {
+  if (process.argv[2] === 'threads') {
+    const { Thread } = await import('../src/threads.ts')
+    const thread = new Thread(new URL(import.meta.url), 'compileAll')
+    thread.start()
+    await thread.joinAsync()
+  } else await compileAll()
+}

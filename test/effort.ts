@@ -1,0 +1,7 @@
+/** How much the tests do. `npm test` must stay quick; `npm test -- --thorough`, which CI runs, adds the slow tests and more rounds of the others. */
+import process from 'node:process'
+
+export const isThorough = process.env['THOROUGH'] === '1'
+
+/** The options of a test or suite that is too slow for every run. */
+export const slow = { skip: !isThorough && 'slow: npm test -- --thorough' }
