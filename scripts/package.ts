@@ -100,8 +100,8 @@ function withCompiledEndings(types: string): string {
 function publishedManifest(): object {
   const own = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest
   const { name, version, description, license, author, repository = addressOfClone(), engines, bin, dependencies } = own
-  const entryPoints = Object.entries(own.exports).map(([face, { default: source }]) => [
-    face,
+  const entryPoints = Object.entries(own.exports).map(([entryPoint, { default: source }]) => [
+    entryPoint,
     { types: distPath(source).replace(/^/, './').replace(/js$/, 'd.ts'), default: `./${distPath(source)}` },
   ])
   return {

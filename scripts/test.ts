@@ -25,7 +25,9 @@ const timeoutMs = 300_000
 
 /** Folders whose files can share a process, as those of pure layers can: they do not change it, and have no `beforeEach` outside of a suite. */
 const sharingFolders = new Set([
-  ...['calls', 'cli', 'directory', 'engine', 'links', 'members', 'objects', 'pages', 'ports', 'running'].map((name) => `test/${name}`),
+  ...['calls', 'cli', 'directory', 'engine', 'links', 'members', 'objects', 'pages', 'ports', 'running'].map(
+    (name) => `test/${name}`,
+  ),
   ...['scheduling', 'user-space'].map((name) => `src/threads/${name}`),
 ])
 /** These start first, so that no core is idle at the end. Other groups of several files come next. */
@@ -72,7 +74,8 @@ function groupOf(path: string): string {
 function writeGroups(): readonly string[] {
   mkdirSync(groupsFolder, { recursive: true })
   const groups = [...Map.groupBy(files, groupOf)]
-  const weight = ([name, paths]: [string, string[]]): number => paths.length + (longest.includes(name) ? files.length : 0)
+  const weight = ([name, paths]: [string, string[]]): number =>
+    paths.length + (longest.includes(name) ? files.length : 0)
   const urlOf = (path: string): string => JSON.stringify(pathToFileURL(join(root, path)))
   return groups
     .toSorted((left, right) => weight(right) - weight(left))

@@ -7,16 +7,18 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { describe, it } from 'node:test'
 import { sourceFiles } from '../scripts/source-files.ts'
 import { root } from '../scripts/tools.ts'
 import { type Snippet, snippetsOf, writeSnippets } from './snippet-extraction.ts'
+import { slow } from './effort.ts'
 
 const timeoutMs = 240_000
 const documents = sourceFiles(root, ['.'], ['.md'])
 const snippets = documents.flatMap((document) => snippetsOf(document.path, document.text))
+const runnable = snippets.filter((each) => each.isRun)
 const folder = join(root, 'build', 'snippets')
 
 describe('the programs in our documents', () => {
@@ -24,8 +26,9 @@ describe('the programs in our documents', () => {
     assert.deepEqual(await compile(folder, snippets), '')
   })
 
-  for (const snippet of snippets.filter((each) => each.isRun)) {
-    it(`${snippet.source} runs`, async () => {
+  for (const snippet of runnable) {
+    const isFirstOfPage = snippet === runnable.find(({ path }) => dirname(path) === dirname(snippet.path))
+    it(`${snippet.source} runs`, isFirstOfPage ? {} : slow, async () => {
       const home = mkdtempSync(join(tmpdir(), 'cardumen-snippet-'))
       try {
         // Names outlive a program, which must run again all the same.

@@ -5,9 +5,10 @@ import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
-import { setImmediate } from 'node:timers/promises'
+import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { readOptions, WrongArguments } from './options.ts'
+import { isThorough } from '../../test/effort.ts'
 
 const script = fileURLToPath(new URL('./main.ts', import.meta.url))
 const root = mkdtempSync(join(tmpdir(), 'cardumen-main-job-'))
@@ -67,7 +68,7 @@ function pidsIn(stdout: string): readonly number[] {
 /** The ID of a process that has just ended stays in use for a moment. */
 async function ends(pid: number): Promise<boolean> {
   const deadlineMs = performance.now() + 60_000
-  while (isRunning(pid) && performance.now() < deadlineMs) await setImmediate()
+  while (isRunning(pid) && performance.now() < deadlineMs) await delay(10)
   return !isRunning(pid)
 }
 
@@ -81,7 +82,14 @@ function isRunning(pid: number): boolean {
 
 describe('the main job', () => {
   it('loses a member half-way, retries its calls, and builds the same index as a single process', async () => {
-    const { code, stdout, stderr, left } = await run([large, '--query', 'shoal', '--query', 'whale'])
+    const { code, stdout, stderr, left } = await run([
+      large,
+      '--query',
+      'shoal',
+      '--query',
+      'whale',
+      ...(isThorough ? [] : ['--quick']),
+    ])
     assert.equal(code, 0, stdout + stderr)
     assert.deepEqual(left, [])
     assert.equal(pidsIn(stdout).length, 4)
@@ -95,7 +103,7 @@ describe('the main job', () => {
     assert.match(stdout, /the same index as in a single process/)
     assert.match(stdout, /"shoal" is in 250 files, most often in\n +1 /)
     assert.match(stdout, /"whale" is in no file/)
-    assert.match(stdout, /speed-up: \d+\.\d\d on /)
+    if (isThorough) assert.match(stdout, /speed-up: \d+\.\d\d on /)
   })
 
   it('builds the right index when all but one of its members are killed from outside', async () => {

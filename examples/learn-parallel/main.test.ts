@@ -4,8 +4,9 @@ import { availableParallelism } from 'node:os'
 import { test } from 'node:test'
 import { assertDocumented } from '../../test/learn/documented.ts'
 import { cellsOf, linesOf } from '../../test/learn/program-lines.ts'
+import { slow } from '../../test/effort.ts'
 
-test('threads and processes do the same work, and each row has both times', async () => {
+test('threads and processes do the same work, and each row has both times', slow, async () => {
   const printed = await linesOf(new URL('./main.ts', import.meta.url))
   assertDocumented('examples/learn-parallel/main.ts', printed)
   const [machine, , ...rows] = printed

@@ -12,9 +12,9 @@ import type { Store } from './servers.ts'
 const folder = mkdtempSync(join(tmpdir(), 'cardumen-lock-'))
 after(() => rmSync(folder, { recursive: true, force: true }))
 
-async function messageOf(store: Store, seeds: number): Promise<string> {
+async function messageOf(store: Store, seeds: number, shrink = true): Promise<string> {
   const traceFile = join(folder, `${store}.trace.jsonl`)
-  const run = simulate({ ...lockOptions(store), seeds, faults: 'swarm', traceFile }, takeNumbers)
+  const run = simulate({ ...lockOptions(store), seeds, faults: 'swarm', shrink, traceFile }, takeNumbers)
   return run.then(
     () => 'nothing was found',
     (error: unknown) => (isCardumenError(error, 'simulation-failed') ? error.message : Promise.reject(error)),
@@ -29,7 +29,7 @@ describe('the lock', () => {
   })
 
   it('still does so if only writes are guarded: an old holder writes between a read and its write', async (test) => {
-    const message = await messageOf('guards-writes', 1_000)
+    const message = await messageOf('guards-writes', 1_000, false)
     assert.match(message, /"unique-numbers"/)
     test.diagnostic(message)
   })

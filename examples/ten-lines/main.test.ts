@@ -8,6 +8,7 @@ import { after, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { down, up } from 'cardumen'
+import { slow } from '../../test/effort.ts'
 
 const script = fileURLToPath(new URL('./main.ts', import.meta.url))
 const home = mkdtempSync(join(tmpdir(), 'cardumen-ten-lines-'))
@@ -23,7 +24,7 @@ it('needs no member but itself', async () => {
   assert.equal(await run(), '539777 primes below 8,000,000\n')
 })
 
-it('uses the other members if there are any', async () => {
+it('uses the other members if there are any', slow, async () => {
   await up({ home, members: 2 })
   try {
     assert.equal(await run(), '539777 primes below 8,000,000\n')

@@ -24,7 +24,7 @@ import { LamportClock } from '../../src/base/lamport-clock.ts'
 import { linkKind } from '../../src/base/frame.ts'
 import { FrameWriter } from '../../src/base/frame-writer.ts'
 import { plainCrypto, plainSigner } from './plain-crypto.ts'
-import { StillClock, StillConnection } from './still-edges.ts'
+import { StillClock, StillConnection } from './still-platform.ts'
 import type { Target, Verdict } from './target.ts'
 
 const [self, peer, other] = ['self#1' as Address, 'peer#2' as Address, 'other#3' as Address]

@@ -15,7 +15,7 @@ import { FrameReader } from '../../src/base/frame-reader.ts'
 import { FrameWriter } from '../../src/base/frame-writer.ts'
 import { peer, self } from './member-under-fuzz.ts'
 import { plainCrypto } from './plain-crypto.ts'
-import { StillClock } from './still-edges.ts'
+import { StillClock } from './still-platform.ts'
 import type { Target, Verdict } from './target.ts'
 
 const systemId = 'fuzzed'

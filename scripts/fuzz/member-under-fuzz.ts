@@ -15,7 +15,7 @@ import { LamportClock } from '../../src/base/lamport-clock.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import type { Call, Outcome } from '../../src/protocols/rpc/messages.ts'
 import { FrameReader } from '../../src/base/frame-reader.ts'
-import { StillClock, StillConnection } from './still-edges.ts'
+import { StillClock, StillConnection } from './still-platform.ts'
 
 export const self = 'self#1' as Address
 export const peer = 'peer#2' as Address

@@ -1,5 +1,5 @@
 /**
- * Every sentence of `src/platform/disk.ts` as a test, for the disk of a host and for that of a simulated world.
+ * Every sentence of `src/platform/disk.ts` as a test, for the real disk and for that of a simulated world.
  */
 import assert from 'node:assert/strict'
 import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
@@ -10,12 +10,12 @@ import type { Disk } from '../../src/platform/disk.ts'
 import { isCardumenError } from '../../src/base/cardumen-error.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import { VirtualDisk } from '../../src/simulator/disk/virtual-disk.ts'
-import { openDisk } from './host-disk.ts'
+import { openDisk } from './real-disk.ts'
 
-/** `folder`: of a host only, above the disk's own. */
+/** `folder`: only for the real disk, above the disk's own. */
 type WithDisk = (use: (disk: Disk, again: () => Promise<Disk>, folder?: string) => Promise<void>) => Promise<void>
 
-const withHostDisk: WithDisk = async (use) => {
+const withRealDisk: WithDisk = async (use) => {
   const folder = await mkdtemp(join(tmpdir(), 'cardumen-disk-'))
   try {
     await use(await openDisk(join(folder, 'own')), () => openDisk(join(folder, 'own')), folder)
@@ -35,8 +35,8 @@ const withVirtualDisk: WithDisk = async (use) => {
 
 const bytes = Uint8Array.of(1, 2, 3, 4, 5)
 
-it('the disk of a host follows no symbolic link out of its folder', () =>
-  withHostDisk(async (disk, _again, folder = '') => {
+it('the real disk follows no symbolic link out of its folder', () =>
+  withRealDisk(async (disk, _again, folder = '') => {
     await writeFile(join(folder, 'elsewhere'), 'theirs')
     await symlink(join(folder, 'elsewhere'), join(folder, 'own', 'link'))
     await assert.rejects(disk.open('link'), (error) => isCardumenError(error, 'disk-failed'))
@@ -44,14 +44,14 @@ it('the disk of a host follows no symbolic link out of its folder', () =>
     assert.equal(await readFile(join(folder, 'elsewhere'), 'utf8'), 'theirs')
   }))
 
-it('the disk of a host says state-unwritable where its folder cannot be made', () =>
-  withHostDisk(async (_disk, _again, folder = '') => {
+it('the real disk says state-unwritable where its folder cannot be made', () =>
+  withRealDisk(async (_disk, _again, folder = '') => {
     await writeFile(join(folder, 'file'), '')
     await assert.rejects(openDisk(join(folder, 'file', 'own')), (error) => isCardumenError(error, 'state-unwritable'))
   }))
 
 for (const [name, withDisk] of [
-  ['host', withHostDisk],
+  ['Node', withRealDisk],
   ['virtual', withVirtualDisk],
 ] as const) {
   describe(`disk conformance: ${name}`, () => {

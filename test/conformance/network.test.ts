@@ -24,7 +24,7 @@ type WithPlace = (use: (place: Place) => Promise<void>) => Promise<void>
 
 const deadlineMs = 60_000
 
-async function onHost(kind: 'unix' | 'tcp', use: (place: Place) => Promise<void>): Promise<void> {
+async function onSockets(kind: 'unix' | 'tcp', use: (place: Place) => Promise<void>): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'cardumen-network-'))
   try {
     const network = new UnixTcpNetwork(kind === 'tcp' ? { kind } : { kind, folder: await openSocketFolder(folder) })
@@ -105,8 +105,8 @@ async function ended({ until }: Place, { listener, dialled, accepted }: Pair, ea
 }
 
 for (const [name, withPlace] of [
-  ['Unix sockets', (use) => onHost('unix', use)],
-  ['TCP', (use) => onHost('tcp', use)],
+  ['Unix sockets', (use) => onSockets('unix', use)],
+  ['TCP', (use) => onSockets('tcp', use)],
   ['virtual', inWorld],
 ] as readonly (readonly [string, WithPlace])[]) {
   describe(`network conformance: ${name}`, () => {

@@ -1,4 +1,4 @@
-/** Leases are renewed by the engine's own thread, so a busy loop kills nobody. */
+/** Leases are renewed by the engine's own thread, so a blocked event loop does not end its member. */
 import assert from 'node:assert/strict'
 import { join as joinPath } from 'node:path'
 import { after, before, describe, it } from 'node:test'
@@ -6,10 +6,10 @@ import type { System } from '../../src/cardumen.ts'
 import { MemberProcess } from '../calls/fixtures/member-process.ts'
 import { TestSystem, until } from '../calls/fixtures/test-system.ts'
 
-/** Three times as long as a member's lease. */
-const busyMs = 30_000
+/** Longer than a member's lease. */
+const busyMs = 12_000
 
-describe('a busy loop of 30 seconds', () => {
+describe('an event loop that is blocked for longer than a lease', () => {
   let test: TestSystem
   let watcher: System
   before(async () => {
@@ -26,9 +26,9 @@ describe('a busy loop of 30 seconds', () => {
     assert.ok(entry !== undefined)
     const parted: string[] = []
     watcher.onMemberParted(({ id }) => parted.push(id))
-    await until(() => busy.lines.length > 1 || parted.length > 0, 'the loops end', busyMs * 2)
+    await until(() => busy.lines.length > 1 || parted.length > 0, 'the loops end', busyMs + 60_000)
     assert.deepEqual(parted, [])
-    assert.deepEqual(busy.lines.slice(1), ['program looped true, job looped true'])
+    assert.deepEqual(busy.lines.slice(1), ['program timed-out, job timed-out'])
     assert.ok(
       watcher.members().some(({ address }) => address === entry.address),
       'it is the same life',

@@ -38,9 +38,9 @@ describe('a member that leaves', () => {
     const writeLock = Promise.withResolvers<void>()
     const network = new UnixTcpNetwork({ kind: 'unix', folder: await openSocketFolder(folder) })
     const own = { pid: process.pid, host: hostname(), user: 'tester' }
-    const edges = { network, clock: hostClock, crypto: hostCrypto, random: seededRandom(1), process: own }
+    const platform = { network, clock: hostClock, crypto: hostCrypto, random: seededRandom(1), process: own }
     const member = await Member.join(
-      { ...edges, engine: revokingAfter(engine, writeLock.promise) },
+      { ...platform, engine: revokingAfter(engine, writeLock.promise) },
       { name: 'leaving' },
     )
     const call = outcomeOf(member.open(Probe, 'probe').run({ id: 'held', behaviour: 'hold' }))
@@ -79,8 +79,8 @@ describe('a member that was expelled', () => {
     const engine = await openSqliteEngine({ folder })
     const network = new UnixTcpNetwork({ kind: 'unix', folder: await openSocketFolder(folder) })
     const own = { pid: process.pid, host: hostname(), user: 'tester' }
-    const edges = { network, clock: hostClock, crypto: hostCrypto, random: seededRandom(1), process: own }
-    const member = await Member.join({ ...edges, engine: withLease(engine, { ended: expelled.promise }) })
+    const platform = { network, clock: hostClock, crypto: hostCrypto, random: seededRandom(1), process: own }
+    const member = await Member.join({ ...platform, engine: withLease(engine, { ended: expelled.promise }) })
     const system = await System.start(member, {
       ...{ stateFolder: folder, workers: workerThreads, processes: childProcesses, threadsDefault: 1 },
       ...{ freeMegabytes: () => 1_000, warn: assert.fail },

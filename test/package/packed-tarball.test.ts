@@ -16,6 +16,7 @@ import { makePackage } from '../../scripts/package.ts'
 import { runNpm } from '../../scripts/run-npm.ts'
 import { root } from '../../scripts/tools.ts'
 import { snippetsOf } from '../snippet-extraction.ts'
+import { slow } from '../effort.ts'
 
 const timeoutMs = 240_000
 
@@ -186,7 +187,7 @@ describe('the packed tarball in an empty project', () => {
     assert.equal(cardumen('status').status, 3)
   })
 
-  it('simulates in vitest, and prints there how to run a failing seed again', async () => {
+  it('simulates in vitest, and prints there how to run a failing seed again', slow, async () => {
     const folder = join(project, 'in-vitest')
     mkdirSync(folder)
     writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'in-vitest', private: true, type: 'module' }))
@@ -199,7 +200,7 @@ describe('the packed tarball in an empty project', () => {
     assert.equal(status, 1)
   })
 
-  it('runs in a program that was compiled or bundled as docs/deploy.md says', async () => {
+  it('runs in a program that was compiled or bundled as docs/deploy.md says', slow, async () => {
     const folder = join(project, 'deployed')
     mkdirSync(join(folder, 'app'), { recursive: true })
     const text = readFileSync(join(root, 'docs', 'deploy.md'), 'utf8')
@@ -254,7 +255,9 @@ describe('the packed tarball in an empty project', () => {
   })
 
   it('is refused by an older Node with one sentence, apart from threads on any Node 24', {
-    skip: !(process.platform === 'linux' && process.arch === 'x64') && 'the older Nodes are packages for Linux on x64',
+    skip:
+      slow.skip ||
+      (!(process.platform === 'linux' && process.arch === 'x64') && 'the older Nodes are packages for Linux on x64'),
   }, async () => {
     const folder = join(project, 'older-nodes')
     mkdirSync(folder)
@@ -267,10 +270,10 @@ describe('the packed tarball in an empty project', () => {
       const evaluated = (code: string) =>
         spawnSync(node, ['--input-type=module', '-e', code], { cwd: folder, encoding: 'utf8' })
       const refusal = `needs Node 24[^\n]* this is Node ${version}\\. Install a newer one from https://nodejs.org.\n`
-      for (const face of ['cardumen', 'cardumen/simulate', 'cardumen/threads']) {
-        const { status, stderr } = evaluated(`import ${JSON.stringify(face)}`)
-        const isRefused = !(version === '24.10.0' && face === 'cardumen/threads')
-        assert.equal(status, isRefused ? 1 : 0, `${face} on ${version}: ${stderr}`)
+      for (const entry of ['cardumen', 'cardumen/simulate', 'cardumen/threads']) {
+        const { status, stderr } = evaluated(`import ${JSON.stringify(entry)}`)
+        const isRefused = !(version === '24.10.0' && entry === 'cardumen/threads')
+        assert.equal(status, isRefused ? 1 : 0, `${entry} on ${version}: ${stderr}`)
         if (isRefused) assert.match(stderr, new RegExp(`\nError: cardumen ${refusal}`))
       }
       const command = spawnSync(node, [commandFile(), 'status'], { encoding: 'utf8' })

@@ -25,6 +25,7 @@ import { pathToFileURL } from 'node:url'
 import { makePackage } from '../../scripts/package.ts'
 import { runNpm } from '../../scripts/run-npm.ts'
 import { root } from '../../scripts/tools.ts'
+import { slow } from '../effort.ts'
 
 /** npm installs all that the sources are built with, from its cache or from the registry. */
 const installTimeoutMs = 600_000
@@ -50,7 +51,7 @@ const compilerOptions = {
 const folder = mkdtempSync(join(tmpdir(), 'cardumen-installs-'))
 after(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 }))
 
-describe('npm install git+file://…', () => {
+describe('npm install git+file://…', slow, () => {
   const project = projectFolder('from-git')
   let tarball = ''
 

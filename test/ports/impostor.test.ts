@@ -1,6 +1,7 @@
 /** Whoever knows a put-port only, and can write the engine and answer LOCATE, is sent no request and no capability. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
 import { Capability } from '../../src/cardumen.ts'
 import { tailBytes } from '../../src/kernel/capabilities/chain.ts'
 import { firstLocateKind } from '../../src/kernel/ports/locate-frames.ts'
@@ -27,6 +28,20 @@ function assertLearntNothing(impostor: Impostor, capability: Capability): void {
   assert.equal(impostor.hasHeard(tailOf(capability)), false)
 }
 
+function wasAsked(impostor: Impostor): boolean {
+  return impostor.heard.some(({ kind }) => kind === firstLocateKind)
+}
+
+/** On a busy machine a search can end before the impostor has answered, so the call is repeated. It must fail each time. */
+async function assertUnknownUntil(call: () => Promise<unknown>, hasAnswered: () => boolean): Promise<void> {
+  const deadlineMs = performance.now() + 60_000
+  do {
+    assert.ok(performance.now() < deadlineMs, 'the impostor never took part in the search')
+    await assert.rejects(call(), { code: 'address-unknown', executed: 'no' })
+    await delay(10)
+  } while (!hasAnswered())
+}
+
 describe('an impostor', () => {
   for (const [what, isReplayed] of [
     ['made up', false],
@@ -44,15 +59,11 @@ describe('an impostor', () => {
       await served.close()
       await impostor.poseAs(port, isReplayed ? copied : new Uint8Array(portProofBytes).fill(1))
       const call = { id: 'secret', behaviour: 'now' } as const
-      assert.deepEqual(await outcomeOf(caller.open(Probe, capability).run(call)), {
-        code: 'address-unknown',
-        executed: 'no',
-      })
-      assert.ok(
-        impostor.heard.some(({ kind }) => kind === firstLocateKind),
-        'it was asked, over a link',
+      const isCounted = (): boolean => (caller.member.status().refusals.byReason.proof ?? 0) >= 2
+      await assertUnknownUntil(
+        () => caller.open(Probe, capability).run(call),
+        () => wasAsked(impostor) && isCounted(),
       )
-      assert.ok((caller.member.status().refusals.byReason.proof ?? 0) >= 2, 'its row and its answers were counted')
       assertLearntNothing(impostor, capability)
 
       await test.serveHere(owner, serve)
@@ -85,15 +96,11 @@ describe('an impostor that has rewritten the row of a live member', () => {
     await impostor.answers(port)
     const late = await test.join({ name: 'late' })
     const call = { id: 'late', behaviour: 'now' } as const
-    assert.deepEqual(await outcomeOf(late.open(Probe, capability).run(call)), {
-      code: 'address-unknown',
-      executed: 'no',
-    })
-    assert.deepEqual(await outcomeOf(late.open(Probe, 'probe').run(call)), { code: 'name-unknown', executed: 'no' })
-    assert.ok(
-      impostor.heard.some(({ kind }) => kind === firstLocateKind),
-      'it was asked, over a link that it proved its key for',
+    await assertUnknownUntil(
+      () => late.open(Probe, capability).run(call),
+      () => wasAsked(impostor),
     )
+    assert.deepEqual(await outcomeOf(late.open(Probe, 'probe').run(call)), { code: 'name-unknown', executed: 'no' })
     assertLearntNothing(impostor, capability)
   })
 

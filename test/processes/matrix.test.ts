@@ -19,6 +19,7 @@ import { Semaphore } from '../../src/threads/waiting/semaphore.ts'
 import { openWaits, wait, waitingWord, waitRow } from '../../src/threads/waiting/waits.ts'
 import { until } from './fixtures/observing.ts'
 import { type Call, ProcessActor } from './fixtures/process-actor.ts'
+import { slow } from '../effort.ts'
 
 interface Things {
   readonly it: object
@@ -162,23 +163,27 @@ describe('between processes', () => {
       assert.equal((await waiting.ended).code, row.onDeath === 'nothing' ? 'done' : row.onDeath)
     })
 
-    it(`${row.name}: a thread that blocks comes back out of time, interrupted, and as it should when the holder is killed`, async () => {
-      const things = row.make()
-      await using holder = new ProcessActor('holder', { ...things })
-      await using waiter = new ProcessActor('waiter', { ...things })
-      await hold(row, things, holder)
-      const { prepare = [], wait: call, last = [] } = row
-      if (row.isBrokenByEnds !== true) {
-        const shortly = waiter.block([...prepare, [...call, { timeoutMs: 20 }]], last)
-        assert.equal((await shortly.ended).code, 'timed-out')
-        const interrupted = await begun(() => waiter.block([...prepare, call], last))
-        interrupted.abort()
-        assert.equal((await interrupted.ended).code, 'interrupted')
-      }
-      const waiting = await begun(() => waiter.block([...prepare, call], row.onDeath === 'nothing' ? last : []))
-      await end(row, things, holder)
-      assert.equal((await waiting.ended).code, row.onDeath === 'nothing' ? 'done' : row.onDeath)
-    })
+    it(
+      `${row.name}: a thread that blocks comes back out of time, interrupted, and as it should when the holder is killed`,
+      ['Lock', 'Condition'].includes(row.name) ? {} : slow,
+      async () => {
+        const things = row.make()
+        await using holder = new ProcessActor('holder', { ...things })
+        await using waiter = new ProcessActor('waiter', { ...things })
+        await hold(row, things, holder)
+        const { prepare = [], wait: call, last = [] } = row
+        if (row.isBrokenByEnds !== true) {
+          const shortly = waiter.block([...prepare, [...call, { timeoutMs: 20 }]], last)
+          assert.equal((await shortly.ended).code, 'timed-out')
+          const interrupted = await begun(() => waiter.block([...prepare, call], last))
+          interrupted.abort()
+          assert.equal((await interrupted.ended).code, 'interrupted')
+        }
+        const waiting = await begun(() => waiter.block([...prepare, call], row.onDeath === 'nothing' ? last : []))
+        await end(row, things, holder)
+        assert.equal((await waiting.ended).code, row.onDeath === 'nothing' ? 'done' : row.onDeath)
+      },
+    )
   }
 })
 

@@ -8,10 +8,11 @@ import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { root } from '../../scripts/tools.ts'
+import { runCommand } from '../cli/fixtures/command-runner.ts'
 
 const timeoutMs = 240_000
 const folder = mkdtempSync(join(tmpdir(), 'cardumen-bad-commands-'))
-const face = pathToFileURL(join(root, 'src', 'simulate.ts')).href
+const entryPoint = pathToFileURL(join(root, 'src', 'simulate.ts')).href
 
 interface Ended {
   readonly code: number
@@ -19,9 +20,13 @@ interface Ended {
   readonly stderr: string
 }
 
+const env = { ...process.env, CARDUMEN_HOME: join(folder, 'home'), CARDUMEN_DEBUG: '', NO_COLOR: '1' }
+
+/** A command that loads a user's module gets its own process, because that installs guards and may never finish loading. */
 function simulate(line: string): Promise<Ended> {
-  const args = [join(root, 'src', 'cli', 'main.ts'), 'simulate', ...line.split(' ')]
-  const env = { ...process.env, CARDUMEN_HOME: join(folder, 'home'), CARDUMEN_DEBUG: '', NO_COLOR: '1' }
+  const words = ['simulate', ...line.split(' ')]
+  if (!line.includes('.ts')) return runCommand({ args: words, env, workingFolder: folder, input: '' })
+  const args = [join(root, 'src', 'cli', 'main.ts'), ...words]
   return new Promise((resolve, reject) => {
     execFile(process.execPath, args, { cwd: folder, timeout: timeoutMs, env }, (error, stdout, stderr) => {
       const code = error === null ? 0 : error.code
@@ -42,8 +47,8 @@ const files: Readonly<Record<string, string>> = {
   'throws.ts': 'throw new RangeError("planted")',
   'torn.ts': 'export const = 1',
   'waits-at-import.ts': 'await new Promise(() => undefined)\nexport const scenario = 1',
-  'waits.ts': `import { defineScenario } from '${face}'\nexport const scenario = defineScenario({ members: 2 }, () => new Promise(() => undefined))`,
-  'idle.ts': `import { defineScenario } from '${face}'\nexport const scenario = defineScenario({ members: 2 }, () => Promise.resolve())`,
+  'waits.ts': `import { defineScenario } from '${entryPoint}'\nexport const scenario = defineScenario({ members: 2 }, () => new Promise(() => undefined))`,
+  'idle.ts': `import { defineScenario } from '${entryPoint}'\nexport const scenario = defineScenario({ members: 2 }, () => Promise.resolve())`,
   'no-json.json': '[{"kind": ',
   'no-list.json': '{"kind": "loss"}',
   'no-fault.json': '[{"kind": "rain", "atMs": 0}]',

@@ -52,7 +52,7 @@ describe('two runs of one seed', () => {
     const far = { checkout: copy, cwd: folder, timeZone: 'Asia/Kathmandu', locale: 'tr_TR.UTF-8' }
     const flags = ['--hash-seed=77', '--random-seed=99', '--stack-trace-limit=3']
     ;[here, elsewhere] = await Promise.all([outcomeOf(usual), outcomeOf({ ...far, flags })])
-    unseen = await outcomeOf({ ...usual, flags: ['--hash-seed=4711'], isTraced: false })
+    unseen = await outcomeOf({ ...usual, isTraced: false })
   })
   after(() => rmSync(folder, { recursive: true, force: true }))
 

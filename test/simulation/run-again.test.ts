@@ -10,11 +10,11 @@ import { pathToFileURL } from 'node:url'
 import { root } from '../../scripts/tools.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'cardumen-run-again-'))
-const face = pathToFileURL(join(root, 'src', 'simulate.ts')).href
+const entryPoint = pathToFileURL(join(root, 'src', 'simulate.ts')).href
 const command = join(root, 'src', 'cli', 'main.ts')
 
 /** Breaks where its arguments say so, at each seed from 3 on and at any later moment. */
-const program = `import { simulate } from '${face}'
+const program = `import { simulate } from '${entryPoint}'
 const [claim] = process.argv.slice(2)
 let runs = 0
 await simulate({ name: 'unlucky', members: 3, seeds: 5, faults: 'swarm' }, async (world) => {
@@ -24,7 +24,7 @@ await simulate({ name: 'unlucky', members: 3, seeds: 5, faults: 'swarm' }, async
 }).catch((error) => console.log(error.message))
 console.log('runs: ' + runs)
 `
-const scenario = `import { defineScenario } from '${face}'
+const scenario = `import { defineScenario } from '${entryPoint}'
 export const scenario = defineScenario({ name: 'unlucky' }, (world) => world.expect(false, 'luck', 'unlucky'))
 `
 

@@ -12,8 +12,9 @@ import { RWLock } from '../../src/threads/waiting/reader-writer-lock.ts'
 import { Semaphore } from '../../src/threads/waiting/semaphore.ts'
 import { waitsFor } from '../../src/threads/waiting/waits.ts'
 import { Actor, type Outcome, until } from './fixtures/actor.ts'
+import { isThorough } from '../effort.ts'
 
-const deaths = 25
+const deaths = isThorough ? 25 : 4
 const crew = 3
 
 function makeThings(): { lock: Lock; fair: Lock; semaphore: Semaphore; rw: RWLock; cells: SharedArray<'int32'> } {

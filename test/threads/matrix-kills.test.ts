@@ -18,9 +18,10 @@ import { Once } from '../../src/threads/waiting/once.ts'
 import { RLock } from '../../src/threads/waiting/reentrant-lock.ts'
 import { Semaphore } from '../../src/threads/waiting/semaphore.ts'
 import { openWaits, wait, waitRow } from '../../src/threads/waiting/waits.ts'
+import { isThorough } from '../effort.ts'
 
 const crew = 3
-const deaths = 8
+const deaths = isThorough ? 8 : 2
 const deadlineMs = 60_000
 const module = new URL('./fixtures/churn.ts', import.meta.url)
 
@@ -160,7 +161,7 @@ async function untilSo(isSo: () => boolean, what: string, nudge?: Row['nudge']):
   while (!isSo()) {
     if (performance.now() > end) throw new Error(`not within ${deadlineMs} ms: ${what}`)
     await nudge?.()
-    await new Promise((resolve) => setImmediate(resolve))
+    await new Promise((resolve) => setTimeout(resolve, 1))
   }
 }
 

@@ -37,9 +37,11 @@ test('a task that has given up waiting for a semaphore takes no unit from the on
   gaveUp.abort()
   // Both at once: the wake-up may well go to the one that is just about to leave.
   semaphore.release()
-  const outcomes = await Promise.allSettled([first, second])
-  const taken = outcomes.filter(({ status }) => status === 'fulfilled').length
-  assert.equal(taken, 1)
+  await first.then(
+    () => semaphore.release(),
+    () => undefined,
+  )
+  await second
   assert.equal(semaphore.value, 0)
 })
 

@@ -4,6 +4,7 @@ import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
 import { pack } from '../travel/shareable.ts'
 import { SharedMap, unpackSharedMap } from './shared-map.ts'
+import { slow } from '../../../test/effort.ts'
 
 const code = (name: string) => ({ name: 'CardumenError', code: name })
 
@@ -100,7 +101,7 @@ describe('a shared map', () => {
     )
   })
 
-  it('fails with the reason where a part of it was left half written', () => {
+  it('fails with the reason where a part of it was left half written', slow, () => {
     const options = { capacity: 4, keys: 'numbers', values: 'numbers' } as const
     const memory = new SharedArrayBuffer(SharedMap.bytesNeeded(options))
     const map = new SharedMap({ ...options, memory }).set(1, 1)

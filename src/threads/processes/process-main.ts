@@ -38,7 +38,8 @@ function watchParent(): void {
     name: 'parent watch',
     workerData: { descriptor: lifelineDescriptor },
     execArgv: [],
-    env: {},
+    // Without the cache, a run from the sources would load the type stripper for this one module.
+    env: { NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? '' },
     resourceLimits: { maxOldGenerationSizeMb: 16, maxYoungGenerationSizeMb: 2 },
   })
   watch.unref()
