@@ -149,7 +149,7 @@ describe('docs/limits.md', () => {
 describe('docs/security.md', () => {
   const claims = claimsOf('docs/security.md')
 
-  it('says in so many words what capabilities guard against on the embedded engine', () => {
+  it('says explicitly what capabilities guard against on the embedded engine', () => {
     const text = readFileSync(join(root, 'docs/security.md'), 'utf8')
     assert.ok(
       text.includes(
@@ -158,13 +158,13 @@ describe('docs/security.md', () => {
     )
   })
 
-  it('has with each line a test that is there, or why there is none', () => {
+  it('names an existing test for each claim, or why there is none', () => {
     const wrong = claims.filter(([, shown = '']) => !isShown(shown))
     assert.deepEqual(wrong, [])
     assert.ok(claims.length > 60)
   })
 
-  it('is not believed where it names a test that is not there', () => {
+  it('fails the check if it names a test that is not there', () => {
     const file = '`test/documents.test.ts`'
     assert.ok(isShown(`${file}: *link to files that are there*`))
     for (const shown of [

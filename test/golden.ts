@@ -1,7 +1,7 @@
 /**
  * Golden texts: what a run should read like, kept in a file beside the test.
  *
- * `UPDATE=1` in the environment writes the file anew; a person reads the difference before it is kept.
+ * `UPDATE=1` in the environment rewrites the file; review the difference before you commit it.
  */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'

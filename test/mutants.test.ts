@@ -30,11 +30,11 @@ describe('planting a bug', () => {
     assert.equal(withMutant('if (a < b) return', planted), 'if (a <= b) return')
   })
 
-  it('takes the replacement as it stands, without patterns', () => {
+  it('takes the replacement literally, without patterns', () => {
     assert.equal(withMutant('x', { ...planted, find: 'x', replace: '$& $1' }), '$& $1')
   })
 
-  it('is refused where the text is not there, or is there twice, or would not change', () => {
+  it('is refused if the text is not there, or is there twice, or would not change', () => {
     assert.throws(() => withMutant('if (a > b) return', planted), /does not contain the text/)
     assert.throws(() => withMutant('a < b && a < b', planted), /2 times/)
     assert.throws(() => withMutant('a < b', { ...planted, replace: 'a < b' }), /changes nothing/)
@@ -62,7 +62,7 @@ describe('counting seeds', () => {
     assert.match(counted?.first?.text ?? '', /134: out of memory/)
   })
 
-  it('finds nothing where the planted code could not even be read', () => {
+  it('finds nothing if the planted code could not even be read', () => {
     assert.equal(seedCountOf({ ...ended, output: '', errors: 'SyntaxError', code: 1 }), undefined)
   })
 })

@@ -47,21 +47,21 @@ describe('the AsyncLocalStorage of the request that made a member join and call 
     }
   })
 
-  it('is not seen by who hears of members', async () => {
+  it('is not seen by membership listeners', async () => {
     const heard = new Promise<string>((resolve) => void shop.onMemberJoined(() => resolve(seen())))
     const late = await request.run('eva', () => test.join({ name: 'late' }))
     assert.equal(await heard, 'nobody')
     await late.close()
   })
 
-  it('stays with who awaits an answer', async () => {
+  it('stays with the caller that awaits an answer', async () => {
     await request.run('eva', async () => {
       await shop.open(Orders, 'store-orders').whoAmI()
       assert.equal(seen(), 'eva')
     })
   })
 
-  it('is not seen by who hears of errors of threads', async () => {
+  it('is not seen by handlers of thread errors', async () => {
     const heard = Promise.withResolvers<string>()
     using _hook = request.run('ana', () => onThreadError(() => heard.resolve(seen())))
     const thread = new Thread('data:text/javascript,export const fail = () => { throw new Error() }', 'fail')

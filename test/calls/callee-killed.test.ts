@@ -27,9 +27,9 @@ interface Phase {
   readonly behaviour: Behaviour
   /** Before the call is made. */
   prepare?(of: Case): Promise<unknown>
-  /** After it was made, until it has come to where the server is to die. */
+  /** Waits until the call has reached the point at which the server is to die. */
   reach?(of: Case, call: Promise<CallOutcome>): Promise<unknown>
-  /** What the caller is told where the call is not repeated; undefined: either is true. */
+  /** What the caller is told if the call is not repeated; undefined if both answers are valid. */
   readonly told: Executed | undefined
   readonly executions: number
 }
@@ -116,7 +116,7 @@ describe('a call whose server is killed', () => {
         const outcome = call(id, phase.behaviour)
         await phase.reach?.(given, outcome)
         if (phase.behaviour === 'now' || phase.behaviour === 'hold') await server.kill()
-        // Whoever may be asked again is asked again, once there is somebody.
+        // A call that may be retried is retried once there is a server.
         const other = semantics === 'at-least-once' ? await serveOnce(name) : undefined
         const told = await within(outcome, 'the outcome')
 

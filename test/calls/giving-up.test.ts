@@ -98,7 +98,7 @@ describe('a call that is given up', () => {
     assert.equal(test.executions('too-late'), 0)
   })
 
-  it('by a deadline of now fails at once, and its member goes on', async () => {
+  it('by a timeout of zero fails at once, and its member continues', async () => {
     const probe = system.open(Probe, 'probe')
     await assert.rejects(probe.run({ id: 'now', behaviour: 'now' }, { timeoutMs: 0 }), {
       code: 'timed-out',

@@ -116,12 +116,12 @@ describe('a call', () => {
   })
 
   for (const what of ['aFunction', 'aPromise']) {
-    it(`whose result holds ${what} is told that it ran and its result cannot travel`, async () => {
+    it(`whose result holds ${what} is told that it ran and its result cannot be serialised`, async () => {
       await assert.rejects(caller.open(Contract, 'contract').anything(what), { code: 'cannot-travel', executed: 'yes' })
     })
   }
 
-  it('whose argument cannot travel is refused where it is passed, with the path of the culprit', async () => {
+  it('whose argument cannot be serialised is refused at the call site, with the path of the culprit', async () => {
     const call = caller.open(Contract, 'contract').anything({ list: [1, { callback: () => 1 }] })
     await assert.rejects(call, { code: 'cannot-travel', executed: 'no', message: /\$\.list\[1\]\.callback/ })
     assert.throws(() => caller.open(Probe, 'probe').count({ id: (() => 1) as unknown as string }), {
@@ -191,7 +191,7 @@ describe('a call', () => {
     assert.equal(await caller.open(Contract, 'contract').square(3, null as unknown as undefined), 9)
   })
 
-  it('to a name that nobody has entered is refused, and to one that is no name', async () => {
+  it('to an unknown or invalid name is refused', async () => {
     await assert.rejects(caller.open(Contract, 'nobody').square(2), { code: 'name-unknown', executed: 'no' })
     assert.throws(() => caller.open(Contract, 'No Name'), { code: 'name-invalid' })
     assert.throws(() => caller.open(Contract, '../member'), { code: 'name-invalid' })
@@ -215,7 +215,7 @@ describe('a call', () => {
     }
   })
 
-  it('with a capability of a port that nobody has is refused', async () => {
+  it('with a capability of an unknown port is refused', async () => {
     const bytes = Capability.toBytes(served.capability)
     bytes[1] = (bytes[1] ?? 0) ^ 1
     const capability = Capability.fromBytes(bytes)
@@ -238,7 +238,7 @@ describe('a call', () => {
     assert.equal(await caller.open(Keeper, 'keeper').ask(capability), 7)
   })
 
-  it('is never possible for an object with a number that is none', () => {
+  it('is never possible for an object with an invalid number', () => {
     for (const number of [-1, 0.5, Number.NaN, 2 ** 53])
       assert.throws(() => served.capabilityFor(number), { code: 'option-invalid' })
   })

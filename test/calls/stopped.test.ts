@@ -20,7 +20,7 @@ describe('a server that is stopped', () => {
 
   const stateOf = (name: string): string | undefined => system.members().find(({ id }) => id === name)?.state
 
-  it('keeps its calls waiting until their deadlines, is shown as unresponsive, and goes on where it stood', async () => {
+  it('keeps its calls waiting until their deadlines, is shown as unresponsive, and resumes its work later', async () => {
     const probe = system.open(Probe, 'probe')
     await probe.run({ id: 'first', behaviour: 'now' })
     const held = outcomeOf(probe.run({ id: 'held', behaviour: 'hold' }))

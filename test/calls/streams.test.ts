@@ -135,7 +135,7 @@ describe('a stream', () => {
     await finished
   })
 
-  it('with an item that cannot travel ends with that, and ends the generator', async () => {
+  it('with an item that cannot be serialised ends with that, and ends the generator', async () => {
     const Loose = defineService('loose', { values: { output: z.unknown(), stream: true } })
     const { promise: finished, resolve } = Promise.withResolvers<void>()
     await system.serve(

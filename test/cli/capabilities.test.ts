@@ -33,7 +33,7 @@ describe('rights and masks as text', () => {
     fc.assert(fc.property(bits, (each) => assert.equal(parseRights(plusJoined(each)), each)))
   })
 
-  it('are refused with a code where they are none', () => {
+  it('are refused with a code if they are malformed', () => {
     fc.assert(
       fc.property(fc.string(), (text) => {
         try {
@@ -100,7 +100,7 @@ describe('cap restrict', () => {
     [['--operations', ''], /list of one or more operation names/],
   ]
 
-  it('ends with 2 where there is nothing to restrict, or what is given is no restriction', async () => {
+  it('exits with 2 if there is nothing to restrict, or the restriction is not valid', async () => {
     await using sandbox = new Sandbox()
     const text = Capability.toText(someCapability())
     for (const [args, message] of wrong) {

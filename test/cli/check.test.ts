@@ -30,21 +30,21 @@ async function check(
 const stale = history('0 invoke write 1', '0 ok write 1', '1 invoke read', '1 ok read null')
 
 describe('cardumen check', () => {
-  it('ends with 0 where the history holds', async () => {
+  it('exits with 0 if the history holds', async () => {
     const { code, out, file } = await check(history('0 invoke write 1', '0 ok write 1', '1 invoke read', '1 ok read 1'))
     assert.equal(code, 0)
     assert.match(out, /holds: 2 operations/)
     assert.equal(existsSync(`${file}.violation.html`), false)
   })
 
-  it('ends with 1 where it is broken, with the smallest part as text and as a picture', async () => {
+  it('exits with 1 if it is broken, with the smallest part as text and as a picture', async () => {
     const { code, out, file } = await check(stale)
     assert.equal(code, 1)
     assert.match(out, /read → null .*has no place/)
     assert.match(readFileSync(`${file}.violation.html`, 'utf8'), /<svg/)
   })
 
-  it('ends with 0 for the same history where less is promised', async () => {
+  it('exits with 0 for the same history where less is promised', async () => {
     assert.equal((await check(stale, '--consistency', 'sequential')).code, 0)
   })
 
@@ -57,13 +57,13 @@ describe('cardumen check', () => {
     )
   })
 
-  it('ends with 2 where the history cannot be used, and names the line', async () => {
+  it('exits with 2 if the history cannot be used, and names the line', async () => {
     const { code, err } = await check(history('0 invoke write 1', '0 ok write 1', '0 ok write 1'))
     assert.equal(code, 2)
     assert.match(err, /error \[history-invalid\]: Line 3 /)
   })
 
-  it('ends with 2 where there is no operation to judge, and never takes that for a proof', async () => {
+  it('exits with 2 if there is no operation to judge, and never takes that for a proof', async () => {
     const { code, err } = await check('{"process":"nemesis","type":"info","f":"kill"}\n\n')
     assert.equal(code, 2)
     assert.match(err, /error \[history-invalid\]: .*no operation/)
@@ -103,7 +103,7 @@ describe('cardumen check', () => {
     }
   })
 
-  it('ends with 2 for a model that it does not know', async () => {
+  it('exits with 2 for a model that it does not know', async () => {
     assert.equal((await check(stale, '--model', 'stack')).code, 2)
   })
 })

@@ -11,7 +11,7 @@ type Shell = 'bash' | 'zsh' | 'fish'
 /** What each shell needs to take a script in without running it. */
 const checks: Readonly<Record<Shell, readonly string[]>> = { bash: ['-n'], zsh: ['-n'], fish: ['--no-execute'] }
 
-/** Where the shell is missing: the command that installs it. */
+/** If the shell is missing: the command that installs it. */
 function skipOf(shell: string): false | string {
   return isInstalled(shell) ? false : `install it: apt-get install -y ${shell}`
 }
@@ -57,12 +57,12 @@ describe('completion', () => {
     [['nonsense', ''], ['words']],
   ]
 
-  it('says what may stand at the end of a line, as the definitions of the commands have it', async () => {
+  it('offers the next word from the definitions of the commands', async () => {
     await using sandbox = new Sandbox()
     for (const [words, answer] of lines) assert.deepEqual(await wordsAfter(sandbox, ...words), answer, words.join(' '))
   })
 
-  it('offers members and services of the system that runs, and nothing where none does', async () => {
+  it('offers members and services of the system that runs, and nothing if none does', async () => {
     await using sandbox = new Sandbox()
     assert.deepEqual(await wordsAfter(sandbox, 'run', '--on', ''), ['words'])
     await Promise.all([sandbox.member('m1'), sandbox.member('m2')])
@@ -72,7 +72,7 @@ describe('completion', () => {
     assert.deepEqual(await wordsAfter(elsewhere, '--home', sandbox.home, 'trace', '--member', 'm2'), ['words', 'm2'])
   })
 
-  it('offers the names in the directory that was typed so far, and goes on below', async () => {
+  it('offers the names in the directory that was typed so far, and continues below', async () => {
     await using sandbox = new Sandbox()
     await sandbox.member('m1')
     await sandbox.run(['mkdir', '-p', '/rooms/big hall'])

@@ -149,7 +149,7 @@ describe('tree', () => {
     assert.equal((await sandbox.run(['tree', '/', '--depth', '1'])).stdout, '/\n├── a/\n└── z/\n')
   })
 
-  it('draws a directory by a way that shows it, where the first one is too deep or leaves no column', async () => {
+  it('draws a directory by a way that shows it, if the first one is too deep or leaves no column', async () => {
     await using sandbox = new Sandbox()
     await sandbox.member('m1')
     await done(sandbox, ['mkdir', '-p', '/a/deep/inner'])
@@ -192,7 +192,7 @@ describe('what the directory refuses', () => {
     assert.match(await done(sandbox, ['ls', '-l']), /dead +\(address-unknown\)/)
   })
 
-  it('ends with 3 where there is no system', async () => {
+  it('exits with 3 if there is no system', async () => {
     await using sandbox = new Sandbox()
     for (const args of [['ls'], ['tree'], ['mkdir', '/x'], ['rm', '/x'], ['audit'], ['info', 'x']]) {
       const { code, stderr } = await sandbox.run(args)

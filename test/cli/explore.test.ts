@@ -16,7 +16,7 @@ describe('explore', () => {
     for (const name of ['token-ring', 'bully', 'rpc', 'broken-lock']) assert.match(stdout, new RegExp(`^${name} `, 'm'))
   })
 
-  it('ends with 0 where everything holds, and reports states, edges, depth and time', async () => {
+  it('exits with 0 where everything holds, and reports states, edges, depth and time', async () => {
     await using sandbox = new Sandbox()
     const { code, stdout } = await sandbox.run(['explore', 'numbered-lock'])
     assert.equal(code, 0)
@@ -24,7 +24,7 @@ describe('explore', () => {
     assert.match(stdout, /\d+ states, \d+ edges, depth \d+, \d+\.\d s/)
   })
 
-  it('ends with 1 and a diagram where something is violated, and saves the way to it', async () => {
+  it('exits with 1 and a diagram where something is violated, and saves the way to it', async () => {
     await using sandbox = new Sandbox()
     const file = join(sandbox.folder, 'lock.jsonl')
     const { code, stdout, stderr } = await sandbox.run(['explore', 'broken-lock', '--save', file])
@@ -35,7 +35,7 @@ describe('explore', () => {
     assert.match(await readFile(file, 'utf8'), /^\{"format":"cardumen-trace".*"kind":"schedule"/)
   })
 
-  it('prints what it found where that cannot be saved, and says so', async () => {
+  it('prints what it found if that cannot be saved, and says so', async () => {
     await using sandbox = new Sandbox()
     const file = join(sandbox.folder, 'no', 'such', 'folder', 'lock.jsonl')
     const { code, stdout, stderr } = await sandbox.run(['explore', 'broken-lock', '--save', file])
@@ -52,7 +52,7 @@ describe('explore', () => {
     assert.equal((await readFile(file, 'utf8')).trimEnd().split('\n').length, 13)
   })
 
-  it('says that it has not seen everything where a bound cut it off', async () => {
+  it('says that it has not seen everything if a bound cut it off', async () => {
     await using sandbox = new Sandbox()
     const { code, stdout } = await sandbox.run(['explore', 'token-ring', '--states', '500'])
     assert.equal(code, 0)

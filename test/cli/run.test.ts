@@ -117,7 +117,7 @@ describe('run', () => {
     assert.deepEqual([after.code, after.stdout, after.stderr], [0, '', 'No programs are running.\n'])
   })
 
-  it('kill of what is not there says so', async () => {
+  it('kill of an unknown program says so', async () => {
     await using sandbox = new Sandbox()
     await sandbox.member('m1')
     const noProgram = await sandbox.run(['kill', '999999'])

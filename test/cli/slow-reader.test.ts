@@ -1,4 +1,4 @@
-/** Output of which there may be very much, and a reader who takes his time. */
+/** Commands with a large output and a slow reader. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -19,7 +19,7 @@ const program = `
   note(String(waitingMax))
 `
 
-describe('a reader who is slower than the command', () => {
+describe('a reader that is slower than the command', () => {
   it('gets every line in the end, and next to nothing waits in memory meanwhile', async () => {
     const child = spawn(process.execPath, ['--input-type=module', '-e', program], { stdio: ['ignore', 'pipe', 'pipe'] })
     const told = text(child.stderr)

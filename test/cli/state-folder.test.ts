@@ -45,7 +45,7 @@ describe('a state folder', () => {
   for (const command of [['status'], ['ps'], ['down'], ['call', 'a', 'b']]) {
     it(`that cannot be entered is not taken for one in which nothing runs, by ${command.join(' ')}`, async () => {
       await using sandbox = new Sandbox((folder) => join(folder, 'home'))
-      // Nobody can enter what leads back to itself, not even the superuser, whom no permission stops.
+      // A link to itself cannot be entered even by the superuser, who ignores permissions.
       symlinkSync(sandbox.home, sandbox.home)
       const { code, stderr } = await sandbox.run(command)
       assert.equal(code, 1)
@@ -65,7 +65,7 @@ describe('a state folder', () => {
     assert.match(stderr, /^error \[state-unwritable\]: .*EACCES/)
   })
 
-  it('whose state file is none is told, and not overwritten', async () => {
+  it('whose state file is not valid is reported, and not overwritten', async () => {
     await using sandbox = new Sandbox()
     mkdirSync(join(sandbox.home, 'main'), { recursive: true })
     writeFileSync(join(sandbox.home, 'main', 'state.db'), 'these are my notes, not a database\n'.repeat(100))

@@ -6,7 +6,7 @@ import { greeter } from './fixtures/greeter.ts'
 import { ended, Sandbox, type StatusMember, until } from './fixtures/sandbox.ts'
 
 describe('status', () => {
-  it('ends with 3 and names the next step where nothing runs', async () => {
+  it('exits with 3 and names the next step if nothing runs', async () => {
     await using sandbox = new Sandbox()
     const { code, stdout, stderr } = await sandbox.run(['status'])
     assert.deepEqual([code, stdout], [3, ''])
@@ -26,7 +26,7 @@ describe('status', () => {
     assert.equal(lines.length, 4)
   })
 
-  it('has colour only where it is wanted', async () => {
+  it('has colour only if it is wanted', async () => {
     await using sandbox = new Sandbox()
     await sandbox.member('m1')
     const escape = '\u001B['
@@ -82,7 +82,7 @@ describe('status', () => {
     assert.equal((await ended(follower)).code, 0)
   })
 
-  it('tells what a member has refused, also of peers that are gone, and nothing where it has refused nothing', async () => {
+  it('tells what a member has refused, also of peers that are gone, and nothing if it has refused nothing', async () => {
     await using sandbox = new Sandbox()
     sandbox.use(await greeter(sandbox.home))
     assert.doesNotMatch((await sandbox.run(['status'])).stdout, /refused/)

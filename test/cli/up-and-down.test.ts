@@ -18,7 +18,7 @@ interface Started {
 const names = (list: readonly { readonly name: string }[]): readonly string[] => list.map((each) => each.name)
 
 describe('up and down', () => {
-  it('up starts so many members, which answer when it returns; a second adds what is missing; down ends all', async () => {
+  it('up starts the requested members, which answer when it returns; a second adds what is missing; down ends all', async () => {
     await using sandbox = new Sandbox()
     const { code, stdout, stderr } = await sandbox.run(['up', '--members', '2'])
     assert.equal(code, 0, stderr)
@@ -90,7 +90,7 @@ describe('up and down', () => {
     assert.equal(await result, 1)
   })
 
-  it('down where nothing ever ran makes no folder', async () => {
+  it('down if nothing ever ran makes no folder', async () => {
     await using sandbox = new Sandbox()
     assert.equal((await sandbox.run(['down'])).code, 0)
     assert.deepEqual(readdirSync(sandbox.folder), [])

@@ -60,7 +60,7 @@ describe('the command line', () => {
     [['status', '--system', 'No Name'], /The name "No Name" is not valid: use letters/],
   ]
 
-  it('ends with 2 on wrong usage, and says what would be right', async () => {
+  it('exits with 2 on wrong usage, and says what would be right', async () => {
     await using sandbox = new Sandbox()
     for (const [args, text] of wrong) {
       const { code, stdout, stderr } = await sandbox.run(args)
@@ -70,14 +70,14 @@ describe('the command line', () => {
     }
   })
 
-  it('without a command shows its help and ends with 2', async () => {
+  it('without a command shows its help and exits with 2', async () => {
     await using sandbox = new Sandbox()
     const { code, stderr } = await sandbox.run([])
     assert.equal(code, 2)
     assert.match(stderr, /^Usage: cardumen/)
   })
 
-  it('ends with 3 where nothing runs, for each command that needs members', async () => {
+  it('exits with 3 if nothing runs, for each command that needs members', async () => {
     await using sandbox = new Sandbox()
     for (const args of [['status'], ['ps'], ['kill', '1'], ['call', 'a', 'b'], ['trace']]) {
       const { code, stderr } = await sandbox.run(args)

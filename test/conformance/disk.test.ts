@@ -44,7 +44,7 @@ it('the real disk follows no symbolic link out of its folder', () =>
     assert.equal(await readFile(join(folder, 'elsewhere'), 'utf8'), 'theirs')
   }))
 
-it('the real disk says state-unwritable where its folder cannot be made', () =>
+it('the real disk says state-unwritable if its folder cannot be made', () =>
   withRealDisk(async (_disk, _again, folder = '') => {
     await writeFile(join(folder, 'file'), '')
     await assert.rejects(openDisk(join(folder, 'file', 'own')), (error) => isCardumenError(error, 'state-unwritable'))
@@ -79,7 +79,7 @@ for (const [name, withDisk] of [
         await file.close()
       }))
 
-    it('what was synced is there for whoever opens the disk again', () =>
+    it('what was synced is there when the disk is opened again', () =>
       withDisk(async (disk, again) => {
         const file = await disk.open('a')
         await file.write(0, bytes)

@@ -23,7 +23,7 @@ export function describeLifetime(makeEngines: MakeEngines): void {
       assert.notEqual((await left.open()).systemId, (await right.open()).systemId)
     })
 
-    it('what was acknowledged is there after everybody has closed, and revisions go on growing', async () => {
+    it('what was acknowledged is there after all engines have closed, and revisions keep growing', async () => {
       await using engines = await makeEngines()
       const first = await engines.open()
       const written = await first.put('kept', bytes('value'))

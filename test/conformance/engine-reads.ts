@@ -62,7 +62,7 @@ export function describeReads(makeEngines: MakeEngines): void {
       assert.equal((await engine.list('')).entries.length, 10)
     })
 
-    it('keys stand in the order of their UTF-8 bytes', async () => {
+    it('keys are ordered by their UTF-8 bytes', async () => {
       await using engines = await makeEngines()
       const engine = await engines.open()
       const key = fc.string({ unit: 'binary', minLength: 1, maxLength: 8 })

@@ -20,7 +20,7 @@ import type { MakeEngines } from './engine.ts'
 
 export function describeTransactions(makeEngines: MakeEngines): void {
   describe('transactions', () => {
-    it('then is done where all conditions hold, else otherwise', async () => {
+    it('runs "then" if all conditions hold, and the other branch if not', async () => {
       await using engines = await makeEngines()
       const engine = await engines.open()
       const written = await engine.put('here', bytes('1'))
@@ -109,7 +109,7 @@ export function describeTransactions(makeEngines: MakeEngines): void {
       )
     })
 
-    it('a delete tells its revision, or undefined where the key was absent', async () => {
+    it('a delete returns its revision, or undefined if the key was absent', async () => {
       await using engines = await makeEngines()
       const engine = await engines.open()
       const written = await engine.put('a', bytes('x'))
@@ -146,7 +146,7 @@ export function describeTransactions(makeEngines: MakeEngines): void {
       assert.equal(await textOf(openers[0] as Engine, 'counter'), '120')
     })
 
-    it('no revision is given twice, whoever asks', async () => {
+    it('no revision is given twice, whichever engine asks', async () => {
       await using engines = await makeEngines()
       const openers = await Promise.all([engines.open(), engines.open(), engines.open()])
       const writes = openers.flatMap((engine, opener) =>

@@ -16,7 +16,7 @@ interface Place {
   /** The networks of two members. */
   readonly near: Network
   readonly far: Network
-  /** Lets the world go on until then. @throws where that does not come. */
+  /** Runs the world until the condition holds. @throws if it never does. */
   readonly until: (isSo: () => boolean) => Promise<void>
 }
 
@@ -110,7 +110,7 @@ for (const [name, withPlace] of [
   ['virtual', inWorld],
 ] as readonly (readonly [string, WithPlace])[]) {
   describe(`network conformance: ${name}`, () => {
-    it('a dial of nobody, of a closed listener or of no endpoint at all is unreachable', () =>
+    it('an unused address, a closed listener or an invalid endpoint is unreachable', () =>
       withPlace(async (place) => {
         const listener = await place.far.listen('gone', () => assert.fail('nobody dials it'))
         await listener.close()
@@ -136,7 +136,7 @@ for (const [name, withPlace] of [
         await pair.listener.close()
       }))
 
-    it('a writer that gets ahead of a paused reader is told to wait, and when to go on; nothing is lost', () =>
+    it('a writer that gets ahead of a paused reader is told to wait, and when to continue; nothing is lost', () =>
       withPlace(async (place) => {
         const pair = await connected(place)
         const [near, far] = [new Ear(), new Ear()]
@@ -179,7 +179,7 @@ for (const [name, withPlace] of [
         await pair.listener.close()
       }))
 
-    it('a destroyed connection is closed on both sides, once, also for one who asks only then', () =>
+    it('a destroyed connection is closed on both sides, once, also for a listener that is added later', () =>
       withPlace(async (place) => {
         const pair = await connected(place)
         const [near, far] = [new Ear(), new Ear()]
@@ -194,7 +194,7 @@ for (const [name, withPlace] of [
         await pair.listener.close()
       }))
 
-    it('a listener that closes accepts no more, and what it accepted goes on', () =>
+    it('a listener that closes accepts no more, and what it accepted continues', () =>
       withPlace(async (place) => {
         const pair = await connected(place)
         const [near, far] = [new Ear(), new Ear()]

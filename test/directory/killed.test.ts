@@ -49,7 +49,7 @@ describe('a directory server that is killed', () => {
   after(() => directories[Symbol.asyncDispose]())
 
   for (const [index, change] of changes.entries()) {
-    it(`at any step of ${change.what} leaves all of it or nothing, and the next server goes on`, async () => {
+    it(`at any step of ${change.what} leaves all of it or nothing, and the next server continues`, async () => {
       // Before each call of the engine; that is also after the one before it.
       let calls = 0
       while (
@@ -58,7 +58,7 @@ describe('a directory server that is killed', () => {
         calls++
       }
       assert.ok(calls > 1, 'it was killed at steps before')
-      // After the last one: it is written, and nobody was told.
+      // After the last one: it is written, but not acknowledged.
       const round = `${index}-last`
       assert.equal(await outcomeOf(directories, change, round, { call: calls, when: 'after' }), 'unknown')
       assert.deepEqual(await thereOf(directories, round), change.whole(round))

@@ -42,7 +42,7 @@ describe('a directory of a hundred thousand rows', () => {
       assert.equal(count, 10)
     }))
 
-  it('shows somebody the one row that is not hidden from him, and others are answered meanwhile', () =>
+  it('shows a client the one row that it may see, and others are answered meanwhile', () =>
     directories.served(async (root) => {
       const large = (await root.open('/large')).restrict({ rights: ['group'] })
       let isListed = false
@@ -59,7 +59,7 @@ describe('a directory of a hundred thousand rows', () => {
       assert.ok(answered > 10, `${answered} look-ups were answered`)
     }))
 
-  it('is gone through in bounded calls by somebody who sees almost nothing, with positions that tell him no name', () =>
+  it('is listed in bounded calls by a client that sees almost nothing, with positions that reveal no name', () =>
     directories.served(async (root) => {
       const large = (await root.open('/large')).restrict({ rights: ['group'] })
       const client = directories.system.member.open(DirectoryService, large.capability)
@@ -76,7 +76,7 @@ describe('a directory of a hundred thousand rows', () => {
     }))
 })
 
-/** By way of the engine, as entering each alone would take minutes. */
+/** Writes directly to the engine, because entering each name would take minutes. */
 async function fill({ member: { engine } }: System, large: Directory): Promise<void> {
   const { object } = Capability.partsOf(large.capability)
   for (let at = 0; at < rowsCount; at += rowsPerTransaction) {

@@ -1,4 +1,4 @@
-/** Watching over servers that are killed and stopped: each change once, in order, whatever becomes of who tells it. */
+/** Watching over servers that are killed and stopped: each change once, in order, whatever happens to the server. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { isCardumenError } from '../../src/cardumen.ts'
@@ -42,7 +42,7 @@ describe('a watch', () => {
     await serving.kill()
   })
 
-  it('hears of what was changed while the server was stopped, when it goes on', async () => {
+  it('hears of what was changed while the server was stopped, when it continues', async () => {
     const { root, watched, server } = await watching(directories, '/stopped')
     server.signal('SIGSTOP')
     const writing = root.enter('/stopped/row', root.capability)
@@ -56,7 +56,7 @@ describe('a watch', () => {
     await server.kill()
   })
 
-  it('of somebody whose capability was revoked ends with that, at the next change', async () => {
+  it('whose capability was revoked ends with an error, at the next change', async () => {
     await using server = await directories.startServer()
     const root = await directories.root()
     const watched = await root.create('/revoked')

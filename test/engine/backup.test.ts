@@ -14,7 +14,7 @@ import { canMount, smallDisk } from './small-disk.ts'
 const text = (value: string): Uint8Array => Buffer.from(value)
 
 describe('a backup', () => {
-  it('is one moment of a state that others go on writing, in one file for its user only', async () => {
+  it('is a snapshot of a state that others keep writing, in one file for its user only', async () => {
     await using folder = await temporaryFolder()
     const file = join(folder.path, 'backup.db')
     const state = join(folder.path, 'state')
@@ -38,7 +38,7 @@ describe('a backup', () => {
     assert.ok((await copy.list('')).revision > copied.revision)
   })
 
-  it('is refused where its file is there already, or cannot be made, and leaves nothing behind', async () => {
+  it('is refused if its file is there already, or cannot be made, and leaves nothing behind', async () => {
     await using folder = await temporaryFolder()
     const state = join(folder.path, 'state')
     await (await openSqliteEngine({ folder: state })).close()
@@ -54,7 +54,7 @@ describe('a backup', () => {
 })
 
 describe('a restore', () => {
-  it('goes on above every revision, and without leases, old watches and what came after the backup', async () => {
+  it('continues above every revision, and without leases, old watches and what came after the backup', async () => {
     await using folder = await temporaryFolder()
     const state = join(folder.path, 'state')
     const file = join(folder.path, 'backup.db')

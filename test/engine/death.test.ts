@@ -84,7 +84,7 @@ describe('a lease', () => {
     await Promise.all(holders.map((holder) => holder[Symbol.asyncDispose]()))
   })
 
-  it('ends at once although the process that watches over its holder stands still', async () => {
+  it('ends at once although the process that watches its holder is stopped', async () => {
     await using folder = await temporaryFolder()
     await using engine = await openSqliteEngine({ folder: folder.path })
     const holders = await Promise.all(Array.from({ length: 4 }, () => EngineProcess.start(folder.path)))
@@ -127,7 +127,7 @@ describe('a lease', () => {
     assert.equal(holder.hasEnded(lease), false)
   })
 
-  it('of a stopped process runs out by time, not earlier, and the process learns of it when it goes on', async () => {
+  it('of a stopped process runs out by time, not earlier, and the process learns of it when it continues', async () => {
     await using folder = await temporaryFolder()
     await using engine = await openSqliteEngine({ folder: folder.path })
     await using holder = await EngineProcess.start(folder.path)

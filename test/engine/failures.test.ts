@@ -22,7 +22,7 @@ describe('opening a state folder', () => {
       assert.equal(statSync(join(folder, name)).mode & 0o777, 0o600, name)
   })
 
-  it('works where its path has 200 characters, and more', async () => {
+  it('works if its path has 200 characters, and more', async () => {
     await using parent = await temporaryFolder()
     for (const length of [200, 400]) {
       const folder = join(parent.path, ...Array.from({ length: length / 50 }, () => 'x'.repeat(49)))
@@ -113,7 +113,7 @@ describe('opening a state folder', () => {
     assert.equal(statSync(join(copied.path, 'state.db')).mode & 0o777, 0o600)
   })
 
-  it('that was begun and not finished goes on where it was', async () => {
+  it('that was begun and not finished is completed', async () => {
     await using folder = await temporaryFolder()
     writeFileSync(join(folder.path, 'state.db'), '')
     await using engine = await openSqliteEngine({ folder: folder.path })
@@ -139,7 +139,7 @@ describe('opening a state folder', () => {
 })
 
 describe('a full disk', { skip: !canMount() && 'needs root, to mount a small tmpfs: run the tests with sudo' }, () => {
-  it('refuses puts with disk-full and goes on when there is room again; leases and deletes go on meanwhile', async () => {
+  it('refuses puts with disk-full and continues when there is room again; leases and deletes continue meanwhile', async () => {
     using disk = smallDisk(24)
     await using engine = await openSqliteEngine({ folder: join(disk.path, 'state') })
     const lease = await engine.grantLease({ ttlMs: 1_000 })

@@ -26,7 +26,7 @@ function partsIn(folder: string): { database: DatabaseSync; leases: Leases; writ
 }
 
 describe('the watch over leases', () => {
-  it('takes a file that another process keeps from being read for no news, and looks again soon', async () => {
+  it('treats a file that another process has locked as unchanged, and retries soon', async () => {
     await using folder = await temporaryFolder()
     const { database, leases } = partsIn(folder.path)
     // Without WAL an exclusive lock keeps readers out, as the repair after a crash does with it.
@@ -50,7 +50,7 @@ describe('the watch over leases', () => {
 })
 
 describe('the writer', () => {
-  it('syncs a commit after a renewal that did not, also where one of the two failed', async () => {
+  it('syncs a commit after a renewal that did not, even if one of the two failed', async () => {
     await using folder = await temporaryFolder()
     const { database, writer } = partsIn(folder.path)
     const put = { kind: 'put', key: 'key', value: new Uint8Array(1) } as const

@@ -16,7 +16,7 @@ const grownBytesMax = 160 * 1_048_576
 interface Flood {
   readonly attack: string
   readonly what: string
-  /** Of which its counters must tell. */
+  /** The reason that the server's refusal counters must show. */
   readonly reason?: 'handshake' | 'frame' | 'forged' | 'throttled'
   readonly serve?: { readonly concurrency: number; readonly mailbox: number }
 }

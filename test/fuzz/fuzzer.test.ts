@@ -80,7 +80,7 @@ const flaws: readonly (readonly [what: string, value: unknown, flaw: RegExp])[] 
   ['more than there were bytes', 'x'.repeat(2_000), /1000 bytes yields 2001/],
 ]
 for (const [what, value, flaw] of flaws) {
-  it(`${what} is no value that may be decoded`, () => assert.match(flawOf(value, 1_000) ?? '', flaw))
+  it(`${what} is not a value that may be decoded`, () => assert.match(flawOf(value, 1_000) ?? '', flaw))
 }
 
 it('plain data, built-in classes and capabilities may be decoded', () => {

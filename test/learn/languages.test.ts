@@ -9,7 +9,7 @@ import { documentedIn } from './documented.ts'
 const english = 'docs/learn/threads.md'
 const spanish = 'docs/learn/threads.es.md'
 
-/** Of each line that is a heading, a block's fence, or an exercise, what both languages have in common. */
+/** The markers of headings, code blocks and exercises, which both languages have in common. */
 function skeletonOf(document: string): readonly string[] {
   const lines = readFileSync(join(root, document), 'utf8').split('\n')
   return lines.flatMap((line) => {

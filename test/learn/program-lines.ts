@@ -19,7 +19,7 @@ export async function linesOf(program: URL, args: readonly string[] = []): Promi
     .map((line) => line.trimEnd())
 }
 
-/** The cells of each line of a table; cells stand at least two spaces apart. */
+/** The cells of each line of a table; cells are at least two spaces apart. */
 export function cellsOf(lines: readonly string[]): readonly (readonly string[])[] {
   return lines.map((line) => line.trim().split(/ {2,}/))
 }

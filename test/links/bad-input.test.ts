@@ -103,7 +103,7 @@ test("a stranger that shows another member's key cannot prove it", async (contex
   assert.deepEqual(ana.events, [])
 })
 
-test('a dialler refuses a member that listens where another one should, and says so to its user', async (context) => {
+test('a dialler refuses a member that listens in place of another, and says so to its user', async (context) => {
   const site = await realSite(context, 'unix')
   const ana = await site.member('ana#1')
   const bruno = await site.member('bruno#2', { publicKey: new Uint8Array(32).fill(7) })

@@ -79,7 +79,7 @@ test('what a member sends faster than its turns come arrives whole and in order,
   )
 })
 
-/** With as much behind the number as makes a piece of its own. */
+/** Pads the number so that it fills a piece of its own. */
 function messageOf(index: number): Uint8Array {
   const message = new Uint8Array(300)
   message[0] = index

@@ -1,4 +1,4 @@
-/** The life of links in time: dialled at first use, let go when idle, made anew, given up. Time is moved by hand. */
+/** The life of links in time: dialled at first use, closed when idle, reconnected, given up. Time is moved by hand. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { smallMessagesMax } from '../../src/kernel/links/link-queue.ts'
@@ -89,7 +89,7 @@ test('messages on their way while a link is let go arrive, and need no other lin
   assert.deepEqual(ana.events, ['up bruno#2'])
 })
 
-test('after a break the link is made anew when there is something to send, and both are told', async () => {
+test('after a break the link is made again when there is something to send, and both are told', async () => {
   const { network, ana, bruno } = await pair()
   ana.send(bruno, 'one')
   await turns()
@@ -124,7 +124,7 @@ test('when one of two links breaks, the other one takes over', async () => {
   assert.deepEqual(ana.events, ['up bruno#2', 'down bruno#2', 'up bruno#2'])
 })
 
-test('a peer that nobody knows is unreachable at once, and what waited for it is thrown away', async () => {
+test('an unknown peer is unreachable at once, and what waited for it is thrown away', async () => {
   const { ana } = await pair()
   assert.equal(ana.send('nobody#9' as Address, 'lost'), true)
   await turns()
@@ -185,7 +185,7 @@ test('a peer that has died is forgotten without further events', async () => {
   assert.deepEqual(ana.links.status().peers, [])
 })
 
-test('closed links take nothing and dial nobody', async () => {
+test('closed links accept no message and dial no peer', async () => {
   const { network, ana, bruno } = await pair()
   ana.send(bruno, 'last words')
   await turns()
@@ -197,7 +197,7 @@ test('closed links take nothing and dial nobody', async () => {
   assert.equal(network.dials, 1)
 })
 
-test('a handshake that does not go on ends after its time', async () => {
+test('a stalled handshake times out', async () => {
   const { network, clock, site, ana } = await pair()
   const address = 'mute#3' as Address
   await network.listen('mute#3', (connection) =>

@@ -127,7 +127,7 @@ export class LinkMember {
     )
   }
 
-  /** Waits, with a deadline, until it has received so many messages or more. */
+  /** Waits, with a deadline, until it has received at least this many messages. */
   gets(count: number): Promise<void> {
     return this.until(() => this.received.length >= count, `${count} messages at ${this.address}`)
   }

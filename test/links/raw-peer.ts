@@ -73,7 +73,7 @@ export class RawPeer {
     return peer
   }
 
-  /** As a dialler whose record the site has. */
+  /** Acts as a dialler whose record the site has. */
   async shakeHands(to: LinkMember): Promise<void> {
     const hello = this.hello(to)
     this.sendFrame(linkKind.hello, encodeHello(hello))

@@ -10,7 +10,7 @@ import { linkKind } from '../../src/base/frame.ts'
 import { RawPeer } from './raw-peer.ts'
 import { realSite, transports } from './real-sockets.ts'
 
-/** Bytes that tell where they belong. */
+/** Bytes that encode their own position. */
 function pattern(sizeBytes: number, seed: number): Uint8Array {
   const bytes = new Uint8Array(sizeBytes)
   for (let index = 0; index < sizeBytes; index++) bytes[index] = (index * 7 + (index >>> 13) + seed) & 0xff

@@ -1,4 +1,4 @@
-/** How a member leaves when something is in its way: its callers hear at once, and nobody's process ends by it. */
+/** How a member leaves when something is in its way: its callers hear at once, and no process crashes. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { hostname } from 'node:os'
@@ -27,7 +27,7 @@ describe('a member that leaves', () => {
   })
   after(() => test[Symbol.asyncDispose]())
 
-  it('fails the calls under way before it waits for the engine', async () => {
+  it('fails pending calls before it waits for the engine', async () => {
     const system = await test.join({ name: 'server' })
     const running = Promise.withResolvers<void>()
     await test.serveHere(system, { name: 'probe' }, (what) => {

@@ -141,7 +141,7 @@ describe('a close', () => {
       ])
     })
 
-  it('refuses a time that is none', async () => {
+  it('refuses an invalid timeout', async () => {
     const system = await test.join({ name: 'strict' })
     await assert.rejects(system.close({ timeoutMs: -1 }), { code: 'option-invalid' })
     await assert.rejects(system.close({ timeoutMs: Number.NaN }), { code: 'option-invalid' })

@@ -1,4 +1,4 @@
-/** Who is a member, for how long, and how it learns that it is none any more. */
+/** Who is a member, for how long, and how it learns that it was expelled. */
 import assert from 'node:assert/strict'
 import { connect } from 'node:net'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -35,7 +35,7 @@ describe('a member', () => {
     return row.endpoints[0]?.replace('unix:', '') ?? ''
   }
 
-  it('cannot have the name of one that lives, nor a name that is none', async () => {
+  it('cannot have the name of a live member, or an invalid name', async () => {
     await assert.rejects(test.join({ name: 'first' }), { code: 'name-taken' })
     for (const name of ['', 'Upper', '-a', 'a b', 'a/b', 'x'.repeat(129)])
       await assert.rejects(test.join({ name }), { code: 'name-invalid' })
@@ -55,7 +55,7 @@ describe('a member', () => {
     const next = await test.startServer('reborn')
     assert.ok(!next.lines.includes(`serving ${entry.address}`), 'a new life has a new address')
     await next.kill()
-    // Nobody waits in between: the row of the dead may still stand.
+    // There is no wait in between, so the dead member's row may still exist.
     const third = await test.startServer('reborn')
     assert.equal(await system.open(Probe, 'probe').run({ id: 'reborn', behaviour: 'now' }), 'reborn')
     await third.kill()
@@ -132,7 +132,7 @@ describe('a member', () => {
     await member.close()
   })
 
-  it('goes on though garbage comes to its socket while calls flow', async () => {
+  it('continues though garbage comes to its socket while calls flow', async () => {
     await using server = await test.startServer('pestered')
     const probe = system.open(Probe, 'probe')
     const socket = await socketOf('pestered')
@@ -181,7 +181,7 @@ describe('a member', () => {
     assert.equal(await third.open(Probe, capability).run({ id: 'tcp-2', behaviour: 'now' }), 'tcp-2')
   })
 
-  it('whose joining is given up is no member and leaves nothing open', async () => {
+  it('whose joining is cancelled is not a member and leaves nothing open', async () => {
     const before = system.members().length
     await assert.rejects(test.join({ name: 'given-up', signal: AbortSignal.abort() }), { code: 'cancelled' })
     await assert.rejects(join({ home: joinPath(test.log, 'below-a-file'), name: 'nowhere' }), {

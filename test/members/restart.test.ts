@@ -1,4 +1,4 @@
-/** One of two servers at a time closes and starts again under load, and nobody who calls notices. */
+/** One of two servers at a time closes and starts again under load, and no caller notices. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'

@@ -36,7 +36,7 @@ describe('a program that the system starts', () => {
     await rm(home, { recursive: true, force: true })
   })
 
-  it('begins with what its starter has, where nothing is said', async () => {
+  it('begins with what its starter has, by default', async () => {
     const { capabilities, listed, entered } = await toldBy({})
     assert.deepEqual(capabilities, [{ name: 'root', text: Capability.toText(root), rights: root.rights }])
     assert.match(listed, /^first/)
@@ -54,12 +54,12 @@ describe('a program that the system starts', () => {
     assert.equal(entered, 'right-missing')
   })
 
-  it('has no directory where it was given nothing', async () => {
+  it('has no directory if it was given nothing', async () => {
     const { capabilities, listed, entered } = await toldBy({ capabilities: {} })
     assert.deepEqual([capabilities, listed, entered], [[], 'root-absent', 'root-absent'])
   })
 
-  it('has no directory where it was given something else', async () => {
+  it('has no directory if it was given something else', async () => {
     const { capabilities, listed } = await toldBy({ capabilities: { 'mail-box': root } })
     assert.deepEqual([capabilities.map(({ name }) => name), listed], [['mail-box'], 'root-absent'])
   })
@@ -86,7 +86,7 @@ describe('a program that the system starts', () => {
     )
   })
 
-  it('is not shown with its capabilities to anybody who asks about it', async () => {
+  it('is not shown with its capabilities to callers that ask about it', async () => {
     const secret = secretOf(root)
     const tail = Capability.toBytes(root).subarray(-32)
     const events: unknown[] = []
@@ -117,7 +117,7 @@ describe('a program that the system starts', () => {
   }
 })
 
-describe('a process that nobody of the system started', () => {
+describe('a process that was started outside the system', () => {
   let home: string
 
   before(async () => {
@@ -134,7 +134,7 @@ describe('a process that nobody of the system started', () => {
     assert.deepEqual(one.capabilities, other.capabilities)
   })
 
-  it('has what stands in its environment instead, be that nothing', async () => {
+  it('has the capabilities in its environment instead, even if there are none', async () => {
     assert.deepEqual((await run({ [capabilitiesVariable]: '' })).capabilities, [])
   })
 
@@ -162,13 +162,13 @@ describe('a process that nobody of the system started', () => {
   }
 })
 
-/** Whether these bytes stand somewhere in the value, be it in the middle of others. */
+/** Whether these bytes occur anywhere in the value, even in the middle of others. */
 function holds(value: unknown, bytes: Uint8Array): boolean {
   if (value instanceof Uint8Array) return Buffer.from(value).includes(Buffer.from(bytes))
   return typeof value === 'object' && value !== null && Object.values(value).some((each) => holds(each, bytes))
 }
 
-/** A part of the capability's tail as it would stand in a text. */
+/** A part of the capability's tail as it would appear in a text. */
 function secretOf(capability: Capability): string {
   return Capability.toText(capability).slice(-40, -8)
 }

@@ -50,7 +50,7 @@ describe('an object of another member', () => {
     await served.close()
   })
 
-  it('is not revoked as a whole where a branch was meant and got lost', async () => {
+  it('is not revoked as a whole if a branch was meant and got lost', async () => {
     const served = await serveNotes()
     const note = served.capabilityFor(1)
     for (const options of [{ branch: undefined }, { brnch: note.branch }])
@@ -64,7 +64,7 @@ describe('an object of another member', () => {
     await assert.rejects(serve, { code: 'name-invalid', executed: 'no' })
   })
 
-  it('is not opened by its text, which is told to nobody', async () => {
+  it('is not opened by its text, which is never revealed', async () => {
     const served = await serveNotes()
     const secret = Capability.toText(served.capabilityFor(1))
     assert.throws(
@@ -92,7 +92,7 @@ describe('an object of another member', () => {
     await served.close()
   })
 
-  it('opens to nobody but the new capability once all were revoked', async () => {
+  it('opens only to the new capability once all were revoked', async () => {
     const served = await serveNotes()
     const note = served.capabilityFor(1)
     const narrow = note.restrict({ rights: ['read'] })
@@ -108,7 +108,7 @@ describe('an object of another member', () => {
     await served.close()
   })
 
-  it('opens no more to one branch once that was revoked, by whoever made it', async () => {
+  it('opens no more to one branch once that was revoked, by its creator', async () => {
     const served = await serveNotes()
     const held = served.capabilityFor(1, ['read', 'modify'])
     const given = held.restrict({ rights: ['read'] })
@@ -183,7 +183,7 @@ describe('an object of another member', () => {
     })
   }
 
-  it('is told of by opens in a record that holds no secret and changes no rights', async () => {
+  it('is described by "opens" in a record that holds no secret and changes no rights', async () => {
     await using served = await serveNotes()
     const told = served.opens(served.capabilityFor(1, 'read'))
     assert.deepEqual(told, { object: 1, rights: rights.read })

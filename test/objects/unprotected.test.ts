@@ -53,7 +53,7 @@ describe('nothing protects', () => {
     assert.equal(await program.stdout.text(), `${all}\n`)
   })
 
-  it('a capability without a holder from whoever has read its text', async () => {
+  it('a capability without a holder from anyone who has read its text', async () => {
     const overheard = Capability.toText(served.capabilityFor(1, 'read'))
     assert.equal(await stranger.open(Clock, Capability.parse(overheard)).time(), 5)
   })

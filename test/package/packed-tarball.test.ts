@@ -312,7 +312,7 @@ describe('the packed tarball in an empty project', () => {
   }
 })
 
-/** What stands in a comment beside each line that prints. */
+/** The text of the comment beside each line that prints. */
 function printedBy(code: string): string {
   return [...code.matchAll(/^console\.log\(.*\) \/\/ (.*)$/gm)].map(([, text]) => `${text}\n`).join('')
 }
@@ -329,7 +329,7 @@ function installedPackages(modules: string): readonly string[] {
   return folders.flatMap((folder) => [folder, ...installedPackages(join(folder, 'node_modules'))])
 }
 
-/** npm also runs node-gyp, unasked, where it finds a binding.gyp. */
+/** npm also runs node-gyp, unasked, if it finds a binding.gyp. */
 function hasInstallScript(folder: string): boolean {
   const { scripts = {} } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as {
     scripts?: Record<string, string>

@@ -39,7 +39,7 @@ await using system = await join()
 const isHeld: boolean = new Lock().isHeld
 console.log(system.members().length, isHeld, typeof simulate)
 `
-/** Refused where the types are there, and accepted where everything is any. */
+/** Fails to compile if the package has types, and compiles if everything is `any`. */
 const wrong = `import { join } from 'cardumen'
 export const members: string = (await join()).members()
 `

@@ -1,4 +1,4 @@
-/** Whoever knows a put-port only, and can write the engine and answer LOCATE, is sent no request and no capability. */
+/** A member that knows only a put-port, and can write the engine and answer LOCATE, is sent no request and no capability. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -104,7 +104,7 @@ describe('an impostor that has rewritten the row of a live member', () => {
     assertLearntNothing(impostor, capability)
   })
 
-  it('gets none of those that knew the member before either: they go on with the true one', async () => {
+  it('gets none of those that knew the member before either: they continue with the true one', async () => {
     await using test = await TestSystem.begin()
     const [caller, owner] = [await test.join({ name: 'caller' }), await test.join({ name: 'owner' })]
     const { capability } = await test.serveHere(owner, serve)
@@ -117,7 +117,7 @@ describe('an impostor that has rewritten the row of a live member', () => {
   })
 })
 
-describe('a server of which the engine has lost the row', () => {
+describe('a server whose row the engine has lost', () => {
   it('is found by asking the members', async () => {
     await using test = await TestSystem.begin()
     const [caller, owner] = [await test.join({ name: 'caller' }), await test.join({ name: 'owner' })]

@@ -1,5 +1,5 @@
 /**
- * A member that poses as the server of a port: it knows the put-port, can write the engine, and answers whoever asks.
+ * A member that poses as the server of a port: it knows the put-port, can write the engine, and answers every search.
  *
  * It has joined as any member has, so links to it are made; what it lacks is the get-port. It keeps every message that
  * comes to it, so that a test can say what was, and was not, sent to an impostor.
@@ -73,7 +73,7 @@ export class Impostor implements AsyncDisposable {
     return impostor
   }
 
-  /** Rewrites the row of a live member: whoever has not met that one yet is led here, and proves this one's key. */
+  /** Rewrites the row of a live member: members that have not met it yet connect here, and verify the impostor's key. */
   static async inPlaceOf(home: string, victim: Address): Promise<Impostor> {
     const folder = joinPath(home, 'main')
     const engine = await openSqliteEngine({ folder })

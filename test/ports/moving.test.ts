@@ -1,4 +1,4 @@
-/** Servers with a kept identity: they start again, move, and are replaced, and those who call them go on. */
+/** Servers with a kept identity: they start again, move, and are replaced, and their callers keep working. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Served, System } from '../../src/cardumen.ts'
@@ -84,7 +84,7 @@ describe('a kept identity', () => {
 })
 
 describe('a server that was stopped past its lease and replaced', () => {
-  it('accepts nothing when it goes on: neither what was revoked meanwhile nor anything else', async () => {
+  it('accepts nothing when it continues: neither what was revoked meanwhile nor anything else', async () => {
     await using test = await TestSystem.begin()
     const caller = await test.join({ name: 'caller' })
     const stopped = await test.startServer('stopped', { join: { leaseTtlMs }, serve })
@@ -94,7 +94,7 @@ describe('a server that was stopped past its lease and replaced', () => {
     assert.deepEqual(await outcomeOf(caller.open(Probe, narrowed).run({ id: 'before', behaviour: 'now' })), answered)
 
     stopped.signal('SIGSTOP')
-    // These lie in its socket when it goes on, with capabilities that it has seen and found good.
+    // These wait in its socket when it resumes, with capabilities that it has already verified.
     const sent = [narrowed, whole].map((capability, index) =>
       outcomeOf(caller.open(Probe, capability).run({ id: `sent-${index}`, behaviour: 'now' })),
     )

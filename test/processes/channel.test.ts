@@ -57,7 +57,7 @@ describe('a channel', () => {
       }
   })
 
-  it('makes who sends to a full one wait, a thread as well as a task', async () => {
+  it('makes a sender wait while it is full, a thread as well as a task', async () => {
     const channel = new Channel<number>({ capacity: 2 })
     const sender = thread(channel, 'send', 5)
     const ended = once(sender, 'exit')
@@ -71,7 +71,7 @@ describe('a channel', () => {
     channel.close()
   })
 
-  it('is read to its end by who iterates over it', async () => {
+  it('is read to its end by iterating over it', async () => {
     const channel = new Channel<number>()
     for (const number of [1, 2, 3]) channel.trySend(number)
     channel.close()
@@ -116,7 +116,7 @@ describe('a channel', () => {
     channel.close()
   })
 
-  it('refuses what cannot travel and what is too large', async () => {
+  it('refuses what cannot be serialised and what is too large', async () => {
     const channel = new Channel<unknown>({ messageBytesMax: 100 })
     refuses(() => channel.trySend({ run: () => 1 }), 'cannot-travel', /the message\.run is a function/)
     refuses(() => channel.trySend('x'.repeat(200)), 'too-large')

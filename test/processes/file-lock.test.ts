@@ -71,7 +71,7 @@ describe('a file lock', () => {
     assert.deepEqual([before.tryAcquire(), after.tryAcquire()], [true, false])
   })
 
-  it('has one holder also where its file is removed between the look at it and the lock on it', ({ mock }) => {
+  it('has one holder even if its file is removed between checking and locking it', ({ mock }) => {
     using before = new FileLock(path)
     using after = new FileLock(path)
     for (const lock of [before, after]) {
@@ -132,7 +132,7 @@ describe('a file lock', () => {
     assert.equal(lock.tryAcquire(), true)
   })
 
-  it('of a process that is stopped stays held, and who waits too long is told by whom', async () => {
+  it('of a process that is stopped stays held, and a timeout names the holder', async () => {
     using lock = new FileLock(path)
     await using one = await holder()
     process.kill(one.pid as number, 'SIGSTOP')
@@ -151,7 +151,7 @@ describe('a file lock', () => {
     assert.equal(lock.tryAcquire(), true)
   })
 
-  it('refuses a release by who does not hold it', () => {
+  it('refuses a release by a caller that does not hold it', () => {
     using lock = new FileLock(path)
     using other = new FileLock(path)
     refuses(() => lock.release(), 'not-held')
@@ -168,7 +168,7 @@ describe('a file lock', () => {
     refuses(() => lock.acquire({ timeoutMs: -1 }), 'option-invalid')
   })
 
-  it('needs a folder that is there, and a file that is no other thing', () => {
+  it('needs an existing folder, and a file that is not used for something else', () => {
     refuses(() => new FileLock(join(folder, 'absent', 'a.lock')), 'state-unwritable', /cannot be used as a lock/)
     writeFileSync(path, 'this is no lock, but a text that is long enough to be taken for a database'.repeat(50))
     refuses(() => new FileLock(path).tryAcquire(), 'state-damaged', /is not a lock file/)

@@ -39,7 +39,7 @@ interface Row<Made extends Things = Things> {
   readonly wait: Call
   /** What a thread does after its wait, so that it does not end holding something. */
   readonly last?: readonly Call[]
-  /** Where no death ends the wait. */
+  /** Ends the wait if the holder's death does not. */
   wake?(things: Made): Promise<void>
   /** What the holder's death does to the wait. */
   readonly onDeath: 'holder-died' | 'barrier-broken' | 'done' | 'nothing'
@@ -203,7 +203,7 @@ async function begun<Begun>(begin: () => Begun): Promise<Begun> {
   return waiting
 }
 
-/** Kills the holder; where that is nothing to the one that waits, wakes it. */
+/** Kills the holder; if that does not affect the waiter, wakes it. */
 async function end(row: Row, things: Things, holder: ProcessActor): Promise<void> {
   holder.process.kill()
   if (row.wake === undefined) return
@@ -235,7 +235,7 @@ describe('a lock used in other processes', () => {
     lock.release()
   })
 
-  it('goes on when a process exits in the middle of its critical section, and tells the next one', async () => {
+  it('continues when a process exits in the middle of its critical section, and tells the next one', async () => {
     const lock = new Lock({ name: 'L' })
     const mortal = new ProcessActor('mortal', { lock })
     assert.equal(await mortal.do('lock', 'acquireAsync'), 'done')

@@ -38,7 +38,7 @@ describe('the end of a parent', () => {
     await allGone(children)
   })
 
-  it('by kill -9 ends a process that was stopped as soon as it goes on', async () => {
+  it('by kill -9 ends a process that was stopped as soon as it continues', async () => {
     const { parent, children, ended } = await family('stays', '', 'idles')
     const [child = 0] = children
     process.kill(child, 'SIGSTOP')
@@ -50,7 +50,7 @@ describe('the end of a parent', () => {
     await allGone(children)
   })
 
-  it('waits for processes that are no daemons', async () => {
+  it('waits for processes that are not daemons', async () => {
     const { children, ended } = await family('returns', '', 'add', 'idles')
     const [, idle = 0] = children
     await until(() => isGone(children[0] as number), 'the first has ended')
@@ -89,7 +89,7 @@ describe('the end of a parent', () => {
 })
 
 describe('an error of a process', () => {
-  it('that nobody waits for is told on stderr with the name of the process, once', async () => {
+  it('that nothing waits for is printed on stderr with the name of the process, once', async () => {
     const { errors, ended, children } = await family('returns', '', 'fails')
     assert.equal(await ended, 0)
     const told = await errors
@@ -100,7 +100,7 @@ describe('an error of a process', () => {
     assert.equal(told.split('TypeError').length, 2)
   })
 
-  it('that nobody caught is told there by the process itself, with its name', async () => {
+  it('that was not caught is printed there by the process itself, with its name', async () => {
     const { errors, ended, children } = await family('returns', '', 'failsLater')
     assert.equal(await ended, 0)
     assert.match(

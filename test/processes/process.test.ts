@@ -97,7 +97,7 @@ describe('a process', () => {
     refuses(() => new Process(work, 'echo', { args: [one] }), 'cannot-travel', /argument 1 .* an instance of Process/)
   })
 
-  it('is not started where its folder is not there', () => {
+  it('is not started if its folder is not there', () => {
     refuses(
       () => started('add', [], { workingFolder: '/nowhere/at/all' }),
       'process-failed',
@@ -128,26 +128,26 @@ describe('how a process ends', () => {
     assert.equal(one.exitCode, 1)
   })
 
-  it('reaches its joiner also where what it threw was no error', async () => {
+  it('reaches its joiner even if what it threw was no error', async () => {
     await failsWith(started('throwsText').join(), 'thread-failed', /only text/)
   })
 
-  it('reaches its joiner where the error came after the function had returned', async () => {
+  it('reaches its joiner if the error came after the function had returned', async () => {
     const error = await failsWith(started('failsLater', ['too late']).join(), 'thread-failed', /too late/)
     assert.equal((error.cause as Error).message, 'too late')
   })
 
-  it('is told with the exit code where it exited by itself', async () => {
+  it('is reported with the exit code if it exited by itself', async () => {
     const one = started('exits', [7])
     await failsWith(one.join(), 'thread-exited', /with exit code 7/)
     assert.equal(one.exitCode, 7)
   })
 
-  it('is told where nothing was left to do but its function had not returned', async () => {
+  it('is reported if nothing was left to do but its function had not returned', async () => {
     await failsWith(started('neverSettles').join(), 'thread-exited', /before its function had returned/)
   })
 
-  it('is told where it took more memory than it may have, which harms nobody else', async () => {
+  it('is reported if it took more memory than it may have, which harms no other process', async () => {
     const one = started('takesAllMemory', [], { env: { NODE_OPTIONS: '--max-old-space-size=40' } })
     await failsWith(one.join(), 'thread-exited', /SIGABRT|exit code 134/)
     assert.equal(await started('add', [1, 2]).join(), 3)
@@ -165,7 +165,7 @@ describe('how a process ends', () => {
     await failsWith(started('toString').join(), 'function-unknown', /toString/)
   })
 
-  it('says that its function did not run where its arguments could not be taken over', async () => {
+  it('says that its function did not run if its arguments could not be taken over', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'cardumen-lock-'))
     const lock = new FileLock(join(folder, 'lock'))
     const one = new Process(work, 'echo', { args: [lock] })
@@ -175,12 +175,12 @@ describe('how a process ends', () => {
     assert.equal((await failsWith(one.join(), 'state-unwritable')).executed, 'no')
   })
 
-  it('says which part of its result cannot travel', async () => {
+  it('says which part of its result cannot be serialised', async () => {
     await failsWith(started('returnsFunction').join(), 'cannot-travel', /the result\.inner\[0\] is a function/)
   })
 
   for (const name of Object.keys(unreadable).filter((each) => each !== 'one'))
-    it(`says that its function ran where the result cannot travel (${name})`, async () => {
+    it(`says that its function ran if the result cannot be serialised (${name})`, async () => {
       const one = new Process(new URL('../../src/threads/travel/fixtures/unreadable.ts', import.meta.url), name)
       one.start()
       assert.equal((await failsWith(one.join(), 'cannot-travel')).executed, 'yes')
@@ -226,13 +226,13 @@ describe('how a process ends', () => {
     assert.equal(one.isAlive, true)
   })
 
-  it('is not waited for where the time to wait makes no sense', async () => {
+  it('is not waited for if the timeout is not valid', async () => {
     await using one = started('idles')
     await failsWith(one.join({ timeoutMs: -1 }), 'option-invalid', /-1/)
     await failsWith(one.join({ timeoutMs: Number.NaN }), 'option-invalid', /NaN/)
   })
 
-  it('is seen at once even where a program that it left behind lives on', async () => {
+  it('is seen at once even if a program that it left behind lives on', async () => {
     const grandchild = (await started('leavesAGrandchild').join({ timeoutMs: 20_000 })) as number
     assert.equal(isGone(grandchild), false)
     process.kill(grandchild, 'SIGKILL')
@@ -279,7 +279,7 @@ describe('arguments of a process', () => {
     assert.equal(back.self, back)
   })
 
-  it('are refused where they are nested without end', () => {
+  it('are refused if they are nested without end', () => {
     let deep: unknown = 1
     for (let level = 0; level < 1_000; level++) deep = [deep]
     refuses(() => new Process(work, 'echo', { args: [deep] }), 'cannot-travel', /nested more than 256 deep/)

@@ -29,12 +29,12 @@ describe('run', () => {
     assert.equal(stdout, '$HOME; *\n')
   })
 
-  it('gives the program its input, also where it does not read it', async () => {
+  it('gives the program its input, even if it does not read it', async () => {
     assert.equal((await run('cat', [], { input: 'ñandú' })).stdout, 'ñandú')
     assert.equal((await run('true', [], { input: 'x'.repeat(1_000_000) })).exitCode, 0)
   })
 
-  it('gives bytes as they are where asked to', async () => {
+  it('gives bytes as they are if asked to', async () => {
     const { stdout } = await run('cat', [], { input: new Uint8Array([255, 0, 1]), output: 'bytes' })
     assert.deepEqual([...stdout], [255, 0, 1])
   })
@@ -57,19 +57,19 @@ describe('run', () => {
     assert.deepEqual([exitCode, signal], [-15, 'SIGTERM'])
   })
 
-  it('fails with the last words of a program that failed, where it checks', async () => {
+  it('fails with the last output of a program that failed, if it checks', async () => {
     const error = await failsWith(run('sh', ['-c', 'echo no luck >&2; exit 4'], { check: true }), 'program-failed')
     assert.match(error.message, /"sh" ended with exit code 4: no luck/)
     assert.equal(error.executed, 'yes')
     assert.equal((await run('true', [], { check: true })).exitCode, 0)
   })
 
-  it('fails clearly where there is no such program', async () => {
+  it('fails clearly if there is no such program', async () => {
     const error = await failsWith(run('no-such-program-anywhere'), 'process-failed')
     assert.match(error.message, /"no-such-program-anywhere" could not be started: there is no such program/)
   })
 
-  it('fails clearly where the file is no program', async () => {
+  it('fails clearly if the file is not a program', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'programs-'))
     try {
       writeFileSync(join(folder, 'text'), 'hello')
@@ -80,7 +80,7 @@ describe('run', () => {
     }
   })
 
-  it('fails clearly where the system refuses the program or so long an argument', async () => {
+  it('fails clearly if the system refuses the program or so long an argument', async () => {
     await failsWith(run('true', ['x'.repeat(1_000_000)]), 'process-failed', /E2BIG/)
   })
 
@@ -90,10 +90,10 @@ describe('run', () => {
   })
 
   for (const output of ['text', 'inherit'] as const)
-    it(`does not wait for what the program leaves in the background, which goes on (${output})`, async () => {
+    it(`does not wait for what the program leaves in the background, which continues (${output})`, async () => {
       const folder = mkdtempSync(join(tmpdir(), 'programs-'))
       const file = join(folder, 'pid')
-      // It writes more than a pipe holds, so it would wait for ever where nobody reads, or end where the pipe is closed.
+      // It writes more than a pipe holds, so it would wait forever without a reader, or end if the pipe is closed.
       const background =
         'while [ ! -e go ]; do sleep 0.05; done; head -c 200000 /dev/zero >&2; touch done; exec sleep 1000'
       const script = `(${background}) & echo $! > pid; echo said`
@@ -117,7 +117,7 @@ describe('run', () => {
     assert.equal(stdout.length, 3_000_000)
   })
 
-  it('kills a program that takes too long, also where it does not listen', async () => {
+  it('kills a program that takes too long, even if it ignores signals', async () => {
     const script = 'echo $$; trap "" TERM; while :; do sleep 1; done'
     await failsWith(run('sh', ['-c', script], { timeoutMs: 100 }), 'timed-out')
   })
@@ -176,7 +176,7 @@ describe('popen', () => {
     assert.equal(program.poll()?.signal, 'SIGKILL')
   })
 
-  it('tells of a program that is not there when it is waited for or looked at', async () => {
+  it('reports a missing program when it is awaited or polled', async () => {
     await using program = popen('no-such-program-anywhere')
     assert.equal(program.pid, undefined)
     await failsWith(program.wait(), 'process-failed')
@@ -186,7 +186,7 @@ describe('popen', () => {
     )
   })
 
-  it('has no pipe where none was asked for', async () => {
+  it('has no pipe if none was asked for', async () => {
     await using program = popen('true', [], { stdout: 'ignore' })
     assert.throws(
       () => program.stdout,

@@ -70,7 +70,7 @@ describe('a channel handed to a process', () => {
     channel.close()
   })
 
-  it('goes on for the others when a process that waits for it is killed', async () => {
+  it('continues for the others when a process that waits for it is killed', async () => {
     const channel = new Channel<string>()
     const mark = join(folder, 'waits')
     const mortal = started('codeOfReceive', channel, mark)
@@ -107,7 +107,7 @@ async function waitForExport(remote: RemotePrimitive): Promise<void> {
 }
 
 describe('a home that is not there', () => {
-  it('because it was killed makes those who wait and those who come later fail, and nobody hang', async () => {
+  it('because it was killed makes current and later waiters fail instead of hanging', async () => {
     const { home, channel } = await homeElsewhere()
     const waiting = failsWith(channel.receiveAsync(), 'home-lost', /has died/)
     home.kill()
@@ -134,7 +134,7 @@ describe('a home that is not there', () => {
 })
 
 describe('the home of shared things', () => {
-  it('hangs up on who does not show the secret, and on garbage after it, and serves the others', async () => {
+  it('hangs up on a peer that does not show the secret, and on garbage after it, and serves the others', async () => {
     const channel = new Channel<unknown>()
     await started('lookAt', channel).join()
     const [home] = await homeAddressesOf(process.pid)
@@ -161,8 +161,8 @@ describe('the home of shared things', () => {
   })
 })
 
-describe('a home whose socket somebody removed', () => {
-  it('has it again soon, with its secret, and is reached by whoever comes then', async () => {
+describe('a home whose socket was removed', () => {
+  it('recreates it soon, with its secret, and is reached by later peers', async () => {
     const channel = new Channel<unknown>()
     await started('lookAt', channel).join()
     assert.equal(channel.tryReceive()?.message, 5)
@@ -176,7 +176,7 @@ describe('a home whose socket somebody removed', () => {
     channel.close()
   })
 
-  it('is lost to who comes afterwards, who is told where it should be, and not that it died', async () => {
+  it('is lost to later peers, which are told its expected path, and not that it died', async () => {
     const state = { home: { pid: process.pid, socketPath: join(folder, 'no.sock'), secret: 'x' }, number: 0 }
     const channel = new Channel<unknown>({}, new RemotePrimitive({ ...state, kind: 'channel', name: 'gone' }))
     await failsWith(channel.receiveAsync(), 'home-lost', /cannot be reached: ENOENT at .*no\.sock/)
@@ -202,13 +202,13 @@ describe('the files by which a process is reached', () => {
     assert.deepEqual(await homeAddressesOf(ending.pid as number), [])
   })
 
-  it('are no answer for who asks for the threads of a process that has none', async () => {
+  it('are not taken as the answer to a request for the threads of a process that has none', async () => {
     await failsWith(reportOfProcess(1), 'process-unknown')
   })
 })
 
 describe('arguments that are shared', () => {
-  it('are refused where they are memory of threads, with the number of the argument', () => {
+  it('are refused if they are memory of threads, with the number of the argument', () => {
     const array = new SharedArray('int32', 4)
     refuses(
       () => new Process(sharing, 'isThere', { args: [1, [array]] }),
@@ -217,7 +217,7 @@ describe('arguments that are shared', () => {
     )
   })
 
-  it('go as they are where they are but a path', async () => {
+  it('are passed unchanged if they are only a path', async () => {
     using lock = new FileLock(join(folder, 'a.lock'))
     lock.tryAcquire()
     const other = new Process(new URL('./fixtures/sharing.ts', import.meta.url), 'tryFileLock', { args: [lock] })
@@ -242,7 +242,7 @@ describe('a lock of this process in a thread of another one', () => {
     assert.equal(lock.tryAcquire(), true)
   })
 
-  it('is free, with the news of a death, when that thread ends holding it, though its process goes on', async () => {
+  it('is free, with the news of a death, when that thread ends holding it, though its process continues', async () => {
     const lock = new Lock({ name: 'L' })
     assert.equal(await started('blockInThread', lock, 'left').join(), 'left it held')
     await failsWith(

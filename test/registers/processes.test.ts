@@ -27,7 +27,7 @@ describe('a bakery between processes', () => {
     assert.equal(shop.counts.read(0), 3 * rounds)
   })
 
-  it('lets the others go on when one is killed under load, and loses no count', async () => {
+  it('lets the others continue when one is killed under load, and loses no count', async () => {
     await using shop = new Shop(3)
     const customers = [1, 2, 3].map((identifier) => shop.start(identifier, identifier === 2 ? 1_000_000 : rounds))
     await shop.open()
@@ -40,7 +40,7 @@ describe('a bakery between processes', () => {
     assert.ok([0, 1].includes(shop.counts.read(0) - finished), `${shop.counts.read(0)} of ${finished}`)
   })
 
-  it('finds out by itself that the process inside was killed, and lets in who waits', async () => {
+  it('finds out by itself that the process inside was killed, and lets in a waiter', async () => {
     await using shop = new Shop(2)
     const first = shop.start(1, 0)
     await first.said('inside')

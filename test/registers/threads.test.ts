@@ -60,7 +60,7 @@ async function hammered(
   }
 }
 
-/** Who was inside before somebody that had passed the doorway when it began. */
+/** Finds customers that entered before one that had passed the doorway when they began. */
 function overtaken(visits: readonly Visit[]): Visit[] {
   let earliestWaited = Number.POSITIVE_INFINITY
   const found: Visit[] = []

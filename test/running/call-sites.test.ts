@@ -51,7 +51,7 @@ describe('the stack of a failed call', () => {
     })
   }
 
-  it('is shown also where the error is caught without await', async () => {
+  it('is shown even if the error is caught without await', async () => {
     const error: unknown = await system
       .open(Shop, 'shop')
       .order()

@@ -66,7 +66,7 @@ describe('the death of a member', () => {
     assert.deepEqual(await calls, [process.pid, process.pid])
   })
 
-  it('leaves calls that were meant for it and nobody else without a member', async () => {
+  it('leaves calls that were meant only for it without a member', async () => {
     await using system = await newSystem(true)
     const member = await system.addProcess('mortal')
     await system.addServer('other')

@@ -14,7 +14,7 @@ interface Shop {
   thread(): number
 }
 
-/** Of one length for each rate, so that only the content tells them apart. */
+/** The text has the same length for each rate, so that only the content tells them apart. */
 const taxOf = (rate: number): string => `
 import { threadId } from 'node:worker_threads'
 export const tax = (sum) => sum * ${rate}
@@ -44,7 +44,7 @@ describe('a module that is edited while its members are up', () => {
   const importShop = (): RemoteModule<Shop> =>
     system.client.importModule<Shop>(pathToFileURL(joinPath(folder, 'shop.mjs')))
 
-  it('runs as it stands at each call, however soon after the edit that comes', async () => {
+  it('runs in its current version at each call, however soon after the edit that comes', async () => {
     for (let rate = 1; rate <= 9; rate++) {
       write('shop.mjs', taxOf(rate))
       assert.equal(await shop.tax(100), rate * 100)
@@ -82,7 +82,7 @@ describe('a module that is edited while its members are up', () => {
       ],
     ]
   for (const [what, file, text, dependency] of dependencies) {
-    it(`runs with ${what} as that stands at the call`, async () => {
+    it(`runs with ${what} in its version at the call`, async () => {
       write('rates.mjs', text)
       write(
         'shop.mjs',
@@ -120,7 +120,7 @@ describe('a module that is edited while its members are up', () => {
     await assert.rejects(shop.tax(1), { code: 'module-failed' })
   })
 
-  it('keeps its thread where it was only touched', async () => {
+  it('keeps its thread if it was only touched', async () => {
     await using other = await newSystem()
     await other.addServer('runner', { threadsMax: 1 })
     write('shop.mjs', taxOf(2))
@@ -130,7 +130,7 @@ describe('a module that is edited while its members are up', () => {
     assert.equal(await thread(), before)
   })
 
-  it('goes on in the old version in a map that has begun, or the map fails and says why', async () => {
+  it('continues in the old version in a map that has begun, or the map fails and says why', async () => {
     write('shop.mjs', taxOf(2))
     const asked: ((item: number) => void)[] = []
     async function* items(): AsyncGenerator<number> {

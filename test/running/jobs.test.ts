@@ -46,7 +46,7 @@ describe('a call of a function elsewhere', () => {
     assert.equal((cause.cause as Error).message, 'the cause of it')
   })
 
-  it('fails though the function throws something that is no error', async () => {
+  it('fails though the function throws something that is not an error', async () => {
     const error = await failureOf(jobs.throwText())
     assert.equal(error.code, 'handler-failed')
     assert.match(error.message, /only text/)
@@ -114,7 +114,7 @@ describe('a call of a function elsewhere', () => {
   }
 
   for (const what of Object.keys(unreadable)) {
-    it(`is told that the function ran which threw or returned ${what}, and its neighbours go on`, async () => {
+    it(`is told that the function ran which threw or returned ${what}, and its neighbours continue`, async () => {
       const before = await replacedCount()
       const neighbours = Promise.all([1, 2, 3, 4].map((value) => jobs.waitFor(20 + value)))
       for (const call of [jobs.throwUnreadable, jobs.throwUnreadableLater]) {
@@ -130,7 +130,7 @@ describe('a call of a function elsewhere', () => {
     })
   }
 
-  it('refuses a relative path as a module, where it is passed', () => {
+  it('refuses a relative path as a module, at the call site', () => {
     assert.throws(() => system.client.importModule('./jobs.ts'), { code: 'option-invalid' })
   })
 
@@ -159,7 +159,7 @@ describe('a call of a function elsewhere', () => {
     assert.equal(await jobs.add(2, 2), 4)
   })
 
-  it('that loops for ever times out, and its worker is replaced', async () => {
+  it('that loops forever times out, and its worker is replaced', async () => {
     const before = await replacedCount()
     let error = await failureOf(jobs.loopForEver.with({ timeoutMs: 100 })())
     // On a busy machine it may not have begun by then.
@@ -171,7 +171,7 @@ describe('a call of a function elsewhere', () => {
     assert.equal(await jobs.add(2, 2), 4)
   })
 
-  it('is not held up by another one that loops for ever', async () => {
+  it('is not held up by another one that loops forever', async () => {
     const before = await replacedCount()
     const controller = new AbortController()
     const looping = failureOf(jobs.loopForEver.with({ signal: controller.signal })())
@@ -215,7 +215,7 @@ describe('a call of a function elsewhere', () => {
     assert.equal(new Set(threads).size, 2)
   })
 
-  it('finds its module loaded where that was prepared, which names the functions', async () => {
+  it('finds its module loaded if that was prepared, which names the functions', async () => {
     const run = system.caller.open(Run, server.capability)
     assert((await run.prepare({ module: jobsUrl.href })).includes('addLater'))
     assert((await run.load(undefined)).modules.includes(jobsUrl.href))
@@ -243,7 +243,7 @@ describe('a call of a function elsewhere', () => {
 })
 
 describe('a program alone in its system', () => {
-  it('runs jobs on threads of its own, and offers them to nobody', async () => {
+  it('runs jobs on threads of its own, and offers them to no other member', async () => {
     await using system = await newSystem(true)
     const jobs = system.client.importModule<typeof Jobs>(jobsUrl)
     assert.equal(await jobs.add(20, 22), 42)
@@ -251,7 +251,7 @@ describe('a program alone in its system', () => {
     assert.deepEqual(system.caller.member.servers('run'), [])
   })
 
-  it('that may not start threads is told that nobody runs anything', async () => {
+  it('that may not start threads is told that no member runs jobs', async () => {
     await using system = await newSystem()
     const jobs = system.client.importModule<typeof Jobs>(jobsUrl)
     assert.equal((await failureOf(jobs.add(1, 2))).code, 'name-unknown')

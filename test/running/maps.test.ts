@@ -68,7 +68,7 @@ describe('a map over many items', () => {
     await iterator.return?.()
   })
 
-  it('tells of each call that is done, and of how many there are', async () => {
+  it('reports each finished call, and the total', async () => {
     const seen: MapProgress[] = []
     await jobs.echo.map(numbers(20), { onProgress: (progress) => seen.push(progress) })
     assert.deepEqual(
@@ -111,7 +111,7 @@ describe('a map over many items', () => {
     await assert.rejects(Promise.resolve(jobs.echo.map(items())), RangeError)
   })
 
-  it('refuses an item that cannot travel', async () => {
+  it('refuses an item that cannot be serialised', async () => {
     await assert.rejects(Promise.resolve(jobs.echo.map([1, () => 1])), { code: 'cannot-travel', executed: 'no' })
   })
 
@@ -122,7 +122,7 @@ describe('a map over many items', () => {
     await assert.rejects(map[Symbol.asyncIterator]().next(), { code: 'option-invalid' })
   })
 
-  it('refuses a concurrency that is none', () => {
+  it('refuses an invalid concurrency', () => {
     for (const concurrency of [0, -1, 1.5, 1e9])
       assert.throws(() => jobs.echo.map([1], { concurrency }), { code: 'option-invalid' })
   })

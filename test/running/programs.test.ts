@@ -49,7 +49,7 @@ describe('a program on another member', () => {
     assert.equal((await program.exit).code, 0)
   })
 
-  it('stands still while it is suspended, and goes on when it is resumed', async () => {
+  it('makes no progress while it is suspended, and continues when it is resumed', async () => {
     await using program = await startCounting()
     await program.suspend()
     await waitFor(() => stateOf(program.pid) === 'T')
@@ -88,7 +88,7 @@ describe('a program on another member', () => {
     await assert.rejects(other.info(undefined), { code: 'process-unknown' })
   })
 
-  it('that nobody reads is not held up, and the latest of its output is kept', async () => {
+  it('without a reader is not held up, and the latest of its output is kept', async () => {
     const program = await system.client.runProgram(loud, { args: ['stderr', '5'] })
     assert.equal((await program.exit).code, 0)
     const kept = (await program.stderr.text()).length
@@ -98,7 +98,7 @@ describe('a program on another member', () => {
     assert.equal(kept + program.stderr.droppedBytes, 5 * 1_048_576)
   })
 
-  it('is held up by a slow reader, who gets every byte', async () => {
+  it('is held up by a slow reader, which gets every byte', async () => {
     const program = await system.client.runProgram(loud, { args: ['stdout', '8'] })
     assert.equal(await countBytes(program.stdout), 8 * 1_048_576)
     assert.equal(program.stdout.droppedBytes, 0)
@@ -187,7 +187,7 @@ async function countBytes(output: ProgramOutput): Promise<number> {
   return total
 }
 
-/** The letter of `ps`; undefined where there is no such process, or only its remains. */
+/** The letter of `ps`; undefined if there is no such process, or only a zombie. */
 function stateOf(pid: number): string | undefined {
   try {
     const state = readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ')[1]?.[0]

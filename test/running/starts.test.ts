@@ -43,7 +43,7 @@ describe('all that is started with a module', () => {
     assert.equal(await run([], [module.replace(/js$/, 'ts'), program.replace(/js$/, 'ts')]), allStart)
   })
 
-  it('names both files where there is neither', async () => {
+  it('names both files if there is neither', async () => {
     const said = await run(
       [],
       [`${folder}/absent.ts`, `${folder}/absent.ts`].map((path) => pathToFileURL(path).href),

@@ -151,7 +151,7 @@ describe('cardumen simulate', () => {
     assert.equal(code, 0)
   })
 
-  it('says of a scenario that waits for ever who waits for what, and how to run it again', async () => {
+  it('says of a scenario that waits forever who waits for what, and how to run it again', async () => {
     const { code, stdout } = await simulate('waits.ts --seed 7 --faults none --no-shrink')
     assert.match(stdout, /^seed 7 of "simulation" breaks "stuck"\n/)
     assert.match(stdout, /the simulation waits for a promise of its own\n {2}m1: ready\n {2}m2: ready\n/)

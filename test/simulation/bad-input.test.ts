@@ -74,7 +74,7 @@ describe('a simulation whose options make no sense', () => {
     it(`is refused with what is wrong: ${shown}`, () => refusal(given, says))
   }
 
-  it('is refused where no function acts on the world', () => refusal({}, /a function that acts/, 'none'))
+  it('is refused if no function acts on the world', () => refusal({}, /a function that acts/, 'none'))
 
   it('is refused for a fault script without end', () => {
     const endless = function* (): Generator<Fault> {
@@ -83,7 +83,7 @@ describe('a simulation whose options make no sense', () => {
     return refusal({ faults: endless() }, /at most 10000 faults/)
   })
 
-  it('is refused for a CARDUMEN_SEED that is none', async () => {
+  it('is refused for an invalid CARDUMEN_SEED', async () => {
     try {
       for (const seed of ['soon', '-1', '4294967296', '99999999999']) {
         process.env['CARDUMEN_SEED'] = seed
@@ -96,7 +96,7 @@ describe('a simulation whose options make no sense', () => {
 })
 
 describe('a fault script', () => {
-  it('from a generator is the same for every seed', async () => {
+  it('from a generator is the same forevery seed', async () => {
     const script = function* (): Generator<Fault> {
       yield { kind: 'loss', rate: 0.1, atMs: 1, untilMs: 2 }
       yield { kind: 'pause', member: 'm1', atMs: 3, untilMs: 4 }
@@ -112,7 +112,7 @@ const silentServer: MemberProgram = async (system) => {
   if (system.name === 'm2') await system.serve(Echo, { say: () => forEver<string>() }, { name: 'echo' })
 }
 
-describe('a program that waits for ever', () => {
+describe('a program that waits forever', () => {
   it('is told that the simulation waits for a promise of its own', async () => {
     const message = await stuck({}, () => forEver())
     assert.match(
@@ -156,7 +156,7 @@ describe('a program that waits for ever', () => {
     assert.match(error.message, /\n {2}m2: its program has not become ready\n/)
   })
 
-  it('is told that it runs in a circle, where time does not go on', async () => {
+  it('is told that it runs in a circle, where time does not advance', async () => {
     const message = await stuck({ members: 1 }, async (world) => {
       for (;;) await world.sleep(0)
     })

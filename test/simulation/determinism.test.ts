@@ -1,8 +1,8 @@
 /**
  * One seed, one run: every scenario in processes that differ in everything that is not the seed.
  *
- * Time zone, locale, working folder, the seeds of V8's hashes and of its chance, how deep stacks go, where the checkout
- * lies, and whether somebody looks on. What they print is compared: digests, reports, and a hash of all trace lines.
+ * Time zone, locale, working folder, the seeds of V8's hashes and of its random numbers, how deep stacks go, where the checkout
+ * is, and whether the run is traced. What they print is compared: digests, reports, and a hash of all trace lines.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -20,7 +20,7 @@ const seeds = 1
 const timeoutMs = 240_000
 
 interface Place {
-  /** Of the tree. */
+  /** The root of the source tree. */
   readonly checkout: string
   readonly cwd: string
   readonly timeZone: string
@@ -73,7 +73,7 @@ describe('two runs of one seed', () => {
     assert.equal(elsewhere.runs.length, here.runs.length)
   })
 
-  it('are the same whether somebody looks on or not', () => {
+  it('are the same with and without tracing', () => {
     for (const [index, { report }] of here.runs.entries()) assert.deepEqual(unseen.runs[index], { report })
     assert.equal(unseen.runs.length, here.runs.length)
   })

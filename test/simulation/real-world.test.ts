@@ -46,7 +46,7 @@ describe('a program under simulation that touches the real world', () => {
     }
   }
 
-  it('is refused it although it touched it a thousand times, in each run anew', async () => {
+  it('is refused it although it touched it a thousand times, in each run again', async () => {
     const often = (): void => {
       for (let count = 0; count < 1_000; count++) {
         try {

@@ -13,7 +13,7 @@ const folder = mkdtempSync(join(tmpdir(), 'cardumen-run-again-'))
 const entryPoint = pathToFileURL(join(root, 'src', 'simulate.ts')).href
 const command = join(root, 'src', 'cli', 'main.ts')
 
-/** Breaks where its arguments say so, at each seed from 3 on and at any later moment. */
+/** Breaks if its arguments say so, at each seed from 3 on and at any later moment. */
 const program = `import { simulate } from '${entryPoint}'
 const [claim] = process.argv.slice(2)
 let runs = 0
@@ -60,7 +60,7 @@ describe('a failing run that was made smaller', () => {
     assert.equal(whole, `CARDUMEN_SEED=3 node program.ts 'Ann'\\''s luck' --more`)
   })
 
-  it('is refused where the environment names something else than a trace', () => {
+  it('is refused if the environment names something other than a trace', () => {
     const refused = (file: string): string => {
       const env = { ...environment(), CARDUMEN_REPLAY: file }
       return execFileSync(process.execPath, ['program.ts', 'luck'], { cwd: folder, env, encoding: 'utf8' })

@@ -1,4 +1,4 @@
-/** Rejections that nobody handles: inside a simulated world they fail its run, outside of it they stay what they were. */
+/** Unhandled rejections: inside a simulated world they fail its run, outside of it they stay what they were. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -28,14 +28,14 @@ async function failureOf(program: MemberProgram): Promise<string> {
   return error.message
 }
 
-describe('a rejection that nobody handles in a simulated world', () => {
+describe('an unhandled rejection in a simulated world', () => {
   it('fails the run, with the member whose it is', async () => {
     const text = await failureOf(rejects)
     assert.match(text, /breaks "program"/)
     assert.match(text, /in m1: RangeError: nobody waits for this/)
   })
 
-  it('fails the run where it comes with the very last event', async () => {
+  it('fails the run if it comes with the very last event', async () => {
     const error: unknown = await simulate({ members: 1, traceFile, shrink: false }, async (world) => {
       await world.sleep(1)
       void Promise.reject(new RangeError('at the end'))
@@ -52,7 +52,7 @@ describe('a rejection that nobody handles in a simulated world', () => {
     )
   })
 
-  it('fails its own run only, where two are under way at once', async () => {
+  it('fails its own run only, if two are running at once', async () => {
     const quiet = simulate({ members: 1 }, (world) => world.sleep(1_000))
     const [text] = await Promise.all([failureOf(rejects), quiet])
     assert.match(text, /nobody waits for this/)

@@ -1,4 +1,4 @@
-/** Threads that are stopped at any moment while they hold, wait for and are given locks: nothing is lost, nobody waits for ever. */
+/** Threads that are stopped at any moment while they hold, wait for and are given locks: nothing is lost, and no thread waits forever. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isCardumenError } from '../../src/base/cardumen-error.ts'
@@ -42,7 +42,7 @@ for (const [seed, isFair, fairSemaphore] of [
   [2, true, false],
   [3, true, true],
 ] as const)
-  test(`threads that are killed at random moments (seed ${seed}) leave no lock, unit or share behind, and the others go on`, async () => {
+  test(`threads that are killed at random moments (seed ${seed}) leave no lock, unit or share behind, and the others continue`, async () => {
     const random = seededRandom(seed)
     const made = makeThings()
     const things = fairSemaphore ? { ...made, semaphore: new Semaphore(2, { fair: true }) } : made

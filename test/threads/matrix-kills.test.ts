@@ -1,6 +1,6 @@
 /**
  * Threads that are killed at random moments while they use the primitives that `matrix-death.test.ts` does not: each of the others
- * goes on, and in the end nobody waits and everything is free.
+ * continues, and at the end no thread waits and everything is free.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -27,7 +27,7 @@ const module = new URL('./fixtures/churn.ts', import.meta.url)
 
 interface Row {
   readonly name: string
-  /** Of the module: what each thread does. */
+  /** The function of the module that each thread runs. */
   readonly does: string
   readonly things: readonly object[]
   /** What they wait for, and only others can do. */
@@ -99,7 +99,7 @@ function rowOfMonitor(): Row {
     name: 'monitor',
     does: 'exchange',
     things: [full, empty],
-    // Whoever dies between its change and its signal leaves the others asleep, as with any monitor.
+    // A thread that dies between its change and its signal leaves the others asleep, as with any monitor.
     nudge: () => notifyAll(full, empty),
     assertFree: () => notifyAll(full, empty),
   }
@@ -176,7 +176,7 @@ function isService(id: number): boolean {
 }
 
 for (const [seed, row] of rows.entries())
-  test(`${row.name}: threads that are killed at random moments leave nothing held, and nobody waits for ever`, async () => {
+  test(`${row.name}: threads that are killed at random moments leave nothing held, and no thread waits forever`, async () => {
     const random = seededRandom(seed + 1)
     const cells = new SharedArray('int32', 16)
     const before = new Set(parties())

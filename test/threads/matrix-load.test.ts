@@ -1,4 +1,4 @@
-/** Every primitive with four threads at once: what it promises holds at each moment, and nobody waits in vain. */
+/** Every primitive with four threads at once: what it promises holds at each moment, and no wake-up is lost. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SharedArray } from '../../src/threads/data/shared-array.ts'
@@ -15,7 +15,7 @@ import { Actor, until } from './fixtures/actor.ts'
 
 type Things = Record<string, object>
 
-/** So many threads with the same things; what each of them gives. */
+/** Runs several threads on the same primitives, and returns their results. */
 async function inThreads(
   things: Things,
   count: number,
@@ -63,7 +63,7 @@ for (const prefer of ['readers', 'writers', 'fair'] as const)
     assert.equal(things.lock.tryAcquireWrite(), true)
   })
 
-test('nobody passes a barrier before all have come, in a thousand phases', async () => {
+test('no thread passes a barrier before all have come, in a thousand phases', async () => {
   const things = { barrier: new Barrier(4), cells: cells() }
   const wrong = await inThreads(things, 4, (actor, own) => actor.do('exercise', 'barrier', 1_000, own, 4))
   assert.deepEqual(wrong, [0, 0, 0, 0])

@@ -1,4 +1,4 @@
-/** What `Atomics.wait` and `Atomics.waitAsync` do to whoever uses them bare, and what they do not do here. */
+/** What `Atomics.wait` and `Atomics.waitAsync` get wrong when used directly, and our primitives do not. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'

@@ -198,7 +198,7 @@ function codeOf(outcome: Outcome): string {
   return 'code' in outcome ? outcome.code : 'passed'
 }
 
-/** Afterwards whoever comes gets it: the failed wait has left nothing behind. */
+/** Afterwards the next thread gets it: the failed wait has left nothing behind. */
 async function assertUsable(row: Row, { holder, things }: Scene): Promise<void> {
   if (row.usable === undefined) return
   for (const [target, method] of row.hold ?? []) await holder.do(target, method.replace('acquire', 'release'))
@@ -268,7 +268,7 @@ for (const row of rows) {
   }
 
   if (row.onDeath === 'holder-died') {
-    test(`${row.name}: a holder's death that nobody waited for is told to the next that comes, once`, async () => {
+    test(`${row.name}: a holder's death without waiters is reported to the next thread, once`, async () => {
       await using scene = await sceneOf(row)
       await scene.holder.kill()
       assert.equal(codeOf(await scene.waiter.try(...row.wait, { timeoutMs: 10_000 })), 'holder-died')

@@ -32,7 +32,7 @@ test('a program whose threads have ended ends with code 0', async () => {
   assert.deepEqual(await run('join'), { code: 0, signal: null, out: '[ 2, 4, 6 ]\n', err: '' })
 })
 
-test('a program lives until its threads have ended, though nobody joins them', async () => {
+test('a program lives until its threads have ended, though nothing joins them', async () => {
   assert.deepEqual(await run('keep'), { code: 0, signal: null, out: 'printed by a thread\n', err: '' })
 })
 
@@ -71,7 +71,7 @@ test('a thread that prints into a pipe that was closed ends by that error, and s
   assert.match(await printed, /thread "printer" ended with an error:\nError: EPIPE/)
 })
 
-test('where the process may start no threads, the first start says so', async () => {
+test('if the process may start no threads, the first start says so', async () => {
   const { code, err } = await run('join', '--permission', '--allow-fs-read=*')
   assert.equal(code, 1)
   assert.match(err, /This process can start no threads: .*--allow-worker/)
@@ -83,7 +83,7 @@ test('an error of a thread is printed with its name and stack, and the program e
   assert.match(err, /^cardumen: thread "fail" ended with an error:\nRangeError: no such page\n {4}at fail .*bodies\.ts/)
 })
 
-test('threads go on and are joined while nobody reads what is printed of an error', async () => {
+test('threads continue and are joined while nothing reads what is printed of an error', async () => {
   const child = begin('failLoudly')
   assert.ok(child.stdout !== null && child.stderr !== null)
   let out = ''
@@ -113,14 +113,14 @@ test('a worker of the program can start the first thread, unless the main thread
   assert.equal((await run('ownWorkerAfterLocks')).out, 'thread-state\n')
 })
 
-test('when the service thread dies, whoever waits or asks is told so, and nothing hangs', async () => {
+test('when the service thread dies, every waiter and caller is told so, and nothing hangs', async () => {
   const preload = new URL('./fixtures/end-service.ts', import.meta.url).href
   const { code, out } = await run('serviceDies', '--import', preload)
   const told = 'thread-exited: The service thread of this process has died, and all its threads with it.'
   assert.deepEqual([code, out.trimEnd().split('\n')], [0, [told, told, told]])
 })
 
-test('how a thread ended is forgotten once nobody can ask for it', async () => {
+test('how a thread ended is forgotten once nothing can ask for it', async () => {
   const { out } = await run('release', '--expose-gc')
   assert.match(out, /^3\nreply-lost: /)
 })
