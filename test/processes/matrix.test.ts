@@ -93,7 +93,7 @@ const rows: readonly Row[] = [
     name: 'Once',
     make: () => ({ it: new Once() }),
     hold: [['it', 'runAsync', 'for ever']],
-    isHeld: ({ it: once }) => runnerOf((once[pack]().state as Place).index) !== 0,
+    isHeld: ({ it: once }) => runnerOf((once[pack]().state as { place: Place }).place.index) !== 0,
     wait: ['it', 'runAsync', 'nothing'],
     onDeath: 'done',
   }),

@@ -10,11 +10,12 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { type Packed, pack, type Shareable } from '../travel/shareable.ts'
 import { assertMayBlock } from '../waiting/block.ts'
 import { type AsyncWaitOptions, deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
-import { claimMemory, HEADER_BYTES, LINE_BYTES, type Placement, requireCount } from './claimed-memory.ts'
+import { claimMemory, HEADER_BYTES, LINE_BYTES, type Placement } from './claimed-memory.ts'
 import { Doorbell } from './doorbell.ts'
 import { NumberQueue, slotsFor } from './number-queue.ts'
 import { type Contents, contentsOf, type QueueOf } from './queue-contents.ts'
 import { RecordPool } from './record-pool.ts'
+import { assertCount } from '../waiting/option-checks.ts'
 
 export interface QueueOptions extends Placement {
   /** Number of slots, at least 2; rounded up to a power of two. */
@@ -241,7 +242,7 @@ function recordBytesOf(bytesMax: number): number {
 }
 
 function capacityOf({ capacity = defaultCapacity }: QueueOptions): number {
-  requireCount('capacity', capacity, 1, capacityMax)
+  assertCount('capacity', capacity, 1, capacityMax)
   return slotsFor(capacity)
 }
 

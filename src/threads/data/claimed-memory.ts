@@ -10,6 +10,7 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { crc32 } from '../../base/crc32.ts'
+import { invalidOption } from '../waiting/option-checks.ts'
 
 /** Size of a cache line. Words written by different threads are kept this far apart. */
 export const LINE_BYTES = 64
@@ -65,12 +66,8 @@ export function findMemory({ memory, offsetBytes = 0 }: Placement, sizeBytes: nu
   }
   if (!(memory instanceof SharedArrayBuffer))
     throw new CardumenError('option-invalid', 'memory must be a SharedArrayBuffer')
-  if (!Number.isInteger(offsetBytes) || offsetBytes < 0 || offsetBytes % alignment !== 0) {
-    throw new CardumenError(
-      'option-invalid',
-      `offsetBytes must be 0 or a positive multiple of ${alignment}, not ${offsetBytes}`,
-    )
-  }
+  if (!Number.isInteger(offsetBytes) || offsetBytes < 0 || offsetBytes % alignment !== 0)
+    throw invalidOption('offsetBytes', offsetBytes, `0 or a positive multiple of ${alignment}`)
   if (offsetBytes + sizeBytes > memory.byteLength) {
     const there = Math.max(0, memory.byteLength - offsetBytes)
     throw new CardumenError(
@@ -79,11 +76,4 @@ export function findMemory({ memory, offsetBytes = 0 }: Placement, sizeBytes: nu
     )
   }
   return { memory, offsetBytes }
-}
-
-/** Throws unless `value` is a whole number from `least` to `most`. */
-export function requireCount(name: string, value: number, least: number, most: number): void {
-  if (!Number.isInteger(value) || value < least || value > most) {
-    throw new CardumenError('option-invalid', `${name} must be a whole number from ${least} to ${most}, not ${value}`)
-  }
 }

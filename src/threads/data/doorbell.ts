@@ -13,9 +13,10 @@
  * for what.
  */
 import { self } from '../memory/parties.ts'
-import { addPrimitive, primitiveName, primitives, publishPrimitive } from '../memory/primitives.ts'
+import { primitiveName, primitives } from '../memory/primitives.ts'
 import { block, blockAsync, type OutsideWord, type Waiting } from '../waiting/block.ts'
 import { type AsyncWaitOptions, deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
+import { newPlace } from '../waiting/site.ts'
 
 /** Attempts before a thread sleeps: about ten microseconds, which is what it takes to wake a thread. */
 const spinsMax = 500
@@ -139,18 +140,8 @@ const rows = new Map<string, number>()
 function rowOf(what: string): number {
   const known = rows.get(what)
   if (known !== undefined) return known
-  const row = foundRow(what) ?? newRow(what)
+  const found = primitives().find(({ index, kind }) => kind === 'other' && primitiveName(index) === what)
+  const row = (found ?? newPlace('other', what)).index
   rows.set(what, row)
   return row
-}
-
-function foundRow(what: string): number | undefined {
-  for (const { index, kind } of primitives()) if (kind === 'other' && primitiveName(index) === what) return index
-  return undefined
-}
-
-function newRow(what: string): number {
-  const place = addPrimitive('other', what)
-  publishPrimitive(place, 'other')
-  return place.index
 }

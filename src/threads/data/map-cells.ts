@@ -5,7 +5,7 @@
  * only compares and copies bytes. Cells are whole words; the bytes after a shorter value have no meaning.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { requireCount } from './claimed-memory.ts'
+import { assertCount } from '../waiting/option-checks.ts'
 
 export type KeysOf = 'numbers' | { readonly textBytesMax: number }
 export type ValuesOf = 'numbers' | { readonly bytesMax: number }
@@ -50,7 +50,7 @@ function numberCell(minusZero: number): Cell<number> {
 }
 
 function textCell(textBytesMax: number): Cell<string> {
-  requireCount('textBytesMax', textBytesMax, 1, cellBytesMax)
+  assertCount('textBytesMax', textBytesMax, 1, cellBytesMax)
   const encoder = new TextEncoder()
   const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
   // Room for one more character, to detect text that does not fit.
@@ -77,7 +77,7 @@ function textCell(textBytesMax: number): Cell<string> {
 }
 
 function bytesCell(bytesMax: number): Cell<Uint8Array> {
-  requireCount('bytesMax', bytesMax, 1, cellBytesMax)
+  assertCount('bytesMax', bytesMax, 1, cellBytesMax)
   const cell = buffers(new ArrayBuffer(aligned(bytesMax)))
   return {
     ...cell,

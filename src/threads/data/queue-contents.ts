@@ -7,7 +7,7 @@
 import { deserialize, serialize } from 'node:v8'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { isShareable } from '../travel/shareable.ts'
-import { requireCount } from './claimed-memory.ts'
+import { assertCount } from '../waiting/option-checks.ts'
 
 /** What the queue carries, as plain data that can be sent to other threads. */
 export type QueueOf = 'numbers' | { readonly bytesMax: number } | { readonly valueBytesMax: number }
@@ -39,12 +39,12 @@ function numbers(): Contents<number> {
 }
 
 function bytes(bytesMax: number): Contents<Uint8Array> {
-  requireCount('bytesMax', bytesMax, 1, itemBytesMax)
+  assertCount('bytesMax', bytesMax, 1, itemBytesMax)
   return { bytesMax, encode: (item) => checked(item, bytesMax), decode: (item) => item as Uint8Array }
 }
 
 function values(bytesMax: number): Contents<unknown> {
-  requireCount('valueBytesMax', bytesMax, 1, itemBytesMax)
+  assertCount('valueBytesMax', bytesMax, 1, itemBytesMax)
   return {
     bytesMax,
     encode: (item) => checked(serialized(item), bytesMax),

@@ -17,9 +17,10 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { type Packed, pack, type Shareable } from '../travel/shareable.ts'
 import { assertMayBlock } from '../waiting/block.ts'
 import { type AsyncWaitOptions, deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
-import { claimMemory, HEADER_BYTES, LINE_BYTES, type Placement, requireCount } from './claimed-memory.ts'
+import { claimMemory, HEADER_BYTES, LINE_BYTES, type Placement } from './claimed-memory.ts'
 import { Doorbell } from './doorbell.ts'
 import { MessageCopier } from './message-copier.ts'
+import { assertCount } from '../waiting/option-checks.ts'
 
 export interface RingOptions extends Placement {
   /** Size of the ring; rounded up to a power of two. Default 64 KiB. A message can take at most a quarter of it. */
@@ -276,7 +277,7 @@ export function unpackRing(state: RingState): Ring {
 }
 
 function capacityOf({ capacityBytes = defaultCapacityBytes }: RingOptions): number {
-  requireCount('capacityBytes', capacityBytes, 1, capacityBytesMax)
+  assertCount('capacityBytes', capacityBytes, 1, capacityBytesMax)
   return 2 ** Math.ceil(Math.log2(Math.max(capacityBytesMin, capacityBytes)))
 }
 

@@ -9,10 +9,11 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { type Packed, pack, type Shareable } from '../travel/shareable.ts'
-import { claimMemory, HEADER_BYTES, type Placement, requireCount } from './claimed-memory.ts'
+import { claimMemory, HEADER_BYTES, type Placement } from './claimed-memory.ts'
 import { type Cell, type KeysOf, keyCell, type ValuesOf, valueCell } from './map-cells.ts'
 import { type Found, hashOf, MapSegments, RECORD_PREFIX_BYTES } from './map-segments.ts'
 import { RecordPool } from './record-pool.ts'
+import { assertCount } from '../waiting/option-checks.ts'
 
 export interface MapOptions<K extends KeysOf, V extends ValuesOf> extends Placement {
   /** The most keys that the map can hold, at least 1. */
@@ -73,7 +74,7 @@ export class SharedMap<K extends KeysOf = KeysOf, V extends ValuesOf = ValuesOf>
 
   /** Bytes that a map needs when it is placed in existing memory. */
   static bytesNeeded({ capacity, keys, values }: Omit<MapOptions<KeysOf, ValuesOf>, keyof Placement>): number {
-    requireCount('capacity', capacity, 1, capacityMax)
+    assertCount('capacity', capacity, 1, capacityMax)
     const recordBytes = RECORD_PREFIX_BYTES + keyCell(keys).cellBytes + valueCell(values).cellBytes
     return HEADER_BYTES + MapSegments.bytesNeeded(capacity) + RecordPool.bytesNeeded(capacity, recordBytes)
   }

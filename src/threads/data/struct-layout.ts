@@ -6,9 +6,9 @@
  * preceded by their length in 4 bytes. The header of a struct's memory is checked against the layout's description.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { requireCount } from './claimed-memory.ts'
 import { bytesOf, type IntegerKind, isNumberKind, type NumberKind, type ValueOf } from './number-kinds.ts'
 import type { SharedArray } from './shared-array.ts'
+import { assertCount } from '../waiting/option-checks.ts'
 
 /** A number; text or bytes of at most the given length in bytes; or a fixed number of numbers of one kind. */
 export type Field = NumberKind | readonly ['utf8' | 'bytes' | NumberKind, number]
@@ -72,7 +72,7 @@ const namesTaken: ReadonlySet<string> = new Set([
 
 export function layoutOf(schema: Schema): Layout {
   const entries = Object.entries(schema)
-  requireCount('the number of fields', entries.length, 1, fieldsMax)
+  assertCount('the number of fields', entries.length, 1, fieldsMax)
   let end = 0
   const fields = entries.map(([name, field]) => {
     const placed = placeField(name, field, end)
@@ -80,7 +80,7 @@ export function layoutOf(schema: Schema): Layout {
     return placed
   })
   const rowBytes = aligned(end, 8)
-  requireCount('the bytes of a row', rowBytes, 1, rowBytesMax)
+  assertCount('the bytes of a row', rowBytes, 1, rowBytesMax)
   return { fields, rowBytes, description: `struct ${JSON.stringify(entries)}` }
 }
 
@@ -91,11 +91,11 @@ function placeField(name: string, field: Field, end: number): PlacedField {
   if (namesTaken.has(name)) throw new CardumenError('option-invalid', `a field cannot be named "${name}"`)
   const [of, count] = typeof field === 'string' ? [field, undefined] : field
   if (of === 'utf8' || of === 'bytes') {
-    requireCount(`the bytes of field "${name}"`, count ?? 0, 1, rowBytesMax)
+    assertCount(`the bytes of field "${name}"`, count ?? 0, 1, rowBytesMax)
     return { name, of, count, offsetBytes: aligned(end, LENGTH_BYTES) + LENGTH_BYTES }
   }
   if (!isNumberKind(of)) throw new CardumenError('option-invalid', `field "${name}" has an unknown kind: ${String(of)}`)
-  if (typeof field !== 'string') requireCount(`the numbers of field "${name}"`, count ?? 0, 1, rowBytesMax)
+  if (typeof field !== 'string') assertCount(`the numbers of field "${name}"`, count ?? 0, 1, rowBytesMax)
   return { name, of, count, offsetBytes: aligned(end, bytesOf(of)) }
 }
 

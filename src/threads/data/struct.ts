@@ -11,11 +11,12 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { type Packed, pack, type Shareable } from '../travel/shareable.ts'
-import { claimMemory, HEADER_BYTES, memoryBytesMax, type Placement, requireCount } from './claimed-memory.ts'
+import { claimMemory, HEADER_BYTES, memoryBytesMax, type Placement } from './claimed-memory.ts'
 import { isInteger } from './number-kinds.ts'
 import { accessorsOf, type PlacedRow } from './struct-accessors.ts'
 import { type FieldValue, type IntegerField, type Layout, layoutOf, type Row, type Schema } from './struct-layout.ts'
 import { StructViews } from './struct-views.ts'
+import { assertCount } from '../waiting/option-checks.ts'
 
 /** A row of a schema. `atomic` has the atomic operations. */
 export type StructRow<S extends Schema> = Row<S> & { readonly atomic: AtomicFields<S> }
@@ -57,7 +58,7 @@ export class StructType<S extends Schema> {
    * `memory-too-small`.
    */
   array(length: number, placement: Placement = {}): SharedStruct<S> {
-    requireCount('length', length, 1, memoryBytesMax)
+    assertCount('length', length, 1, memoryBytesMax)
     return new SharedStruct(this, this.#classes, length, placement)
   }
 }

@@ -13,8 +13,7 @@ import { struct } from './struct.ts'
 import { arena } from '../memory/arena.ts'
 import { self } from '../memory/parties.ts'
 import { primitiveName } from '../memory/primitives.ts'
-import { interruptParty } from '../waiting/interrupt.ts'
-import { openWaits, stackOf, wait, waitRow } from '../waiting/waits.ts'
+import { interruptParty, openWaits, stackOf, wait, waitRow } from '../waiting/waits.ts'
 
 const deadlineMs = 60_000
 

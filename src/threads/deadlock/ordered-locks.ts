@@ -19,9 +19,8 @@ import {
   lockOrderLimits,
   noteAcquire,
 } from '../../protocols/deadlock/lock-order.ts'
-import { Hold, release } from '../waiting/hold.ts'
+import { Holdable, type Lockable, release } from '../waiting/hold.ts'
 import type { AsyncWaitOptions, WaitOptions } from '../waiting/wait-options.ts'
-import type { Lockable } from './lockable.ts'
 
 /** How often each lock is held. */
 type Held = Map<OrderedLock, number>
@@ -74,13 +73,14 @@ interface Watch {
 }
 
 /** A lock with its position in an order. Only the lock inside can be shared with other threads. */
-export class OrderedLock implements Lockable {
+export class OrderedLock extends Holdable implements Lockable {
   readonly #lock: Lockable
   readonly #watch: Watch
   /** Where each acquire was counted, since another task may release the lock. */
   readonly #countedIn: Held[] = []
 
   constructor(lock: Lockable, watch: Watch) {
+    super()
     this.#lock = lock
     this.#watch = watch
   }
@@ -115,16 +115,6 @@ export class OrderedLock implements Lockable {
     const count = held?.get(this) ?? 0
     if (count > 1) held?.set(this, count - 1)
     else held?.delete(this)
-  }
-
-  hold(options?: WaitOptions): Disposable {
-    this.acquire(options)
-    return new Hold(this, release)
-  }
-
-  async holdAsync(options?: AsyncWaitOptions): Promise<Disposable> {
-    await this.acquireAsync(options)
-    return new Hold(this, release)
   }
 
   #count(): void {

@@ -23,10 +23,10 @@ import {
   withdraw,
 } from '../../protocols/deadlock/banker.ts'
 import { arena } from '../memory/arena.ts'
-import { isInForce, type Place } from '../memory/primitives.ts'
+import { isOpen, type Place } from '../memory/primitives.ts'
 import { onBurial } from '../running/dead-party.ts'
 import type { OperationContext } from '../running/service-operations.ts'
-import { openWaits, signal, wait, waitIn, waitRow } from '../waiting/waits.ts'
+import { signal, wait, waitRow, waitsFor } from '../waiting/waits.ts'
 
 /** The state of a manager. Its bank is opened by the first order. */
 export interface ResourceState {
@@ -116,13 +116,12 @@ export function atBank(state: ResourceState, party: number, order: BankOrder): R
 
 function bankOf({ place, units, waitingMax }: ResourceState): OpenBank {
   const known = banks.get(place.index)
-  if (!isInForce(place)) {
+  if (!isOpen(place)) {
     if (known?.place.generation === place.generation) banks.delete(place.index)
     throw new CardumenError('closed', 'The resource manager was closed.')
   }
   if (known?.place.generation === place.generation) return known
-  const bank = openBank(units, { ...bankLimits, waitingMax })
-  if ('kind' in bank) throw errorFor(bank)
+  const bank = accepted(openBank(units, { ...bankLimits, waitingMax }))
   const opened: OpenBank = { place, bank, owners: new Map(), waiting: new Map(), lastRequest: 0 }
   banks.set(place.index, opened)
   return opened
@@ -140,11 +139,8 @@ function onClaim(open: OpenBank, party: number, { client, name, most }: BankOrde
 
 function onRequest(open: OpenBank, order: RequestOrder): undefined {
   const id = ++open.lastRequest
-  open.waiting.set(id, order)
-  const answer = request(open.bank, id, order.client, order.amounts)
-  if (answer.kind !== 'waits') open.waiting.delete(id)
-  if (answer.kind === 'refused') throw errorFor(answer)
-  if (answer.kind === 'granted') Atomics.store(order.answer, 0, answers.granted)
+  if (accepted(request(open.bank, id, order.client, order.amounts)).kind === 'waits') open.waiting.set(id, order)
+  else Atomics.store(order.answer, 0, answers.granted)
 }
 
 function onGiveUp(open: OpenBank, { client, number, amounts, answer }: RequestOrder): undefined {
@@ -167,8 +163,7 @@ function onLeave(open: OpenBank, client: number): number {
 }
 
 function carryOut(open: OpenBank, change: Changed | Refusal): undefined {
-  if (change.kind === 'refused') throw errorFor(change)
-  for (const id of change.granted) {
+  for (const id of accepted(change).granted) {
     const order = open.waiting.get(id)
     if (order !== undefined) settle(open, id, order, answers.granted)
   }
@@ -177,14 +172,8 @@ function carryOut(open: OpenBank, change: Changed | Refusal): undefined {
 function settle({ place, waiting }: OpenBank, id: number, { number, answer }: RequestOrder, how: number): void {
   waiting.delete(id)
   Atomics.store(answer, 0, how)
-  const { words } = arena()
-  for (const row of openWaits()) {
-    const at = waitRow(row)
-    // Waits of other clients with the same number are woken too; they check and keep waiting.
-    if (words[at + wait.primitive] !== place.index || words[at + wait.mode] !== number) continue
-    const found = waitIn(row)
-    if (found !== undefined) signal(found)
-  }
+  // Waits of other clients with the same number are woken too; they check and keep waiting.
+  for (const found of waitsFor(place.index)) if (arena().words[waitRow(found.row) + wait.mode] === number) signal(found)
 }
 
 function reportOf({ kinds, free, clients, waiting }: Bank): ResourceReport {
@@ -204,6 +193,8 @@ function reportOf({ kinds, free, clients, waiting }: Bank): ResourceReport {
   }
 }
 
-export function errorFor({ code, text }: Refusal): CardumenError {
-  return new CardumenError(code, text)
+/** Returns the banker's answer, or throws if it is a refusal. */
+export function accepted<Answer extends object>(answer: Answer | Refusal): Answer {
+  if ('code' in answer) throw new CardumenError(answer.code, answer.text)
+  return answer
 }

@@ -5,19 +5,11 @@
  * refused immediately, and the real bank only has to be notified.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import {
-  type Amounts,
-  type Bank,
-  claim,
-  openBank,
-  type Refusal,
-  release,
-  request,
-} from '../../protocols/deadlock/banker.ts'
+import { type Amounts, type Bank, claim, openBank, release, request } from '../../protocols/deadlock/banker.ts'
 import type { AsyncWaitOptions, WaitOptions } from '../waiting/wait-options.ts'
-import { errorFor } from './resource-bank.ts'
+import { accepted } from './resource-bank.ts'
 
-interface ClientActs {
+interface BankConnection {
   /** `onGranted` enters the units in the client's account, or throws. */
   request(amounts: Amounts, options: WaitOptions | undefined, onGranted: () => void): void
   requestAsync(amounts: Amounts, options: AsyncWaitOptions | undefined, onGranted: () => void): Promise<void>
@@ -31,14 +23,12 @@ const own = 1
 /** For `using client = resources.claim(…)`: leaves at the end of the block. */
 export class ResourceClient implements Disposable {
   readonly #account: Bank
-  readonly #acts: ClientActs
+  readonly #bank: BankConnection
 
-  constructor(units: Amounts, most: Amounts, acts: ClientActs) {
-    const account = openBank(units)
-    if ('kind' in account) throw errorFor(account)
-    refuse(claim(account, own, 'The client', most))
-    this.#account = account
-    this.#acts = acts
+  constructor(units: Amounts, most: Amounts, bank: BankConnection) {
+    this.#account = accepted(openBank(units))
+    accepted(claim(this.#account, own, 'The client', most))
+    this.#bank = bank
   }
 
   /**
@@ -47,18 +37,18 @@ export class ResourceClient implements Disposable {
    * `option-invalid`; `closed` if the manager is closed meanwhile
    */
   request(amounts: Amounts, options?: WaitOptions): void {
-    this.#acts.request(amounts, options, () => this.#onGranted(amounts))
+    this.#bank.request(amounts, options, () => this.#onGranted(amounts))
   }
 
   /** Like `request`, but awaitable. @throws CardumenError also `cancelled`; `closed` if the client leaves meanwhile */
   async requestAsync(amounts: Amounts, options?: AsyncWaitOptions): Promise<void> {
-    await this.#acts.requestAsync(amounts, options, () => this.#onGranted(amounts))
+    await this.#bank.requestAsync(amounts, options, () => this.#onGranted(amounts))
   }
 
   /** Returns some or all of the units. @throws CardumenError `not-held`, `option-invalid`, `closed` */
   release(amounts: Amounts): void {
-    refuse(release(this.#account, own, amounts))
-    this.#acts.release(amounts)
+    accepted(release(this.#account, own, amounts))
+    this.#bank.release(amounts)
   }
 
   /** Returns all units and makes the client's waits fail. Calling it again does nothing. */
@@ -67,23 +57,15 @@ export class ResourceClient implements Disposable {
     if (client === undefined) return
     const held = Object.fromEntries(this.#account.kinds.map((kind, at) => [kind, client.held[at] ?? 0]))
     this.#account.clients.delete(own)
-    this.#acts.leave(held)
+    this.#bank.leave(held)
   }
 
   #onGranted(amounts: Amounts): void {
     if (!this.#account.clients.has(own)) throw new CardumenError('closed', 'The client left while it waited.')
-    refuse(request(this.#account, 0, own, amounts))
+    accepted(request(this.#account, 0, own, amounts))
   }
 
   [Symbol.dispose](): void {
     this.leave()
   }
-}
-
-function refuse(answer: Refusal | { readonly kind: string }): void {
-  if (isRefusal(answer)) throw errorFor(answer)
-}
-
-function isRefusal(answer: Refusal | { readonly kind: string }): answer is Refusal {
-  return answer.kind === 'refused'
 }

@@ -9,10 +9,9 @@ import { Condition } from '../waiting/condition.ts'
 import { Event } from '../waiting/event.ts'
 import { Lock } from '../waiting/lock.ts'
 import { Once } from '../waiting/once.ts'
-import { RWLock } from '../waiting/reader-writer-lock.ts'
+import { RWLock, sharesMax } from '../waiting/reader-writer-lock.ts'
 import { RLock } from '../waiting/reentrant-lock.ts'
 import { Semaphore } from '../waiting/semaphore.ts'
-import { sharesMax } from '../waiting/shares.ts'
 import { self } from '../memory/parties.ts'
 import { graphOfArena } from './graph-of-arena.ts'
 
@@ -91,8 +90,8 @@ describe('in the graph of waits', () => {
   it('who runs a once holds it until it is done', async () => {
     const once = new Once({ name: 'setup' })
     const gate = Promise.withResolvers<void>()
-    const running = once.runAsync(() => gate.promise)
-    const waiting = once.runAsync(() => undefined)
+    const running = once.callAsync(() => gate.promise)
+    const waiting = once.callAsync(() => undefined)
     assert.partialDeepStrictEqual(resourceOf('setup'), { kind: 'once', providers: 'holders', available: 0 })
     assert.deepEqual(resourceOf('setup').holders, [{ party: me, count: 1 }])
     gate.resolve()

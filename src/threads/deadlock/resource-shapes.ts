@@ -10,12 +10,12 @@
  */
 import type { Holder, Resource } from '../../protocols/deadlock/wait-graph.ts'
 import { arena } from '../memory/arena.ts'
-import { primitive, type PrimitiveKind, primitiveRow } from '../memory/primitives.ts'
-import { partiesOfBarrier } from '../waiting/barrier-phase.ts'
+import { ownWordsAt, type PrimitiveKind } from '../memory/primitives.ts'
+import { word as barrierWord } from '../waiting/barrier-phase.ts'
 import { ownerOfLock } from '../waiting/lock.ts'
 import { runnerOf } from '../waiting/once.ts'
-import { flags, unitsOf, word as semaphoreWord } from '../waiting/semaphore-units.ts'
-import { mode, preferences, sharesMax, word as sharesWord, writerOf } from '../waiting/shares.ts'
+import { flags, word as semaphoreWord } from '../waiting/semaphore.ts'
+import { mode, preferences, sharesMax, word as sharesWord, writerOf } from '../waiting/reader-writer-lock.ts'
 
 export interface Shape extends Pick<Resource, 'kind' | 'providers' | 'isFair' | 'holders' | 'available'> {
   /** Units that a wait needs, by the mode in its row. */
@@ -69,7 +69,7 @@ function semaphore(index: number, holders: readonly Holder[]): Shape {
     providers: (options & flags.recovers) === 0 ? 'anyone' : 'usually-holders',
     isFair: (options & flags.fair) !== 0,
     holders,
-    available: unitsOf(index),
+    available: ownWord(index, semaphoreWord.units),
     unitsFor: (count) => count,
   }
 }
@@ -106,7 +106,7 @@ function resources(holders: readonly Holder[]): Shape {
  * arrive instead.
  */
 function barrier(index: number, known: readonly Holder[], arrived: ReadonlySet<number>): Shape {
-  if (known.length !== partiesOfBarrier(index)) return givenByAnyone('barrier')
+  if (known.length !== ownWord(index, barrierWord.parties)) return givenByAnyone('barrier')
   const holders = known.filter(({ party }) => !arrived.has(party))
   const missing = Math.max(1, holders.length)
   return {
@@ -128,5 +128,5 @@ function one(): number {
 }
 
 function ownWord(index: number, word: number): number {
-  return Atomics.load(arena().words, primitiveRow(index) + primitive.own + word)
+  return Atomics.load(arena().words, ownWordsAt(index) + word)
 }

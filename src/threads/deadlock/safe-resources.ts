@@ -16,23 +16,23 @@ import { type Amounts, bankLimits, openBank } from '../../protocols/deadlock/ban
 import { self } from '../memory/parties.ts'
 import { askService, askServiceNow, tell } from '../running/service.ts'
 import type { Unpack } from '../travel/kinds.ts'
-import { type Remote, serve, type Served } from '../travel/remote.ts'
-import { pack, type Packed, type Shareable } from '../travel/shareable.ts'
+import { type Remote, serve } from '../travel/remote.ts'
 import { block, blockAsync, type Waiting } from '../waiting/block.ts'
 import { holdingSlot, knownSlot } from '../waiting/holdings.ts'
-import { assertName, isRemote, type NamedOptions, newPlace, Site, unknownOperation } from '../waiting/site.ts'
-import { type AsyncWaitOptions, deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
+import { existing, type NamedOptions, newPlace, Primitive, Site } from '../waiting/site.ts'
+import { type AsyncWaitOptions, cancelled, deadlineOf, isAborted, type WaitOptions } from '../waiting/wait-options.ts'
 import {
+  accepted,
   answers,
   atBank,
   type BankOrder,
   type BankPayload,
-  errorFor,
   type RequestOrder,
   type ResourceReport,
   type ResourceState,
 } from './resource-bank.ts'
 import { ResourceClient } from './resource-client.ts'
+import { assertCount, assertName } from '../waiting/option-checks.ts'
 
 export interface ResourceManagerOptions extends NamedOptions {
   /** How many requests may wait at once; further ones are refused with `capacity-reached`. */
@@ -42,7 +42,7 @@ export interface ResourceManagerOptions extends NamedOptions {
 /** Limit for an answer of the service thread; only a stuck one takes this long. */
 const answerMsMax = 5_000
 /** Number of a message that needs no answer. Questions to the service thread are numbered from 1. */
-const askedByNobody = 0
+const noAnswerWanted = 0
 /** Request numbers wrap around here; a client never has this many waiting requests. */
 const requestNumbersMax = 2 ** 30
 
@@ -57,23 +57,15 @@ interface ServedClaim {
   readonly name?: string
 }
 
-export class ResourceManager implements Shareable, Served {
-  readonly #site: Site
-  readonly #state: ResourceState | undefined
+export class ResourceManager extends Primitive {
+  readonly #site: Site<ResourceState>
   #requests = 0
 
   /** `units`: how many units of each kind exist. @throws CardumenError `option-invalid`, `capacity-reached` */
-  constructor(
-    units: Amounts,
-    options: ResourceManagerOptions = {},
-    source: ResourceState | Remote = newResources(units, options),
-  ) {
-    this.#state = isRemote(source) ? undefined : source
-    this.#site = new Site('resources', isRemote(source) ? source : source.place)
-  }
-
-  get name(): string {
-    return this.#site.name
+  constructor(units: Amounts, options: ResourceManagerOptions = {}) {
+    const site = new Site('resources', options, () => newResources(units, options))
+    super('resources', site)
+    this.#site = site
   }
 
   /**
@@ -85,7 +77,7 @@ export class ResourceManager implements Shareable, Served {
   claim(most: Amounts, options: { readonly name?: string } = {}): ResourceClient {
     assertName(options.name)
     const { remote } = this.#site
-    if (remote !== undefined) return this.#clientElsewhere(remote, most, remote.askNow('claim', { most, ...options }))
+    if (remote !== undefined) return this.#remoteClient(remote, most, remote.askNow('claim', { most, ...options }))
     const client = this.#newClient()
     try {
       this.#askNow({ kind: 'claim', client, most, name: options.name ?? `client ${client}` })
@@ -99,7 +91,7 @@ export class ResourceManager implements Shareable, Served {
       requestAsync: (amounts, wait, onGranted) =>
         this.#requestAsync(this.#newRequest(client, amounts), wait, onGranted),
       release: (amounts) => {
-        this.#site.assertInForce()
+        this.#site.assertOpen()
         this.#note(self(), -sumOf(amounts))
         this.#tell({ kind: 'release', client, amounts })
       },
@@ -116,16 +108,7 @@ export class ResourceManager implements Shareable, Served {
     return (remote?.askNow('report') ?? this.#askNow({ kind: 'report' })) as ResourceReport
   }
 
-  /** Frees its row. Current waiters and later requests fail with `closed`. */
-  close(): void {
-    this.#site.close()
-  }
-
-  [pack](): Packed {
-    return this.#site.remote?.packed ?? { kind: 'resources', state: this.#state }
-  }
-
-  [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
+  override [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
     switch (operation) {
       case 'claim':
         return this.#claimFor(party, argument as ServedClaim)
@@ -137,17 +120,16 @@ export class ResourceManager implements Shareable, Served {
         return this.#note(party, -Number(atBank(this.#open(), party, { kind: 'leave', client: clientOf(argument) })))
       case 'report':
         return atBank(this.#open(), party, { kind: 'report' })
-      case 'close':
-        return this.close()
       default:
-        throw unknownOperation(this.#site.text, operation)
+        return super[serve](party, operation, argument, options)
     }
   }
 
-  #clientElsewhere(remote: Remote, most: Amounts, client: unknown): ResourceClient {
+  #remoteClient(remote: Remote, most: Amounts, client: unknown): ResourceClient {
     return new ResourceClient(most, most, {
       request: (amounts, wait, onGranted) => {
-        this.#site.askBlocking(remote, 'request', { client, amounts }, wait)
+        this.#site.assertMayBlock('request')
+        remote.askBlocking('request', { client, amounts }, wait)
         onGranted()
       },
       requestAsync: async (amounts, wait, onGranted) => {
@@ -172,7 +154,7 @@ export class ResourceManager implements Shareable, Served {
       if (!isGranted(order)) await blockAsync(party, this.#waiting(order), options)
       this.#note(party, sumOf(amounts))
     } catch (error) {
-      if (this.#site.isInForce) atBank(this.#open(), party, { kind: 'give-up', ...order })
+      if (this.#site.isOpen) atBank(this.#open(), party, { kind: 'give-up', ...order })
       throw error
     }
   }
@@ -197,9 +179,7 @@ export class ResourceManager implements Shareable, Served {
 
   async #requestAsync(order: RequestOrder, options: AsyncWaitOptions = {}, onGranted: () => void): Promise<void> {
     deadlineOf(options)
-    const { signal } = options
-    if (signal?.aborted === true)
-      throw new CardumenError('cancelled', `The wait for ${this.#site.text} was cancelled.`, { cause: signal.reason })
+    if (isAborted(options.signal)) throw cancelled(this.#site.text, options.signal)
     try {
       await askService('resources', this.#payload({ kind: 'request', ...order }), { timeoutMs: answerMsMax })
       if (!isGranted(order)) await blockAsync(self(), this.#waiting(order), options)
@@ -220,9 +200,9 @@ export class ResourceManager implements Shareable, Served {
 
   #waiting({ number, answer }: RequestOrder): Waiting {
     const attempt = (): boolean => {
-      const come = Atomics.load(answer, 0)
-      if (come === answers.left) throw new CardumenError('closed', 'The client left while it waited.')
-      return come === answers.granted
+      const given = Atomics.load(answer, 0)
+      if (given === answers.left) throw new CardumenError('closed', 'The client left while it waited.')
+      return given === answers.granted
     }
     // A request that gives up notifies the bank, which then serves others.
     return this.#site.waiting(attempt, { mode: number, passOn: () => undefined })
@@ -235,7 +215,7 @@ export class ResourceManager implements Shareable, Served {
 
   #newClient(): number {
     const { words, at } = this.#site
-    this.#site.assertInForce()
+    this.#site.assertOpen()
     return Atomics.add(words, at, 1) + 1
   }
 
@@ -258,7 +238,7 @@ export class ResourceManager implements Shareable, Served {
    * in sequence.
    */
   #tell(order: BankOrder): void {
-    tell({ kind: 'ask', ask: askedByNobody, operation: 'resources', payload: this.#payload(order), isBlocking: false })
+    tell({ kind: 'ask', ask: noAnswerWanted, operation: 'resources', payload: this.#payload(order), isBlocking: false })
   }
 
   #payload(order: BankOrder): BankPayload {
@@ -266,23 +246,19 @@ export class ResourceManager implements Shareable, Served {
   }
 
   #open(): ResourceState {
-    if (this.#state === undefined) throw new TypeError(`${this.#site.text} lives in another process`)
-    return this.#state
+    if (this.#site.state === undefined) throw new TypeError(`${this.#site.text} lives in another process`)
+    return this.#site.state
   }
 }
 
-/** Rebuilds a resource manager from what `pack` returned: in another thread, or as a proxy in another process. */
-export const unpackResourceManager: Unpack = (source: ResourceState | Remote) => new ResourceManager({}, {}, source)
+export const unpackResourceManager: Unpack = (source) => new ResourceManager({}, existing(source))
 
 function newResources(
   units: Amounts,
   { name, waitingMax = bankLimits.waitingMax }: ResourceManagerOptions,
 ): ResourceState {
-  assertName(name)
-  if (!Number.isSafeInteger(waitingMax) || waitingMax < 1)
-    throw new CardumenError('option-invalid', `waitingMax is ${waitingMax}; it must be a whole number, 1 or more.`)
-  const bank = openBank(units)
-  if ('kind' in bank) throw errorFor(bank)
+  assertCount('waitingMax', waitingMax, 1, Number.MAX_SAFE_INTEGER)
+  accepted(openBank(units))
   return { place: newPlace('resources', name), units: { ...units }, waitingMax }
 }
 

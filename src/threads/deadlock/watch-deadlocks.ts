@@ -4,15 +4,15 @@
  * There is no watching unless requested: ignoring deadlocks (the ostrich policy) costs nothing. The service thread does
  * the watching; this function starts it and receives its notices.
  */
-import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { MessageChannel } from 'node:worker_threads'
 import type { VictimRule } from '../../protocols/deadlock/choose-victim.ts'
 import { outsideRequests } from '../../workers/outside-requests.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { hasOwnLine } from '../running/own-line.ts'
 import { askService } from '../running/service.ts'
-import { assertFlag } from '../waiting/site.ts'
 import type { DeadlockNotice, WatchOrder } from './deadlock-watch.ts'
 import type { FoundDeadlock } from './found-deadlock.ts'
+import { assertFlag, assertOneOf, invalidOption } from '../waiting/option-checks.ts'
 
 export interface WatchDeadlocksOptions {
   /**
@@ -45,12 +45,10 @@ export function watchDeadlocks(options: WatchDeadlocksOptions = {}): Disposable 
   assertOneOf('policy', policy, ['ignore', 'report', 'raise'])
   assertOneOf('victim', victim, ['youngest', 'least-held'])
   assertFlag('raiseSuspected', raiseSuspected)
-  assertHandler(options.onDeadlock)
+  if (options.onDeadlock !== undefined && typeof options.onDeadlock !== 'function')
+    throw invalidOption('onDeadlock', options.onDeadlock, 'a function')
   if (typeof everyMs !== 'number' || !(everyMs >= 1 && everyMs <= everyMsMax))
-    throw new CardumenError(
-      'option-invalid',
-      `everyMs is ${String(everyMs)}; it must be a number from 1 to ${everyMsMax}.`,
-    )
+    throw invalidOption('everyMs', everyMs, `a number from 1 to ${everyMsMax}`)
   if (policy === 'ignore') return { [Symbol.dispose]: () => undefined }
   const number = ++watchesBegun
   const ports = options.onDeadlock === undefined ? undefined : portsFor(options.onDeadlock)
@@ -65,10 +63,7 @@ export function watchDeadlocks(options: WatchDeadlocksOptions = {}): Disposable 
   }
 }
 
-function portsFor(handler: NonNullable<WatchDeadlocksOptions['onDeadlock']>): {
-  port1: MessagePort
-  port2: MessagePort
-} {
+function portsFor(handler: NonNullable<WatchDeadlocksOptions['onDeadlock']>): MessageChannel {
   if (!hasOwnLine())
     throw new CardumenError('thread-state', 'onDeadlock can only be used in the main thread and in a Thread.')
   const ports = outsideRequests(() => new MessageChannel())
@@ -76,15 +71,4 @@ function portsFor(handler: NonNullable<WatchDeadlocksOptions['onDeadlock']>): {
   // Called after adding the listener, which would otherwise keep the process alive.
   ports.port1.unref()
   return ports
-}
-
-/** Checked now instead of when the first deadlock is reported, which may be much later. */
-function assertHandler(handler: unknown): void {
-  if (handler === undefined || typeof handler === 'function') return
-  throw new CardumenError('option-invalid', `onDeadlock is ${String(handler)}; it must be a function.`)
-}
-
-function assertOneOf(what: string, value: unknown, allowed: readonly string[]): void {
-  if (allowed.some((each) => each === value)) return
-  throw new CardumenError('option-invalid', `${what} is ${String(value)}; it must be one of ${allowed.join(', ')}.`)
 }

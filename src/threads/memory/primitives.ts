@@ -118,17 +118,22 @@ export function placeAt(index: number): Place {
   return { index, generation: Atomics.load(arena().words, primitiveRow(index) + primitive.generation) }
 }
 
-export function isInForce({ index, generation }: Place): boolean {
+export function isOpen({ index, generation }: Place): boolean {
   return Atomics.load(arena().words, primitiveRow(index) + primitive.generation) === generation
 }
 
 /** @throws CardumenError `closed` */
-export function assertInForce(place: Place): void {
-  if (!isInForce(place)) throw new CardumenError('closed', 'This object was closed by close().')
+export function assertOpen(place: Place): void {
+  if (!isOpen(place)) throw new CardumenError('closed', 'This object was closed by close().')
 }
 
 export function primitiveRow(index: number): number {
   return primitivesAt + index * wordsPerRow
+}
+
+/** Index of the row's first word that belongs to the kind. */
+export function ownWordsAt(index: number): number {
+  return primitiveRow(index) + primitive.own
 }
 
 export function primitiveName(index: number): string {

@@ -33,9 +33,9 @@ import {
 } from './parties.ts'
 import {
   addPrimitive,
-  assertInForce,
+  assertOpen,
   forgetPrimitivesReservedBy,
-  isInForce,
+  isOpen,
   primitive,
   primitiveName,
   primitiveRow,
@@ -147,16 +147,16 @@ test('what still names a removed primitive is refused, also when its row is in u
   const place = addPrimitive('event', undefined)
   publishPrimitive(place, 'event')
   removePrimitive(place)
-  assert.equal(isInForce(place), false)
+  assert.equal(isOpen(place), false)
   assert.throws(
-    () => assertInForce(place),
+    () => assertOpen(place),
     (error) => isCardumenError(error, 'closed'),
   )
   // Twice does no harm to whoever has the row now.
   const others = Array.from({ length: 3 }, () => addPrimitive('event', undefined))
   removePrimitive(place)
   for (const other of others) {
-    assert.ok(isInForce(other))
+    assert.ok(isOpen(other))
     removePrimitive(other)
   }
 })

@@ -9,9 +9,9 @@ import { availableParallelism } from 'node:os'
 import { moduleUrl } from '../../workers/program-module.ts'
 import { siblingModule } from '../../workers/sibling-module.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { assertCount } from '../waiting/site.ts'
 import { deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
 import { Pool } from './pool.ts'
+import { assertCount } from '../waiting/option-checks.ts'
 
 /** Default for `requestsMax`. */
 const requestsMaxDefault = 1_024

@@ -18,20 +18,12 @@ import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { BoundedQueue, unpackBoundedQueue } from '../data/bounded-queue.ts'
 import { arena } from '../memory/arena.ts'
 import { self } from '../memory/parties.ts'
-import {
-  addPrimitive,
-  type Place,
-  primitive,
-  primitiveName,
-  primitiveRow,
-  publishPrimitive,
-  removePrimitive,
-} from '../memory/primitives.ts'
+import { type Place, primitive, primitiveName, primitiveRow, removePrimitive } from '../memory/primitives.ts'
 import type { Unpack } from '../travel/kinds.ts'
-import { type Remote, serve, type Served } from '../travel/remote.ts'
-import { type Packed, pack, type Shareable } from '../travel/shareable.ts'
+import { serve } from '../travel/remote.ts'
+import { pack } from '../travel/shareable.ts'
 import { assertMayBlock, block, blockAsync, type Waiting } from '../waiting/block.ts'
-import { isRemote, unknownOperation } from '../waiting/site.ts'
+import { existing, newPlace, Primitive, type PrimitiveState, Site } from '../waiting/site.ts'
 import type { AsyncWaitOptions, WaitOptions } from '../waiting/wait-options.ts'
 import { raiseAll, raising, wakeFirst } from '../waiting/waits.ts'
 import { checkTravels } from './travelling-value.ts'
@@ -48,50 +40,48 @@ export interface ChannelOptions {
 const capacityDefault = 64
 const messageBytesMaxDefault = 16_384
 
-interface ChannelState {
-  /** Row of the threads that wait for a message. */
-  readonly items: Place
-  /** Row of the threads that wait for room. */
+/** `place` is the row of the threads that wait for a message, `room` that of the threads that wait for room. */
+interface ChannelState extends PrimitiveState {
   readonly room: Place
   /** The packed state of the queue. */
   readonly queue: unknown
 }
 
-export class Channel<Message = unknown> implements Shareable, Served {
-  readonly #messages: Messages | Remote
+export class Channel<Message = unknown> extends Primitive {
+  readonly #site: Site
+  /** These two exist only in the channel's home process. */
+  readonly #room!: Place
+  readonly #queue!: BoundedQueue<Uint8Array>
   #capacity: number | undefined
 
   /** @throws CardumenError `option-invalid`, `capacity-reached` */
-  constructor(options: ChannelOptions = {}, source: ChannelState | Remote = newChannel(options)) {
-    this.#messages = isRemote(source) ? source : new Messages(source)
-  }
-
-  get name(): string {
-    return this.#messages.name
+  constructor(options: ChannelOptions = {}) {
+    const site = new Site('channel', options, () => newChannel(options))
+    super('channel', site)
+    this.#site = site
+    if (site.state === undefined) return
+    this.#room = site.state.room
+    this.#queue = unpackBoundedQueue(site.state.queue as never) as BoundedQueue<Uint8Array>
   }
 
   get capacity(): number {
-    const messages = this.#messages
-    this.#capacity ??= isRemote(messages) ? (messages.askNow('capacity') as number) : messages.queue.capacity
+    this.#capacity ??= Number(this.#site.remote?.askNow('capacity') ?? this.#queue.capacity)
     return this.#capacity
   }
 
   /** Number of messages that are currently in the channel. */
   get length(): number {
-    const messages = this.#messages
-    return isRemote(messages) ? (messages.askNow('length') as number) : messages.queue.size
+    return Number(this.#site.remote?.askNow('length') ?? this.#queue.size)
   }
 
   get isClosed(): boolean {
-    const messages = this.#messages
-    return isRemote(messages) ? messages.askNow('isClosed') === true : messages.queue.isClosed
+    return (this.#site.remote?.askNow('isClosed') ?? this.#queue.isClosed) === true
   }
 
   /** Returns false if the channel is full. @throws CardumenError `closed`, `cannot-travel`, `too-large` */
   trySend(message: Message): boolean {
-    const messages = this.#messages
     const bytes = written(message)
-    return isRemote(messages) ? messages.askNow('trySend', bytes) === true : messages.tryPut(bytes)
+    return (this.#site.remote?.askNow('trySend', bytes) ?? this.#tryPut(bytes)) === true
   }
 
   /**
@@ -99,25 +89,24 @@ export class Channel<Message = unknown> implements Shareable, Served {
    * @throws CardumenError `would-block`, `timed-out`, `interrupted`, `closed`, `cannot-travel`, `too-large`
    */
   send(message: Message, options: WaitOptions = {}): void {
-    const messages = this.#messages
+    const { remote } = this.#site
     const bytes = written(message)
-    if (!isRemote(messages) && messages.tryPut(bytes)) return
+    if (remote === undefined && this.#tryPut(bytes)) return
     assertMayBlock(`Channel.send to "${this.name}"`, 'channel.sendAsync()')
-    if (isRemote(messages)) messages.askBlocking('send', bytes, options)
-    else block(self(), messages.putting(bytes), options)
+    if (remote !== undefined) remote.askBlocking('send', bytes, options)
+    else block(self(), this.#putting(bytes), options)
   }
 
   /** Like `send`, but awaits instead of blocking. */
   async sendAsync(message: Message, options: AsyncWaitOptions = {}): Promise<void> {
-    const messages = this.#messages
     const bytes = written(message)
-    await (isRemote(messages) ? messages.ask('send', bytes, options) : messages.put(bytes, options))
+    await (this.#site.remote?.ask('send', bytes, options) ?? blockAsync(self(), this.#putting(bytes), options))
   }
 
   /** Undefined if the channel is empty. @throws CardumenError `closed` if it is empty and closed. */
   tryReceive(): { readonly message: Message } | undefined {
-    const messages = this.#messages
-    const bytes = isRemote(messages) ? messages.askNow('tryReceive') : messages.tryTake()
+    const { remote } = this.#site
+    const bytes = remote !== undefined ? remote.askNow('tryReceive') : this.#tryTake()
     return bytes === undefined ? undefined : { message: read<Message>(bytes) }
   }
 
@@ -126,22 +115,19 @@ export class Channel<Message = unknown> implements Shareable, Served {
    * @throws CardumenError `would-block`, `timed-out`, `interrupted`, `closed`
    */
   receive(options: WaitOptions = {}): Message {
-    const messages = this.#messages
-    const present = isRemote(messages) ? undefined : messages.tryTake()
+    const { remote } = this.#site
+    const present = remote !== undefined ? undefined : this.#tryTake()
     if (present !== undefined) return read<Message>(present)
     assertMayBlock(`Channel.receive from "${this.name}"`, 'channel.receiveAsync()')
-    if (isRemote(messages)) return read<Message>(messages.askBlocking('receive', undefined, options))
-    const [taking, taken] = messages.taking()
+    if (remote !== undefined) return read<Message>(remote.askBlocking('receive', undefined, options))
+    const [taking, taken] = this.#taking()
     block(self(), taking, options)
     return read<Message>(taken())
   }
 
   /** Like `receive`, but awaits instead of blocking. */
   async receiveAsync(options: AsyncWaitOptions = {}): Promise<Message> {
-    const messages = this.#messages
-    return read<Message>(
-      await (isRemote(messages) ? messages.ask('receive', undefined, options) : messages.take(options)),
-    )
+    return read<Message>(await (this.#site.remote?.ask('receive', undefined, options) ?? this.#take(self(), options)))
   }
 
   /** Yields all messages until the channel is closed. For threads that may block. */
@@ -174,57 +160,87 @@ export class Channel<Message = unknown> implements Shareable, Served {
   /**
    * Closes the channel for sending; messages already in it can still be received. Any thread or process may close it.
    */
-  close(): void {
-    if (isRemote(this.#messages)) this.#messages.askNow('close')
-    else this.#messages.close()
+  override close(): void {
+    if (this.#site.remote !== undefined) return super.close()
+    if (this.#queue.isClosed) return
+    this.#queue.close()
+    raiseAll(this.#room.index, raising.closed)
+    raiseAll(this.#site.place.index, raising.closed)
+    if (this.#queue.size === 0) this.#freeRows()
   }
 
-  [pack](): Packed {
-    return isRemote(this.#messages) ? this.#messages.packed : { kind: 'channel', state: this.#messages.state }
-  }
-
-  [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
-    const messages = this.#messages
-    if (isRemote(messages)) throw new CardumenError('operation-unknown', 'This channel lives in another process.')
+  override [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
     switch (operation) {
       case 'send':
-        return messages.put(bytesOf(argument), options, party)
+        return blockAsync(party, this.#putting(bytesOf(argument)), options)
       case 'trySend':
-        return messages.tryPut(bytesOf(argument))
+        return this.#tryPut(bytesOf(argument))
       case 'receive':
-        return messages.take(options, party)
+        return this.#take(party, options)
       case 'tryReceive':
-        return messages.tryTake()
+        return this.#tryTake()
       // Returns a message that was delivered after its receiver had given up. It goes to the end of the queue.
       case 'giveBack':
-        return messages.put(bytesOf(argument), {}, party)
+        return blockAsync(party, this.#putting(bytesOf(argument)), {})
       case 'capacity':
         return this.capacity
       case 'length':
         return this.length
       case 'isClosed':
         return this.isClosed
-      case 'close':
-        return this.close()
       default:
-        throw unknownOperation(`channel "${this.name}"`, operation)
+        return super[serve](party, operation, argument, options)
     }
+  }
+
+  #tryPut(message: Uint8Array): boolean {
+    if (!this.#queue.tryPut(message)) return false
+    wakeFlagged(this.#site.place)
+    return true
+  }
+
+  #putting(message: Uint8Array): Waiting {
+    return flagging(this.#room, `room in ${this.#site.text}`, () => this.#tryPut(message))
+  }
+
+  #tryTake(): Uint8Array | undefined {
+    try {
+      const message = this.#queue.tryTake()
+      if (message !== undefined) wakeFlagged(this.#room)
+      return message
+    } catch (error) {
+      if (isCardumenError(error, 'closed')) this.#freeRows()
+      throw error
+    }
+  }
+
+  async #take(party: number, options: AsyncWaitOptions): Promise<unknown> {
+    const [taking, taken] = this.#taking()
+    await blockAsync(party, taking, options)
+    return taken()
+  }
+
+  /** Returns the wait, and a function that returns the message. */
+  #taking(): readonly [Waiting, () => unknown] {
+    let message: Uint8Array | undefined
+    const attempt = (): boolean => (message = this.#tryTake()) !== undefined
+    return [flagging(this.#site.place, `a message of ${this.#site.text}`, attempt), () => message]
+  }
+
+  /** Call this only when the closed channel is empty: until then, receivers may still come. */
+  #freeRows(): void {
+    removePrimitive(this.#site.place)
+    removePrimitive(this.#room)
   }
 }
 
-/** Recreates a channel in another thread from what `pack` returned. */
-export const unpackChannel: Unpack = (source: ChannelState | Remote) => new Channel({}, source)
+export const unpackChannel: Unpack = (source) => new Channel(existing(source))
 
-function newChannel({
-  name,
-  capacity = capacityDefault,
-  messageBytesMax = messageBytesMaxDefault,
-}: ChannelOptions): ChannelState {
-  const queue = BoundedQueue.ofBytes(messageBytesMax, { capacity })
-  const items = addPrimitive('channel', name)
-  const room = addPrimitive('channel', `room in ${primitiveName(items.index)}`)
-  for (const place of [items, room]) publishPrimitive(place, 'channel')
-  return { items, room, queue: queue[pack]().state }
+function newChannel(options: ChannelOptions): ChannelState {
+  const { name, capacity = capacityDefault, messageBytesMax = messageBytesMaxDefault } = options
+  const queue = BoundedQueue.ofBytes(messageBytesMax, { capacity })[pack]().state
+  const place = newPlace('channel', name)
+  return { place, room: newPlace('channel', `room in ${primitiveName(place.index)}`), queue }
 }
 
 function written(message: unknown): Uint8Array {
@@ -243,73 +259,6 @@ function bytesOf(argument: unknown): Uint8Array {
 
 /** Word in either row that is 1 if a thread may be waiting. */
 const flag = primitive.own
-
-/** The messages of a channel of this process, as bytes. */
-class Messages {
-  readonly state: ChannelState
-  readonly queue: BoundedQueue<Uint8Array>
-
-  constructor(state: ChannelState) {
-    this.state = state
-    this.queue = unpackBoundedQueue(state.queue as never) as BoundedQueue<Uint8Array>
-  }
-
-  get name(): string {
-    return primitiveName(this.state.items.index)
-  }
-
-  tryPut(message: Uint8Array): boolean {
-    if (!this.queue.tryPut(message)) return false
-    wakeFlagged(this.state.items)
-    return true
-  }
-
-  put(message: Uint8Array, options: AsyncWaitOptions, party = self()): Promise<void> {
-    return blockAsync(party, this.putting(message), options)
-  }
-
-  putting(message: Uint8Array): Waiting {
-    return flagging(this.state.room, `room in channel "${this.name}"`, () => this.tryPut(message))
-  }
-
-  tryTake(): Uint8Array | undefined {
-    try {
-      const message = this.queue.tryTake()
-      if (message !== undefined) wakeFlagged(this.state.room)
-      return message
-    } catch (error) {
-      if (isCardumenError(error, 'closed')) this.#freeRows()
-      throw error
-    }
-  }
-
-  async take(options: AsyncWaitOptions, party = self()): Promise<Uint8Array> {
-    const [taking, taken] = this.taking()
-    await blockAsync(party, taking, options)
-    return taken()
-  }
-
-  /** Returns the wait, and a function that returns the message. */
-  taking(): readonly [Waiting, () => Uint8Array] {
-    let message: Uint8Array | undefined
-    const attempt = (): boolean => (message = this.tryTake()) !== undefined
-    const waiting = flagging(this.state.items, `a message of channel "${this.name}"`, attempt)
-    return [waiting, () => message as Uint8Array]
-  }
-
-  close(): void {
-    if (this.queue.isClosed) return
-    this.queue.close()
-    raiseAll(this.state.room.index, raising.closed)
-    raiseAll(this.state.items.index, raising.closed)
-    if (this.queue.size === 0) this.#freeRows()
-  }
-
-  /** Call this only when the closed channel is empty: until then, receivers may still come. */
-  #freeRows(): void {
-    for (const place of [this.state.items, this.state.room]) removePrimitive(place)
-  }
-}
 
 /**
  * Describes a wait whose attempt sets the flag if it fails, and then tries again. A message or room that appeared in

@@ -3,8 +3,8 @@
  *
  * Only the wait ends; whatever the promise stands for continues.
  */
-import { CardumenError, type Executed } from '../../base/cardumen-error.ts'
-import { type AsyncWaitOptions, deadlineOf } from '../waiting/wait-options.ts'
+import type { Executed } from '../../base/cardumen-error.ts'
+import { type AsyncWaitOptions, cancelled, deadlineOf, timedOut } from '../waiting/wait-options.ts'
 
 /** Longest delay of Node's timers, 24 days. Longer timeouts are treated as none. */
 const timerMsMax = 2 ** 31 - 1
@@ -38,12 +38,4 @@ export async function within<Result>(
     clearTimeout(timer)
     signal?.removeEventListener('abort', onAbort)
   }
-}
-
-export function timedOut(what: string, { timeoutMs }: AsyncWaitOptions, executed: Executed = 'no'): CardumenError {
-  return new CardumenError('timed-out', `Timed out after ${timeoutMs} ms, waiting for ${what}.`, { executed })
-}
-
-export function cancelled(what: string, signal: AbortSignal | undefined, executed: Executed = 'no'): CardumenError {
-  return new CardumenError('cancelled', `The wait for ${what} was cancelled.`, { cause: signal?.reason, executed })
 }

@@ -20,12 +20,12 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
 import type { Unpack } from '../travel/kinds.ts'
 import { type Packed, pack, type Shareable } from '../travel/shareable.ts'
-import { Hold, release } from '../waiting/hold.ts'
-import { type AsyncWaitOptions, deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
+import { Holdable, release } from '../waiting/hold.ts'
+import { type AsyncWaitOptions, cancelled, deadlineOf, timedOut, type WaitOptions } from '../waiting/wait-options.ts'
 import { currentProcess } from './current-process.ts'
-import { cancelled, timedOut } from './deadline.ts'
 import { HolderNote } from './holder-note.ts'
 import { holderOfRemoved } from './removed-lock-file.ts'
+import { assertMayBlock } from '../waiting/block.ts'
 
 /** Number of attempts without a pause, since most locks are held only briefly. */
 const attemptsAtOnce = 16
@@ -36,7 +36,7 @@ const pauseMsMax = 8
 const code = { busy: 5, corrupt: 11, notDatabase: 26 } as const
 const codeBits = 0xff
 
-export class FileLock implements Shareable {
+export class FileLock extends Holdable implements Shareable {
   /** Absolute, so that it names the same file in every thread and process. */
   readonly path: string
   #file: LockFile
@@ -47,6 +47,7 @@ export class FileLock implements Shareable {
    * @throws CardumenError `state-unwritable`
    */
   constructor(path: string) {
+    super()
     // An absolute path also avoids names with a special meaning in SQLite: an empty one, for example, is a private
     // database.
     this.path = resolve(path)
@@ -66,7 +67,7 @@ export class FileLock implements Shareable {
    */
   tryAcquire(): boolean {
     if (!this.#file.database.isOpen) throw new CardumenError('closed', `${this.#title} has been closed in this thread.`)
-    if (this.#isHeld || !this.#began()) return false
+    if (this.#isHeld || !this.#tryBegin()) return false
     const { note, give } = this.#file
     try {
       if (!this.#isOnlyOne()) return false
@@ -88,10 +89,7 @@ export class FileLock implements Shareable {
    */
   acquire(options: WaitOptions = {}): void {
     const deadline = deadlineOf(options)
-    if (isMainThread)
-      throw new CardumenError('would-block', `${this.#title} would block the main thread of this process.`, {
-        hint: 'Use "await lock.acquireAsync()", or acquire it in a Thread.',
-      })
+    assertMayBlock(`acquire() of ${this.#title}`, 'lock.acquireAsync()')
     if (this.#isHeld)
       throw new CardumenError('deadlock', `This thread would wait for ${this.#title}, which it already holds.`)
     const startedMs = performance.now()
@@ -118,22 +116,10 @@ export class FileLock implements Shareable {
 
   /** @throws CardumenError `not-held`, or `not-owner` if another holds the lock. */
   release(): void {
-    if (!this.#isHeld) throw this.#strange()
+    if (!this.#isHeld) throw this.#notHeld()
     this.#file.note.clear()
     this.#file.give.run()
     this.#isHeld = false
-  }
-
-  /** Acquires the lock and releases it at the end of the block: `using held = lock.hold()`. */
-  hold(options: WaitOptions = {}): Disposable {
-    this.acquire(options)
-    return new Hold(this, release)
-  }
-
-  /** Like `hold`, but awaits instead of blocking: `using held = await lock.holdAsync()`. */
-  async holdAsync(options: AsyncWaitOptions = {}): Promise<Disposable> {
-    await this.acquireAsync(options)
-    return new Hold(this, release)
   }
 
   /**
@@ -171,7 +157,7 @@ export class FileLock implements Shareable {
     return true
   }
 
-  #began(): boolean {
+  #tryBegin(): boolean {
     if (inodeOf(this.path) !== this.#file.inode) this.#reopen()
     try {
       this.#prepare()
@@ -212,7 +198,7 @@ export class FileLock implements Shareable {
     return timedOut(holder === undefined ? this.#title : `${this.#title}, which ${holder} holds`, options)
   }
 
-  #strange(): CardumenError {
+  #notHeld(): CardumenError {
     if (!this.#file.database.isOpen)
       return new CardumenError('closed', `${this.#title} has been closed in this thread.`)
     const holder = this.#file.note.read()

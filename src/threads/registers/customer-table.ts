@@ -18,6 +18,7 @@ import { afterDeath, type Register, type RegisterProgram } from '../../protocols
 import { hiddenLife, isCertainlyDead, lifeNamespace, ownLife, pidOfLife } from '../../workers/process-life.ts'
 import { RegisterFile } from './register-file.ts'
 import { type Registers, SharedRegisters } from './shared-registers.ts'
+import { assertCount } from '../waiting/option-checks.ts'
 
 export interface RegisterLockOptions {
   /** Number of customers, each with an identifier from 1 on. */
@@ -55,7 +56,7 @@ export class CustomerTable {
   /** @throws CardumenError `option-invalid` */
   constructor(program: RegisterProgram, source: RegisterLockOptions | TableState) {
     const { customers } = source
-    assertCustomers(program, customers)
+    assertCount(`The number of customers of ${program.name}`, customers, 1, program.customersMax)
     this.program = program
     this.customers = customers
     this.layout = program.registersOf(customers)
@@ -96,7 +97,7 @@ export class CustomerTable {
 
   /** Makes this thread or process the given customer. @throws CardumenError `option-invalid`, `not-owner` */
   claim(customer: number): void {
-    this.#assertCustomer(customer)
+    assertCount('The customer', customer, 1, this.customers)
     if (this.#shared !== undefined) {
       const other = this.#shared.claim(this.#first + customer - 1, threadId + 1)
       if (other !== 0) throw taken(customer, `thread ${other - 1}`)
@@ -117,7 +118,7 @@ export class CustomerTable {
 
   /** See `reset` of the locks. @throws CardumenError `option-invalid`, `not-owner` */
   reset(customer: number): void {
-    this.#assertCustomer(customer)
+    assertCount('The customer', customer, 1, this.customers)
     const life = this.#file === undefined ? 0 : this.#lifeOf(customer)
     // The other processes detect the death themselves, and a write here could come too late.
     if (life !== 0 && this.#isDeadLife(life)) return
@@ -165,19 +166,6 @@ export class CustomerTable {
   #isDeadLife(life: number): boolean {
     return this.#canJudge && isCertainlyDead(life)
   }
-
-  #assertCustomer(customer: number): void {
-    if (Number.isInteger(customer) && customer >= 1 && customer <= this.customers) return
-    throw new CardumenError(
-      'option-invalid',
-      `There is no customer ${customer}; valid customers are 1 to ${this.customers}.`,
-    )
-  }
-}
-
-function assertCustomers({ name, customersMax }: RegisterProgram, customers: number): void {
-  if (Number.isInteger(customers) && customers >= 1 && customers <= customersMax) return
-  throw new CardumenError('option-invalid', `${name} is for 1 to ${customersMax} customers, not ${customers}.`)
 }
 
 function needsInstruction({ name }: RegisterProgram): CardumenError {

@@ -6,14 +6,22 @@
  * `thread.interrupt()` does not end them, the deadlock detector and `cardumen threads` do not see them, and the death
  * of a thread inside the lock is not noticed.
  */
-import { isMainThread } from 'node:worker_threads'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Access } from '../../protocols/shared-memory/messages.ts'
 import { type Customer, type Phase, phaseOf } from '../../protocols/shared-memory/program.ts'
-import { Hold, release } from '../waiting/hold.ts'
-import { type AsyncWaitOptions, deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
+import { Holdable, release } from '../waiting/hold.ts'
+import {
+  type AsyncWaitOptions,
+  cancelled,
+  deadlineOf,
+  isAborted,
+  isPast,
+  timedOut,
+  type WaitOptions,
+} from '../waiting/wait-options.ts'
 import { restAwaiting, restBlocking } from './busy-waiting.ts'
 import type { CustomerTable } from './customer-table.ts'
+import { assertMayBlock } from '../waiting/block.ts'
 
 export interface CustomerOptions {
   /** Called on each change of phase, from within acquire and release, to watch the algorithm at work. It must not throw. */
@@ -21,9 +29,9 @@ export interface CustomerOptions {
 }
 
 /** One in this many pauses checks whether the customer waited for is alive, which costs as much as several reads. */
-const restsPerQuestion = 8
+const restsPerLivenessCheck = 8
 
-export class LockCustomer {
+export class LockCustomer extends Holdable {
   readonly identifier: number
   readonly #table: CustomerTable
   readonly #onPhase: CustomerOptions['onPhase']
@@ -31,6 +39,7 @@ export class LockCustomer {
   #phase: Phase = 'outside'
 
   constructor(table: CustomerTable, identifier: number, { onPhase }: CustomerOptions = {}) {
+    super()
     table.claim(identifier)
     this.#table = table
     this.identifier = identifier
@@ -51,25 +60,25 @@ export class LockCustomer {
    * `closed`
    */
   acquire(options?: WaitOptions): void {
-    if (isMainThread) throw wouldBlock()
+    assertMayBlock('Acquiring this lock', 'customer.acquireAsync()')
     const deadline = this.#begin(options)
     let rests = 0
     for (let looks = 0; !this.#run(); looks++) {
-      if (deadline !== Infinity && performance.now() >= deadline) throw this.#givenUp('timed-out', options)
-      if (restBlocking(looks, deadline) && rests++ % restsPerQuestion === 0) this.#passTheDead()
+      if (isPast(deadline)) throw this.#givenUp('timed-out', options)
+      if (restBlocking(looks, deadline) && rests++ % restsPerLivenessCheck === 0) this.#skipDeadBlocker()
     }
   }
 
   /** Like `acquire`, but awaitable. An abort is noticed at the next read, some milliseconds later. */
   async acquireAsync(options?: AsyncWaitOptions): Promise<void> {
     const signal = options?.signal
-    if (isAborted(signal)) throw cancelled(signal)
+    if (isAborted(signal)) throw cancelled('the lock', signal)
     const deadline = this.#begin(options)
     let rests = 0
     for (let looks = 0; !this.#run(); looks++) {
       if (isAborted(signal)) throw this.#givenUp('cancelled', options)
-      if (deadline !== Infinity && performance.now() >= deadline) throw this.#givenUp('timed-out', options)
-      if ((await restAwaiting(looks, deadline)) && rests++ % restsPerQuestion === 0) this.#passTheDead()
+      if (isPast(deadline)) throw this.#givenUp('timed-out', options)
+      if ((await restAwaiting(looks, deadline)) && rests++ % restsPerLivenessCheck === 0) this.#skipDeadBlocker()
     }
   }
 
@@ -89,17 +98,6 @@ export class LockCustomer {
     if (!this.isInside) throw new CardumenError('not-owner', `Customer ${this.identifier} does not hold the lock.`)
     this.#table.program.leave(this.#state)
     this.#run()
-  }
-
-  /** For `using held = customer.hold()`: releases the lock at the end of the block. */
-  hold(options?: WaitOptions): Disposable {
-    this.acquire(options)
-    return new Hold(this, release)
-  }
-
-  async holdAsync(options?: AsyncWaitOptions): Promise<Disposable> {
-    await this.acquireAsync(options)
-    return new Hold(this, release)
   }
 
   /** Frees the identifier for another thread. @throws CardumenError `thread-state` if the customer is not outside */
@@ -144,7 +142,7 @@ export class LockCustomer {
   }
 
   /** If the customer waited for is a dead process, continues with the value that its register counts as. */
-  #passTheDead(): void {
+  #skipDeadBlocker(): void {
     const { program } = this.#table
     const blocker = program.blockedBy(this.#state)
     const access = program.access(this.#state)
@@ -160,11 +158,8 @@ export class LockCustomer {
 
   #givenUp(code: 'timed-out' | 'cancelled', options: AsyncWaitOptions | undefined): CardumenError {
     this.#withdraw()
-    if (code === 'cancelled') return cancelled(options?.signal)
-    return new CardumenError(
-      code,
-      `Customer ${this.identifier} timed out after waiting ${options?.timeoutMs} ms for the lock.`,
-    )
+    const what = `the lock as customer ${this.identifier}`
+    return code === 'cancelled' ? cancelled(what, options?.signal) : timedOut(what, options)
   }
 
   /** The customer fails in Lamport's sense, which is allowed at any point: its registers become 0, and it is outside. */
@@ -188,17 +183,6 @@ export class LockCustomer {
   }
 }
 
-/** A function, because the compiler does not know that the value can change during an await. */
-function isAborted(signal: AbortSignal | undefined): boolean {
-  return signal?.aborted === true
-}
-
-function wouldBlock(): CardumenError {
-  return new CardumenError('would-block', 'Acquiring this lock would block the main thread of the process.', {
-    hint: 'Use "await customer.acquireAsync()", or call it in a Thread.',
-  })
-}
-
 function enteredTwice(identifier: number, isInside: boolean): CardumenError {
   const text = isInside ? 'already holds the lock and would wait for itself' : 'is already entering'
   return new CardumenError('deadlock', `Customer ${identifier} ${text}.`, {
@@ -214,8 +198,4 @@ function cannotGiveUp(program: string): CardumenError {
       hint: 'Omit timeoutMs and signal, or use a BakeryLock.',
     },
   )
-}
-
-function cancelled(signal: AbortSignal | undefined): CardumenError {
-  return new CardumenError('cancelled', 'The wait for the lock was cancelled.', { cause: signal?.reason })
 }

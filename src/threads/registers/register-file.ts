@@ -18,6 +18,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Unpack } from '../travel/kinds.ts'
 import { pack, type Packed, type Shareable } from '../travel/shareable.ts'
 import { assertRegister, type Registers } from './shared-registers.ts'
+import { assertCount } from '../waiting/option-checks.ts'
 
 export interface RegisterFileOptions {
   /** Number of registers, each initially 0; at most `registersMax`. */
@@ -72,18 +73,13 @@ export class RegisterFile implements Registers, Shareable {
       )
     }
     const [value = 0] = this.#number
-    return isWhole(value) ? value : 0
+    return Number.isSafeInteger(value) && value >= 0 ? value : 0
   }
 
   /** Writes a whole number from 0 to `valueMax`. @throws CardumenError `out-of-bounds`, `closed`, `option-invalid` */
   write(register: number, value: number): void {
     assertRegister(this, register)
-    if (!isWhole(value)) {
-      throw new CardumenError(
-        'option-invalid',
-        `A register can only hold whole numbers, 0 or more, not ${String(value)}.`,
-      )
-    }
+    assertCount('The value of a register', value, 0, this.valueMax)
     this.#number[0] = value
     writeSync(this.#opened(), this.#bytes, 0, registerBytes, register * registerBytes)
   }
@@ -122,10 +118,6 @@ function closeAll(): void {
   for (const file of made) file.close()
 }
 
-function isWhole(value: number): boolean {
-  return Number.isSafeInteger(value) && value >= 0
-}
-
 function open(path: string): number {
   try {
     return openSync(path, 'r+')
@@ -159,12 +151,7 @@ function unusable(path: string, cause: unknown): CardumenError {
 }
 
 function newPath({ registers, folder = usualFolder() }: RegisterFileOptions): string {
-  if (!Number.isInteger(registers) || registers < 1 || registers > registersMax) {
-    throw new CardumenError(
-      'option-invalid',
-      `A register file can have 1 to ${registersMax} registers, not ${registers}.`,
-    )
-  }
+  assertCount('The number of registers', registers, 1, registersMax)
   return join(folder, `cardumen-registers-${process.pid}-${randomUUID()}`)
 }
 

@@ -6,8 +6,7 @@
  * service thread keeps its outcome. Handles can therefore be passed to other threads, and any number of threads can
  * join, any number of times.
  */
-import { MessageChannel, MessagePort } from 'node:worker_threads'
-import type { Transferable } from 'node:worker_threads'
+import { MessageChannel, MessagePort, type Transferable } from 'node:worker_threads'
 import { moduleUrl } from '../../workers/program-module.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { WantedOutput } from '../../platform/workers.ts'
@@ -21,7 +20,7 @@ import { failureOf } from '../travel/function-outcome.ts'
 import { OutputReader, type ProgressOptions } from '../travel/function-output.ts'
 import { assertMayBlock, block, blockAsync, type Waiting } from '../waiting/block.ts'
 import type { AsyncWaitOptions, WaitOptions } from '../waiting/wait-options.ts'
-import { interruptParty } from '../waiting/interrupt.ts'
+import { interruptParty } from '../waiting/waits.ts'
 import { addThread, nextThreadId } from './current-thread.ts'
 import { prepareToUnpack } from './own-line.ts'
 import { askService, askServiceBlocking, canTransfer, tell, throwIfDead } from './service.ts'

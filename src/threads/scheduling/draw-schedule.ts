@@ -3,7 +3,7 @@
  */
 import { ganttOf } from '../../protocols/scheduling/gantt.ts'
 import type { Schedule } from '../../protocols/scheduling/schedule.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { assertCount } from '../waiting/option-checks.ts'
 
 const widthMin = 20
 const widthMax = 10_000
@@ -11,9 +11,6 @@ const widthMax = 10_000
 /** @throws CardumenError `option-invalid` if the width is not from 20 to 10,000. */
 export function drawSchedule(schedule: Schedule, options: { readonly width?: number } = {}): string {
   const { width = 80 } = options
-  if (Number.isInteger(width) && width >= widthMin && width <= widthMax) return ganttOf(schedule, { width })
-  throw new CardumenError(
-    'option-invalid',
-    `The width of a chart must be from ${widthMin} to ${widthMax} columns, not ${width}.`,
-  )
+  assertCount('The width of a chart', width, widthMin, widthMax)
+  return ganttOf(schedule, { width })
 }

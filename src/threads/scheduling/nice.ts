@@ -8,13 +8,14 @@
 import { getPriority, setPriority as setNice } from 'node:os'
 import process from 'node:process'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { assertCount } from '../waiting/option-checks.ts'
 
 const niceMin = -20
 const niceMax = 19
 
 /** Returns the nice value of a process, by default of this one. */
 export function processPriority(pid: number = process.pid): number {
-  return orExplained(pid, () => getPriority(checkedPid(pid)))
+  return onProcess(pid, () => getPriority(pid))
 }
 
 /**
@@ -27,27 +28,17 @@ export function setPriority(nice: number): void
 export function setPriority(pid: number, nice: number): void
 export function setPriority(...given: readonly [number] | readonly [number, number]): void {
   const [pid, nice] = given.length === 2 ? given : [process.pid, given[0]]
-  if (!Number.isInteger(nice) || nice < niceMin || nice > niceMax)
-    throw new CardumenError(
-      'option-invalid',
-      `A nice value must be a whole number from -20 to 19, not ${String(nice)}.`,
-    )
-  orExplained(pid, () => setNice(checkedPid(pid), nice))
+  assertCount('The nice value', nice, niceMin, niceMax)
+  onProcess(pid, () => setNice(pid, nice))
 }
 
-function checkedPid(pid: number): number {
-  if (Number.isInteger(pid) && pid > 0 && pid < 2 ** 31) return pid
-  throw new CardumenError(
-    'option-invalid',
-    `A process identifier must be a whole number greater than 0, not ${String(pid)}.`,
-  )
-}
-
-function orExplained<Result>(pid: number, act: () => Result): Result {
+function onProcess<Result>(pid: number, act: () => Result): Result {
+  assertCount('The process identifier', pid, 1, 2 ** 31 - 1)
   try {
     return act()
   } catch (error) {
-    const code = codeOf(error)
+    // Node wraps the error of the system call in another error, whose `info` has the code.
+    const code = (error as { info?: { code?: string } }).info?.code
     if (code === 'ESRCH')
       throw new CardumenError('process-unknown', `No running process has the identifier ${pid}.`, { cause: error })
     if (code === 'EPERM' || code === 'EACCES')
@@ -61,11 +52,4 @@ function orExplained<Result>(pid: number, act: () => Result): Result {
       )
     throw error
   }
-}
-
-/** Node wraps the error of the system call in another error, whose `info` has the code. */
-function codeOf(error: unknown): unknown {
-  if (typeof error !== 'object' || error === null || !('info' in error)) return undefined
-  const { info } = error
-  return typeof info === 'object' && info !== null && 'code' in info ? info.code : undefined
 }

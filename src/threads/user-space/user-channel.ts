@@ -4,6 +4,7 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Parking, UserThread, Waiting } from './user-thread.ts'
+import { assertCount } from '../waiting/option-checks.ts'
 
 const capacityMax = 1_000_000
 
@@ -27,11 +28,7 @@ export class UserChannel<Message> {
   #isClosed = false
 
   constructor(capacity: number, name: string, parking: Parking) {
-    if (!Number.isInteger(capacity) || capacity < 0 || capacity > capacityMax)
-      throw new CardumenError(
-        'option-invalid',
-        `The capacity of a channel must be from 0 to ${capacityMax} messages, not ${capacity}.`,
-      )
+    assertCount('The capacity of a channel', capacity, 0, capacityMax)
     this.name = name
     this.#capacity = capacity
     this.#parking = parking

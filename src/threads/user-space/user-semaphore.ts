@@ -3,6 +3,7 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { type Parking, takeAlive, type UserThread, type Waiting } from './user-thread.ts'
+import { assertCount } from '../waiting/option-checks.ts'
 
 const countMax = 2 ** 31 - 1
 
@@ -13,8 +14,7 @@ export class UserSemaphore {
   #count: number
 
   constructor(count: number, name: string, parking: Parking) {
-    if (!Number.isInteger(count) || count < 0 || count > countMax)
-      throw new CardumenError('option-invalid', `The count of a semaphore must be from 0 to ${countMax}, not ${count}.`)
+    assertCount('The count of a semaphore', count, 0, countMax)
     this.name = name
     this.#count = count
     this.#parking = parking

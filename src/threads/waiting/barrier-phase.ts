@@ -5,7 +5,7 @@
  */
 import { arena } from '../memory/arena.ts'
 import { partyText } from '../memory/parties.ts'
-import { placeAt, primitive, primitiveRow } from '../memory/primitives.ts'
+import { ownWordsAt, placeAt } from '../memory/primitives.ts'
 import { takeHolding } from './holdings.ts'
 import { type FoundWait, grant, type LeftWait, raiseAll, raising, signal, wait, waitRow, waitsFor } from './waits.ts'
 
@@ -23,15 +23,11 @@ export function phaseOf(seen: number): number {
   return (seen >>> phaseBits) & phaseMask
 }
 
-function wordAt(index: number): number {
-  return primitiveRow(index) + primitive.own
-}
-
 /** Completes the phase if all parties have arrived and it is not broken. Returns whether it did. */
 export function openPhase(index: number, phase: number, parties: number): boolean {
   const full = (phase << phaseBits) | parties
   const next = startOf(phase + 1)
-  if (Atomics.compareExchange(arena().words, wordAt(index), full, next) !== full) return false
+  if (Atomics.compareExchange(arena().words, ownWordsAt(index), full, next) !== full) return false
   settleBarrier(index)
   return true
 }
@@ -48,16 +44,16 @@ function startOf(phase: number): number {
 export function resetPhases(index: number, culprit: number): void {
   const { words } = arena()
   breakPhase(index, undefined, breaking.reset, culprit)
-  const seen = Atomics.load(words, wordAt(index))
+  const seen = Atomics.load(words, ownWordsAt(index))
   // If the word is no longer broken, or has changed, another thread has reset the barrier and parties may have arrived
   // since.
-  if ((seen & brokenBit) !== 0) Atomics.compareExchange(words, wordAt(index), seen, startOf(phaseOf(seen) + 1))
+  if ((seen & brokenBit) !== 0) Atomics.compareExchange(words, ownWordsAt(index), seen, startOf(phaseOf(seen) + 1))
 }
 
 /** Releases the waits whose phase is over. Waits that came too early for the next phase check again. */
 export function settleBarrier(index: number): void {
   const { words } = arena()
-  const seen = Atomics.load(words, wordAt(index))
+  const seen = Atomics.load(words, ownWordsAt(index))
   if ((seen & brokenBit) !== 0) return void raiseAll(index, raising.broken)
   for (const found of waitsFor(index)) {
     const phase = phaseWaitedFor(found)
@@ -75,7 +71,7 @@ function phaseWaitedFor({ row }: FoundWait): number | undefined {
 /** Breaks the given phase, or the current one if undefined, for all parties. Does nothing if that phase is over. */
 export function breakPhase(index: number, phase: number | undefined, why: number, culprit: number): void {
   const { words } = arena()
-  const at = wordAt(index)
+  const at = ownWordsAt(index)
   for (;;) {
     const seen = Atomics.load(words, at)
     if (phase !== undefined && phaseOf(seen) !== phase) return
@@ -87,15 +83,10 @@ export function breakPhase(index: number, phase: number | undefined, why: number
   raiseAll(index, raising.broken, culprit)
 }
 
-/** How many parties have to arrive in each phase. */
-export function partiesOfBarrier(index: number): number {
-  return Atomics.load(arena().words, wordAt(index) + word.parties)
-}
-
 export function whyBroken(index: number): string {
   const { words } = arena()
-  const culprit = partyText(Atomics.load(words, wordAt(index) + word.culprit))
-  switch (Atomics.load(words, wordAt(index) + word.why)) {
+  const culprit = partyText(Atomics.load(words, ownWordsAt(index) + word.culprit))
+  switch (Atomics.load(words, ownWordsAt(index) + word.why)) {
     case breaking.gaveUp:
       return `${culprit} gave up waiting`
     case breaking.died:

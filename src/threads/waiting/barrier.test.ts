@@ -5,8 +5,7 @@ import { fc } from '../../../test/seeded-properties.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { arena } from '../memory/arena.ts'
 import { addParty, partyKind, partyState } from '../memory/parties.ts'
-import { primitive, primitiveRow } from '../memory/primitives.ts'
-import type { Place } from '../memory/primitives.ts'
+import { type Place, primitive, primitiveRow } from '../memory/primitives.ts'
 import { serve } from '../travel/remote.ts'
 import { pack } from '../travel/shareable.ts'
 import { Barrier } from './barrier.ts'
@@ -108,7 +107,7 @@ for (const [how, hasDied] of [
   })
 
 test('a function as an action does not travel, and a module that names one does', () => {
-  const action = { module: new URL('./barrier-action.ts', import.meta.url), name: 'doAction' }
+  const action = { module: new URL('./barrier.ts', import.meta.url), name: 'doAction' }
   assert.throws(() => new Barrier(2, { action: () => undefined })[pack](), { code: 'cannot-travel' })
   assert.equal(new Barrier(2, { action })[pack]().kind, 'barrier')
 })

@@ -11,26 +11,38 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { partiesMax } from '../memory/arena.ts'
 import { self } from '../memory/parties.ts'
-import type { Place } from '../memory/primitives.ts'
 import type { Unpack } from '../travel/kinds.ts'
-import { type Remote, serve, type Served } from '../travel/remote.ts'
-import { pack, type Packed, type Shareable } from '../travel/shareable.ts'
-import { assertAction, type BarrierAction, doAction, isTravellingAction, type ModuleAction } from './barrier-action.ts'
+import { serve } from '../travel/remote.ts'
+import { pack, type Packed } from '../travel/shareable.ts'
 import {
   arrivedMask,
-  brokenBit,
-  breakPhase,
   breaking,
+  breakPhase,
+  brokenBit,
   openPhase,
   phaseOf,
   resetPhases,
   whyBroken,
+  word,
 } from './barrier-phase.ts'
 import { block, blockAsync, type Waiting } from './block.ts'
 import { holdingSlot } from './holdings.ts'
-import { assertCount, assertName, isRemote, type NamedOptions, newPlace, Site, unknownOperation } from './site.ts'
+import { existing, type NamedOptions, newPlace, Primitive, type PrimitiveState, Site } from './site.ts'
 import type { AsyncWaitOptions, WaitOptions } from './wait-options.ts'
 import { stateOfWait, wait, waitRow, waitState } from './waits.ts'
+import { assertCount } from './option-checks.ts'
+import { moduleUrl, ProgramModule } from '../../workers/program-module.ts'
+
+/** An exported function, which any thread can load. */
+export interface ModuleAction {
+  /** Must not use top-level `await`, since it is loaded while other threads are blocked. */
+  readonly module: URL | string
+  readonly name: string
+}
+
+export type BarrierAction = (() => void) | ModuleAction
+
+const actionHint = "Pass the action as { module: new URL('./work.ts', import.meta.url), name: 'report' }."
 
 export interface BarrierOptions extends NamedOptions {
   /**
@@ -40,55 +52,43 @@ export interface BarrierOptions extends NamedOptions {
   readonly action?: BarrierAction
 }
 
-interface BarrierState {
-  readonly place: Place
+interface BarrierState extends PrimitiveState {
   readonly parties: number
-  readonly action: ModuleAction | undefined
+  readonly action: BarrierAction | undefined
 }
 
 interface Arrival {
   readonly index: number
   readonly phase: number
   readonly isLast: boolean
+  /** The barrier's action, which a party in another process learns only from here. */
+  readonly action?: BarrierAction | undefined
 }
 
-export class Barrier implements Shareable, Served {
+export class Barrier extends Primitive {
   readonly #site: Site
   readonly #parties: number
   readonly #action: BarrierAction | undefined
 
-  constructor(
-    parties: number,
-    options: BarrierOptions = {},
-    source: BarrierState | Remote = newBarrier(parties, options),
-  ) {
-    const state = isRemote(source) ? undefined : source
-    this.#site = new Site('barrier', isRemote(source) ? source : source.place)
-    this.#parties = state?.parties ?? 0
-    this.#action = options.action ?? state?.action
-  }
-
-  get name(): string {
-    return this.#site.name
+  constructor(parties: number, options: BarrierOptions = {}) {
+    const site = new Site('barrier', options, () => newBarrier(parties, options))
+    super('barrier', site)
+    this.#site = site
+    this.#parties = site.state?.parties ?? 0
+    this.#action = site.state?.action
   }
 
   get parties(): number {
-    return this.#site.remote === undefined ? this.#parties : Number(this.#site.remote.askNow('parties'))
+    return this.#site.remote === undefined ? this.#parties : this.#site.load(word.parties)
   }
 
   /** How many parties have arrived in this phase. */
   get arrived(): number {
-    const { remote, words, at } = this.#site
-    if (remote !== undefined) return Number(remote.askNow('arrived'))
-    this.#site.assertInForce()
-    return Atomics.load(words, at) & arrivedMask
+    return this.#site.load() & arrivedMask
   }
 
   get isBroken(): boolean {
-    const { remote, words, at } = this.#site
-    if (remote !== undefined) return remote.askNow('isBroken') === true
-    this.#site.assertInForce()
-    return (Atomics.load(words, at) & brokenBit) !== 0
+    return (this.#site.load() & brokenBit) !== 0
   }
 
   /**
@@ -98,11 +98,8 @@ export class Barrier implements Shareable, Served {
    */
   wait(options?: WaitOptions): number {
     const { remote } = this.#site
-    if (remote !== undefined) {
-      const arrival = this.#site.askBlocking(remote, 'wait', undefined, options) as Arrival
-      return this.#finish(arrival, (isDone) => remote.askNow('finish', { phase: arrival.phase, isDone }))
-    }
     this.#site.assertMayBlock('wait')
+    if (remote !== undefined) return this.#finish(remote.askBlocking('wait', undefined, options) as Arrival)
     const me = self()
     const { waiting, progress } = this.#waiting(me)
     try {
@@ -110,19 +107,13 @@ export class Barrier implements Shareable, Served {
     } catch (error) {
       throw this.#brokenBy(error, progress.arrival, me)
     }
-    return this.#finish(progress.arrival, (isDone) => this.#endPhase(progress.arrival.phase, isDone, me))
+    return this.#finish(progress.arrival)
   }
 
   /** Like `wait`, but awaitable. */
   async waitAsync(options?: AsyncWaitOptions): Promise<number> {
-    const { remote } = this.#site
-    if (remote === undefined) {
-      const me = self()
-      const arrival = await this.#arrive(me, options)
-      return this.#finish(arrival, (isDone) => this.#endPhase(arrival.phase, isDone, me))
-    }
-    const arrival = (await remote.ask('wait', undefined, options)) as Arrival
-    return this.#finish(arrival, (isDone) => remote.askNow('finish', { phase: arrival.phase, isDone }))
+    const arrival = await (this.#site.remote?.ask('wait', undefined, options) ?? this.#arrive(self(), options))
+    return this.#finish(arrival as Arrival)
   }
 
   /** Breaks the barrier: current and later waits fail with `barrier-broken` until `reset`. */
@@ -136,33 +127,17 @@ export class Barrier implements Shareable, Served {
   reset(): void {
     const { remote, place } = this.#site
     if (remote !== undefined) return void remote.askNow('reset')
-    this.#site.assertInForce()
+    this.#site.assertOpen()
     resetPhases(place.index, self())
   }
 
-  /** Frees its row. Current waiters and later calls fail with `closed`. */
-  close(): void {
-    this.#site.close()
+  override [pack](): Packed {
+    if (typeof this.#action !== 'function') return super[pack]()
+    const text = `${this.#site.text} cannot be sent to another thread, because its action is a function.`
+    throw new CardumenError('cannot-travel', text, { hint: actionHint })
   }
 
-  [pack](): Packed {
-    const { remote, place } = this.#site
-    if (remote !== undefined) return remote.packed
-    if (!isTravellingAction(this.#action))
-      throw new CardumenError(
-        'cannot-travel',
-        `${this.#site.text} cannot be sent to another thread, because its action is a function.`,
-        {
-          hint: "Pass the action as { module: new URL('./work.ts', import.meta.url), name: 'report' }.",
-        },
-      )
-    return {
-      kind: 'barrier',
-      state: { place, parties: this.#parties, action: travelling(this.#action) } satisfies BarrierState,
-    }
-  }
-
-  [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
+  override [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
     switch (operation) {
       case 'wait':
         return this.#arrive(party, options)
@@ -172,16 +147,8 @@ export class Barrier implements Shareable, Served {
         return this.#abort(party)
       case 'reset':
         return this.reset()
-      case 'parties':
-        return this.parties
-      case 'arrived':
-        return this.arrived
-      case 'isBroken':
-        return this.isBroken
-      case 'close':
-        return this.close()
       default:
-        throw unknownOperation(this.#site.text, operation)
+        return super[serve](party, operation, argument, options)
     }
   }
 
@@ -196,7 +163,7 @@ export class Barrier implements Shareable, Served {
   }
 
   #waiting(party: number): { waiting: Waiting; progress: { arrival: Arrival } } {
-    this.#site.assertInForce()
+    this.#site.assertOpen()
     const { words } = this.#site
     const slot = holdingSlot(party, this.#site.place)
     const progress: { arrival: Arrival } = { arrival: { index: -1, phase: -1, isLast: false } }
@@ -223,7 +190,7 @@ export class Barrier implements Shareable, Served {
       if (Atomics.compareExchange(words, at, seen, seen + 1) !== seen) continue
       // The thread that releases the others reads the phase from each wait row.
       Atomics.store(words, waitRow(row) + wait.mode, phase + 1)
-      return { index, phase, isLast: index + 1 === this.#parties }
+      return { index, phase, isLast: index + 1 === this.#parties, action: this.#action }
     }
   }
 
@@ -235,16 +202,20 @@ export class Barrier implements Shareable, Served {
     return state === waitState.granted || (hasChanged && state !== waitState.raised)
   }
 
-  #finish(arrival: Arrival, end: (isDone: boolean) => unknown): number {
-    if (!arrival.isLast) return arrival.index
+  /** Runs the action and ends the phase, if this party was the last to arrive. */
+  #finish({ index, phase, isLast, action }: Arrival): number {
+    if (!isLast) return index
+    const { remote } = this.#site
     let isDone = false
     try {
-      if (this.#action !== undefined) doAction(this.#action)
+      if (typeof action === 'function') action()
+      else if (action !== undefined) ProgramModule.loadNow(String(action.module)).find(action.name)()
       isDone = true
     } finally {
-      end(isDone)
+      if (remote === undefined) this.#endPhase(phase, isDone, self())
+      else remote.askNow('finish', { phase, isDone })
     }
-    return arrival.index
+    return index
   }
 
   #endPhase(phase: number, isDone: boolean, party: number): void {
@@ -253,13 +224,13 @@ export class Barrier implements Shareable, Served {
   }
 
   #abort(party: number): void {
-    this.#site.assertInForce()
+    this.#site.assertOpen()
     breakPhase(this.#site.place.index, undefined, breaking.aborted, party)
   }
 
   /** Breaks the barrier if the failed party had already arrived. */
   #brokenBy(error: unknown, arrival: Arrival, party: number): unknown {
-    if (arrival.index !== -1 && this.#site.isInForce)
+    if (arrival.index !== -1 && this.#site.isOpen)
       breakPhase(this.#site.place.index, arrival.phase, breaking.gaveUp, party)
     return error
   }
@@ -272,14 +243,12 @@ export class Barrier implements Shareable, Served {
   }
 }
 
-/** Rebuilds a barrier from what `pack` returned: in another thread, or as a proxy in another process. */
-export const unpackBarrier: Unpack = (source: BarrierState | Remote) => new Barrier(1, {}, source)
+export const unpackBarrier: Unpack = (source) => new Barrier(1, existing(source))
 
 function newBarrier(parties: number, { name, action }: BarrierOptions): BarrierState {
   assertCount('The number of parties', parties, 1, partiesMax - 2)
-  assertName(name)
-  assertAction(action)
-  return { place: newPlace('barrier', name, [0, parties]), parties, action: travelling(action) }
+  const checked = action === undefined || typeof action === 'function' ? action : moduleActionOf(action)
+  return { place: newPlace('barrier', name, [0, parties]), parties, action: checked }
 }
 
 function finishOf(argument: unknown): [phase: number, isDone: boolean] {
@@ -288,8 +257,10 @@ function finishOf(argument: unknown): [phase: number, isDone: boolean] {
   throw new CardumenError('input-refused', 'The end of a phase must have the fields "phase" and "isDone".')
 }
 
-/** A URL is sent as text. */
-function travelling(action: BarrierAction | undefined): ModuleAction | undefined {
-  if (action === undefined || !isTravellingAction(action)) return undefined
-  return { module: String(action.module), name: action.name }
+/** Checks the action, and turns its URL into text so that it can be sent. */
+function moduleActionOf(action: Partial<ModuleAction> | null): ModuleAction {
+  const { module, name } = action ?? {}
+  if (typeof name === 'string' && module !== undefined) return { module: moduleUrl(module), name }
+  const text = 'The action of a barrier must be a function, or the URL of a module and the name of an export.'
+  throw new CardumenError('option-invalid', text, { hint: actionHint })
 }

@@ -10,9 +10,16 @@ import { isMainThread } from 'node:worker_threads'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { arena } from '../memory/arena.ts'
 import { party as partyWords, partyRow, partyText, setPartyWord } from '../memory/parties.ts'
-import { isInForce } from '../memory/primitives.ts'
-import { keepAlive } from './keep-alive.ts'
-import { assertSignal, deadlineOf, type ServedWaitOptions, type WaitOptions } from './wait-options.ts'
+import { isOpen } from '../memory/primitives.ts'
+import {
+  cancelled,
+  deadlineOf,
+  isAborted,
+  isPast,
+  type ServedWaitOptions,
+  timedOut,
+  type WaitOptions,
+} from './wait-options.ts'
 import {
   closeWait,
   cycleOf,
@@ -33,6 +40,7 @@ import {
   type Wanted,
   writeStack,
 } from './waits.ts'
+import { invalidOption } from './option-checks.ts'
 
 /** A wait that lasts longer than this has its stack recorded; shorter waits do not pay for that. */
 const stackAfterMs = 10
@@ -44,14 +52,14 @@ const blockedFramesMax = 32
  * About 6 µs: roughly what a thread on another core needs to respond, and less than the cost of sleeping and being
  * woken.
  */
-const looksBeforeSleep = 200
+const spinsBeforeSleep = 200
 
 /** What is waited for, and how it is taken. */
 export interface Waiting extends Wanted {
   /** The primitive's generation: the wait fails if the primitive is closed meanwhile. Omitted for a join. */
   readonly generation?: number
-  /** For messages: `lock "L1"`. */
-  readonly what: string
+  /** For messages: `lock "L1"`. A function if it is too costly to compute for every wait. */
+  readonly what: string | (() => string)
   /**
    * Takes what is wanted if it is available now. `isSignalled`: this wait has been woken since the last attempt. If it
    * throws, the wait ends with that error.
@@ -115,19 +123,14 @@ export function block(me: number, waiting: Waiting, options: WaitOptions | undef
     throwIfInterrupted(me, waiting)
     while (!(isTaken = waiting.attempt(row, isSignalled))) {
       sleep(row, deadline, waiting.outside)
-      isSignalled = hear(row, waiting)
+      isSignalled = checkWoken(row, waiting)
       // An interrupt could not raise a wait that was already signalled, so only its flag is left.
       if (isSignalled && !isGranted(row)) throwIfInterrupted(me, waiting)
-      if (!isSignalled && isPast(deadline) && giveUp(row)) throw timedOut(waiting, options)
+      if (!isSignalled && isPast(deadline) && giveUp(row)) throw timedOut(textOf(waiting), options)
     }
   } finally {
     end(row, waiting, isTaken, isSignalled)
   }
-}
-
-/** Reads the clock only if there is a deadline. */
-function isPast(deadline: number): boolean {
-  return deadline !== Infinity && performance.now() >= deadline
 }
 
 /** Sleeps until the row's state changes or the deadline passes. May also return early. */
@@ -135,7 +138,7 @@ function sleep(row: number, deadline: number, outside: OutsideWord | undefined):
   const { words } = arena()
   const at = waitRow(row)
   const waiting = waitingWord(row)
-  for (let look = 0; look < looksBeforeSleep && outside === undefined; look++) {
+  for (let look = 0; look < spinsBeforeSleep && outside === undefined; look++) {
     if (Atomics.load(words, at) !== waiting) return
     Atomics.pause()
   }
@@ -143,11 +146,18 @@ function sleep(row: number, deadline: number, outside: OutsideWord | undefined):
   const firstMs = Math.min(leftMs, stackAfterMs)
   if (outside?.wait(firstMs) ?? Atomics.wait(words, at, waiting, firstMs) !== 'timed-out') return
   if (leftMs <= stackAfterMs) return
-  if (words[at + wait.hasStack] !== 1) writeStack(row, stackHere())
+  if (words[at + wait.hasStack] !== 1) writeStack(row, captureStack(blockedFramesMax)())
   const restMs = deadline - performance.now()
   if (outside === undefined) Atomics.wait(words, at, waiting, restMs)
   else outside.wait(Math.min(restMs, outsideSliceMs))
 }
+
+/**
+ * `Atomics.waitAsync` does not keep a process alive: a program that awaits nothing else would exit early, with code 13.
+ * One timer, shared by all sleeping tasks, prevents that.
+ */
+let keepAliveTimer: NodeJS.Timeout | undefined
+let sleepingTasks = 0
 
 /**
  * Like `block`, but for a task that awaits: its thread keeps running, and the process stays alive until the wait has
@@ -156,28 +166,29 @@ function sleep(row: number, deadline: number, outside: OutsideWord | undefined):
 export async function blockAsync(me: number, waiting: Waiting, options: ServedWaitOptions | undefined): Promise<void> {
   const deadline = deadlineOf(options)
   const { signal, elsewhere } = options ?? {}
-  assertSignal(signal)
-  if (isAborted(signal)) throw cancelled(signal, waiting)
+  if (signal !== undefined && !(signal instanceof AbortSignal)) throw invalidOption('signal', signal, 'an AbortSignal')
+  if (isAborted(signal)) throw cancelled(textOf(waiting), signal)
   const manner = { hasDeadline: deadline !== Infinity, isBlocked: elsewhere === 'blocks' }
   const row = openAsyncWait(me, waiting, manner)
   let isSignalled = false
   let isTaken = false
-  let life: Disposable | undefined
+  let hasSlept = false
   try {
     while (!(isTaken = waiting.attempt(row, isSignalled))) {
-      if (life === undefined) {
-        life = keepAlive()
+      if (!hasSlept) {
+        hasSlept = true
+        if (sleepingTasks++ === 0) keepAliveTimer = setInterval(() => undefined, delayMsMax)
         noteStack(row, elsewhere === undefined)
       }
       await sleepAsync(row, deadline, signal, waiting.outside)
-      isSignalled = hear(row, waiting)
+      isSignalled = checkWoken(row, waiting)
       const isOver = isAborted(signal) || isPast(deadline)
       if (isSignalled || !isOver || !giveUp(row)) continue
-      throw isAborted(signal) ? cancelled(signal, waiting) : timedOut(waiting, options)
+      throw isAborted(signal) ? cancelled(textOf(waiting), signal) : timedOut(textOf(waiting), options)
     }
   } finally {
     end(row, waiting, isTaken, isSignalled)
-    life?.[Symbol.dispose]()
+    if (hasSlept && --sleepingTasks === 0) clearInterval(keepAliveTimer)
   }
 }
 
@@ -190,30 +201,21 @@ async function sleepAsync(
   const waited = outside?.waitAsync() ?? Atomics.waitAsync(arena().words, waitRow(row), waitingWord(row))
   if (!waited.async) return
   const deadline = outside === undefined ? end : Math.min(end, performance.now() + outsideSliceAsyncMs)
-  const ends: (() => void)[] = []
-  const early = new Promise<void>((resolve) => {
-    if (deadline !== Infinity) ends.push(timer(resolve, deadline - performance.now()))
-    if (signal === undefined) return
-    // The signal may have fired while the last attempt ran; it fires only once.
-    if (signal.aborted) return resolve()
-    const onAbort = (): void => resolve()
-    signal.addEventListener('abort', onAbort, { once: true })
-    ends.push(() => signal.removeEventListener('abort', onAbort))
-  })
-  try {
-    await (deadline === Infinity && signal === undefined ? waited.value : Promise.race([waited.value, early]))
-  } finally {
-    for (const each of ends) each()
-  }
+  if (deadline === Infinity && signal === undefined) return void (await waited.value)
+  const early = Promise.withResolvers<void>()
+  const wake = (): void => early.resolve()
+  const delayMs = Math.min(Math.max(0, Math.ceil(deadline - performance.now())), delayMsMax)
+  const timer = deadline === Infinity ? undefined : setTimeout(wake, delayMs)
+  // The signal may have fired while the last attempt ran; it fires only once.
+  if (isAborted(signal)) wake()
+  signal?.addEventListener('abort', wake)
+  await Promise.race([waited.value, early.promise])
+  clearTimeout(timer)
+  signal?.removeEventListener('abort', wake)
 }
 
 /** Node treats a longer delay as 1 ms. A wait that wakes early checks its deadline and continues. */
 const delayMsMax = 2_147_483_647
-
-function timer(onTime: () => void, delayMs: number): () => void {
-  const handle = setTimeout(onTime, Math.min(Math.max(0, Math.ceil(delayMs)), delayMsMax))
-  return () => clearTimeout(handle)
-}
 
 /**
  * Records this task's stack once the wait lasts. A wait on behalf of another process has no stack here; that process
@@ -234,45 +236,38 @@ function noteStack(row: number, isOwn: boolean): void {
  * only if needed.
  */
 export function whenLong(tell: (stack: string) => void): () => void {
-  const holder: { stack?: string } = {}
-  capture(holder, awaitedFramesMax)
-  const timer = setTimeout(() => tell(framesOf(holder.stack)), stackAfterMs).unref()
+  const stack = captureStack(awaitedFramesMax)
+  const timer = setTimeout(() => tell(stack()), stackAfterMs).unref()
   return () => clearTimeout(timer)
-}
-
-function stackHere(): string {
-  const holder: { stack?: string } = {}
-  capture(holder, blockedFramesMax)
-  return framesOf(holder.stack)
-}
-
-function capture(holder: object, framesMax: number): void {
-  const before = Error.stackTraceLimit
-  Error.stackTraceLimit = framesMax
-  Error.captureStackTrace(holder)
-  Error.stackTraceLimit = before
 }
 
 /** Stack frames of this library's waiting code and of Node itself, which do not show where the program is. */
 const ownFrame =
   /\bnode:internal\/|[/\\]threads[/\\](waiting[/\\]|memory[/\\]|running[/\\](service|thread)|processes[/\\](remote|process-main)|deadlock[/\\](safe-resources|resource-client))[\w-]*\.[jt]s/
 
-/** The program's own frames, or all frames if it has none. */
-function framesOf(stack: string | undefined): string {
-  const frames = (stack ?? '').split('\n').slice(1)
-  const outside = frames.filter((frame) => !ownFrame.test(frame))
-  return (outside.length > 0 ? outside : frames).join('\n')
+/** Returns a function that formats the current stack: the program's own frames, or all frames if it has none. */
+function captureStack(framesMax: number): () => string {
+  const holder: { stack?: string } = {}
+  const before = Error.stackTraceLimit
+  Error.stackTraceLimit = framesMax
+  Error.captureStackTrace(holder)
+  Error.stackTraceLimit = before
+  return () => {
+    const frames = (holder.stack ?? '').split('\n').slice(1)
+    const outside = frames.filter((frame) => !ownFrame.test(frame))
+    return (outside.length > 0 ? outside : frames).join('\n')
+  }
 }
 
 /** Handles what other threads did to the wait, and throws if it was raised. Returns whether it was woken. */
-function hear(row: number, waiting: Waiting): boolean {
+function checkWoken(row: number, waiting: Waiting): boolean {
   let state = stateOfWait(row)
   // A grant is left in place for the next attempt to find.
   if (state === waitState.signalled && !waitAgain(row)) state = waitState.raised
   if (state === waitState.raised) throw raised(row, waiting)
   const { primitive, generation } = waiting
-  if (generation !== undefined && !isInForce({ index: primitive, generation }))
-    throw new CardumenError('closed', `${waiting.what} was closed during the wait.`)
+  if (generation !== undefined && !isOpen({ index: primitive, generation }))
+    throw new CardumenError('closed', `${textOf(waiting)} was closed during the wait.`)
   return state !== waitState.waiting
 }
 
@@ -284,7 +279,8 @@ function end(row: number, waiting: Waiting, isTaken: boolean, isSignalled: boole
   if (waiting.primitive !== 0 && (isSignalled || state === waitState.signalled)) wakeFirst(waiting.primitive)
 }
 
-function raised(row: number, { what, brokenError }: Waiting): CardumenError {
+function raised(row: number, waiting: Waiting): CardumenError {
+  const what = textOf(waiting)
   const { words } = arena()
   const at = waitRow(row)
   const culprit = words[at + wait.culprit] ?? 0
@@ -297,7 +293,7 @@ function raised(row: number, { what, brokenError }: Waiting): CardumenError {
     case raising.holderDied:
       return holderDied(what, culprit)
     case raising.broken:
-      return brokenError?.() ?? new CardumenError('barrier-broken', `${what} is broken.`)
+      return waiting.brokenError?.() ?? new CardumenError('barrier-broken', `${what} is broken.`)
     default:
       return new CardumenError('closed', `${what} was closed during the wait.`)
   }
@@ -320,22 +316,14 @@ export function holderDied(what: string, culprit: number): CardumenError {
   )
 }
 
-function throwIfInterrupted(me: number, { what }: Waiting): void {
-  if (Atomics.exchange(arena().words, partyRow(me) + partyWords.interrupt, 0) === 1) throw interrupted(what)
+function throwIfInterrupted(me: number, waiting: Waiting): void {
+  if (Atomics.exchange(arena().words, partyRow(me) + partyWords.interrupt, 0) === 1) throw interrupted(textOf(waiting))
 }
 
 function interrupted(what: string): CardumenError {
   return new CardumenError('interrupted', `The wait for ${what} was interrupted by another thread.`)
 }
 
-function isAborted(signal: AbortSignal | undefined): signal is AbortSignal {
-  return signal?.aborted === true
-}
-
-function cancelled(signal: AbortSignal, { what }: Waiting): CardumenError {
-  return new CardumenError('cancelled', `The wait for ${what} was cancelled.`, { cause: signal.reason })
-}
-
-function timedOut({ what }: Waiting, options: WaitOptions | undefined): CardumenError {
-  return new CardumenError('timed-out', `Timed out after ${options?.timeoutMs} ms waiting for ${what}.`)
+function textOf({ what }: Waiting): string {
+  return typeof what === 'string' ? what : what()
 }

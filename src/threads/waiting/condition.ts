@@ -10,24 +10,24 @@
  */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { party as partyWords, partyWord, self, setPartyWord } from '../memory/parties.ts'
-import { assertInForce, type Place } from '../memory/primitives.ts'
+import { assertOpen } from '../memory/primitives.ts'
 import type { Unpack } from '../travel/kinds.ts'
-import { type Remote, serve, type Served } from '../travel/remote.ts'
-import { pack, type Packed, type Shareable } from '../travel/shareable.ts'
+import { type Remote, serve } from '../travel/remote.ts'
+import { pack, type Packed } from '../travel/shareable.ts'
 import { block, blockAsync, type Waiting } from './block.ts'
-import { Lock, ownerOfLock, placeOfLock, unpackLock } from './lock.ts'
-import { assertCount, assertName, isRemote, type NamedOptions, newPlace, Site, unknownOperation } from './site.ts'
-import { type AsyncWaitOptions, deadlineOf, type ServedWaitOptions, type WaitOptions } from './wait-options.ts'
+import { Lock, ownerOfLock, placeOfLock } from './lock.ts'
+import { existing, type NamedOptions, newPlace, Primitive, type PrimitiveState, Site } from './site.ts'
+import { type AsyncWaitOptions, countdown, type ServedWaitOptions, type WaitOptions } from './wait-options.ts'
 import { firstWait, grant, isGranted, type LeftWait, waitState } from './waits.ts'
+import { assertCount, assertName } from './option-checks.ts'
 
 export interface ConditionOptions extends NamedOptions {
   /** The lock that protects the data. Default: a new lock. Several conditions may share one. */
   readonly lock?: Lock
 }
 
-interface ConditionState {
-  readonly place: Place
-  readonly lock: Packed['state']
+interface ConditionState extends PrimitiveState {
+  readonly lock: PrimitiveState
 }
 
 /** Progress of one call of `wait`. */
@@ -40,26 +40,16 @@ const countMax = 2_147_483_647
 /** Prefix of operations that a remote condition forwards to its lock. */
 const lockPrefix = 'lock.'
 
-export class Condition implements Shareable, Served {
+export class Condition extends Primitive {
   /** The lock that protects the data. */
   readonly lock: Lock
   readonly #site: Site
 
-  constructor(options: ConditionOptions = {}, source?: ConditionState | Remote) {
-    if (source === undefined) {
-      this.lock = options.lock ?? new Lock(options.name === undefined ? {} : { name: `lock of ${options.name}` })
-      this.#site = new Site('condition', newCondition(options, this.lock))
-    } else if (isRemote(source)) {
-      this.lock = new Lock({}, lockOfRemote(source))
-      this.#site = new Site('condition', source)
-    } else {
-      this.lock = unpackLock(source.lock as never) as Lock
-      this.#site = new Site('condition', source.place)
-    }
-  }
-
-  get name(): string {
-    return this.#site.name
+  constructor(options: ConditionOptions = {}) {
+    const site = new Site('condition', options, () => newCondition(options))
+    super('condition', site)
+    this.#site = site
+    this.lock = options.lock ?? new Lock(existing(site.state?.lock ?? lockOfRemote(site.remote as Remote)))
   }
 
   /**
@@ -70,13 +60,17 @@ export class Condition implements Shareable, Served {
    */
   wait(options?: WaitOptions): void {
     const { remote } = this.#site
-    if (remote !== undefined) return void this.#site.askBlocking(remote, 'wait', undefined, options)
     this.#site.assertMayBlock('wait')
+    if (remote !== undefined) return void remote.askBlocking('wait', undefined, options)
     const me = self()
     this.#assertOwner(me)
     const { waiting, progress } = this.#waiting(me, true)
     const failures: unknown[] = []
-    attemptInto(failures, () => block(me, waiting, options))
+    try {
+      block(me, waiting, options)
+    } catch (error) {
+      failures.push(error)
+    }
     try {
       while (progress.isReleased && !isRegained(failures, () => this.lock.acquire())) continue
     } finally {
@@ -93,14 +87,14 @@ export class Condition implements Shareable, Served {
 
   /** Waits until the predicate holds; it is called under the lock. The timeout covers the whole call. */
   waitFor(predicate: () => boolean, options?: WaitOptions): void {
-    const deadline = deadlineOf(options)
-    while (!predicate()) this.wait({ timeoutMs: leftMs(deadline) })
+    const remaining = countdown(options)
+    while (!predicate()) this.wait(remaining())
   }
 
   /** Like `waitFor`, but awaitable. */
   async waitForAsync(predicate: () => boolean, options: AsyncWaitOptions = {}): Promise<void> {
-    const deadline = deadlineOf(options)
-    while (!predicate()) await this.waitAsync({ ...options, timeoutMs: leftMs(deadline) })
+    const remaining = countdown(options)
+    while (!predicate()) await this.waitAsync(remaining())
   }
 
   /**
@@ -117,19 +111,7 @@ export class Condition implements Shareable, Served {
     return this.notify(countMax)
   }
 
-  /** Frees its row; the lock stays open. Current waiters and later calls fail with `closed`. */
-  close(): void {
-    this.#site.close()
-  }
-
-  [pack](): Packed {
-    const { remote, place } = this.#site
-    if (remote !== undefined) return remote.packed
-    const lock = this.lock[pack]().state
-    return { kind: 'condition', state: { place, lock } satisfies ConditionState }
-  }
-
-  [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
+  override [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
     if (operation.startsWith(lockPrefix))
       return this.lock[serve](party, operation.slice(lockPrefix.length), argument, options)
     switch (operation) {
@@ -137,10 +119,8 @@ export class Condition implements Shareable, Served {
         return this.#waitFor(party, options)
       case 'notify':
         return this.#notify(party, argument)
-      case 'close':
-        return this.close()
       default:
-        throw unknownOperation(this.#site.text, operation)
+        return super[serve](party, operation, argument, options)
     }
   }
 
@@ -167,7 +147,7 @@ export class Condition implements Shareable, Served {
    */
   #throwFirst(failures: readonly unknown[], { isNotified }: Progress): void {
     if (failures.length === 0) return
-    if (isNotified && this.#site.isInForce) notifyFirst(this.#site.place.index, 1)
+    if (isNotified && this.#site.isOpen) notifyFirst(this.#site.place.index, 1)
     throw failures[0]
   }
 
@@ -190,21 +170,17 @@ export class Condition implements Shareable, Served {
   #notify(party: number, count: unknown): number {
     assertCount('The number of waits to notify', count, 1, countMax)
     this.#assertOwner(party)
-    return notifyFirst(this.#site.place.index, Number(count))
+    return notifyFirst(this.#site.place.index, count)
   }
 
   #assertOwner(party: number): void {
-    this.#site.assertInForce()
+    this.#site.assertOpen()
     const place = placeOfLock(this.lock)
-    assertInForce(place)
+    assertOpen(place)
     if (ownerOfLock(place.index) === party) return
-    throw new CardumenError(
-      'not-owner',
-      `${this.#site.text} can only be used while holding its lock, and this thread does not hold it.`,
-      {
-        hint: 'using held = condition.lock.hold()',
-      },
-    )
+    throw new CardumenError('not-owner', `${this.#site.text} can only be used while holding its lock.`, {
+      hint: 'using held = condition.lock.hold()',
+    })
   }
 }
 
@@ -221,17 +197,17 @@ function lockOfRemote(remote: Remote): Remote {
   }
 }
 
-/** Rebuilds a condition from what `pack` returned: in another thread, or as a proxy in another process. */
-export const unpackCondition: Unpack = (source: ConditionState | Remote) => new Condition({}, source)
+export const unpackCondition: Unpack = (source) => new Condition(existing(source))
 
-function newCondition({ name }: ConditionOptions, lock: Lock): Place {
+function newCondition({ name, lock: given }: ConditionOptions): ConditionState {
   assertName(name)
+  const lock = given ?? new Lock(name === undefined ? {} : { name: `lock of ${name}` })
   if (!(lock instanceof Lock))
     throw new CardumenError('option-invalid', 'The lock of a condition must be a Lock.', {
       hint: 'An RLock does not work: a thread that has acquired it more than once could not release it for the wait.',
     })
-  assertInForce(placeOfLock(lock))
-  return newPlace('condition', name)
+  assertOpen(placeOfLock(lock))
+  return { place: newPlace('condition', name), lock: lock[pack]().state as PrimitiveState }
 }
 
 /** Passes on notifications that a dead party had received but not used. */
@@ -250,18 +226,6 @@ function notifyFirst(index: number, count: number): number {
     if (grant(found)) notified++
   }
   return notified
-}
-
-function leftMs(deadline: number): number {
-  return Math.max(0, deadline - performance.now())
-}
-
-function attemptInto(failures: unknown[], action: () => void): void {
-  try {
-    action()
-  } catch (error) {
-    failures.push(error)
-  }
 }
 
 function isRegained(failures: unknown[], acquire: () => void): boolean {

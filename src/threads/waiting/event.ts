@@ -7,47 +7,40 @@
  * release is recorded in each wait's row, so a slow thread does not check the flag again and cannot miss it.
  */
 import { self } from '../memory/parties.ts'
-import type { Place } from '../memory/primitives.ts'
+import { ownWordsAt } from '../memory/primitives.ts'
 import type { Unpack } from '../travel/kinds.ts'
-import { type Remote, serve, type Served } from '../travel/remote.ts'
-import { pack, type Packed, type Shareable } from '../travel/shareable.ts'
+import { serve } from '../travel/remote.ts'
 import { arena } from '../memory/arena.ts'
-import { primitive, primitiveRow } from '../memory/primitives.ts'
 import { block, blockAsync, type Waiting } from './block.ts'
-import { assertName, type NamedOptions, newPlace, Site, unknownOperation } from './site.ts'
+import { existing, type NamedOptions, newPlace, Primitive, Site } from './site.ts'
 import type { AsyncWaitOptions, WaitOptions } from './wait-options.ts'
-import { grant, stateOfWait, waitsFor, waitState, wakeMany } from './waits.ts'
+import { grant, isGranted, waitsFor, wakeAll } from './waits.ts'
 
 export type EventOptions = NamedOptions
 
 const setBit = 1
 const waitersBit = 2
 
-export class Event implements Shareable, Served {
+export class Event extends Primitive {
   readonly #site: Site
   readonly #waiting: Waiting
 
-  constructor(options: EventOptions = {}, source: Place | Remote = newEvent(options)) {
-    this.#site = new Site('event', source)
-    this.#waiting = this.#site.waiting((row, isSignalled) => this.#attempt(row, isSignalled))
-  }
-
-  get name(): string {
-    return this.#site.name
+  constructor(options: EventOptions = {}) {
+    const site = new Site('event', options, () => ({ place: newPlace('event', options.name) }))
+    super('event', site)
+    this.#site = site
+    this.#waiting = site.waiting((row, isSignalled) => this.#attempt(row, isSignalled))
   }
 
   get isSet(): boolean {
-    const { remote, words, at } = this.#site
-    if (remote !== undefined) return remote.askNow('isSet') === true
-    this.#site.assertInForce()
-    return (Atomics.load(words, at) & setBit) !== 0
+    return (this.#site.load() & setBit) !== 0
   }
 
   /** Releases all waiting threads; later waits return at once until the event is cleared. @throws CardumenError `closed` */
   set(): void {
     const { remote, words, at, place } = this.#site
     if (remote !== undefined) return void remote.askNow('set')
-    this.#site.assertInForce()
+    this.#site.assertOpen()
     if ((Atomics.exchange(words, at, setBit) & waitersBit) !== 0) grantAll(place.index)
   }
 
@@ -55,7 +48,7 @@ export class Event implements Shareable, Served {
   clear(): void {
     const { remote, words, at } = this.#site
     if (remote !== undefined) return void remote.askNow('clear')
-    this.#site.assertInForce()
+    this.#site.assertOpen()
     Atomics.and(words, at, ~setBit)
   }
 
@@ -65,8 +58,8 @@ export class Event implements Shareable, Served {
    */
   wait(options?: WaitOptions): void {
     const { remote } = this.#site
-    if (remote !== undefined) return void this.#site.askBlocking(remote, 'wait', undefined, options)
     this.#site.assertMayBlock('wait')
+    if (remote !== undefined) return void remote.askBlocking('wait', undefined, options)
     if (options === undefined && this.isSet) return
     block(self(), this.#waiting, options)
   }
@@ -77,17 +70,7 @@ export class Event implements Shareable, Served {
     await (remote?.ask('wait', undefined, options) ?? blockAsync(self(), this.#waiting, options))
   }
 
-  /** Frees its row. Current waiters and later calls fail with `closed`. */
-  close(): void {
-    this.#site.close()
-  }
-
-  [pack](): Packed {
-    const { remote, place } = this.#site
-    return remote?.packed ?? { kind: 'event', state: place }
-  }
-
-  [serve](party: number, operation: string, _argument: unknown, options: AsyncWaitOptions): unknown {
+  override [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
     switch (operation) {
       case 'wait':
         return blockAsync(party, this.#waiting, options)
@@ -95,18 +78,14 @@ export class Event implements Shareable, Served {
         return this.set()
       case 'clear':
         return this.clear()
-      case 'isSet':
-        return this.isSet
-      case 'close':
-        return this.close()
       default:
-        throw unknownOperation(this.#site.text, operation)
+        return super[serve](party, operation, argument, options)
     }
   }
 
   #attempt(row: number, isSignalled: boolean): boolean {
     const { words, at } = this.#site
-    if (isSignalled && stateOfWait(row) === waitState.granted) return true
+    if (isSignalled && isGranted(row)) return true
     for (;;) {
       const seen = Atomics.load(words, at)
       if ((seen & setBit) !== 0) return true
@@ -115,13 +94,7 @@ export class Event implements Shareable, Served {
   }
 }
 
-/** Rebuilds an event from what `pack` returned: in another thread, or as a proxy in another process. */
-export const unpackEvent: Unpack = (source: Place | Remote) => new Event({}, source)
-
-function newEvent({ name }: EventOptions): Place {
-  assertName(name)
-  return newPlace('event', name)
-}
+export const unpackEvent: Unpack = (source) => new Event(existing(source))
 
 function grantAll(index: number): void {
   for (const found of waitsFor(index)) grant(found)
@@ -132,6 +105,6 @@ function grantAll(index: number): void {
  * again as having waiters.
  */
 export function settleEvent(index: number): void {
-  if ((Atomics.load(arena().words, primitiveRow(index) + primitive.own) & setBit) !== 0) grantAll(index)
-  else wakeMany(index)
+  if ((Atomics.load(arena().words, ownWordsAt(index)) & setBit) !== 0) grantAll(index)
+  else wakeAll(index)
 }

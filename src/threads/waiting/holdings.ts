@@ -10,7 +10,7 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { arena, header, holdingsAt, holdingsPerPartyMax, partiesMax, wordsPerHolding } from '../memory/arena.ts'
 import { party as partyWords, partyRow } from '../memory/parties.ts'
-import { isInForce, type Place } from '../memory/primitives.ts'
+import { isOpen, type Place } from '../memory/primitives.ts'
 import { type LeftWait, openWaits, wait, waitRow, waitState } from './waits.ts'
 
 /**
@@ -77,7 +77,7 @@ function sweep(party: number): number | undefined {
   const first = firstSlot(party)
   let free: number | undefined
   for (let slot = first; slot < first + holdingsPerPartyMax * wordsPerHolding; slot += wordsPerHolding) {
-    const isClosed = !isInForce(placeOf(Atomics.load(words, slot - 1)))
+    const isClosed = !isOpen(placeOf(Atomics.load(words, slot - 1)))
     if (!isClosed && (heldIn(slot) > 0 || inUse.has(slot))) continue
     Atomics.store(words, slot - 1, 0)
     free = slot
@@ -91,24 +91,13 @@ function placeOf(key: number): Place {
 
 /** How much the party holds; 0 if it has no entry. */
 export function heldBy(party: number, place: Place): number {
-  const slot = slotOf(party, holdingKey(place))
+  const slot = knownSlot(party, place)
   return slot === undefined ? 0 : heldIn(slot)
 }
 
 export function heldIn(slot: number): number {
   const { words } = arena()
   return Math.max(0, Atomics.load(words, slot) - Atomics.load(words, slot + givenBack))
-}
-
-/** All parties that hold some of the primitive, by number. */
-export function holdersOf(place: Place): Holding[] {
-  const high = Math.min(partiesMax, Atomics.load(arena().words, header.partiesHigh))
-  const found: Holding[] = []
-  for (let party = 1; party < high; party++) {
-    const count = heldBy(party, place)
-    if (count > 0) found.push({ party, count })
-  }
-  return found
 }
 
 /** What all parties hold, by row of the primitive. Reads the whole table once. */
@@ -120,8 +109,8 @@ export function allHoldings(): ReadonlyMap<number, readonly Holding[]> {
     const first = firstSlot(party)
     for (let slot = first; slot < first + holdingsPerPartyMax * wordsPerHolding; slot += wordsPerHolding) {
       const key = Atomics.load(words, slot - 1)
-      const count = Atomics.load(words, slot)
-      if (key === 0 || count <= 0 || !isInForce(placeOf(key))) continue
+      const count = key === 0 ? 0 : heldIn(slot)
+      if (count === 0 || !isOpen(placeOf(key))) continue
       const { index } = placeOf(key)
       const known = found.get(index)
       if (known === undefined) found.set(index, [{ party, count }])
@@ -138,8 +127,9 @@ export function allHoldings(): ReadonlyMap<number, readonly Holding[]> {
 export function takeOffAny(me: number, place: Place, count: number): number {
   const { words } = arena()
   const hand = partyRow(me)
-  for (const { party } of holdersOf(place)) {
-    const slot = slotOf(party, holdingKey(place))
+  const high = Atomics.load(words, header.partiesHigh)
+  for (let party = 1; party < high; party++) {
+    const slot = knownSlot(party, place)
     if (slot === undefined) continue
     for (;;) {
       const seen = Atomics.load(words, slot + givenBack)
@@ -156,7 +146,7 @@ export function takeOffAny(me: number, place: Place, count: number): number {
 
 /** Returns how much an ended party held, and clears its record. */
 export function takeHolding(party: number, place: Place): number {
-  const slot = slotOf(party, holdingKey(place))
+  const slot = knownSlot(party, place)
   if (slot === undefined) return 0
   const held = heldIn(slot)
   Atomics.store(arena().words, slot, 0)

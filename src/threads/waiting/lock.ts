@@ -14,92 +14,85 @@ import { arena } from '../memory/arena.ts'
 import { partyText, self } from '../memory/parties.ts'
 import {
   addPrimitive,
-  assertInForce,
-  isInForce,
+  isOpen,
+  ownWordsAt,
   type Place,
   placeAt,
-  primitive,
   type PrimitiveKind,
-  primitiveName,
-  primitiveRow,
   publishPrimitive,
   removePrimitive,
 } from '../memory/primitives.ts'
-import { type Remote, serve, type Served } from '../travel/remote.ts'
-import { pack, type Packed, type Shareable } from '../travel/shareable.ts'
+import { serve } from '../travel/remote.ts'
+import { pack } from '../travel/shareable.ts'
 import type { Unpack } from '../travel/kinds.ts'
-import { assertMayBlock, block, blockAsync, holderDied, mayBlock, type Waiting } from './block.ts'
+import { assertMayBlock, block, blockAsync, mayBlock, type Waiting } from './block.ts'
 import { Hold, release } from './hold.ts'
-import { assertFlag, assertName, isRemote, type NamedOptions, unknownOperation } from './site.ts'
+import { existing, type NamedOptions, Primitive, type PrimitiveState, Site } from './site.ts'
 import type { AsyncWaitOptions, WaitOptions } from './wait-options.ts'
 import {
+  awaitOwner,
   firstWait,
   grantedWord,
   isGranted,
   type LeftWait,
+  ownerMask,
   raiseAll,
   raising,
+  reportDeadHolder,
   wait,
   waitRow,
   waitState,
   wakeFirst,
 } from './waits.ts'
+import { assertFlag, assertName } from './option-checks.ts'
 
 export interface LockOptions extends NamedOptions {
   /** Whether waiters get the lock in the order in which they came. Default false. */
   readonly fair?: boolean
 }
 
-/** Words of a lock's row. `abandonedBy`: the party that died holding it, until another thread has been told. */
-const word = { lock: primitive.own, abandonedBy: primitive.own + 1 } as const
+/** The lock's own words. `abandonedBy`: the party that died holding it, until another thread has been told. */
+const word = { lock: 0, abandonedBy: 1 } as const
 
-const ownerMask = 0x3ff
 const waitersBit = 0x400
 /** The word of a closed lock. No open lock can have this value. */
 const closed = -1
 /** Attempts before a waiter sleeps. An owner running on another core usually releases the lock within this time. */
-const looksBeforeSleep = 60
+const spinsBeforeSleep = 60
 
-export interface LockState {
-  readonly place: Place
+export interface LockState extends PrimitiveState {
   readonly isFair: boolean
 }
 
 /** Stands in for the word of a lock in another process; the fast path never matches it. */
 const nothing = new Int32Array(new SharedArrayBuffer(4)).fill(-1)
-const elsewhere: LockState = { place: { index: 0, generation: 0 }, isFair: false }
 
-export class Lock implements Shareable, Served {
-  readonly #remote: Remote | undefined
+export class Lock extends Primitive {
+  readonly #site: Site
   readonly #words: Int32Array<SharedArrayBuffer>
   readonly #at: number
   readonly #free: number
   readonly #mine: number
   /** The free value or, if this thread may not block, one that the word never has: `acquire` then takes the slow path. */
   readonly #freeIfBlocking: number
-  readonly #place: Place
   readonly #isFair: boolean
 
-  constructor(options: LockOptions = {}, source: LockState | Remote = newLock(options)) {
-    this.#remote = isRemote(source) ? source : undefined
-    const state = isRemote(source) ? elsewhere : source
-    this.#place = state.place
-    this.#isFair = state.isFair
-    this.#words = this.#remote === undefined ? arena().words : nothing
-    this.#at = this.#remote === undefined ? primitiveRow(state.place.index) + word.lock : 0
-    this.#free = state.place.generation << 16
+  constructor(options: LockOptions = {}) {
+    const site = new Site('lock', options, () => newLock(options))
+    super('lock', site)
+    this.#site = site
+    this.#isFair = site.state?.isFair ?? false
+    this.#words = site.remote === undefined ? site.words : nothing
+    this.#at = site.remote === undefined ? site.at : 0
+    this.#free = site.place.generation << 16
     this.#mine = this.#free | self()
     this.#freeIfBlocking = mayBlock ? this.#free : -3
   }
 
-  get name(): string {
-    return this.#remote?.name ?? primitiveName(this.#place.index)
-  }
-
   /** Whether the lock is held now. */
   get isHeld(): boolean {
-    if (this.#remote !== undefined) return this.#remote.askNow('isHeld') === true
-    return isInForce(this.#place) && (Atomics.load(this.#words, this.#at) & ownerMask) !== 0
+    if (this.#site.remote !== undefined) return this.#site.remote.askNow('isHeld') === true
+    return isOpen(this.#site.place) && (Atomics.load(this.#words, this.#at) & ownerMask) !== 0
   }
 
   /**
@@ -115,12 +108,15 @@ export class Lock implements Shareable, Served {
 
   /** Takes the lock if it is free now. @throws CardumenError `holder-died`, `closed` */
   tryAcquire(): boolean {
-    return Atomics.compareExchange(this.#words, this.#at, this.#free, this.#mine) === this.#free || this.#look(self())
+    return (
+      Atomics.compareExchange(this.#words, this.#at, this.#free, this.#mine) === this.#free ||
+      this.#tryAcquireFor(self())
+    )
   }
 
   /** Like `acquire`, but awaitable. It also excludes other tasks of the same thread. */
   async acquireAsync(options?: AsyncWaitOptions): Promise<void> {
-    if (this.#remote !== undefined) await this.#remote.ask('acquire', undefined, options)
+    if (this.#site.remote !== undefined) await this.#site.remote.ask('acquire', undefined, options)
     else await this.#acquireFor(self(), options)
   }
 
@@ -142,31 +138,23 @@ export class Lock implements Shareable, Served {
     return new Hold(this, release)
   }
 
-  /** Frees its row. Current waiters and later calls fail with `closed`. */
-  close(): void {
-    if (this.#remote !== undefined) return void this.#remote.askNow('close')
-    if (isInForce(this.#place)) closeLock(this.#place)
+  override close(): void {
+    if (this.#site.remote !== undefined) return void this.#site.remote.askNow('close')
+    if (isOpen(this.#site.place)) closeLock(this.#site.place)
   }
 
-  [pack](): Packed {
-    if (this.#remote !== undefined) return this.#remote.packed
-    return { kind: 'lock', state: { place: this.#place, isFair: this.#isFair } satisfies LockState }
-  }
-
-  [serve](party: number, operation: string, _argument: unknown, options: AsyncWaitOptions): unknown {
+  override [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
     switch (operation) {
       case 'acquire':
         return this.#acquireFor(party, options)
       case 'tryAcquire':
-        return this.#look(party)
+        return this.#tryAcquireFor(party)
       case 'release':
         return this.#releaseSlowly(party)
       case 'isHeld':
         return this.isHeld
-      case 'close':
-        return this.close()
       default:
-        throw unknownOperation(this.#text, operation)
+        return super[serve](party, operation, argument, options)
     }
   }
 
@@ -176,10 +164,10 @@ export class Lock implements Shareable, Served {
 
   #acquireSlowly(options: WaitOptions | undefined): void {
     if (!mayBlock) assertMayBlock(`Lock.acquire of "${this.name}"`, 'lock.acquireAsync()')
-    if (this.#remote !== undefined) return void this.#remote.askBlocking('acquire', undefined, options)
+    if (this.#site.remote !== undefined) return void this.#site.remote.askBlocking('acquire', undefined, options)
     const me = self()
     if ((Atomics.load(this.#words, this.#at) & ~waitersBit) === (this.#free | me))
-      throw new CardumenError('deadlock', `This thread already holds ${this.#text} and would wait for itself.`, {
+      throw new CardumenError('deadlock', `This thread already holds ${this.#site.text} and would wait for itself.`, {
         hint: 'If a function that holds the lock calls another one that acquires it, use an RLock.',
       })
     if (this.#spin(me)) return
@@ -187,7 +175,7 @@ export class Lock implements Shareable, Served {
   }
 
   #spin(me: number): boolean {
-    for (let look = 0; look < looksBeforeSleep; look++) {
+    for (let look = 0; look < spinsBeforeSleep; look++) {
       const seen = Atomics.load(this.#words, this.#at)
       if (seen === this.#free && Atomics.compareExchange(this.#words, this.#at, seen, seen | me) === seen) return true
       if ((seen & waitersBit) !== 0 && this.#isFair) return false
@@ -197,15 +185,7 @@ export class Lock implements Shareable, Served {
   }
 
   #waiting(me: number): Waiting {
-    const textOf = (): string => this.#text
-    return {
-      primitive: this.#place.index,
-      generation: this.#place.generation,
-      get what() {
-        return textOf()
-      },
-      attempt: (row, isSignalled) => this.#attempt(me, row, isSignalled),
-    }
+    return this.#site.waiting((row, isSignalled) => this.#attempt(me, row, isSignalled))
   }
 
   /** Takes the lock if it is this waiter's turn. Otherwise marks it, so that the releasing thread wakes a waiter. */
@@ -213,56 +193,44 @@ export class Lock implements Shareable, Served {
     if (isSignalled && isGranted(row)) return awaitOwner(this.#words, this.#at, me)
     for (;;) {
       // The wait row is already open, so a thread that closes the lock from now on will find it.
-      assertInForce(this.#place)
+      this.#site.assertOpen()
       const seen = Atomics.load(this.#words, this.#at)
       const isFree = seen !== closed && (seen & ownerMask) === 0
-      if (isFree) this.#throwIfAbandoned()
+      if (isFree) this.#site.throwIfAbandoned(word.abandonedBy)
       // Keeps the waiters bit set: other waiters may have relied on a mark left by a waiter that is gone.
       const wanted = isFree ? seen | me | waitersBit : seen | waitersBit
       if (Atomics.compareExchange(this.#words, this.#at, seen, wanted) === seen) return isFree
     }
   }
 
-  #look(me: number): boolean {
-    if (this.#remote !== undefined) return this.#remote.askNow('tryAcquire') === true
+  #tryAcquireFor(me: number): boolean {
+    if (this.#site.remote !== undefined) return this.#site.remote.askNow('tryAcquire') === true
     const seen = Atomics.load(this.#words, this.#at)
-    if ((seen & ~ownerMask & ~waitersBit) !== this.#free) assertInForce(this.#place)
+    if ((seen & ~ownerMask & ~waitersBit) !== this.#free) this.#site.assertOpen()
     if ((seen & ownerMask) !== 0) return false
-    this.#throwIfAbandoned()
+    this.#site.throwIfAbandoned(word.abandonedBy)
     return Atomics.compareExchange(this.#words, this.#at, seen, seen | me) === seen
   }
 
-  #throwIfAbandoned(): void {
-    const at = primitiveRow(this.#place.index) + word.abandonedBy
-    const culprit = Atomics.exchange(this.#words, at, 0)
-    if (culprit === 0) return
-    throw holderDied(this.#text, culprit)
-  }
-
   #releaseSlowly(me: number): void {
-    if (this.#remote !== undefined) return void this.#remote.askNow('release')
+    if (this.#site.remote !== undefined) return void this.#site.remote.askNow('release')
     const seen = Atomics.load(this.#words, this.#at)
-    if ((seen & ~ownerMask & ~waitersBit) !== this.#free) assertInForce(this.#place)
+    if ((seen & ~ownerMask & ~waitersBit) !== this.#free) this.#site.assertOpen()
     const owner = seen & ownerMask
-    if (owner === 0) throw new CardumenError('not-held', `${this.#text} is not held.`)
-    if (owner !== me) throw new CardumenError('not-owner', `${this.#text} is held by ${partyText(owner)}.`)
-    releaseWord(this.#words, this.#place, this.#isFair, me)
-  }
-
-  get #text(): string {
-    return `lock "${this.name}"`
+    if (owner === 0) throw new CardumenError('not-held', `${this.#site.text} is not held.`)
+    if (owner !== me) throw new CardumenError('not-owner', `${this.#site.text} is held by ${partyText(owner)}.`)
+    releaseWord(this.#words, this.#site.place, this.#isFair, me)
   }
 }
 
-/** Rebuilds a lock from what `pack` returned: in another thread, or as a proxy in another process. */
-export const unpackLock: Unpack = (source: LockState | Remote) => new Lock({}, source)
+export const unpackLock: Unpack = (source) => new Lock(existing(source))
 
 export function newLock({ name, fair = false }: LockOptions, own?: PrimitiveKind): LockState {
   assertName(name)
   assertFlag('fair', fair)
   const kind = own ?? (fair ? 'fair lock' : 'lock')
   const place = addPrimitive(kind, name)
-  Atomics.store(arena().words, primitiveRow(place.index) + word.lock, place.generation << 16)
+  Atomics.store(arena().words, ownWordsAt(place.index) + word.lock, place.generation << 16)
   publishPrimitive(place, kind)
   return { place, isFair: fair }
 }
@@ -276,24 +244,24 @@ export function placeOfLock(lock: Lock): Place {
   })
 }
 
-/** Sets the lock's word to `next` if `isSuch` accepts the current value. Returns whether it did. */
-function changeWord({ index }: Place, isSuch: (seen: number) => boolean, next: number): boolean {
+/** Sets the lock's word to `next` if `accepts` accepts the current value. Returns whether it did. */
+function changeWord({ index }: Place, accepts: (seen: number) => boolean, next: number): boolean {
   const { words } = arena()
-  const at = primitiveRow(index) + word.lock
+  const at = ownWordsAt(index) + word.lock
   for (;;) {
     const seen = Atomics.load(words, at)
-    if (!isSuch(seen)) return false
+    if (!accepts(seen)) return false
     if (Atomics.compareExchange(words, at, seen, next) === seen) return true
   }
 }
 
 /** Safe to call from several threads at once: a newer lock in the same row has another generation and is left alone. */
 function closeLock(place: Place): void {
-  const isOpen = (seen: number): boolean => seen !== closed && seen >>> 16 === place.generation
-  changeWord(place, isOpen, closed)
+  const isThisLock = (seen: number): boolean => seen !== closed && seen >>> 16 === place.generation
+  changeWord(place, isThisLock, closed)
   removePrimitive(place)
   // Repeated because a thread handing the lock over writes the word without checking it.
-  changeWord(place, isOpen, closed)
+  changeWord(place, isThisLock, closed)
   raiseAll(place.index, raising.closed)
 }
 
@@ -308,12 +276,12 @@ function releaseWord(words: Int32Array<SharedArrayBuffer>, place: Place, isFair:
 
 /** Hands a fair lock to the waiter that came first. `grantedWord` explains the order of the writes. */
 function handOver(words: Int32Array<SharedArrayBuffer>, place: Place, me: number): void {
-  const at = primitiveRow(place.index) + word.lock
+  const at = ownWordsAt(place.index) + word.lock
   const free = place.generation << 16
   for (;;) {
     const first = firstWait(place.index)
     if (first === undefined) {
-      if (isLetGo(words, place, me)) return
+      if (tryFree(words, place, me)) return
       continue
     }
     const state = waitRow(first.row)
@@ -323,15 +291,15 @@ function handOver(words: Int32Array<SharedArrayBuffer>, place: Place, me: number
     // A plain write: the thread could be terminated at a call. No other thread writes the word while we own it.
     words[at] = next
     // If the lock was closed between the two writes, it must stay closed.
-    if (!isInForce(place)) Atomics.compareExchange(words, at, next, closed)
+    if (!isOpen(place)) Atomics.compareExchange(words, at, next, closed)
     Atomics.notify(words, state)
     return
   }
 }
 
 /** Frees a fair lock without waiters. Returns false if one came meanwhile: we own the lock again, to hand it over. */
-function isLetGo(words: Int32Array<SharedArrayBuffer>, place: Place, me: number): boolean {
-  const at = primitiveRow(place.index) + word.lock
+function tryFree(words: Int32Array<SharedArrayBuffer>, place: Place, me: number): boolean {
+  const at = ownWordsAt(place.index) + word.lock
   const free = place.generation << 16
   if (!changeWord(place, (seen) => (seen & ~waitersBit) === (free | me), free)) return true
   if (firstWait(place.index) === undefined) return true
@@ -350,7 +318,7 @@ function isLetGo(words: Int32Array<SharedArrayBuffer>, place: Place, me: number)
  */
 export function recoverLock(index: number, dead: number, left: readonly LeftWait[]): void {
   const { words } = arena()
-  const at = primitiveRow(index) + word.lock
+  const at = ownWordsAt(index) + word.lock
   const place = placeAt(index)
   // The thread that was closing the lock may have died before it finished.
   if (Atomics.load(words, at) === closed) return closeLock(place)
@@ -358,30 +326,17 @@ export function recoverLock(index: number, dead: number, left: readonly LeftWait
   if (isUntouched) awaitOwner(words, at, dead)
   const seen = Atomics.load(words, at)
   if (seen === closed || (seen & ownerMask) !== dead) return
-  if (!isUntouched) {
-    // Recorded while the dead party still owns the lock, so no thread can take it without being told.
-    Atomics.store(words, primitiveRow(index) + word.abandonedBy, dead)
-    if (raiseAll(index, raising.holderDied, dead) > 0) Atomics.store(words, primitiveRow(index) + word.abandonedBy, 0)
-  }
+  if (!isUntouched) reportDeadHolder(index, at + word.abandonedBy, dead)
   // The waiters bit keeps threads off the fast path, where they would miss `abandonedBy`.
   const next = (place.generation << 16) | waitersBit
   changeWord(place, (now) => now !== closed && (now & ownerMask) === dead, next)
   wakeFirst(index)
 }
 
-/** Far more than the gap between two writes takes; bounds the loop if the second write never comes. */
-const looksMax = 10_000_000
-
-/** Waits for the word to name the owner: a thread that hands the lock over updates the wait first and the word next. */
-function awaitOwner(words: Int32Array<SharedArrayBuffer>, at: number, owner: number): true {
-  for (let look = 0; look < looksMax && (Atomics.load(words, at) & ownerMask) !== owner; look++) Atomics.pause()
-  return true
-}
-
 /** Completes a release whose thread died before it woke a waiter: wakes one, or marks a held lock as having waiters. */
 export function settleLock(index: number): void {
   const { words } = arena()
-  const at = primitiveRow(index) + word.lock
+  const at = ownWordsAt(index) + word.lock
   for (;;) {
     const seen = Atomics.load(words, at)
     if (seen === closed || (seen & ownerMask) === 0) break
@@ -392,6 +347,6 @@ export function settleLock(index: number): void {
 
 /** The party that owns the lock; 0 if it is free. */
 export function ownerOfLock(index: number): number {
-  const seen = Atomics.load(arena().words, primitiveRow(index) + word.lock)
+  const seen = Atomics.load(arena().words, ownWordsAt(index) + word.lock)
   return seen === closed ? 0 : seen & ownerMask
 }

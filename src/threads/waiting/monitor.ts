@@ -12,7 +12,7 @@
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { Condition } from './condition.ts'
 import { Lock } from './lock.ts'
-import { type AsyncWaitOptions, deadlineOf, type WaitOptions } from './wait-options.ts'
+import { type AsyncWaitOptions, countdown, type WaitOptions } from './wait-options.ts'
 
 /** The parts of a monitor that threads share. Pass them to another thread together with the data. */
 export interface MonitorParts<Name extends string> {
@@ -75,8 +75,8 @@ export function monitor<const Name extends string, Bodies extends Methods<Name>>
   assertNames(bodies)
   const parts = partsOf(options)
   const inside = insideOf(parts)
-  const within = (limits: AsyncWaitOptions): object => formsOf(parts, inside, bodies, limits)
-  return Object.freeze({ ...within({}), parts, within }) as Monitor<Name, Bodies>
+  const within = (limits?: AsyncWaitOptions): object => formsOf(parts, inside, bodies, limits)
+  return Object.freeze({ ...within(), parts, within }) as Monitor<Name, Bodies>
 }
 
 const taken = ['parts', 'within', 'then']
@@ -124,7 +124,7 @@ function formsOf<Name extends string>(
   { lock }: MonitorParts<Name>,
   inside: Inside<Name>,
   bodies: Methods<Name>,
-  limits: AsyncWaitOptions,
+  limits?: AsyncWaitOptions,
 ): object {
   const forms: [string, unknown][] = []
   for (const [name, body] of Object.entries(bodies)) {
@@ -137,42 +137,37 @@ function formsOf<Name extends string>(
   return Object.fromEntries(forms)
 }
 
-function runBlocking(lock: Lock, call: () => unknown, { timeoutMs }: WaitOptions): unknown {
-  const limit = limitOf(timeoutMs)
-  lock.acquire(limit())
+function runBlocking(lock: Lock, call: () => unknown, limits?: WaitOptions): unknown {
+  const remaining = countdown(limits)
+  lock.acquire(remaining())
   try {
     const given = call()
     if (!isBody(given)) return given
     for (let step = given.next(); ; ) {
       if (step.done === true) return step.value
       const { condition } = step.value
-      step = after(given, () => condition.wait(limit()))
+      step = after(given, () => condition.wait(remaining()))
     }
   } finally {
-    letGo(lock)
+    releaseIfHeld(lock)
   }
 }
 
-async function runAsync(lock: Lock, call: () => unknown, { timeoutMs, signal }: AsyncWaitOptions): Promise<unknown> {
-  const limit = limitOf(timeoutMs)
-  const optionsNow = (): AsyncWaitOptions => ({ ...limit(), ...(signal === undefined ? {} : { signal }) })
-  await lock.acquireAsync(optionsNow())
+async function runAsync(lock: Lock, call: () => unknown, limits?: AsyncWaitOptions): Promise<unknown> {
+  const remaining = countdown(limits)
+  await lock.acquireAsync(remaining())
   try {
     const given = call()
     if (!isBody(given)) return given
     for (let step = given.next(); ; ) {
       if (step.done === true) return step.value
-      const { condition } = step.value
-      const failure = await condition.waitAsync(optionsNow()).then(
-        () => undefined,
-        (error: unknown) => ({ error }),
+      step = await step.value.condition.waitAsync(remaining()).then(
+        () => given.next(),
+        (error: unknown) => given.throw(error),
       )
-      step = after(given, () => {
-        if (failure !== undefined) throw failure.error
-      })
     }
   } finally {
-    letGo(lock)
+    releaseIfHeld(lock)
   }
 }
 
@@ -180,7 +175,7 @@ async function runAsync(lock: Lock, call: () => unknown, { timeoutMs, signal }: 
  * After a wait that failed with `closed` or `deadlock` the lock may not be held any more, so there is nothing to
  * release.
  */
-function letGo(lock: Lock): void {
+function releaseIfHeld(lock: Lock): void {
   try {
     lock.release()
   } catch (error) {
@@ -196,13 +191,6 @@ function after(body: Generator<Pause, unknown, void>, waited: () => void): Itera
     return body.throw(error)
   }
   return body.next()
-}
-
-/** Returns a function that gives the remaining time of the call. */
-function limitOf(timeoutMs: number | undefined): () => WaitOptions | undefined {
-  if (timeoutMs === undefined) return () => undefined
-  const deadline = deadlineOf({ timeoutMs })
-  return () => ({ timeoutMs: Math.max(0, deadline - performance.now()) })
 }
 
 function isBody(given: unknown): given is Generator<Pause, unknown, void> {

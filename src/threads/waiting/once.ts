@@ -3,20 +3,19 @@
  *
  *     word:  may have waiters | state (idle, running, done) | runner's party (10 bits)
  *
- * The first thread to call `run` runs its function. If that throws, or the thread dies, the next thread runs its own.
+ * The first thread to reach `call` runs its function. If that throws, or the thread dies, the next thread runs its own.
  * The function's result stays in its thread; whatever the other threads need of it must go through shared memory.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { arena } from '../memory/arena.ts'
 import { self } from '../memory/parties.ts'
-import { type Place, primitive, primitiveRow } from '../memory/primitives.ts'
+import { ownWordsAt } from '../memory/primitives.ts'
 import type { Unpack } from '../travel/kinds.ts'
-import { type Remote, serve, type Served } from '../travel/remote.ts'
-import { pack, type Packed, type Shareable } from '../travel/shareable.ts'
+import { serve } from '../travel/remote.ts'
 import { block, blockAsync, type Waiting } from './block.ts'
-import { assertName, type NamedOptions, newPlace, Site, unknownOperation } from './site.ts'
+import { existing, type NamedOptions, newPlace, Primitive, Site } from './site.ts'
 import type { AsyncWaitOptions, WaitOptions } from './wait-options.ts'
-import { wakeFirst, wakeMany } from './waits.ts'
+import { wakeFirst, wakeAll } from './waits.ts'
 
 export type OnceOptions = NamedOptions
 
@@ -25,22 +24,17 @@ const running = 0x400
 const done = 0x800
 const waitersBit = 0x1000
 
-export class Once implements Shareable, Served {
+export class Once extends Primitive {
   readonly #site: Site
 
-  constructor(options: OnceOptions = {}, source: Place | Remote = newOnce(options)) {
-    this.#site = new Site('once', source)
-  }
-
-  get name(): string {
-    return this.#site.name
+  constructor(options: OnceOptions = {}) {
+    const site = new Site('once', options, () => ({ place: newPlace('once', options.name) }))
+    super('once', site)
+    this.#site = site
   }
 
   get isDone(): boolean {
-    const { remote, words, at } = this.#site
-    if (remote !== undefined) return remote.askNow('isDone') === true
-    this.#site.assertInForce()
-    return (Atomics.load(words, at) & done) !== 0
+    return (this.#site.load() & done) !== 0
   }
 
   /**
@@ -49,7 +43,7 @@ export class Once implements Shareable, Served {
    * @throws CardumenError `would-block`, `timed-out`, `interrupted`, `deadlock` (called from within its own function),
    * `closed`
    */
-  run(action: () => void, options?: WaitOptions): boolean {
+  call(action: () => void, options?: WaitOptions): boolean {
     if (!this.#begin(options)) return false
     let isDone = false
     try {
@@ -61,9 +55,10 @@ export class Once implements Shareable, Served {
     return true
   }
 
-  /** Like `run`, but awaitable. The function may be asynchronous. */
-  async runAsync(action: () => void | Promise<void>, options?: AsyncWaitOptions): Promise<boolean> {
-    if (!(await this.#beginAsync(options))) return false
+  /** Like `call`, but awaitable. The function may be asynchronous. */
+  async callAsync(action: () => void | Promise<void>, options?: AsyncWaitOptions): Promise<boolean> {
+    const isRunner = await (this.#site.remote?.ask('begin', undefined, options) ?? this.#beginFor(self(), options))
+    if (isRunner !== true) return false
     let isDone = false
     try {
       await action()
@@ -74,52 +69,39 @@ export class Once implements Shareable, Served {
     return true
   }
 
-  /** Frees its row. Current waiters and later calls fail with `closed`. */
-  close(): void {
-    this.#site.close()
+  /** @deprecated Use `call`. */
+  run(action: () => void, options?: WaitOptions): boolean {
+    return this.call(action, options)
   }
 
-  [pack](): Packed {
-    const { remote, place } = this.#site
-    return remote?.packed ?? { kind: 'once', state: place }
+  /** @deprecated Use `callAsync`. */
+  runAsync(action: () => void | Promise<void>, options?: AsyncWaitOptions): Promise<boolean> {
+    return this.callAsync(action, options)
   }
 
-  [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
+  override [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
     switch (operation) {
       case 'begin':
         return this.#beginFor(party, options)
       case 'end':
         return this.#endFor(party, argument === true)
-      case 'isDone':
-        return this.isDone
-      case 'close':
-        return this.close()
       default:
-        throw unknownOperation(this.#site.text, operation)
+        return super[serve](party, operation, argument, options)
     }
   }
 
   /** Returns whether this thread is the one to run the function. */
   #begin(options: WaitOptions | undefined): boolean {
     const { remote, words, at } = this.#site
-    if (remote !== undefined) return this.#site.askBlocking(remote, 'begin', undefined, options) === true
-    if (this.isDone) return false
-    this.#site.assertMayBlock('run')
+    if (remote === undefined && this.isDone) return false
+    this.#site.assertMayBlock('call')
+    if (remote !== undefined) return remote.askBlocking('begin', undefined, options) === true
     const me = self()
     if ((Atomics.load(words, at) & ~waitersBit) === (running | me))
-      throw new CardumenError(
-        'deadlock',
-        `${this.#site.text} is already being run by this thread, which would wait for itself.`,
-      )
+      throw new CardumenError('deadlock', `This thread already runs ${this.#site.text} and would wait for itself.`)
     const waiting = this.#waiting(me)
     block(me, waiting, options)
     return waiting.isMine
-  }
-
-  async #beginAsync(options: AsyncWaitOptions | undefined): Promise<boolean> {
-    const { remote } = this.#site
-    if (remote !== undefined) return (await remote.ask('begin', undefined, options)) === true
-    return this.#beginFor(self(), options)
   }
 
   async #beginFor(party: number, options: AsyncWaitOptions | undefined): Promise<boolean> {
@@ -153,7 +135,7 @@ export class Once implements Shareable, Served {
 
   #endFor(party: number, isDone: boolean): void {
     const { words, at, place } = this.#site
-    if (!this.#site.isInForce) return
+    if (!this.#site.isOpen) return
     if ((Atomics.load(words, at) & ~waitersBit) !== (running | party))
       throw new CardumenError('not-owner', `${this.#site.text} is not being run by this thread.`)
     Atomics.store(words, at, isDone ? done : 0)
@@ -161,25 +143,19 @@ export class Once implements Shareable, Served {
   }
 }
 
-/** Rebuilds a `Once` from what `pack` returned: in another thread, or as a proxy in another process. */
-export const unpackOnce: Unpack = (source: Place | Remote) => new Once({}, source)
-
-function newOnce({ name }: OnceOptions): Place {
-  assertName(name)
-  return newPlace('once', name)
-}
+export const unpackOnce: Unpack = (source) => new Once(existing(source))
 
 /** Wakes all waiters once the function is done, or one waiter if the next thread has to run it. */
 export function settleOnce(index: number): void {
-  const seen = Atomics.load(arena().words, primitiveRow(index) + primitive.own)
-  if ((seen & done) !== 0) wakeMany(index)
+  const seen = Atomics.load(arena().words, ownWordsAt(index))
+  if ((seen & done) !== 0) wakeAll(index)
   else if ((seen & running) === 0) wakeFirst(index)
 }
 
 /** If the dead party was running the function, the next thread runs it. */
 export function recoverOnce(index: number, dead: number): void {
   const { words } = arena()
-  const at = primitiveRow(index) + primitive.own
+  const at = ownWordsAt(index)
   if ((Atomics.load(words, at) & ~waitersBit) !== (running | dead)) return
   Atomics.store(words, at, 0)
   settleOnce(index)
@@ -187,6 +163,6 @@ export function recoverOnce(index: number, dead: number): void {
 
 /** The party that runs the function now; 0 if there is none. */
 export function runnerOf(index: number): number {
-  const seen = Atomics.load(arena().words, primitiveRow(index) + primitive.own)
+  const seen = Atomics.load(arena().words, ownWordsAt(index))
   return (seen & running) === 0 ? 0 : seen & runnerMask
 }

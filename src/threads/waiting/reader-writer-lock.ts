@@ -5,58 +5,70 @@
  *
  * The lock can prefer readers (writers may starve), writers (readers may starve), or be fair and serve threads in the
  * order in which they came. Waiting threads never take the lock themselves: a thread that frees the lock or joins the
- * queue gives it to those whose turn it is (`shares.ts`). Readers' shares are recorded (`holdings.ts`) and returned if
+ * queue gives it to those whose turn it is (`settleShares`). Readers' shares are recorded (`holdings.ts`) and returned if
  * the thread dies. If a writer dies, the other threads are told.
  *
  * A reading thread that blocks for another share gets it at once; waiting behind a writer that waits for the thread's
  * first share would be a deadlock. Blocking to write while reading would always be a deadlock, so it is refused.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { partyText, self } from '../memory/parties.ts'
-import type { Place } from '../memory/primitives.ts'
+import { party as partyWords, partyRow, partyText, self } from '../memory/parties.ts'
+import { ownWordsAt, placeAt } from '../memory/primitives.ts'
 import type { Unpack } from '../travel/kinds.ts'
-import { type Remote, serve, type Served } from '../travel/remote.ts'
-import { pack, type Packed, type Shareable } from '../travel/shareable.ts'
-import { block, blockAsync, holderDied, type Waiting } from './block.ts'
+import { serve } from '../travel/remote.ts'
+import { block, blockAsync, type Waiting } from './block.ts'
 import { Hold } from './hold.ts'
-import { heldBy, holdingSlot, knownSlot } from './holdings.ts'
-import {
-  awaitWriter,
-  mode,
-  preferences,
-  type Preference,
-  settleShares,
-  share,
-  sharesMax,
-  waitersBit,
-  word,
-  writerMask,
-} from './shares.ts'
-import { assertName, isRemote, type NamedOptions, newPlace, Site, unknownOperation } from './site.ts'
+import { heldBy, holdingSlot, knownSlot, sumGranted, takeHanded, takeHolding } from './holdings.ts'
+import { existing, type NamedOptions, newPlace, Primitive, type PrimitiveState, Site } from './site.ts'
 import type { AsyncWaitOptions, WaitOptions } from './wait-options.ts'
-import { isGranted, wait, waitRow } from './waits.ts'
+import {
+  awaitOwner,
+  firstWait,
+  type FoundWait,
+  grantedWord,
+  isGranted,
+  type LeftWait,
+  reportDeadHolder,
+  wait,
+  waitRow,
+  waitState,
+} from './waits.ts'
+import { assertOneOf } from './option-checks.ts'
+import { arena } from '../memory/arena.ts'
 
 export interface RWLockOptions extends NamedOptions {
   /** Who gets the lock first when both readers and writers wait. Default `writers`. */
   readonly prefer?: Preference
 }
 
-interface RWLockState {
-  readonly place: Place
+interface RWLockState extends PrimitiveState {
   readonly prefer: Preference
 }
 
-export class RWLock implements Shareable, Served {
+/** Offsets from the first word of the row that belongs to the kind. */
+export const word = { lock: 0, preference: 1, abandonedBy: 2 } as const
+
+export const preferences = ['readers', 'writers', 'fair'] as const
+export type Preference = (typeof preferences)[number]
+
+/** What a wait asks for. */
+export const mode = { read: 1, write: 2 } as const
+
+export const writerMask = 0x3ff
+export const waitersBit = 0x400
+/** One reader's share. */
+export const share = 0x800
+export const sharesMax = 0xf_ffff
+
+export class RWLock extends Primitive {
   readonly #site: Site
   readonly #prefer: Preference
 
-  constructor(options: RWLockOptions = {}, source: RWLockState | Remote = newRWLock(options)) {
-    this.#site = new Site('read-write lock', isRemote(source) ? source : source.place)
-    this.#prefer = isRemote(source) ? 'writers' : source.prefer
-  }
-
-  get name(): string {
-    return this.#site.name
+  constructor(options: RWLockOptions = {}) {
+    const site = new Site('read-write lock', options, () => newRWLock(options))
+    super('rwLock', site)
+    this.#site = site
+    this.#prefer = site.state?.prefer ?? 'writers'
   }
 
   /**
@@ -66,8 +78,8 @@ export class RWLock implements Shareable, Served {
    */
   acquireRead(options?: WaitOptions): void {
     const { remote, words, at } = this.#site
-    if (remote !== undefined) return void this.#site.askBlocking(remote, 'acquireRead', undefined, options)
     this.#site.assertMayBlock('acquireRead')
+    if (remote !== undefined) return void remote.askBlocking('acquireRead', undefined, options)
     const me = self()
     const slot = this.#slotOf(me)
     if ((Atomics.load(words, at) & writerMask) === me) throw this.#selfWait('writes')
@@ -102,8 +114,8 @@ export class RWLock implements Shareable, Served {
    */
   acquireWrite(options?: WaitOptions): void {
     const { remote, words, at, place } = this.#site
-    if (remote !== undefined) return void this.#site.askBlocking(remote, 'acquireWrite', undefined, options)
     this.#site.assertMayBlock('acquireWrite')
+    if (remote !== undefined) return void remote.askBlocking('acquireWrite', undefined, options)
     const me = self()
     if (options === undefined && this.#tryWrite(me)) return
     if ((Atomics.load(words, at) & writerMask) === me) throw this.#selfWait('writes')
@@ -154,17 +166,7 @@ export class RWLock implements Shareable, Served {
     return new Hold(this, releaseWrite)
   }
 
-  /** Frees its row. Current waiters and later calls fail with `closed`. */
-  close(): void {
-    this.#site.close()
-  }
-
-  [pack](): Packed {
-    const { remote, place } = this.#site
-    return remote?.packed ?? { kind: 'rwLock', state: { place, prefer: this.#prefer } satisfies RWLockState }
-  }
-
-  [serve](party: number, operation: string, _argument: unknown, options: AsyncWaitOptions): unknown {
+  override [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
     switch (operation) {
       case 'acquireRead':
         return this.#acquireReadFor(party, options)
@@ -178,10 +180,8 @@ export class RWLock implements Shareable, Served {
         return this.#tryWrite(party)
       case 'releaseWrite':
         return this.#unlock(party)
-      case 'close':
-        return this.close()
       default:
-        throw unknownOperation(this.#site.text, operation)
+        return super[serve](party, operation, argument, options)
     }
   }
 
@@ -194,7 +194,7 @@ export class RWLock implements Shareable, Served {
   }
 
   #slotOf(party: number): number {
-    this.#site.assertInForce()
+    this.#site.assertOpen()
     return holdingSlot(party, this.#site.place)
   }
 
@@ -202,12 +202,12 @@ export class RWLock implements Shareable, Served {
     const { words, at, place } = this.#site
     const attempt = (row: number): boolean => {
       if (!isGranted(row)) {
-        this.#throwIfAbandoned()
-        this.#mark()
+        this.#site.throwIfAbandoned(word.abandonedBy)
+        Atomics.or(words, at, waitersBit)
         settleShares(place.index)
         if (!isGranted(row)) return false
       }
-      if (wanted === mode.write) awaitWriter(words, at, party)
+      if (wanted === mode.write) awaitOwner(words, at, party)
       const taken = waitRow(row) + wait.isTaken
       // Two plain writes with no call between them: a thread that died between them would have its share counted twice.
       if (wanted === mode.read) words[slot] = (words[slot] ?? 0) + 1
@@ -217,15 +217,11 @@ export class RWLock implements Shareable, Served {
     return this.#site.waiting(attempt, { mode: wanted, target: slot, passOn: () => settleShares(place.index) })
   }
 
-  #mark(): void {
-    Atomics.or(this.#site.words, this.#site.at, waitersBit)
-  }
-
   #tryRead(party: number): boolean {
     const slot = this.#slotOf(party)
     const readsAlready = Atomics.load(this.#site.words, slot) > 0
     if (this.#enter(slot, readsAlready)) return true
-    this.#throwIfAbandoned()
+    this.#site.throwIfAbandoned(word.abandonedBy)
     // The waiters bit may still be set although no thread waits any more.
     settleShares(this.#site.place.index)
     return this.#enter(slot, readsAlready)
@@ -234,12 +230,12 @@ export class RWLock implements Shareable, Served {
   /** Takes a share unless a thread is writing or another waiter has precedence. */
   #enter(slot: number, readsAlready: boolean): boolean {
     const { words, at } = this.#site
-    this.#site.assertInForce()
-    const isOpen = readsAlready || this.#prefer === 'readers'
+    this.#site.assertOpen()
+    const mayOvertake = readsAlready || this.#prefer === 'readers'
     for (;;) {
       const seen = Atomics.load(words, at)
-      if ((seen & writerMask) !== 0 || (!isOpen && (seen & waitersBit) !== 0)) return false
-      if (isOpen && Atomics.load(words, at + word.abandonedBy) !== 0) return false
+      if ((seen & writerMask) !== 0 || (!mayOvertake && (seen & waitersBit) !== 0)) return false
+      if (mayOvertake && Atomics.load(words, at + word.abandonedBy) !== 0) return false
       if (seen >>> 11 >= sharesMax)
         throw new CardumenError('capacity-reached', `${this.#site.text} has too many readers.`)
       if (Atomics.compareExchange(words, at, seen, seen + share) !== seen) continue
@@ -251,10 +247,10 @@ export class RWLock implements Shareable, Served {
 
   #tryWrite(party: number): boolean {
     const { words, at, place } = this.#site
-    this.#site.assertInForce()
+    this.#site.assertOpen()
     if (Atomics.compareExchange(words, at, 0, party) === 0) return true
     if ((Atomics.load(words, at) & ~waitersBit) !== 0) return false
-    this.#throwIfAbandoned()
+    this.#site.throwIfAbandoned(word.abandonedBy)
     // Free, but with the waiters bit set; perhaps no thread waits any more.
     settleShares(place.index)
     return Atomics.compareExchange(words, at, 0, party) === 0
@@ -262,7 +258,7 @@ export class RWLock implements Shareable, Served {
 
   #leave(party: number): void {
     const { words, at, place } = this.#site
-    this.#site.assertInForce()
+    this.#site.assertOpen()
     const slot = knownSlot(party, place)
     if (slot === undefined || Atomics.load(words, slot) <= 0)
       throw new CardumenError('not-held', `${this.#site.text} is not held for reading by this thread.`)
@@ -273,7 +269,7 @@ export class RWLock implements Shareable, Served {
 
   #unlock(party: number): void {
     const { words, at, place } = this.#site
-    this.#site.assertInForce()
+    this.#site.assertOpen()
     if (Atomics.compareExchange(words, at, party, 0) === party) return
     const writer = Atomics.load(words, at) & writerMask
     if (writer === 0) throw new CardumenError('not-held', `${this.#site.text} is not held for writing.`)
@@ -282,23 +278,10 @@ export class RWLock implements Shareable, Served {
     settleShares(place.index)
   }
 
-  #throwIfAbandoned(): void {
-    const { words, at } = this.#site
-    const culprit = Atomics.exchange(words, at + word.abandonedBy, 0)
-    if (culprit !== 0) throw holderDied(this.#site.text, culprit)
-  }
-
   #selfWait(does: 'reads' | 'writes'): CardumenError {
-    return new CardumenError(
-      'deadlock',
-      `This thread already ${does} under ${this.#site.text} and would wait for itself.`,
-      {
-        hint:
-          does === 'reads'
-            ? 'A read lock cannot be upgraded: release it, acquire the write lock, and read the data again.'
-            : 'Release it first.',
-      },
-    )
+    const text = `This thread already ${does} under ${this.#site.text} and would wait for itself.`
+    const upgrade = 'A read lock cannot be upgraded: release it, acquire the write lock, and read the data again.'
+    return new CardumenError('deadlock', text, { hint: does === 'reads' ? upgrade : 'Release it first.' })
   }
 }
 
@@ -310,16 +293,123 @@ function releaseWrite(lock: RWLock): void {
   lock.releaseWrite()
 }
 
-/** Rebuilds a read-write lock from what `pack` returned: in another thread, or as a proxy in another process. */
-export const unpackRWLock: Unpack = (source: RWLockState | Remote) => new RWLock({}, source)
+export const unpackRWLock: Unpack = (source) => new RWLock(existing(source))
 
 function newRWLock({ name, prefer = 'writers' }: RWLockOptions): RWLockState {
-  assertName(name)
-  const preference = preferences.indexOf(prefer)
-  if (preference === -1)
-    throw new CardumenError(
-      'option-invalid',
-      `prefer is ${String(prefer)}; it must be one of ${preferences.join(', ')}.`,
-    )
-  return { place: newPlace('read-write lock', name, [0, preference]), prefer }
+  assertOneOf('prefer', prefer, preferences)
+  return { place: newPlace('read-write lock', name, [0, preferences.indexOf(prefer)]), prefer }
+}
+
+/** Gives the lock to the waiters whose turn it is. Afterwards the waiters bit says whether any are left. */
+export function settleShares(index: number): void {
+  const { words } = arena()
+  const at = ownWordsAt(index)
+  const me = self()
+  for (;;) {
+    const seen = Atomics.load(words, at)
+    if ((seen & writerMask) !== 0) {
+      // The writer settles on release if the waiters bit is set by then.
+      if (Atomics.compareExchange(words, at, seen, seen | waitersBit) === seen) return
+      continue
+    }
+    // After a writer died, no waiter gets the lock until one thread has been told. That thread settles again; the
+    // waiters bit stays set until then.
+    if (Atomics.load(words, at + word.abandonedBy) !== 0) return
+    const next = nextWait(index, at)
+    if (next !== undefined) {
+      if (!give(next, index, at, me)) return
+    } else if (Atomics.compareExchange(words, at, seen, seen & ~waitersBit) === seen) {
+      if (firstWait(index) === undefined) return
+      Atomics.or(words, at, waitersBit)
+    }
+  }
+}
+
+function nextWait(index: number, at: number): FoundWait | undefined {
+  const preference = preferences[Atomics.load(arena().words, at + word.preference)]
+  if (preference === 'fair') return firstWait(index)
+  const preferred = preference === 'readers' ? mode.read : mode.write
+  return firstWait(index, preferred) ?? firstWait(index)
+}
+
+/**
+ * Gives the lock to a waiter. Returns false if it cannot have the lock yet; the last holder to leave settles again. The
+ * grant goes through this party's hand: see `grantedWord`.
+ */
+function give(found: FoundWait, index: number, at: number, me: number): boolean {
+  const { words } = arena()
+  const state = waitRow(found.row)
+  const wanted = words[state + wait.mode] ?? 0
+  const party = words[state + wait.party] ?? 0
+  // The words just read belong to this wait only if its state is unchanged.
+  if (Atomics.load(words, state) !== found.word) return true
+  words[partyRow(me) + partyWords.handing] = index
+  return wanted === mode.write ? giveToWriter(found, at, party, me) : giveToReader(found, at, me)
+}
+
+function giveToReader({ row, word: seenWord }: FoundWait, at: number, me: number): boolean {
+  const { words } = arena()
+  const handed = partyRow(me) + partyWords.handed
+  const state = waitRow(row)
+  const granted = grantedWord(seenWord)
+  for (;;) {
+    const seen = Atomics.load(words, at)
+    if ((seen & writerMask) !== 0) return true
+    if (Atomics.compareExchange(words, at, seen, seen + share) !== seen) continue
+    words[handed] = 1
+    const isGiven = Atomics.compareExchange(words, state, seenWord, granted) === seenWord
+    if (isGiven) words[handed] = 0
+    if (isGiven) Atomics.notify(words, state)
+    else Atomics.sub(words, at, share)
+    words[handed] = 0
+    return true
+  }
+}
+
+function giveToWriter({ row, word: seenWord }: FoundWait, at: number, party: number, me: number): boolean {
+  const { words } = arena()
+  const handed = partyRow(me) + partyWords.handed
+  const state = waitRow(row)
+  const granted = grantedWord(seenWord)
+  const seen = Atomics.load(words, at)
+  if (seen >>> 11 !== 0)
+    return (seen & waitersBit) === 0 && Atomics.compareExchange(words, at, seen, seen | waitersBit) !== seen
+  if ((seen & writerMask) !== 0) return true
+  // The giving party holds the lock until the waiter has it, so no other thread can take it or write the word in
+  // between.
+  if (Atomics.compareExchange(words, at, seen, me | waitersBit) !== seen) return true
+  words[handed] = 1
+  const isGiven = Atomics.compareExchange(words, state, seenWord, granted) === seenWord
+  words[at] = isGiven ? party | waitersBit : waitersBit
+  words[handed] = 0
+  if (isGiven) Atomics.notify(words, state)
+  return true
+}
+
+/**
+ * Removes a dead party from the lock and returns its shares. If it was writing, all current waiters are told or, if
+ * there are none, the next thread to acquire the lock. `left`: the dead party's waits for the lock.
+ */
+export function recoverShares(index: number, dead: number, left: readonly LeftWait[]): void {
+  const { words } = arena()
+  const at = ownWordsAt(index)
+  const isWriter = left.some(({ state, mode: wanted }) => state === waitState.granted && wanted === mode.write)
+  if (isWriter) awaitOwner(words, at, dead)
+  const handed = takeHanded(dead, index)
+  const shares = takeHolding(dead, placeAt(index)) + sumGranted(left, (wanted) => (wanted === mode.read ? 1 : 0))
+  const writes = (Atomics.load(words, at) & writerMask) === dead
+  if (writes) {
+    // A party that had only just been granted the lock, or was passing it on, has changed nothing.
+    if (!isWriter && handed === 0) reportDeadHolder(index, at + word.abandonedBy, dead)
+    // The waiters bit keeps threads off the fast path, where they would miss `abandonedBy`.
+    Atomics.store(words, at, waitersBit)
+  }
+  const back = shares + (writes ? 0 : handed)
+  if (back > 0) Atomics.sub(words, at, back * share)
+  settleShares(index)
+}
+
+/** The party that is writing; 0 if there is none. */
+export function writerOf(index: number): number {
+  return Atomics.load(arena().words, ownWordsAt(index)) & writerMask
 }

@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { arena } from '../memory/arena.ts'
 import { addParty, party, partyKind, partyRow, partyState, setPartyWord } from '../memory/parties.ts'
-import { isInForce, type Place, primitive, primitiveRow, removePrimitive } from '../memory/primitives.ts'
+import { isOpen, type Place, primitive, primitiveRow, removePrimitive } from '../memory/primitives.ts'
 import { serve } from '../travel/remote.ts'
 import { pack, type Shareable } from '../travel/shareable.ts'
 import { Condition } from './condition.ts'
@@ -61,7 +61,7 @@ for (const fair of [false, true])
     Atomics.store(arena().words, firstWord(lock), -1)
     recoverParty(another())
     assert.equal(await waits, 'closed')
-    assert.equal(isInForce(placeOfLock(lock)), false)
+    assert.equal(isOpen(placeOfLock(lock)), false)
   })
 
 test('to close a lock does nothing to the lock that has its row since', () => {
@@ -192,7 +192,7 @@ test('what one that died was running once is run by the next', async () => {
   const once = new Once()
   const dead = another()
   assert.equal(await once[serve](dead, 'begin', undefined, {}), true)
-  const waits = once.runAsync(() => undefined, { timeoutMs: 10_000 })
+  const waits = once.callAsync(() => undefined, { timeoutMs: 10_000 })
   recoverParty(dead)
   assert.equal(await waits, true)
   assert.equal(once.isDone, true)
@@ -203,9 +203,9 @@ test('an action that throws leaves it to the next, and one that returns leaves n
   const fail = (): never => {
     throw new RangeError('not yet')
   }
-  const first = settled(once.runAsync(fail))
-  const second = once.runAsync(() => undefined)
-  const third = once.runAsync(fail)
+  const first = settled(once.callAsync(fail))
+  const second = once.callAsync(() => undefined)
+  const third = once.callAsync(fail)
   assert.match(await first, /not yet/)
-  assert.deepEqual([await second, await third, await once.runAsync(fail)], [true, false, false])
+  assert.deepEqual([await second, await third, await once.callAsync(fail)], [true, false, false])
 })

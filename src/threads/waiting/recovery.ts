@@ -16,9 +16,9 @@ import { settleEvent } from './event.ts'
 import { recoverLock, settleLock } from './lock.ts'
 import { recoverOnce, settleOnce } from './once.ts'
 import { recoverReentrantLock } from './reentrant-lock.ts'
-import { recoverSemaphore, settleSemaphore } from './semaphore-units.ts'
-import { recoverShares, settleShares } from './shares.ts'
-import { closeWaitsOf, type LeftWait, openWaits, wait, waitRow, wakeDecided, wakeMany } from './waits.ts'
+import { recoverSemaphore, settleSemaphore } from './semaphore.ts'
+import { recoverShares, settleShares } from './reader-writer-lock.ts'
+import { closeWaitsOf, type LeftWait, openWaits, wait, waitRow, wakeDecided, wakeAll } from './waits.ts'
 
 interface Kind {
   /** Removes the dead party from the primitive. `left`: its waits for the primitive. */
@@ -65,7 +65,7 @@ function settleAll(): void {
     const kind = primitiveKindOf(index)
     // No kind: the primitive was closed, and the thread that closed it may have died before it told the waiters. They
     // check and find it closed.
-    if (kind === undefined) wakeMany(index)
-    else (kinds[kind]?.settle ?? wakeMany)(index)
+    if (kind === undefined) wakeAll(index)
+    else (kinds[kind]?.settle ?? wakeAll)(index)
   }
 }

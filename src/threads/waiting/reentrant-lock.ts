@@ -10,11 +10,10 @@ import { arena } from '../memory/arena.ts'
 import { self } from '../memory/parties.ts'
 import { primitive, primitiveRow } from '../memory/primitives.ts'
 import type { Unpack } from '../travel/kinds.ts'
-import { type Remote, serve, type Served } from '../travel/remote.ts'
-import { pack, type Packed, type Shareable } from '../travel/shareable.ts'
+import { type Remote, serve } from '../travel/remote.ts'
 import { Hold, release } from './hold.ts'
-import { Lock, type LockOptions, type LockState, newLock, ownerOfLock, recoverLock } from './lock.ts'
-import { isRemote, unknownOperation } from './site.ts'
+import { Lock, type LockOptions, newLock, ownerOfLock, recoverLock } from './lock.ts'
+import { existing, Primitive, Site } from './site.ts'
 import type { AsyncWaitOptions, WaitOptions } from './wait-options.ts'
 import type { LeftWait } from './waits.ts'
 
@@ -22,19 +21,17 @@ import type { LeftWait } from './waits.ts'
 const depthWord = primitive.own + 2
 const depthMax = 2_147_483_647
 
-export class RLock implements Shareable, Served {
+export class RLock extends Primitive {
   readonly #lock: Lock
   readonly #remote: Remote | undefined
   readonly #index: number
 
-  constructor(options: LockOptions = {}, source: LockState | Remote = newLock(options, 'reentrant lock')) {
-    this.#lock = new Lock(options, source)
-    this.#remote = isRemote(source) ? source : undefined
-    this.#index = isRemote(source) ? 0 : source.place.index
-  }
-
-  get name(): string {
-    return this.#lock.name
+  constructor(options: LockOptions = {}) {
+    const site = new Site('lock', options, () => newLock(options, 'reentrant lock'))
+    super('rLock', site)
+    this.#lock = new Lock(site.state === undefined ? options : existing(site.state))
+    this.#remote = site.remote
+    this.#index = site.place.index
   }
 
   /** Whether the lock is held now. */
@@ -47,7 +44,7 @@ export class RLock implements Shareable, Served {
    * @throws CardumenError `would-block`, `timed-out`, `interrupted`, `deadlock`, `holder-died`, `closed`
    */
   acquire(options?: WaitOptions): void {
-    if (this.#isAgain(self())) return
+    if (this.#tryReenter(self())) return
     this.#lock.acquire(options)
     this.#begin()
   }
@@ -60,7 +57,7 @@ export class RLock implements Shareable, Served {
 
   /** Like `acquire`, but awaitable. */
   async acquireAsync(options?: AsyncWaitOptions): Promise<void> {
-    if (this.#isAgain(self())) return
+    if (this.#tryReenter(self())) return
     await this.#lock.acquireAsync(options)
     this.#begin()
   }
@@ -83,16 +80,11 @@ export class RLock implements Shareable, Served {
     return new Hold(this, release)
   }
 
-  /** Frees its row. Current waiters and later calls fail with `closed`. */
-  close(): void {
+  override close(): void {
     this.#lock.close()
   }
 
-  [pack](): Packed {
-    return this.#remote?.packed ?? { kind: 'rLock', state: this.#lock[pack]().state }
-  }
-
-  [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
+  override [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
     switch (operation) {
       case 'acquire':
         return this.#acquireFor(party, options)
@@ -100,28 +92,25 @@ export class RLock implements Shareable, Served {
         return this.#tryFor(party)
       case 'release':
         return this.#releaseFor(party)
-      case 'isHeld':
-      case 'close':
-        return this.#lock[serve](party, operation, argument, options)
       default:
-        throw unknownOperation(`lock "${this.name}"`, operation)
+        return this.#lock[serve](party, operation, argument, options)
     }
   }
 
   async #acquireFor(party: number, options: AsyncWaitOptions): Promise<void> {
-    if (this.#isAgain(party)) return
+    if (this.#tryReenter(party)) return
     await this.#lock[serve](party, 'acquire', undefined, options)
     this.#begin()
   }
 
   #tryFor(party: number): boolean {
-    if (this.#isAgain(party)) return true
+    if (this.#tryReenter(party)) return true
     if (this.#lock[serve](party, 'tryAcquire', undefined, {}) !== true) return false
     this.#begin()
     return true
   }
 
-  #isAgain(party: number): boolean {
+  #tryReenter(party: number): boolean {
     if (this.#index === 0 || ownerOfLock(this.#index) !== party || !this.#lock.isHeld) return false
     const { words } = arena()
     const at = primitiveRow(this.#index) + depthWord
@@ -159,5 +148,4 @@ export function recoverReentrantLock(index: number, dead: number, left: readonly
   recoverLock(index, dead, left)
 }
 
-/** Rebuilds a reentrant lock from what `pack` returned: in another thread, or as a proxy in another process. */
-export const unpackRLock: Unpack = (source: LockState | Remote) => new RLock({}, source)
+export const unpackRLock: Unpack = (source) => new RLock(existing(source))

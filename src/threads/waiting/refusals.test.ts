@@ -194,7 +194,7 @@ const closable: readonly (readonly [what: string, make: () => { close(): void },
     () => new RWLock(),
     ['tryAcquireRead', 'acquireReadAsync', 'releaseRead', 'tryAcquireWrite', 'acquireWriteAsync', 'releaseWrite'],
   ],
-  ['Once', () => new Once(), ['runAsync', 'isDone']],
+  ['Once', () => new Once(), ['callAsync', 'isDone']],
 ]
 
 for (const [what, make, uses] of closable)
@@ -205,7 +205,7 @@ for (const [what, make, uses] of closable)
     const use = (name: string): unknown => {
       const got: unknown = Reflect.get(it, name)
       return typeof got === 'function'
-        ? Reflect.apply(got, it, [() => undefined].slice(name === 'runAsync' ? 0 : 1))
+        ? Reflect.apply(got, it, [() => undefined].slice(name === 'callAsync' ? 0 : 1))
         : got
     }
     for (const name of uses) assert.equal(await codeOf(() => use(name)), 'closed', name)

@@ -1,7 +1,7 @@
 /**
  * `Semaphore` (Dijkstra, 1965): a number of units. Acquiring waits while there are too few, and any thread may release.
  *
- *     words:  available units | may have waiters | options | bound
+ *     words:  available units | may have waiters | options
  *
  * A semaphore has no owner, but the units each thread has taken are recorded (`holdings.ts`), so they are returned if
  * the thread dies. Units released by a different thread are taken off some holder's record. A semaphore that starts
@@ -12,27 +12,37 @@
  * behind it. In an unfair one (the default), any thread can take the available units, and woken waiters check again.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { self } from '../memory/parties.ts'
-import type { Place } from '../memory/primitives.ts'
+import { party as partyWords, partyRow, self } from '../memory/parties.ts'
+import { ownWordsAt, placeAt } from '../memory/primitives.ts'
 import type { Unpack } from '../travel/kinds.ts'
-import { type Remote, serve, type Served } from '../travel/remote.ts'
-import { pack, type Packed, type Shareable } from '../travel/shareable.ts'
+import { serve } from '../travel/remote.ts'
 import { block, blockAsync, type Waiting } from './block.ts'
-import { heldIn, holdingKey, holdingSlot, knownSlot, takeOffAny } from './holdings.ts'
-import { Hold, release } from './hold.ts'
 import {
-  assertCount,
-  assertFlag,
-  assertName,
-  isRemote,
-  type NamedOptions,
-  newPlace,
-  Site,
-  unknownOperation,
-} from './site.ts'
-import { flags, giveBack, settleSemaphore, unitsMax, word } from './semaphore-units.ts'
+  heldIn,
+  holdingKey,
+  holdingSlot,
+  knownSlot,
+  sumGranted,
+  takeHanded,
+  takeHolding,
+  takeOffAny,
+} from './holdings.ts'
+import { Hold, release } from './hold.ts'
+import { existing, type NamedOptions, newPlace, Primitive, type PrimitiveState, Site } from './site.ts'
 import type { AsyncWaitOptions, WaitOptions } from './wait-options.ts'
-import { isGranted, wait, waitRow } from './waits.ts'
+import {
+  firstWait,
+  type FoundWait,
+  grantedWord,
+  isGranted,
+  type LeftWait,
+  signal,
+  wait,
+  waitRow,
+  waitsFor,
+} from './waits.ts'
+import { assertCount, assertFlag } from './option-checks.ts'
+import { arena } from '../memory/arena.ts'
 
 export interface SemaphoreOptions extends NamedOptions {
   /** Whether waiters get units in the order in which they came. Default false. */
@@ -48,8 +58,14 @@ export interface SemaphoreWaitOptions extends WaitOptions {
 
 export type SemaphoreAsyncWaitOptions = SemaphoreWaitOptions & AsyncWaitOptions
 
-export interface SemaphoreState {
-  readonly place: Place
+export const unitsMax = 2_147_483_647
+
+/** Offsets from the first word of the row that belongs to the kind. */
+export const word = { units: 0, waiters: 1, flags: 2 } as const
+
+export const flags = { fair: 1, recovers: 2 } as const
+
+interface SemaphoreState extends PrimitiveState {
   readonly isFair: boolean
   readonly recovers: boolean
   readonly bound: number
@@ -57,9 +73,8 @@ export interface SemaphoreState {
   readonly kind: 'semaphore' | 'boundedSemaphore'
 }
 
-export class Semaphore implements Shareable, Served {
+export class Semaphore extends Primitive {
   readonly #site: Site
-  readonly #state: SemaphoreState | undefined
   readonly #isFair: boolean
   readonly #recovers: boolean
   readonly #bound: number
@@ -67,30 +82,19 @@ export class Semaphore implements Shareable, Served {
   /** Index of this thread's entry in the holdings; 0: not known yet. */
   #slot = 0
 
-  constructor(
-    initial = 1,
-    options: SemaphoreOptions = {},
-    source: SemaphoreState | Remote = newSemaphore(initial, options),
-  ) {
-    const state = isRemote(source) ? undefined : source
-    this.#site = new Site('semaphore', isRemote(source) ? source : source.place)
-    this.#state = state
-    this.#isFair = state?.isFair ?? false
-    this.#recovers = state?.recovers ?? false
-    this.#bound = state?.bound ?? unitsMax
-    this.#key = holdingKey(this.#site.place)
-  }
-
-  get name(): string {
-    return this.#site.name
+  constructor(initial = 1, options: SemaphoreOptions = {}) {
+    const site = new Site('semaphore', options, () => newSemaphore('semaphore', initial, unitsMax, options))
+    super(site.state?.kind ?? 'semaphore', site)
+    this.#site = site
+    this.#isFair = site.state?.isFair ?? false
+    this.#recovers = site.state?.recovers ?? false
+    this.#bound = site.state?.bound ?? unitsMax
+    this.#key = holdingKey(site.place)
   }
 
   /** Units available now. */
   get value(): number {
-    const { remote, words, at } = this.#site
-    if (remote !== undefined) return Number(remote.askNow('value'))
-    this.#site.assertInForce()
-    return Atomics.load(words, at + word.units)
+    return this.#site.load(word.units)
   }
 
   /**
@@ -99,8 +103,8 @@ export class Semaphore implements Shareable, Served {
    */
   acquire(options?: SemaphoreWaitOptions): void {
     const { remote } = this.#site
-    if (remote !== undefined) return void this.#site.askBlocking(remote, 'acquire', options?.count, options)
     this.#site.assertMayBlock('acquire')
+    if (remote !== undefined) return void remote.askBlocking('acquire', options?.count, options)
     const count = this.#countOf(options?.count)
     const me = self()
     if (options === undefined && this.#take(this.#ownSlot(me), count)) return
@@ -144,17 +148,7 @@ export class Semaphore implements Shareable, Served {
     return count === undefined ? new Hold(this, release) : new Hold(this, (semaphore) => semaphore.release(count))
   }
 
-  /** Frees its row. Current waiters and later calls fail with `closed`. */
-  close(): void {
-    this.#site.close()
-  }
-
-  [pack](): Packed {
-    const { remote } = this.#site
-    return remote?.packed ?? { kind: this.#state?.kind ?? 'semaphore', state: this.#state }
-  }
-
-  [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
+  override [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
     switch (operation) {
       case 'acquire':
         return this.#acquireFor(party, argument, options)
@@ -162,12 +156,8 @@ export class Semaphore implements Shareable, Served {
         return this.#take(this.#slotFor(party), this.#countOf(argument))
       case 'release':
         return this.#give(party, knownSlot(party, this.#site.place) ?? 0, this.#countOf(argument))
-      case 'value':
-        return this.value
-      case 'close':
-        return this.close()
       default:
-        throw unknownOperation(this.#site.text, operation)
+        return super[serve](party, operation, argument, options)
     }
   }
 
@@ -194,7 +184,7 @@ export class Semaphore implements Shareable, Served {
 
   /** The party's entry in the holdings; 0 if this semaphore does not record them. */
   #slotFor(party: number): number {
-    this.#site.assertInForce()
+    this.#site.assertOpen()
     return this.#recovers ? holdingSlot(party, this.#site.place) : 0
   }
 
@@ -208,7 +198,7 @@ export class Semaphore implements Shareable, Served {
 
   #take(slot: number, count: number): boolean {
     const { words, at } = this.#site
-    this.#site.assertInForce()
+    this.#site.assertOpen()
     for (;;) {
       const seen = Atomics.load(words, at + word.units)
       if (seen < count || (this.#isFair && Atomics.load(words, at + word.waiters) !== 0)) return false
@@ -248,7 +238,7 @@ export class Semaphore implements Shareable, Served {
 
   #give(me: number, slot: number, count: number): void {
     const { words, at, place } = this.#site
-    this.#site.assertInForce()
+    this.#site.assertOpen()
     if (Atomics.load(words, at + word.units) > this.#bound - count) throw this.#overflow()
     const own = slot === 0 ? 0 : Math.min(count, heldIn(slot))
     if (own > 0 && !this.#add(own, slot)) throw this.#overflow()
@@ -281,23 +271,120 @@ export class Semaphore implements Shareable, Served {
   }
 }
 
-/** Rebuilds a semaphore from what `pack` returned: in another thread, or as a proxy in another process. */
-export const unpackSemaphore: Unpack = (source: SemaphoreState | Remote) => new Semaphore(0, {}, source)
+export const unpackSemaphore: Unpack = (source) => new Semaphore(0, existing(source))
 
 export function newSemaphore(
+  kind: SemaphoreState['kind'],
   initial: number,
+  bound: number,
   { name, fair = false, recover = initial > 0 }: SemaphoreOptions,
-  { bound, kind }: Pick<SemaphoreState, 'bound' | 'kind'> = { bound: unitsMax, kind: 'semaphore' },
 ): SemaphoreState {
+  assertCount('The bound', bound, 1, unitsMax)
   assertCount('The initial number of units', initial, 0, bound)
-  assertName(name)
   assertFlag('fair', fair)
   assertFlag('recover', recover)
-  const place = newPlace('semaphore', name, [
-    initial,
-    0,
-    (fair ? flags.fair : 0) | (recover ? flags.recovers : 0),
-    bound,
-  ])
-  return { place, isFair: fair, recovers: recover, bound, kind }
+  const options = (fair ? flags.fair : 0) | (recover ? flags.recovers : 0)
+  return { place: newPlace('semaphore', name, [initial, 0, options]), isFair: fair, recovers: recover, bound, kind }
+}
+
+/**
+ * Grants the available units to waiters (fair) or wakes them to take units (unfair). Afterwards `waiters` says whether
+ * any are left.
+ */
+export function settleSemaphore(index: number): void {
+  const { words } = arena()
+  const at = ownWordsAt(index)
+  const isFair = (Atomics.load(words, at + word.flags) & flags.fair) !== 0
+  for (;;) {
+    if (isFair ? grantInOrder(index, at) : signalInOrder(index, at)) {
+      Atomics.store(words, at + word.waiters, 1)
+      return
+    }
+    Atomics.store(words, at + word.waiters, 0)
+    // A waiter that came meanwhile had set the mark, which was just cleared.
+    if (firstWait(index) === undefined) return
+    Atomics.store(words, at + word.waiters, 1)
+  }
+}
+
+/** Wakes waiters for the available units, oldest first. Returns whether a waiter is left for whom there are too few. */
+function signalInOrder(index: number, at: number): boolean {
+  const { words } = arena()
+  let left = Atomics.load(words, at + word.units)
+  // Usually there is one unit, for the first of many waiters; sorting them all would cost more than searching for the
+  // first.
+  for (let found = firstWait(index); found !== undefined; found = firstWait(index)) {
+    const count = words[waitRow(found.row) + wait.mode] ?? 0
+    if (left === 0) return true
+    if (count > left) return signalFitting(index, left)
+    if (signal(found)) left -= count
+  }
+  return false
+}
+
+/** Wakes the waiters that the units suffice for, when the first one wants more than there are. */
+function signalFitting(index: number, units: number): true {
+  const { words } = arena()
+  let left = units
+  for (const found of waitsFor(index)) {
+    const count = words[waitRow(found.row) + wait.mode] ?? 0
+    if (count <= left && signal(found)) left -= count
+  }
+  return true
+}
+
+function grantInOrder(index: number, at: number): boolean {
+  // One at a time: usually there are only enough units for the first of many waiters.
+  for (let found = firstWait(index); found !== undefined; found = firstWait(index))
+    if (isShortFor(found, index, at)) return true
+  return false
+}
+
+/**
+ * Grants a wait its units. Returns true if there are too few. The units go through this party's hand: see
+ * `grantedWord`.
+ */
+function isShortFor({ row, word: seenWord }: FoundWait, index: number, at: number): boolean {
+  const { words } = arena()
+  const hand = partyRow(self())
+  const state = waitRow(row)
+  const count = words[state + wait.mode] ?? 0
+  const granted = grantedWord(seenWord)
+  // The words just read belong to this wait only if its state is unchanged.
+  if (Atomics.load(words, state) !== seenWord) return false
+  words[hand + partyWords.handing] = index
+  for (;;) {
+    const seen = Atomics.load(words, at + word.units)
+    if (seen < count) return true
+    if (Atomics.compareExchange(words, at + word.units, seen, seen - count) !== seen) continue
+    words[hand + partyWords.handed] = count
+    const isGiven = Atomics.compareExchange(words, state, seenWord, granted) === seenWord
+    if (isGiven) words[hand + partyWords.handed] = 0
+    if (isGiven) Atomics.notify(words, state)
+    else giveBack(index, count)
+    return false
+  }
+}
+
+/** Returns units from this party's hand to the semaphore. */
+function giveBack(index: number, count: number): void {
+  const { words } = arena()
+  const hand = partyRow(self())
+  const at = ownWordsAt(index)
+  Atomics.add(words, at + word.units, count)
+  words[hand + partyWords.handed] = 0
+}
+
+/**
+ * Returns the units that a dead party held, was granted, or was passing on. Units held by a thread that ended normally
+ * are not returned: it may have left them for others to release, as a producer does that leaves full slots behind.
+ */
+export function recoverSemaphore(index: number, dead: number, left: readonly LeftWait[], hasDied: boolean): void {
+  const { words } = arena()
+  const at = ownWordsAt(index)
+  const held = takeHolding(dead, placeAt(index))
+  const count = (hasDied ? held : 0) + takeHanded(dead, index) + sumGranted(left, (mode) => mode)
+  if (count > 0) Atomics.add(words, at + word.units, count)
+  // Also needed if the party only waited: other threads may be queued behind it, and its mark must not remain.
+  if (count > 0 || left.length > 0) settleSemaphore(index)
 }

@@ -1,29 +1,30 @@
 /**
- * The place that an object of a primitive refers to: a row in this process's arena, or a primitive that lives in
- * another process.
+ * What locks, semaphores, channels and the other primitives have in common.
  *
- * This class has what all primitives except the lock share: names for messages, the check that the primitive is not
- * closed, closing it, and a wait that fails when it is closed. A remote primitive uses row 0, which is never assigned,
- * so `isInForce` is always false for it.
+ * A `Site` says where a primitive is: in a row of this process's arena, or in another process. `Primitive` is the public
+ * base class over it. The two are separate so that programs see nothing of rows and connections.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { arena } from '../memory/arena.ts'
+import { arena, wordsPerRow } from '../memory/arena.ts'
 import {
   addPrimitive,
-  isInForce,
+  isOpen,
+  ownWordsAt,
   type Place,
   primitive,
   type PrimitiveKind,
   primitiveName,
-  primitiveRow,
   publishPrimitive,
   removePrimitive,
 } from '../memory/primitives.ts'
-import type { Remote } from '../travel/remote.ts'
-import { assertMayBlock, mayBlock, type Waiting } from './block.ts'
-import type { WaitOptions } from './wait-options.ts'
+import { type Remote, serve, type Served } from '../travel/remote.ts'
+import { assertMayBlock, holderDied, mayBlock, type Waiting } from './block.ts'
+import type { AsyncWaitOptions } from './wait-options.ts'
 import { raiseAll, raising } from './waits.ts'
+import { assertName, assertCount } from './option-checks.ts'
+import { pack, type Packed, type Shareable } from '../travel/shareable.ts'
 
+/** The place of a remote primitive. Row 0 is never assigned, so it never counts as open. */
 const nowhere: Place = { index: 0, generation: -1 }
 
 export interface NamedOptions {
@@ -31,20 +32,42 @@ export interface NamedOptions {
   readonly name?: string
 }
 
-export class Site {
+/** What another thread needs in order to use a primitive. Kinds add the settings that never change. */
+export interface PrimitiveState {
+  readonly place: Place
+}
+
+const existingKey = Symbol('cardumen.threads.existing')
+
+/** Options that make a constructor use an existing primitive instead of creating one. */
+export function existing(source: PrimitiveState | Remote): object {
+  return { [existingKey]: source }
+}
+
+/** Returns what was passed to `existing`, or undefined for the options of a program. */
+export function existingIn(options: object): PrimitiveState | Remote | undefined {
+  return (options as { readonly [existingKey]?: PrimitiveState | Remote })[existingKey]
+}
+
+export class Site<State extends PrimitiveState = PrimitiveState> {
+  /** Exactly one of `remote` and `state` is defined. */
   readonly remote: Remote | undefined
+  readonly state: State | undefined
   readonly place: Place
   readonly words: Int32Array<SharedArrayBuffer>
   /** Index of the first word that belongs to the primitive's kind. */
   readonly at: number
   readonly #label: string
 
-  constructor(label: string, source: Place | Remote) {
+  /** Calls `create` unless the options name an `existing` primitive. `label` is the kind's name in messages. */
+  constructor(label: string, options: object, create: () => State) {
+    const source = existingIn(options) ?? create()
     this.#label = label
-    this.remote = isRemote(source) ? source : undefined
-    this.place = isRemote(source) ? nowhere : source
+    this.remote = 'ask' in source ? source : undefined
+    this.state = 'ask' in source ? undefined : (source as State)
+    this.place = this.state?.place ?? nowhere
     this.words = arena().words
-    this.at = primitiveRow(this.place.index) + primitive.own
+    this.at = ownWordsAt(this.place.index)
   }
 
   get name(): string {
@@ -56,13 +79,20 @@ export class Site {
     return `${this.#label} "${this.name}"`
   }
 
-  get isInForce(): boolean {
+  get isOpen(): boolean {
     return Atomics.load(this.words, this.at - primitive.own + primitive.generation) === this.place.generation
   }
 
   /** @throws CardumenError `closed` */
-  assertInForce(): void {
-    if (!this.isInForce) throw new CardumenError('closed', `${this.text} was closed.`)
+  assertOpen(): void {
+    if (!this.isOpen) throw new CardumenError('closed', `${this.text} was closed.`)
+  }
+
+  /** Reads one of the kind's own words, wherever the primitive lives. @throws CardumenError `closed` */
+  load(word = 0): number {
+    if (this.remote !== undefined) return Number(this.remote.askNow('load', word))
+    this.assertOpen()
+    return Atomics.load(this.words, this.at + word)
   }
 
   /** @throws CardumenError `would-block` */
@@ -70,44 +100,63 @@ export class Site {
     if (!mayBlock) assertMayBlock(`${method}() of ${this.text}`, `….${method}Async()`)
   }
 
-  /**
-   * Calls the process where the primitive lives, and blocks. @throws CardumenError `would-block`, and what the
-   * operation throws
-   */
-  askBlocking(remote: Remote, method: string, argument: unknown, options: WaitOptions | undefined): unknown {
-    this.assertMayBlock(method)
-    return remote.askBlocking(method, argument, options)
+  /** Tells the first thread that asks that a holder has died. `word` is where `reportDeadHolder` recorded that. */
+  throwIfAbandoned(word: number): void {
+    const culprit = Atomics.exchange(this.words, this.at + word, 0)
+    if (culprit !== 0) throw holderDied(this.text, culprit)
   }
 
   /** Describes a wait for this primitive. */
-  waiting(attempt: Waiting['attempt'], more: Partial<Waiting> = {}): Waiting {
-    const textNow = (): string => this.text
-    const assertOpen = (): void => this.assertInForce()
+  waiting(attempt: Waiting['attempt'], more?: Partial<Waiting>): Waiting {
     return {
-      ...more,
       primitive: this.place.index,
       generation: this.place.generation,
-      get what() {
-        return textNow()
-      },
-      attempt(row, isSignalled) {
+      what: () => this.text,
+      attempt: (row, isSignalled) => {
         // The wait row is already open, so `close` will find it from now on.
-        assertOpen()
+        this.assertOpen()
         return attempt(row, isSignalled)
       },
+      ...more,
     }
-  }
-
-  close(): void {
-    if (this.remote !== undefined) return void this.remote.askNow('close')
-    if (!isInForce(this.place)) return
-    removePrimitive(this.place)
-    raiseAll(this.place.index, raising.closed)
   }
 }
 
-export function isRemote(source: object): source is Remote {
-  return 'ask' in source
+export abstract class Primitive implements Shareable, Served {
+  readonly #kind: string
+  readonly #site: Site
+
+  /** @param kind - the key in `kinds.ts` */
+  protected constructor(kind: string, site: Site) {
+    this.#kind = kind
+    this.#site = site
+  }
+
+  get name(): string {
+    return this.#site.name
+  }
+
+  /** Frees the primitive. Current waiters and later calls fail with `closed`. */
+  close(): void {
+    const { remote, place } = this.#site
+    if (remote !== undefined) return void remote.askNow('close')
+    if (!isOpen(place)) return
+    removePrimitive(place)
+    raiseAll(place.index, raising.closed)
+  }
+
+  [pack](): Packed {
+    return this.#site.remote?.packed ?? { kind: this.#kind, state: this.#site.state }
+  }
+
+  /** Serves the operations that all kinds have. A kind overrides this to add its own. */
+  [serve](_party: number, operation: string, argument: unknown, _options: AsyncWaitOptions): unknown {
+    if (operation === 'close') return this.close()
+    if (operation !== 'load')
+      throw new CardumenError('operation-unknown', `${this.#site.text} has no operation "${operation}".`)
+    assertCount('The word', argument, 0, wordsPerRow - primitive.own - 1)
+    return this.#site.load(argument)
+  }
 }
 
 /**
@@ -115,34 +164,10 @@ export function isRemote(source: object): source is Remote {
  * `capacity-reached`
  */
 export function newPlace(kind: PrimitiveKind, name: string | undefined, own: readonly number[] = []): Place {
+  assertName(name)
   const place = addPrimitive(kind, name)
-  const at = primitiveRow(place.index) + primitive.own
+  const at = ownWordsAt(place.index)
   own.forEach((value, word) => Atomics.store(arena().words, at + word, value))
   publishPrimitive(place, kind)
   return place
-}
-
-export function unknownOperation(text: string, operation: string): CardumenError {
-  return new CardumenError('operation-unknown', `${text} has no operation "${operation}".`)
-}
-
-/** @throws CardumenError `option-invalid` */
-export function assertCount(what: string, value: unknown, from: number, to: number): void {
-  if (Number.isInteger(value) && Number(value) >= from && Number(value) <= to) return
-  throw new CardumenError(
-    'option-invalid',
-    `${what} is ${String(value)}; it must be a whole number from ${from} to ${to}.`,
-  )
-}
-
-/** @throws CardumenError `option-invalid` */
-export function assertName(name: unknown): void {
-  if (name === undefined || typeof name === 'string') return
-  throw new CardumenError('option-invalid', `The name is ${String(name)}; it must be a string.`)
-}
-
-/** @throws CardumenError `option-invalid` */
-export function assertFlag(what: string, value: unknown): void {
-  if (value === undefined || typeof value === 'boolean') return
-  throw new CardumenError('option-invalid', `${what} is ${String(value)}; it must be true or false.`)
 }

@@ -1,7 +1,8 @@
 /**
  * How long to wait and what ends a wait early; checked here for all primitives.
  */
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, type Executed } from '../../base/cardumen-error.ts'
+import { invalidOption } from './option-checks.ts'
 
 export interface WaitOptions {
   /**
@@ -26,15 +27,31 @@ export function deadlineOf(options: WaitOptions | undefined): number {
   const timeoutMs = options?.timeoutMs
   if (timeoutMs === undefined) return Infinity
   if (typeof timeoutMs !== 'number' || !(timeoutMs >= 0))
-    throw new CardumenError(
-      'option-invalid',
-      `timeoutMs is ${String(timeoutMs)}; it must be a number of milliseconds, 0 or more.`,
-    )
+    throw invalidOption('timeoutMs', timeoutMs, 'a number of milliseconds, 0 or more')
   return performance.now() + timeoutMs
 }
 
-/** @throws CardumenError `option-invalid` */
-export function assertSignal(signal: unknown): void {
-  if (signal === undefined || signal instanceof AbortSignal) return
-  throw new CardumenError('option-invalid', `signal is ${String(signal)}; it must be an AbortSignal.`)
+/** For several waits under one timeout: returns a function that gives the options with the time that is left. */
+export function countdown(options: AsyncWaitOptions | undefined): () => AsyncWaitOptions | undefined {
+  const deadline = deadlineOf(options)
+  if (deadline === Infinity) return () => options
+  return () => ({ ...options, timeoutMs: Math.max(0, deadline - performance.now()) })
+}
+
+/** Reads the clock only if there is a deadline. */
+export function isPast(deadline: number): boolean {
+  return deadline !== Infinity && performance.now() >= deadline
+}
+
+/** A function, because the compiler does not know that the value can change during an await. */
+export function isAborted(signal: AbortSignal | undefined): boolean {
+  return signal?.aborted === true
+}
+
+export function timedOut(what: string, options: WaitOptions | undefined, executed: Executed = 'no'): CardumenError {
+  return new CardumenError('timed-out', `Timed out after ${options?.timeoutMs} ms waiting for ${what}.`, { executed })
+}
+
+export function cancelled(what: string, signal: AbortSignal | undefined, executed: Executed = 'no'): CardumenError {
+  return new CardumenError('cancelled', `The wait for ${what} was cancelled.`, { cause: signal?.reason, executed })
 }

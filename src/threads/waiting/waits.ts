@@ -31,6 +31,7 @@ import {
   wordsPerRow,
   writeText,
 } from '../memory/arena.ts'
+import { party as partyWords, setPartyWord } from '../memory/parties.ts'
 
 /** Words of a wait's row. */
 export const wait = {
@@ -191,21 +192,6 @@ export function waitsFor(primitive: number): FoundWait[] {
   return found.sort((left, right) => (isBefore(left.word, right.word) ? -1 : 1))
 }
 
-/**
- * Waits for the primitive without an outcome. Signalled waits are included: they were told to check again but have not
- * been given anything.
- */
-function undecidedWaits(primitive: number): FoundWait[] {
-  const { words } = arena()
-  const found: FoundWait[] = []
-  forEachRow((row, word) => {
-    const state = word & stateMask
-    if (state !== waitState.waiting && state !== waitState.signalled) return
-    if (words[waitRow(row) + wait.primitive] === primitive) found.push({ row, word })
-  })
-  return found
-}
-
 /** Sequence numbers wrap around, but two concurrent waits are never half the range apart. */
 function isBefore(left: number, right: number): boolean {
   return (((left & ~stateMask) - (right & ~stateMask)) | 0) < 0
@@ -264,6 +250,17 @@ export function grantedWord(word: number): number {
   return (word & ~stateMask) | waitState.granted
 }
 
+/** The bits of a lock's word that name the party that owns it. */
+export const ownerMask = 0x3ff
+/** Far more than the gap between two writes takes; bounds the loop if the second write never comes. */
+const spinsMax = 10_000_000
+
+/** Spins until a lock's word names the owner: a thread that grants a lock updates the wait first and the word next. */
+export function awaitOwner(words: Int32Array<SharedArrayBuffer>, at: number, owner: number): true {
+  for (let spins = 0; spins < spinsMax && (Atomics.load(words, at) & ownerMask) !== owner; spins++) Atomics.pause()
+  return true
+}
+
 export function isGranted(row: number): boolean {
   return stateOfWait(row) === waitState.granted
 }
@@ -279,6 +276,15 @@ export function raiseIn(found: FoundWait, reason: number, culprit = 0): boolean 
   return leave(found, waitState.raised)
 }
 
+/** Makes a thread's blocking wait fail with `interrupted`: the current one, or else its next one. */
+export function interruptParty(party: number): void {
+  // The flag is set first: a thread about to wait checks it after opening its row, and a thread that is raised clears
+  // it.
+  setPartyWord(party, partyWords.interrupt, 1)
+  const found = waitIn(party)
+  if (found !== undefined) raiseIn(found, raising.interrupted)
+}
+
 function leave({ row, word }: FoundWait, state: number): boolean {
   const { words } = arena()
   const at = waitRow(row)
@@ -289,40 +295,47 @@ function leave({ row, word }: FoundWait, state: number): boolean {
 }
 
 /** Wakes the oldest waiter that can still be woken. Returns whether there was one. */
-export function wakeFirst(primitive: number, mode = -1): boolean {
+export function wakeFirst(primitive: number): boolean {
   for (;;) {
-    const found = firstWait(primitive, mode)
+    const found = firstWait(primitive)
     if (found === undefined) return false
     if (signal(found)) return true
   }
 }
 
-/** Wakes up to `count` waiters, oldest first, and returns how many were woken. */
-export function wakeMany(primitive: number, count = Infinity): number {
-  let woken = 0
-  for (const found of waitsFor(primitive)) {
-    if (woken >= count) break
-    if (signal(found)) woken++
-  }
-  return woken
+/** Wakes all waiters, oldest first. */
+export function wakeAll(primitive: number): void {
+  for (const found of waitsFor(primitive)) signal(found)
 }
 
 /** Makes every wait for the primitive without an outcome fail, including signalled ones. Returns how many. */
 export function raiseAll(primitive: number, reason: number, culprit = 0): number {
-  let raised = 0
-  for (const { row } of undecidedWaits(primitive)) if (raiseUndecided(row, primitive, reason, culprit)) raised++
-  return raised
+  const { words } = arena()
+  const isUndecided = (row: number, word: number): boolean =>
+    ((word & stateMask) === waitState.waiting || (word & stateMask) === waitState.signalled) &&
+    words[waitRow(row) + wait.primitive] === primitive
+  // The rows are collected first, so that a task that fails and waits again in a later row does not fail twice.
+  const rows: number[] = []
+  forEachRow((row, word) => {
+    if (isUndecided(row, word)) rows.push(row)
+  })
+  return rows.filter((row) => {
+    for (;;) {
+      const word = Atomics.load(words, waitRow(row))
+      if (!isUndecided(row, word)) return false
+      if (raiseIn({ row, word }, reason, culprit)) return true
+    }
+  }).length
 }
 
-function raiseUndecided(row: number, primitive: number, reason: number, culprit: number): boolean {
+/**
+ * Makes the waits for a lock fail with `holder-died`. If there are none, the dead party stays in the word `abandonedAt`
+ * for the next thread. Call it while that party still owns the lock, so that no thread takes it without being told.
+ */
+export function reportDeadHolder(primitive: number, abandonedAt: number, dead: number): void {
   const { words } = arena()
-  for (;;) {
-    const word = Atomics.load(words, waitRow(row))
-    const state = word & stateMask
-    if (state !== waitState.waiting && state !== waitState.signalled) return false
-    if (words[waitRow(row) + wait.primitive] !== primitive) return false
-    if (raiseIn({ row, word }, reason, culprit)) return true
-  }
+  Atomics.store(words, abandonedAt, dead)
+  if (raiseAll(primitive, raising.holderDied, dead) > 0) Atomics.store(words, abandonedAt, 0)
 }
 
 /** Wakes the sleepers of all waits that have an outcome: the thread that set it may have died before it notified them. */
