@@ -290,7 +290,7 @@ const ofScheduling: readonly Mutant[] = [
   {
     name: 'scheduling-threshold-too-high',
     breaks: 'Tasks with priorities slightly above the threshold are time-sliced.',
-    file: 'src/protocols/scheduling/rules/by-priority.ts',
+    file: 'src/protocols/scheduling/rules.ts',
     find: 'task.priority > state.settings.sliceThreshold ?',
     replace: 'task.priority > state.settings.sliceThreshold + 5 ?',
     scenarios: ['scheduling'],
@@ -322,7 +322,7 @@ const ofScheduling: readonly Mutant[] = [
   {
     name: 'scheduling-boost-leaves-the-second-queue',
     breaks: 'The boost of the feedback queues skips the second queue.',
-    file: 'src/protocols/scheduling/rules/by-feedback.ts',
+    file: 'src/protocols/scheduling/rules.ts',
     find: 'of queues.slice(1))',
     replace: 'of queues.slice(2))',
     scenarios: ['scheduling'],

@@ -54,7 +54,7 @@ async function list({ json }: StandardOptions): Promise<number> {
 
 async function printTable(listed: readonly ListedProcess[]): Promise<void> {
   const { countsOf } = await import('../../threads/deadlock/threads-text.ts')
-  const { printable } = await import('../../protocols/deadlock/printable.ts')
+  const { printable } = await import('../../protocols/deadlock/describe.ts')
   const columns: readonly Column<ListedProcess>[] = [
     { title: 'PID', align: 'right', cell: ({ pid }) => String(pid) },
     { title: 'THREADS', cell: ({ report }) => (report === undefined ? '?' : countsOf(report.threads)) },

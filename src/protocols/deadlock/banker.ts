@@ -87,7 +87,7 @@ export function claim(bank: Bank, client: number, name: string, most: Amounts): 
   const amounts = amountsOf(bank, most)
   const excess = excessOver(amounts, bank.total)
   if (excess >= 0)
-    return refused('claim-exceeded', `${name} claims ${told(bank, amounts, bank.total, excess)} there are.`)
+    return refused('claim-exceeded', `${name} claims ${describeExcess(bank, amounts, bank.total, excess)} there are.`)
   bank.clients.set(client, { name, claim: amounts, held: amounts.map(() => 0) })
   return { kind: 'changed', granted: [] }
 }
@@ -110,7 +110,7 @@ export function request(bank: Bank, id: number, clientId: number, wanted: Amount
   if (excess >= 0)
     return refused(
       'claim-exceeded',
-      `${client.name} asks for ${told(bank, promised, client.claim, excess)} it claimed.`,
+      `${client.name} asks for ${describeExcess(bank, promised, client.claim, excess)} it claimed.`,
     )
   const { waitingMax } = bank.limits
   if (bank.waiting.length >= waitingMax)
@@ -130,7 +130,7 @@ export function release(bank: Bank, clientId: number, given: Amounts): Changed |
   if (client === undefined || excess >= 0)
     return refused(
       'not-held',
-      `${client?.name ?? 'An unknown client'} returns ${told(bank, amounts, held, Math.max(excess, 0))} it holds.`,
+      `${client?.name ?? 'An unknown client'} returns ${describeExcess(bank, amounts, held, Math.max(excess, 0))} it holds.`,
     )
   giveBack(bank, client, amounts)
   return { kind: 'changed', granted: grantWaiting(bank) }
@@ -201,11 +201,8 @@ function isInTurn({ waiting, clients, limits }: Bank, { client }: Request): bool
 function tryGrant(bank: Bank, { client: id, amounts }: Request): boolean {
   const client = bank.clients.get(id)
   if (client === undefined || excessOver(amounts, bank.free) >= 0) return false
-  giveBack(
-    bank,
-    client,
-    amounts.map((units) => -units),
-  )
+  const negated = amounts.map((units) => -units)
+  giveBack(bank, client, negated)
   if (isSafe(bank, id)) return true
   giveBack(bank, client, amounts)
   return false
@@ -247,7 +244,7 @@ function excessOver(amounts: readonly number[], bound: readonly number[]): numbe
   return amounts.findIndex((units, kind) => units > (bound[kind] ?? 0))
 }
 
-function told({ kinds }: Bank, amounts: readonly number[], bound: readonly number[], kind: number): string {
+function describeExcess({ kinds }: Bank, amounts: readonly number[], bound: readonly number[], kind: number): string {
   return `${amounts[kind] ?? 0} of "${kinds[kind] ?? ''}", more than the ${bound[kind] ?? 0} that`
 }
 

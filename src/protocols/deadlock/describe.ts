@@ -5,24 +5,23 @@
  * Each party is described as holding what the party before it waits for, so the sentence can be read as a cycle.
  */
 import type { Deadlock, Findings, Link } from './find-deadlocks.ts'
-import { printable } from './printable.ts'
 
 /** How many parties are named; further ones are only counted. */
-const namesToldMax = 32
+const namesListedMax = 32
 
 /** The cycle in one line, as used in error messages. */
 export function describeCycle(cycle: readonly Link[]): string {
-  const told = cycle.slice(0, namesToldMax).map((link, at) => {
+  const shown = cycle.slice(0, namesListedMax).map((link, at) => {
     const before = cycle.at(at - 1) ?? link
     return printable(`${link.party.name} ${roleFor(before)}, ${waitsFor(link)}`)
   })
-  const rest = cycle.length - told.length
-  return rest === 0 ? told.join('; ') : `${told.join('; ')}; and ${rest} more`
+  const rest = cycle.length - shown.length
+  return rest === 0 ? shown.join('; ') : `${shown.join('; ')}; and ${rest} more`
 }
 
 /** The cycle, the other parties involved, and the recorded stacks of the waits. */
 export function describeDeadlock(deadlock: Deadlock): string {
-  return [summaryOf(deadlock), ...deadlock.cycle.slice(0, namesToldMax).flatMap(describeStack)].join('\n')
+  return [summaryOf(deadlock), ...deadlock.cycle.slice(0, namesListedMax).flatMap(describeStack)].join('\n')
 }
 
 /** Like `describeDeadlock`, without the stacks. */
@@ -78,6 +77,17 @@ function describeStack({ party, wait, resource }: Link): readonly string[] {
 }
 
 function listed(names: readonly string[]): string {
-  const told = printable(names.slice(0, namesToldMax).join(', '))
-  return names.length <= namesToldMax ? told : `${told} and ${names.length - namesToldMax} more`
+  const shown = printable(names.slice(0, namesListedMax).join(', '))
+  return names.length <= namesListedMax ? shown : `${shown} and ${names.length - namesListedMax} more`
+}
+
+/**
+ * Characters that could control a terminal: control characters, line separators, and those that change the writing
+ * direction, which could make a line read as a different one. Joiners are kept, since emoji contain them.
+ */
+const unprintable = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu
+
+/** Makes a name from any source safe to print on one line: line feeds are replaced too. */
+export function printable(text: string): string {
+  return text.replaceAll(unprintable, '?')
 }

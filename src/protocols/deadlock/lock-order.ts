@@ -73,19 +73,18 @@ function wayAgainst(order: LockOrder, held: string, wanted: string): readonly st
   return wayBetween(order, wanted, held)
 }
 
+/** A shortest chain of locks from one to the other. */
 function wayBetween(order: LockOrder, from: string, to: string): readonly string[] | undefined {
-  const cameFrom = new Map<string, string>()
-  const frontier = [from]
-  for (let at = 0; at < frontier.length; at++) {
-    const key = frontier[at] ?? from
-    if (key === to) return traced(cameFrom, from, to)
-    for (const next of followersOf(order, key)) {
-      if (next === from || cameFrom.has(next)) continue
-      cameFrom.set(next, key)
-      frontier.push(next)
-    }
+  // The loop also visits the entries that it adds, which makes the search breadth-first.
+  const cameFrom = new Map<string, string | undefined>([[from, undefined]])
+  for (const key of cameFrom.keys()) {
+    if (key === to) break
+    for (const next of followersOf(order, key)) if (!cameFrom.has(next)) cameFrom.set(next, key)
   }
-  return undefined
+  if (!cameFrom.has(to)) return undefined
+  const way: string[] = []
+  for (let key: string | undefined = to; key !== undefined; key = cameFrom.get(key)) way.push(key)
+  return way.reverse()
 }
 
 /** The learned followers, and all locks with a higher rank, whether that order was seen or not. */
@@ -95,15 +94,6 @@ function followersOf({ followers, ranks }: LockOrder, key: string): Iterable<str
   if (rank === undefined) return learned
   const higher = [...ranks].filter(([, other]) => other > rank).map(([other]) => other)
   return [...learned, ...higher]
-}
-
-function traced(cameFrom: ReadonlyMap<string, string>, from: string, to: string): readonly string[] {
-  const way = [to]
-  for (let key = to; key !== from; ) {
-    key = cameFrom.get(key) ?? from
-    way.push(key)
-  }
-  return way.reverse()
 }
 
 function learn(order: LockOrder, held: string, wanted: string): void {

@@ -17,7 +17,7 @@ export interface GanttOptions {
   readonly tableWidth?: number
 }
 
-const widthUsual = 80
+const widthDefault = 80
 const chartWidthMin = 10
 /** More rows than this would be unreadable; the chart only counts the remaining tasks. */
 const rowsMax = 60
@@ -32,7 +32,7 @@ export function ganttOf(schedule: Schedule, options: GanttOptions = {}): string 
   if (tasks.length === 0) return 'Nothing was scheduled.'
   const shown = tasks.slice(0, rowsMax)
   const nameWidth = Math.max(...shown.map((task) => columnsOf(nameOf(task.name))))
-  const widthMax = Math.max(chartWidthMin, (options.width ?? widthUsual) - nameWidth - 2)
+  const widthMax = Math.max(chartWidthMin, (options.width ?? widthDefault) - nameWidth - 2)
   const spanMs = schedule.untilMs - schedule.fromMs
   const columnMs = roundTimeMs(spanMs, widthMax)
   const columns = Math.max(1, Math.ceil(spanMs / columnMs - 1e-9))
@@ -40,9 +40,9 @@ export function ganttOf(schedule: Schedule, options: GanttOptions = {}): string 
     fromMs: schedule.fromMs,
     columnMs,
     columns,
-    isOfCores: schedule.stretches.some(({ core }) => core > 0),
+    showsCores: schedule.stretches.some(({ core }) => core > 0),
   }
-  const stretches = byTask(schedule.stretches)
+  const stretches = Map.groupBy(schedule.stretches, ({ task }) => task)
   const rows = shown.map((task) =>
     `${padName(nameOf(task.name), nameWidth)}  ${rowOf(task, stretches, scale)}`.trimEnd(),
   )
@@ -56,7 +56,7 @@ interface Scale {
   readonly fromMs: number
   readonly columnMs: number
   readonly columns: number
-  readonly isOfCores: boolean
+  readonly showsCores: boolean
 }
 
 /** Returns 1, 2 or 5 times a power of ten. */
@@ -67,16 +67,6 @@ function roundTimeMs(spanMs: number, columnsMax: number): number {
   return factor * power
 }
 
-function byTask(all: readonly Stretch[]): ReadonlyMap<number, readonly Stretch[]> {
-  const grouped = new Map<number, Stretch[]>()
-  for (const stretch of all) {
-    const own = grouped.get(stretch.task)
-    if (own === undefined) grouped.set(stretch.task, [stretch])
-    else own.push(stretch)
-  }
-  return grouped
-}
-
 function rowOf(task: TaskRecord, all: ReadonlyMap<number, readonly Stretch[]>, scale: Scale): string {
   const own = all.get(task.task) ?? []
   let row = ''
@@ -84,13 +74,13 @@ function rowOf(task: TaskRecord, all: ReadonlyMap<number, readonly Stretch[]>, s
   for (let column = 0; column < scale.columns; column++) {
     const startMs = scale.fromMs + column * scale.columnMs
     while (from < own.length && (own[from]?.untilMs ?? 0) <= startMs) from++
-    row += cell(own, from, startMs, startMs + scale.columnMs, scale.isOfCores)
+    row += cell(own, from, startMs, startMs + scale.columnMs, scale.showsCores)
   }
   return row
 }
 
 /** The sign for what the task did for most of the column's time. Running wins a tie. */
-function cell(own: readonly Stretch[], from: number, startMs: number, endMs: number, isOfCores: boolean): string {
+function cell(own: readonly Stretch[], from: number, startMs: number, endMs: number, showsCores: boolean): string {
   const parts = { running: 0, ready: 0, blocked: 0 }
   let core = 0
   for (let index = from; index < own.length; index++) {
@@ -101,7 +91,7 @@ function cell(own: readonly Stretch[], from: number, startMs: number, endMs: num
   }
   const { running, ready, blocked } = parts
   if (running + ready + blocked < (endMs - startMs) * 1e-6) return ' '
-  if (running >= ready && running >= blocked) return isOfCores ? (coreSigns[core] ?? '#') : signs.running
+  if (running >= ready && running >= blocked) return showsCores ? (coreSigns[core] ?? '#') : signs.running
   return ready >= blocked ? signs.ready : signs.blocked
 }
 
@@ -116,8 +106,8 @@ function axis({ fromMs, columnMs, columns }: Scale, widthMax: number): string {
   return text + unit
 }
 
-function legend({ columnMs, isOfCores }: Scale): string {
-  const running = isOfCores ? '0, 1… runs on that core' : `${signs.running} runs`
+function legend({ columnMs, showsCores }: Scale): string {
+  const running = showsCores ? '0, 1… runs on that core' : `${signs.running} runs`
   return `${running}   ${signs.ready} waits   ${signs.blocked} is blocked   a column is ${number(columnMs)} ms`
 }
 

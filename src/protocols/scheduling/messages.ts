@@ -18,8 +18,15 @@
 import type { Effects } from '../../base/machine.ts'
 
 export const ruleNames = [
-  ...(['chorus', 'first-come', 'round-robin', 'priority'] as const),
-  ...(['shortest', 'shortest-remaining', 'feedback', 'lottery', 'stride'] as const),
+  'chorus',
+  'first-come',
+  'round-robin',
+  'priority',
+  'shortest',
+  'shortest-remaining',
+  'feedback',
+  'lottery',
+  'stride',
 ] as const
 export type RuleName = (typeof ruleNames)[number]
 

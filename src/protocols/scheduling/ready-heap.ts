@@ -22,7 +22,7 @@ export function popHeap(heap: Task[]): Task | undefined {
   const first = heap[0]
   const last = heap.pop()
   if (last === undefined || last === first) return first
-  sink(heap, last, 0)
+  sink(heap, last)
   return first
 }
 
@@ -35,8 +35,8 @@ export function removeFromHeap(heap: Task[], task: Task): void {
   for (const each of rest) pushHeap(heap, each)
 }
 
-function sink(heap: Task[], task: Task, from: number): void {
-  let place = from
+function sink(heap: Task[], task: Task): void {
+  let place = 0
   for (;;) {
     let child = 2 * place + 1
     if (child + 1 < heap.length && isBefore(heap[child + 1] ?? task, heap[child] ?? task)) child++

@@ -23,18 +23,12 @@ export function emptyLevels(count: number): ReadyLevels {
   }
 }
 
-/** Undefined if no task is ready. */
-export function firstQueue(levels: ReadyLevels): ReadyQueue | undefined {
-  const level = firstLevel(levels)
-  return level === -1 ? undefined : levels.queues[level]
-}
-
 export function enterLevel(levels: ReadyLevels, task: Task, isAtFront: boolean): void {
   const queue = levels.queues[task.level]
   if (queue === undefined) return
   if (isAtFront) pushFront(queue, task)
   else pushBack(queue, task)
-  if (queue.count === 1) mark(levels, task.level, true)
+  if (queue.count === 1) markLevel(levels, task.level, true)
 }
 
 export function takeFirst(levels: ReadyLevels): Task | undefined {
@@ -42,12 +36,13 @@ export function takeFirst(levels: ReadyLevels): Task | undefined {
   const queue = levels.queues[level]
   if (queue === undefined) return undefined
   const task = takeFront(queue)
-  if (queue.count === 0) mark(levels, level, false)
+  if (queue.count === 0) markLevel(levels, level, false)
   return task
 }
 
 export function peekFirst(levels: ReadyLevels): Task | undefined {
-  const queue = firstQueue(levels)
+  const level = firstLevel(levels)
+  const queue = level === -1 ? undefined : levels.queues[level]
   return queue === undefined ? undefined : at(queue, 0)
 }
 
@@ -55,12 +50,7 @@ export function peekFirst(levels: ReadyLevels): Task | undefined {
 export function leaveLevel(levels: ReadyLevels, task: Task): void {
   const queue = levels.queues[task.level]
   if (queue === undefined || !removeTask(queue, task)) return
-  if (queue.count === 0) mark(levels, task.level, false)
-}
-
-/** Call this after changing a level's queue directly. */
-export function markLevel(levels: ReadyLevels, level: number): void {
-  mark(levels, level, (levels.queues[level]?.count ?? 0) > 0)
+  if (queue.count === 0) markLevel(levels, task.level, false)
 }
 
 function firstLevel(levels: ReadyLevels): number {
@@ -72,7 +62,8 @@ function firstLevel(levels: ReadyLevels): number {
   return -1
 }
 
-function mark(levels: ReadyLevels, level: number, isOccupied: boolean): void {
+/** Call this after changing a level's queue directly. */
+export function markLevel(levels: ReadyLevels, level: number, isOccupied: boolean): void {
   const word = level >>> 5
   const bit = highestBit >>> (level & (bitsPerWord - 1))
   const bits = levels.occupied[word] ?? 0

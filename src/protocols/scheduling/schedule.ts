@@ -47,9 +47,9 @@ export interface Schedule {
 
 /** Number of tasks that a schedule records. */
 export const recordedTasksMax = 10_000
-export const stretchesMaxUsual = 100_000
+export const stretchesMaxDefault = 100_000
 
-export function emptySchedule(stretchesMax = stretchesMaxUsual): Schedule {
+export function emptySchedule(stretchesMax = stretchesMaxDefault): Schedule {
   return { stretchesMax, tasks: new Map(), stretches: [], dropped: 0, fromMs: Number.NaN, untilMs: 0 }
 }
 
@@ -61,8 +61,18 @@ export function recordArrival(schedule: Schedule, task: number, name: string, at
     return
   }
   schedule.tasks.set(task, {
-    ...{ task, name, arrivedMs: atMs, firstRanMs: undefined, endedMs: undefined },
-    ...{ runningMs: 0, readyMs: 0, blockedMs: 0, switches: 0, doing: 'ready', core: -1, sinceMs: atMs },
+    task,
+    name,
+    arrivedMs: atMs,
+    firstRanMs: undefined,
+    endedMs: undefined,
+    runningMs: 0,
+    readyMs: 0,
+    blockedMs: 0,
+    switches: 0,
+    doing: 'ready',
+    core: -1,
+    sinceMs: atMs,
   })
 }
 

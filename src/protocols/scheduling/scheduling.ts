@@ -9,10 +9,8 @@
 import { unreachable } from '../../base/assert.ts'
 import type { Context, Input, Machine } from '../../base/machine.ts'
 import type { Call, Message, NewTask, Outcome, RefusalReason, Sink, Timer } from './messages.ts'
-import type { Entry, Rule } from './rule.ts'
-import { rules } from './rules.ts'
-import type { State, Task } from './state.ts'
-import { isLength, isPriority, isTickets, whyNotAdded } from './well-formed.ts'
+import { type Entry, type Rule, rules } from './rules.ts'
+import { priorityMax, type State, type Task, ticketsMax } from './state.ts'
 
 export type Scheduling = Machine<State, Message, Timer, Call, Outcome>
 
@@ -41,26 +39,10 @@ export function step(state: State, input: Input<Message, Timer, Call>, context: 
 }
 
 function onCall(state: State, call: Call, context: Context, effects: Sink): void {
-  switch (call.kind) {
-    case 'add':
-      return onAdd(state, call, context, effects)
-    case 'adjust-process':
-      return onAdjustProcess(state, call, context, effects)
-    default: {
-      const task = state.tasks.get(call.task)
-      if (task === undefined) return refuse(call, call.task, 'task-unknown', effects)
-      return onTaskCall(state, call, task, context, effects)
-    }
-  }
-}
-
-function onTaskCall(
-  state: State,
-  call: Exclude<Call, Of<'add'> | Of<'adjust-process'>>,
-  task: Task,
-  context: Context,
-  effects: Sink,
-): void {
+  if (call.kind === 'add') return onAdd(state, call, context, effects)
+  if (call.kind === 'adjust-process') return onAdjustProcess(state, call, context, effects)
+  const task = state.tasks.get(call.task)
+  if (task === undefined) return refuse(call, call.task, 'task-unknown', effects)
   switch (call.kind) {
     case 'yield':
       return onYield(state, call, task, context, effects)
@@ -96,21 +78,30 @@ function addTask(state: State, given: NewTask, nowMs: number): void {
   const process = processes.get(given.process) ?? { priority: settings.processPriority, tasks: 0 }
   processes.set(given.process, process)
   process.tasks++
-  const task = newTask(state, given, process.priority, nowMs)
+  const relative = given.priority ?? 0
+  const task: Task = {
+    id: given.task,
+    process: given.process,
+    relative,
+    priority: process.priority + relative,
+    tickets: given.tickets ?? 1,
+    status: 'blocked',
+    core: -1,
+    order: 0,
+    level: 0,
+    key: 0,
+    burstMs: given.burstMs ?? settings.burstGuessMs,
+    isBurstKnown: given.burstMs !== undefined,
+    ranMs: 0,
+    usedMs: 0,
+    pass: 0,
+    startedMs: nowMs,
+    readySinceMs: nowMs,
+  }
   state.tasks.set(task.id, task)
   const rule = rules[settings.rule]
   rule.onAdjusted(state, task)
   enter(state, rule, task, 'added', nowMs)
-}
-
-function newTask(state: State, call: NewTask, processPriority: number, nowMs: number): Task {
-  const relative = call.priority ?? 0
-  return {
-    ...{ id: call.task, process: call.process, relative, priority: processPriority + relative },
-    ...{ tickets: call.tickets ?? 1, status: 'blocked', core: -1, order: 0, level: 0, key: 0 },
-    ...{ burstMs: call.burstMs ?? state.settings.burstGuessMs, isBurstKnown: call.burstMs !== undefined },
-    ...{ ranMs: 0, usedMs: 0, pass: 0, startedMs: nowMs, readySinceMs: nowMs },
-  }
 }
 
 function onYield(state: State, call: Call, task: Task, context: Context, effects: Sink): void {
@@ -354,6 +345,30 @@ function leftMs(state: State, rule: Rule, task: Task, nowMs: number): number {
 function endBurst(task: Task): void {
   task.burstMs = (task.burstMs + task.ranMs) / 2
   task.ranMs = 0
+}
+
+/** Undefined if the task can be added. */
+function whyNotAdded(state: State, call: NewTask): RefusalReason | undefined {
+  const { settings, tasks, processes } = state
+  if (tasks.has(call.task)) return 'task-known'
+  if (tasks.size >= settings.tasksMax) return 'too-many-tasks'
+  const process = processes.get(call.process)
+  if (process === undefined && processes.size >= settings.tasksMax) return 'too-many-processes'
+  if (!isPriority((process?.priority ?? settings.processPriority) + (call.priority ?? 0)))
+    return 'priority-out-of-range'
+  return isLength(call.burstMs) && isTickets(call.tickets) ? undefined : 'number-invalid'
+}
+
+function isPriority(value: number): boolean {
+  return Number.isInteger(value) && value >= 0 && value <= priorityMax
+}
+
+function isLength(valueMs: number | undefined): boolean {
+  return valueMs === undefined || (Number.isFinite(valueMs) && valueMs >= 0)
+}
+
+function isTickets(value: number | undefined): boolean {
+  return value === undefined || (Number.isInteger(value) && value >= 1 && value <= ticketsMax)
 }
 
 function refuse(call: Call, subject: number, reason: RefusalReason, effects: Sink): void {

@@ -17,7 +17,15 @@
  * not yet written its own; it may then enter with the same number and the smaller identifier.
  */
 import type { Access } from './messages.ts'
-import type { Customer, Phase, Register, RegisterProgram } from './program.ts'
+import {
+  type Customer,
+  flagOf,
+  goTo,
+  initialState,
+  type Phase,
+  type Register,
+  type RegisterProgram,
+} from './program.ts'
 
 type At = 'outside' | 'choosing' | 'looking' | 'drawing' | 'chosen' | 'L2' | 'L3' | 'inside' | 'leaving'
 type State = Customer<At>
@@ -47,7 +55,7 @@ function bakeryProgram(name: string, hasChoosing: boolean): RegisterProgram<At> 
     isIndivisible: false,
     phases,
     registersOf,
-    initialState: (self, customers) => ({ self, customers, at: 'outside', other: 0, number: 0 }),
+    initialState,
     enter: (state) => {
       if (hasChoosing) state.at = 'choosing'
       else beginLooking(state)
@@ -58,8 +66,7 @@ function bakeryProgram(name: string, hasChoosing: boolean): RegisterProgram<At> 
     access,
     resume: (state, value) => resume(state, value, hasChoosing),
     withdraw: (state) => {
-      state.at = 'leaving'
-      return true
+      return goTo(state, 'leaving')
     },
     blockedBy: ({ other }) => other,
   }
@@ -77,15 +84,15 @@ function access(state: State): Access | undefined {
   const { self, other } = state
   switch (state.at) {
     case 'choosing':
-      return { kind: 'WRITE', register: choosing(self), value: 1 }
+      return { kind: 'WRITE', register: flagOf(self), value: 1 }
     case 'looking':
       return { kind: 'READ', register: number(state, other) }
     case 'drawing':
       return { kind: 'WRITE', register: number(state, self), value: state.number }
     case 'chosen':
-      return { kind: 'WRITE', register: choosing(self), value: 0 }
+      return { kind: 'WRITE', register: flagOf(self), value: 0 }
     case 'L2':
-      return { kind: 'READ', register: choosing(other) }
+      return { kind: 'READ', register: flagOf(other) }
     case 'L3':
       return { kind: 'READ', register: number(state, other) }
     case 'leaving':
@@ -146,15 +153,6 @@ function awaitCustomer(state: State, other: number, hasChoosing: boolean): boole
 function isBefore(drawn: number, { number: own, other, self }: State): boolean {
   if (drawn === 0) return false
   return drawn === own ? other < self : drawn < own
-}
-
-function goTo(state: State, at: At): boolean {
-  state.at = at
-  return true
-}
-
-function choosing(customer: number): number {
-  return customer - 1
 }
 
 function number({ customers }: State, customer: number): number {

@@ -17,7 +17,7 @@
  * (`cardumen explore dekker-overlapping`).
  */
 import type { Access } from './messages.ts'
-import { type Customer, otherOf, type Phase, type RegisterProgram } from './program.ts'
+import { type Customer, flagOf, goTo, initialState, otherOf, type Phase, type RegisterProgram } from './program.ts'
 
 type At = 'outside' | 'raising' | 'flag' | 'turn' | 'lowering' | 'standing-by' | 'inside' | 'passing-on' | 'leaving'
 type State = Customer<At>
@@ -47,19 +47,14 @@ export const dekker: RegisterProgram<At> = {
     { name: 'flag[2]', owner: 2, valueMax: 1 },
     { name: 'turn', owner: undefined, valueMax: 1, whenDead: [1, 0] },
   ],
-  initialState: (self, customers) => ({ self, customers, at: 'outside', other: 0, number: 0 }),
-  enter: (state) => {
-    state.at = 'raising'
-  },
-  leave: (state) => {
-    state.at = 'passing-on'
-  },
+  initialState,
+  enter: (state) => goTo(state, 'raising'),
+  leave: (state) => goTo(state, 'passing-on'),
   access,
   resume,
   withdraw: (state) => {
     // This customer was insisting: the other one stands by, or will, until the turn is passed on.
-    state.at = state.at === 'flag' ? 'passing-on' : 'leaving'
-    return true
+    return goTo(state, state.at === 'flag' ? 'passing-on' : 'leaving')
   },
   blockedBy: otherOf,
 }
@@ -68,9 +63,9 @@ function access(state: State): Access | undefined {
   const { self } = state
   switch (state.at) {
     case 'raising':
-      return { kind: 'WRITE', register: flag(self), value: 1 }
+      return { kind: 'WRITE', register: flagOf(self), value: 1 }
     case 'flag':
-      return { kind: 'READ', register: flag(otherOf(state)) }
+      return { kind: 'READ', register: flagOf(otherOf(state)) }
     case 'turn':
     case 'standing-by':
       return { kind: 'READ', register: turn }
@@ -78,7 +73,7 @@ function access(state: State): Access | undefined {
       return { kind: 'WRITE', register: turn, value: otherOf(state) - 1 }
     case 'lowering':
     case 'leaving':
-      return { kind: 'WRITE', register: flag(self), value: 0 }
+      return { kind: 'WRITE', register: flagOf(self), value: 0 }
     case 'outside':
     case 'inside':
       return undefined
@@ -107,13 +102,4 @@ function resume(state: State, value: number): boolean {
     case 'inside':
       return true
   }
-}
-
-function goTo(state: State, at: At): boolean {
-  state.at = at
-  return true
-}
-
-function flag(customer: number): number {
-  return customer - 1
 }

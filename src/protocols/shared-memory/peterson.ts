@@ -11,7 +11,7 @@
  * that overlaps a write may return any value, both customers can get inside (`cardumen explore peterson-overlapping`).
  */
 import type { Access } from './messages.ts'
-import { type Customer, otherOf, type Phase, type RegisterProgram } from './program.ts'
+import { type Customer, flagOf, goTo, initialState, otherOf, type Phase, type RegisterProgram } from './program.ts'
 
 type At = 'outside' | 'raising' | 'yielding' | 'flag' | 'turn' | 'inside' | 'leaving'
 type State = Customer<At>
@@ -39,19 +39,12 @@ export const peterson: RegisterProgram<At> = {
     { name: 'flag[2]', owner: 2, valueMax: 1 },
     { name: 'turn', owner: undefined, valueMax: 1 },
   ],
-  initialState: (self, customers) => ({ self, customers, at: 'outside', other: 0, number: 0 }),
-  enter: (state) => {
-    state.at = 'raising'
-  },
-  leave: (state) => {
-    state.at = 'leaving'
-  },
+  initialState,
+  enter: (state) => goTo(state, 'raising'),
+  leave: (state) => goTo(state, 'leaving'),
   access,
   resume,
-  withdraw: (state) => {
-    state.at = 'leaving'
-    return true
-  },
+  withdraw: (state) => goTo(state, 'leaving'),
   blockedBy: otherOf,
 }
 
@@ -59,15 +52,15 @@ function access(state: State): Access | undefined {
   const { self } = state
   switch (state.at) {
     case 'raising':
-      return { kind: 'WRITE', register: flag(self), value: 1 }
+      return { kind: 'WRITE', register: flagOf(self), value: 1 }
     case 'yielding':
       return { kind: 'WRITE', register: turn, value: self - 1 }
     case 'flag':
-      return { kind: 'READ', register: flag(otherOf(state)) }
+      return { kind: 'READ', register: flagOf(otherOf(state)) }
     case 'turn':
       return { kind: 'READ', register: turn }
     case 'leaving':
-      return { kind: 'WRITE', register: flag(self), value: 0 }
+      return { kind: 'WRITE', register: flagOf(self), value: 0 }
     case 'outside':
     case 'inside':
       return undefined
@@ -77,26 +70,18 @@ function access(state: State): Access | undefined {
 function resume(state: State, value: number): boolean {
   switch (state.at) {
     case 'raising':
-      state.at = 'yielding'
-      return true
+      return goTo(state, 'yielding')
     case 'yielding':
-      state.at = 'flag'
-      return true
+      return goTo(state, 'flag')
     case 'flag':
-      state.at = value === 0 ? 'inside' : 'turn'
-      return true
+      return goTo(state, value === 0 ? 'inside' : 'turn')
     case 'turn':
       state.at = value === state.self - 1 ? 'flag' : 'inside'
       return state.at === 'inside'
     case 'leaving':
-      state.at = 'outside'
-      return true
+      return goTo(state, 'outside')
     case 'outside':
     case 'inside':
       return true
   }
-}
-
-function flag(customer: number): number {
-  return customer - 1
 }

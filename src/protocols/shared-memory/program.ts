@@ -88,3 +88,18 @@ export function inspect(program: RegisterProgram, state: Customer): string {
 export function otherOf({ self }: Customer): number {
   return 3 - self
 }
+
+/** The register of a customer's flag. Programs with flags have them as their first registers. */
+export function flagOf(customer: number): number {
+  return customer - 1
+}
+
+export function initialState(self: number, customers: number): Customer<'outside'> {
+  return { self, customers, at: 'outside', other: 0, number: 0 }
+}
+
+/** Moves to another position. Returns true, which is how `resume` and `withdraw` report progress. */
+export function goTo<At extends string>(state: Customer<At>, at: NoInfer<At>): boolean {
+  state.at = at
+  return true
+}

@@ -9,7 +9,7 @@
  * does not say who set it, so the other customers cannot tell whether the holder is dead.
  */
 import type { Access } from './messages.ts'
-import type { Customer, Phase, RegisterProgram } from './program.ts'
+import { type Customer, goTo, initialState, type Phase, type RegisterProgram } from './program.ts'
 
 type At = 'outside' | 'testing' | 'inside' | 'leaving'
 type State = Customer<At>
@@ -29,19 +29,12 @@ export const testAndSet: RegisterProgram<At> = {
   isIndivisible: true,
   phases,
   registersOf: () => [{ name: 'lock', owner: undefined, valueMax: 1 }],
-  initialState: (self, customers) => ({ self, customers, at: 'outside', other: 0, number: 0 }),
-  enter: (state) => {
-    state.at = 'testing'
-  },
-  leave: (state) => {
-    state.at = 'leaving'
-  },
+  initialState,
+  enter: (state) => goTo(state, 'testing'),
+  leave: (state) => goTo(state, 'leaving'),
   access,
   resume,
-  withdraw: (state) => {
-    state.at = 'outside'
-    return true
-  },
+  withdraw: (state) => goTo(state, 'outside'),
   blockedBy: () => undefined,
 }
 
@@ -60,12 +53,9 @@ function access({ at }: State): Access | undefined {
 function resume(state: State, value: number): boolean {
   switch (state.at) {
     case 'testing':
-      if (value !== 0) return false
-      state.at = 'inside'
-      return true
+      return value === 0 && goTo(state, 'inside')
     case 'leaving':
-      state.at = 'outside'
-      return true
+      return goTo(state, 'outside')
     case 'outside':
     case 'inside':
       return true

@@ -12,7 +12,7 @@
  * because they are only compared for equality.
  */
 import type { Access } from './messages.ts'
-import type { Customer, Phase, RegisterProgram } from './program.ts'
+import { type Customer, goTo, initialState, type Phase, type RegisterProgram } from './program.ts'
 
 type At = 'outside' | 'drawing' | 'serving' | 'inside' | 'leaving'
 type State = Customer<At>
@@ -37,13 +37,9 @@ export const ticket: RegisterProgram<At> = {
     { name: 'next', owner: undefined, valueMax: Number.POSITIVE_INFINITY },
     { name: 'serving', owner: undefined, valueMax: Number.POSITIVE_INFINITY },
   ],
-  initialState: (self, customers) => ({ self, customers, at: 'outside', other: 0, number: 0 }),
-  enter: (state) => {
-    state.at = 'drawing'
-  },
-  leave: (state) => {
-    state.at = 'leaving'
-  },
+  initialState,
+  enter: (state) => goTo(state, 'drawing'),
+  leave: (state) => goTo(state, 'leaving'),
   access,
   resume,
   withdraw: () => false,
@@ -68,16 +64,12 @@ function resume(state: State, value: number): boolean {
   switch (state.at) {
     case 'drawing':
       state.number = value
-      state.at = 'serving'
-      return true
+      return goTo(state, 'serving')
     case 'serving':
-      if (value !== state.number) return false
-      state.at = 'inside'
-      return true
+      return value === state.number && goTo(state, 'inside')
     case 'leaving':
       state.number = 0
-      state.at = 'outside'
-      return true
+      return goTo(state, 'outside')
     case 'outside':
     case 'inside':
       return true

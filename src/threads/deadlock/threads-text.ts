@@ -3,7 +3,7 @@
  *
  * Names and stacks may come from another process, so characters that could control a terminal are replaced.
  */
-import { printable } from '../../protocols/deadlock/printable.ts'
+import { printable } from '../../protocols/deadlock/describe.ts'
 import type { HoldReport, ThreadReport, ThreadsReport, WaitReport } from './threads-report.ts'
 
 /** Adds colours if the terminal supports them. */
