@@ -28,9 +28,9 @@ function print(...cells: readonly string[]): void {
 await measureCreation(20_000)
 await measureSwitching('round-robin', 2, 200_000)
 print('', 'create and join one', 'switch between two')
-const { nsPerThread } = await measureCreation(100_000)
-const { nsPerSwitch } = await measureSwitching('round-robin', 2, 1_000_000)
-print('thread in user space', inUnit(nsPerThread / 1e6), inUnit(nsPerSwitch / 1e6))
+const { creationNs } = await measureCreation(100_000)
+const { switchNs } = await measureSwitching('round-robin', 2, 1_000_000)
+print('thread in user space', inUnit(creationNs / 1e6), inUnit(switchNs / 1e6))
 print('thread', inUnit(await creationMs(Thread, 20)), inUnit(await handOverMs(Thread, 'passOn', 20_000)))
 print('process', inUnit(await creationMs(Process, 5)), inUnit(await handOverMs(Process, 'passOnAsync', 500)))
 

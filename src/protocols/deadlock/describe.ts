@@ -4,7 +4,7 @@
  *
  * Each party is described as holding what the party before it waits for, so the sentence can be read as a cycle.
  */
-import type { Deadlock, Findings, Link } from './find-deadlocks.ts'
+import type { Deadlock, Link } from './find-deadlocks.ts'
 
 /** How many parties are named; further ones are only counted. */
 const namesListedMax = 32
@@ -33,14 +33,6 @@ export function summaryOf({ certainty, cycle, parties }: Deadlock): string {
     ...(certainty === 'certain' ? [] : [`  It would end if ${wayOut(cycle)}.`]),
     ...(others.length === 0 ? [] : [`  Also involved: ${listed(others)}.`]),
   ].join('\n')
-}
-
-/** Describes everything that was found, or says in one line that there is no deadlock. */
-export function describeFindings({ deadlocks, stopped }: Findings, partyName: (id: number) => string): string {
-  const texts = deadlocks.map(describeDeadlock)
-  const names = [...new Set(stopped.map(({ party }) => partyName(party)))]
-  if (names.length > 0) texts.push(`Blocked permanently, though not in a cycle: ${listed(names)}.`)
-  return texts.length === 0 ? 'No deadlock.' : texts.join('\n')
 }
 
 /** How a party holds up the one before it in the cycle. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { chooseVictim } from './choose-victim.ts'
-import { describeCycle, describeDeadlock, describeFindings } from './describe.ts'
+import { describeCycle, describeDeadlock } from './describe.ts'
 import { findDeadlocks, stillStanding } from './find-deadlocks.ts'
 import { graphOf, ringsOf } from './fixtures/graphs.ts'
 import type { WaitGraph } from './wait-graph.ts'
@@ -76,10 +76,6 @@ describe('a deadlock', () => {
       stopped.map(({ party }) => party),
       [2],
     )
-    assert.match(
-      describeFindings({ deadlocks, stopped }, (id) => graph.parties[id]?.name ?? ''),
-      /\nBlocked permanently, though not in a cycle: C\.$/,
-    )
   })
 
   it('is found once for each ring of many', () => {
@@ -108,7 +104,7 @@ describe('no deadlock', () => {
 
   it('is a chain at whose end somebody can go on', () => {
     assert.deepEqual(found(ringsOf(100, 10, true)), [])
-    assert.equal(describeFindings(findDeadlocks(ringsOf(100, 10, true)), String), 'No deadlock.')
+    assert.deepEqual(findDeadlocks(ringsOf(100, 10, true)), { deadlocks: [], stopped: [] })
   })
 
   it('is a cycle of which one party has ended, for what it holds is recovered', () => {

@@ -84,24 +84,15 @@ function deadlocksIn(
       parties.push(party)
       if (certainty === 'certain') isInCertain[node] = 1
     }
-    return { certainty, cycle: linksOf(index, reduction, graph, cycles[at] ?? []), parties }
+    const nodes = cycles[at] ?? []
+    const cycle: Link[] = []
+    nodes.forEach((node, step) => {
+      if (node >= index.parties.length) return
+      const link = linkOf(index, reduction, graph, node, nodes[(step + 1) % nodes.length] ?? -1)
+      if (link !== undefined) cycle.push(link)
+    })
+    return { certainty, cycle, parties }
   })
-}
-
-function linksOf(
-  index: IndexedGraph,
-  reduction: Reduction,
-  graph: StuckGraph,
-  cycle: readonly number[],
-): readonly Link[] {
-  const links: Link[] = []
-  for (let at = 0; at < cycle.length; at++) {
-    const node = cycle[at] ?? -1
-    if (node >= index.parties.length) continue
-    const link = linkOf(index, reduction, graph, node, cycle[(at + 1) % cycle.length] ?? -1)
-    if (link !== undefined) links.push(link)
-  }
-  return links
 }
 
 /**

@@ -66,46 +66,59 @@ function addEdge({ sources, targets }: Draft, source: number, target: number): v
   targets.push(target)
 }
 
-interface Walk {
-  readonly graph: StuckGraph
-  /** By node: when it was reached, counting from 1, and the earliest known node of its component. */
-  readonly reachedAt: Int32Array
-  readonly earliest: Int32Array
-  /** By node: the next edge to follow. */
-  readonly nextEdge: Int32Array
-  readonly isOpen: Uint8Array
-  readonly open: number[]
-  /** By node: the number of its knot, in the order in which knots were completed; -1 for none. */
-  readonly knotOf: Int32Array
-  closed: number
-  reached: number
-}
-
 /**
  * The knots: groups of nodes that wait for each other or for themselves. Nodes are in ascending order, and knots are
  * ordered by their smallest node.
  */
-export function knotsOf(graph: StuckGraph): readonly (readonly number[])[] {
-  const walk: Walk = {
-    graph,
-    reachedAt: new Int32Array(graph.size),
-    earliest: new Int32Array(graph.size),
-    nextEdge: graph.edges.starts.slice(),
-    isOpen: new Uint8Array(graph.size),
-    open: [],
-    knotOf: new Int32Array(graph.size).fill(-1),
-    closed: 0,
-    reached: 0,
+export function knotsOf({ size, edges }: StuckGraph): readonly (readonly number[])[] {
+  // By node: when it was reached, counting from 1; the earliest known node of its component; the next edge to follow.
+  const reachedAt = new Int32Array(size)
+  const earliest = new Int32Array(size)
+  const nextEdge = edges.starts.slice()
+  // By node: the number of its knot, in the order in which knots were completed; -1 for none.
+  const knotOf = new Int32Array(size).fill(-1)
+  const isOpen = new Uint8Array(size)
+  const open: number[] = []
+  const path: number[] = []
+  let reached = 0
+  let knots = 0
+  for (let start = 0; start < size; start++) {
+    if (reachedAt[start] === 0) path.push(start)
+    for (let node = path.at(-1); node !== undefined; node = path.at(-1)) {
+      if (reachedAt[node] === 0) {
+        reachedAt[node] = earliest[node] = ++reached
+        isOpen[node] = 1
+        open.push(node)
+      }
+      const edge = nextEdge[node] ?? 0
+      if (edge < (edges.starts[node + 1] ?? 0)) {
+        nextEdge[node] = edge + 1
+        const target = edges.members[edge] ?? start
+        if (reachedAt[target] === 0) path.push(target)
+        else if (isOpen[target] === 1) earliest[node] = Math.min(earliest[node] ?? 0, reachedAt[target] ?? 0)
+        continue
+      }
+      path.pop()
+      const parent = path.at(-1)
+      if (parent !== undefined) earliest[parent] = Math.min(earliest[parent] ?? 0, earliest[node] ?? 0)
+      if (earliest[node] !== reachedAt[node]) continue
+      // The open nodes from this one on are a component. A single node is a knot only if it waits for itself.
+      const knot = open.at(-1) !== node || membersOf(edges, node).includes(node) ? knots++ : -1
+      for (let member = -1; member !== node; ) {
+        member = open.pop() ?? node
+        isOpen[member] = 0
+        knotOf[member] = knot
+      }
+    }
   }
-  for (let node = 0; node < graph.size; node++) if (walk.reachedAt[node] === 0) walkFrom(walk, node)
-  return inOrder(walk)
+  return inOrder(knotOf)
 }
 
 /** Goes through the nodes once more, which is cheaper than sorting. */
-function inOrder({ graph, knotOf }: Walk): readonly (readonly number[])[] {
+function inOrder(knotOf: Int32Array): readonly (readonly number[])[] {
   const ordered: number[][] = []
   const byClosing: number[][] = []
-  for (let node = 0; node < graph.size; node++) {
+  for (let node = 0; node < knotOf.length; node++) {
     const closing = knotOf[node] ?? -1
     if (closing < 0) continue
     const known = byClosing[closing]
@@ -117,52 +130,6 @@ function inOrder({ graph, knotOf }: Walk): readonly (readonly number[])[] {
     }
   }
   return ordered
-}
-
-function walkFrom(walk: Walk, start: number): void {
-  const { starts, members } = walk.graph.edges
-  const path = [start]
-  reach(walk, start)
-  while (path.length > 0) {
-    const node = path.at(-1) ?? start
-    const edge = walk.nextEdge[node] ?? 0
-    if (edge < (starts[node + 1] ?? 0)) {
-      walk.nextEdge[node] = edge + 1
-      const target = members[edge] ?? start
-      if (walk.reachedAt[target] === 0) {
-        reach(walk, target)
-        path.push(target)
-      } else if (walk.isOpen[target] === 1) lower(walk, node, walk.reachedAt[target] ?? 0)
-      continue
-    }
-    path.pop()
-    closeKnot(walk, node)
-    const parent = path.at(-1)
-    if (parent !== undefined) lower(walk, parent, walk.earliest[node] ?? 0)
-  }
-}
-
-function reach(walk: Walk, node: number): void {
-  walk.reached++
-  walk.reachedAt[node] = walk.reached
-  walk.earliest[node] = walk.reached
-  walk.isOpen[node] = 1
-  walk.open.push(node)
-}
-
-function lower({ earliest }: Walk, node: number, reachedAt: number): void {
-  earliest[node] = Math.min(earliest[node] ?? 0, reachedAt)
-}
-
-function closeKnot(walk: Walk, node: number): void {
-  if (walk.earliest[node] !== walk.reachedAt[node]) return
-  const isKnot = walk.open.at(-1) !== node || membersOf(walk.graph.edges, node).includes(node)
-  for (let member = -1; member !== node; ) {
-    member = walk.open.pop() ?? node
-    walk.isOpen[member] = 0
-    if (isKnot) walk.knotOf[member] = walk.closed
-  }
-  if (isKnot) walk.closed++
 }
 
 /** For each knot, a shortest cycle through its smallest node. */

@@ -60,14 +60,10 @@ function bakeryProgram(name: string, hasChoosing: boolean): RegisterProgram<At> 
       if (hasChoosing) state.at = 'choosing'
       else beginLooking(state)
     },
-    leave: (state) => {
-      state.at = 'leaving'
-    },
+    leave: (state) => goTo(state, 'leaving'),
     access,
     resume: (state, value) => resume(state, value, hasChoosing),
-    withdraw: (state) => {
-      return goTo(state, 'leaving')
-    },
+    withdraw: (state) => goTo(state, 'leaving'),
     blockedBy: ({ other }) => other,
   }
 }

@@ -7,29 +7,31 @@
  * while taking or putting an item, that item and one record are lost; there are 64 spare records.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { type Packed, pack, type Shareable } from '../travel/shareable.ts'
+import { isShareable, pack, type Packed, type Shareable } from '../travel/shareable.ts'
 import { assertMayBlock } from '../waiting/block.ts'
 import { type AsyncWaitOptions, deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
-import { claimMemory, HEADER_BYTES, LINE_BYTES, type Placement } from './claimed-memory.ts'
+import { aligned, claimMemory, HEADER_BYTES, LINE_BYTES, type Place, type Placement } from './claimed-memory.ts'
 import { Doorbell } from './doorbell.ts'
 import { NumberQueue, slotsFor } from './number-queue.ts'
-import { type Contents, contentsOf, type QueueOf } from './queue-contents.ts'
 import { RecordPool } from './record-pool.ts'
-import { assertCount } from '../waiting/option-checks.ts'
+import { assertBytes, assertCount, invalidOption } from '../waiting/option-checks.ts'
+import { deserialize, serialize } from 'node:v8'
 
 export interface QueueOptions extends Placement {
   /** Number of slots, at least 2; rounded up to a power of two. */
   readonly capacity?: number
 }
 
-interface QueueState {
+type QueueOf = 'numbers' | 'bytes' | 'values'
+
+interface QueueState extends Place {
   readonly of: QueueOf
+  readonly bytesMax: number
   readonly capacity: number
-  readonly memory: SharedArrayBuffer
-  readonly offsetBytes: number
 }
 
 const defaultCapacity = 1_024
+const itemBytesMax = 16_777_216
 const capacityMax = 16_777_216
 
 /** Indexes of words, each on its own cache line. */
@@ -44,9 +46,8 @@ const RECORD_PREFIX_BYTES = 8
 export class BoundedQueue<T = unknown> implements Shareable {
   readonly capacity: number
   readonly #of: QueueOf
-  readonly #contents: Contents<T>
-  readonly #memory: SharedArrayBuffer
-  readonly #offsetBytes: number
+  /** The largest encoded item; 0 for numbers. */
+  readonly #bytesMax: number
   readonly #words: Int32Array<SharedArrayBuffer>
   readonly #queue: NumberQueue
   /** Only for bytes and values. */
@@ -54,18 +55,16 @@ export class BoundedQueue<T = unknown> implements Shareable {
   readonly #itemsBell: Doorbell
   readonly #roomBell: Doorbell
 
-  private constructor(of: QueueOf, options: QueueOptions) {
+  private constructor(of: QueueOf, bytesMax: number, options: QueueOptions) {
+    if (of !== 'numbers') assertCount(of === 'bytes' ? 'bytesMax' : 'valueBytesMax', bytesMax, 1, itemBytesMax)
     this.#of = of
-    this.#contents = contentsOf(of) as Contents<T>
+    this.#bytesMax = bytesMax
     this.capacity = capacityOf(options)
-    const { bytesMax } = this.#contents
-    const size = sizeOf(this.capacity, bytesMax)
-    const { memory, offsetBytes } = claimMemory(options, `queue of ${JSON.stringify([this.capacity, of])}`, size)
-    this.#memory = memory
-    this.#offsetBytes = offsetBytes
+    const layout = `queue of ${JSON.stringify([this.capacity, of, bytesMax])}`
+    const { memory, offsetBytes } = claimMemory(options, layout, sizeOf(this.capacity, bytesMax))
     this.#words = new Int32Array(memory, offsetBytes, PREFIX_BYTES / 4)
     this.#queue = new NumberQueue(memory, offsetBytes + PREFIX_BYTES, this.capacity)
-    if (bytesMax !== undefined) {
+    if (of !== 'numbers') {
       const start = offsetBytes + PREFIX_BYTES + NumberQueue.bytesNeeded(this.capacity)
       this.#records = new RecordPool(memory, start, this.capacity, recordBytesOf(bytesMax))
     }
@@ -74,17 +73,17 @@ export class BoundedQueue<T = unknown> implements Shareable {
   }
 
   static ofNumbers(options: QueueOptions = {}): BoundedQueue<number> {
-    return new BoundedQueue<number>('numbers', options)
+    return new BoundedQueue<number>('numbers', 0, options)
   }
 
   /** Messages of at most `bytesMax` bytes. `take` returns a copy. */
   static ofBytes(bytesMax: number, options: QueueOptions = {}): BoundedQueue<Uint8Array> {
-    return new BoundedQueue<Uint8Array>({ bytesMax }, options)
+    return new BoundedQueue<Uint8Array>('bytes', bytesMax, options)
   }
 
   /** Any value that structured clone supports, of at most `valueBytesMax` bytes when serialized. */
   static ofValues<T>(valueBytesMax: number, options: QueueOptions = {}): BoundedQueue<T> {
-    return new BoundedQueue<T>({ valueBytesMax }, options)
+    return new BoundedQueue<T>('values', valueBytesMax, options)
   }
 
   /** Bytes that a queue needs when it is placed in existing memory. `bytesMax` is undefined for numbers. */
@@ -106,7 +105,7 @@ export class BoundedQueue<T = unknown> implements Shareable {
    * @throws CardumenError `closed`, `too-large`, `cannot-travel`, `option-invalid`
    */
   tryPut(item: T): boolean {
-    return this.#tryPutEncoded(this.#contents.encode(item))
+    return this.#tryPutEncoded(this.#encode(item))
   }
 
   /**
@@ -115,45 +114,45 @@ export class BoundedQueue<T = unknown> implements Shareable {
    */
   tryTake(): T | undefined {
     const taken = this.#tryTakeEncoded()
-    return taken === undefined ? undefined : this.#contents.decode(taken)
+    return taken === undefined ? undefined : this.#decode(taken)
   }
 
   /**
-   * Blocks until there is room. Only in threads. @throws CardumenError `would-block`, `timed-out`, `interrupted`, as
-   * `tryPut`
+   * Blocks until there is room. Only in threads.
+   * @throws CardumenError `would-block`, `timed-out`, `interrupted`, as `tryPut`
    */
   put(item: T, options: WaitOptions = {}): void {
     assertMayBlock('BoundedQueue.put', 'queue.putAsync()')
     deadlineOf(options)
-    const encoded = this.#contents.encode(item)
+    const encoded = this.#encode(item)
     this.#roomBell.waitFor(() => this.#tryPutEncoded(encoded) || undefined, options)
   }
 
   /**
-   * Blocks until there is an item. Only in threads. @throws CardumenError `would-block`, `timed-out`, `interrupted`,
-   * `closed`
+   * Blocks until there is an item. Only in threads.
+   * @throws CardumenError `would-block`, `timed-out`, `interrupted`, `closed`
    */
   take(options: WaitOptions = {}): T {
     assertMayBlock('BoundedQueue.take', 'queue.takeAsync()')
     deadlineOf(options)
     const taken = this.#itemsBell.waitFor(() => this.#tryTakeEncoded(), options)
-    return this.#contents.decode(taken)
+    return this.#decode(taken)
   }
 
   /**
-   * Puts the item as it is at the time of the call; later changes to it have no effect. @throws CardumenError
-   * `timed-out`, `cancelled`, as `tryPut`
+   * Puts the item as it is at the time of the call; later changes to it have no effect.
+   * @throws CardumenError `timed-out`, `cancelled`, as `tryPut`
    */
   async putAsync(item: T, options: AsyncWaitOptions = {}): Promise<void> {
-    const encoded = this.#contents.encode(item)
-    const kept = typeof encoded === 'number' ? encoded : encoded.slice()
+    const encoded = this.#encode(item)
+    const kept = typeof encoded === 'number' ? encoded : new Uint8Array(encoded)
     await this.#roomBell.waitForAsync(() => this.#tryPutEncoded(kept) || undefined, options)
   }
 
   /** @throws CardumenError `timed-out`, `cancelled`, `closed` */
   async takeAsync(options: AsyncWaitOptions = {}): Promise<T> {
     const taken = await this.#itemsBell.waitForAsync(() => this.#tryTakeEncoded(), options)
-    return this.#contents.decode(taken)
+    return this.#decode(taken)
   }
 
   /**
@@ -168,18 +167,24 @@ export class BoundedQueue<T = unknown> implements Shareable {
   }
 
   [pack](): Packed {
-    const state: QueueState = {
-      of: this.#of,
-      capacity: this.capacity,
-      memory: this.#memory,
-      offsetBytes: this.#offsetBytes,
-    }
+    const { buffer: memory, byteOffset: offsetBytes } = this.#words
+    const state: QueueState = { of: this.#of, bytesMax: this.#bytesMax, capacity: this.capacity, memory, offsetBytes }
     return { kind: 'boundedQueue', state }
   }
 
-  /** @internal Rebuilds the queue in the thread that received it. */
-  static unpack(state: QueueState): BoundedQueue<unknown> {
-    return new BoundedQueue<unknown>(state.of, state)
+  /** Items are encoded before the queue is touched and decoded from a copy, so it only moves numbers and bytes. */
+  #encode(item: T): number | Uint8Array {
+    if (this.#of === 'numbers') {
+      if (typeof item !== 'number') throw invalidOption('The item', item, 'a number')
+      return item
+    }
+    const bytes = this.#of === 'values' ? serialized(item) : item
+    assertBytes('An item of this queue', bytes, this.#bytesMax)
+    return bytes
+  }
+
+  #decode(encoded: number | Uint8Array): T {
+    return (this.#of === 'values' ? deserialize(encoded as Uint8Array) : encoded) as T
   }
 
   #tryPutEncoded(encoded: number | Uint8Array): boolean {
@@ -220,7 +225,7 @@ export class BoundedQueue<T = unknown> implements Shareable {
    */
   #takeBytes(records: RecordPool, record: number): Uint8Array {
     const start = record + RECORD_PREFIX_BYTES
-    const length = Math.min((records.words[record >> 2] ?? 0) >>> 0, this.#contents.bytesMax ?? 0)
+    const length = Math.min((records.words[record >> 2] ?? 0) >>> 0, this.#bytesMax)
     const bytes = records.bytes.slice(start, start + length)
     records.giveBack(record)
     return bytes
@@ -229,16 +234,19 @@ export class BoundedQueue<T = unknown> implements Shareable {
 
 /** Rebuilds the queue in the thread that received it. */
 export function unpackBoundedQueue(state: QueueState): BoundedQueue<unknown> {
-  return BoundedQueue.unpack(state)
+  if (state.of === 'numbers') return BoundedQueue.ofNumbers(state)
+  return state.of === 'bytes'
+    ? BoundedQueue.ofBytes(state.bytesMax, state)
+    : BoundedQueue.ofValues(state.bytesMax, state)
 }
 
-function sizeOf(capacity: number, bytesMax: number | undefined): number {
-  const records = bytesMax === undefined ? 0 : RecordPool.bytesNeeded(capacity, recordBytesOf(bytesMax))
+function sizeOf(capacity: number, bytesMax = 0): number {
+  const records = bytesMax === 0 ? 0 : RecordPool.bytesNeeded(capacity, recordBytesOf(bytesMax))
   return PREFIX_BYTES + NumberQueue.bytesNeeded(capacity) + records
 }
 
 function recordBytesOf(bytesMax: number): number {
-  return RECORD_PREFIX_BYTES + Math.ceil(bytesMax / 8) * 8
+  return RECORD_PREFIX_BYTES + aligned(bytesMax, 8)
 }
 
 function capacityOf({ capacity = defaultCapacity }: QueueOptions): number {
@@ -248,4 +256,17 @@ function capacityOf({ capacity = defaultCapacity }: QueueOptions): number {
 
 function closed(): CardumenError {
   return new CardumenError('closed', 'the queue is closed')
+}
+
+function serialized(item: unknown): Uint8Array {
+  // Structured clone would turn it into an empty object.
+  if (isShareable(item))
+    throw new CardumenError('cannot-travel', 'locks, shared arrays and other shared objects cannot be put into a queue')
+  try {
+    return serialize(item)
+  } catch (error) {
+    throw new CardumenError('cannot-travel', 'the value contains something that structured clone does not support', {
+      cause: error,
+    })
+  }
 }

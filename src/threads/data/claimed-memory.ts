@@ -26,10 +26,7 @@ export interface Placement {
   readonly offsetBytes?: number
 }
 
-export interface Place {
-  readonly memory: SharedArrayBuffer
-  readonly offsetBytes: number
-}
+export type Place = Required<Placement>
 
 /**
  * Claims `sizeBytes`, including the header, for a structure with this layout. `layout` must differ whenever the memory
@@ -76,4 +73,9 @@ export function findMemory({ memory, offsetBytes = 0 }: Placement, sizeBytes: nu
     )
   }
   return { memory, offsetBytes }
+}
+
+/** Rounds up to a multiple of `to`. */
+export function aligned(bytes: number, to: number): number {
+  return Math.ceil(bytes / to) * to
 }

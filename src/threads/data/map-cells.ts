@@ -5,7 +5,8 @@
  * only compares and copies bytes. Cells are whole words; the bytes after a shorter value have no meaning.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { assertCount } from '../waiting/option-checks.ts'
+import { assertBytes, assertCount } from '../waiting/option-checks.ts'
+import { aligned } from './claimed-memory.ts'
 
 export type KeysOf = 'numbers' | { readonly textBytesMax: number }
 export type ValuesOf = 'numbers' | { readonly bytesMax: number }
@@ -55,7 +56,7 @@ function textCell(textBytesMax: number): Cell<string> {
   const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
   // Room for one more character, to detect text that does not fit.
   const room = new Uint8Array(textBytesMax + 4)
-  const cell = buffers(new ArrayBuffer(aligned(textBytesMax)))
+  const cell = buffers(new ArrayBuffer(aligned(textBytesMax, 8)))
   return {
     ...cell,
     encode(item) {
@@ -78,17 +79,11 @@ function textCell(textBytesMax: number): Cell<string> {
 
 function bytesCell(bytesMax: number): Cell<Uint8Array> {
   assertCount('bytesMax', bytesMax, 1, cellBytesMax)
-  const cell = buffers(new ArrayBuffer(aligned(bytesMax)))
+  const cell = buffers(new ArrayBuffer(aligned(bytesMax, 8)))
   return {
     ...cell,
     encode(item) {
-      if (!(item instanceof Uint8Array)) throw new CardumenError('option-invalid', 'the value is not a Uint8Array')
-      if (item.length > bytesMax) {
-        throw new CardumenError(
-          'too-large',
-          `a value of ${item.length} bytes is too large: the limit for this map is ${bytesMax}`,
-        )
-      }
+      assertBytes('A value of this map', item, bytesMax)
       cell.bytes.set(item)
       return item.length
     },
@@ -98,8 +93,4 @@ function bytesCell(bytesMax: number): Cell<Uint8Array> {
 
 function buffers(buffer: ArrayBuffer): { cellBytes: number; words: Int32Array; bytes: Uint8Array } {
   return { cellBytes: buffer.byteLength, words: new Int32Array(buffer), bytes: new Uint8Array(buffer) }
-}
-
-function aligned(lengthBytes: number): number {
-  return Math.ceil(lengthBytes / 8) * 8
 }

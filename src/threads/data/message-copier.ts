@@ -5,7 +5,7 @@
  * word if the caller's buffer allows a view of words. That view is kept for as long as the same buffer is used again,
  * as in a loop. Everything else is copied with `set`.
  */
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { assertBytes } from '../waiting/option-checks.ts'
 
 /** Above this length `set` is faster. */
 const wordwiseBytesMax = 256
@@ -28,7 +28,7 @@ export class MessageCopier {
   copyIn(source: Uint8Array, offset: number): void {
     const { length } = source
     if (source !== this.#source || (length & 3) !== 0 || length > wordwiseBytesMax) {
-      requireBytes(source)
+      assertBytes('A message', source)
       this.#bytes.set(source, offset)
       if (length > wordwiseBytesMax) return
       this.#source = source
@@ -47,7 +47,7 @@ export class MessageCopier {
   /** Copies `length` bytes from the offset, a multiple of 4, to the start of `target`. */
   copyOut(target: Uint8Array, offset: number, length: number): void {
     if (target !== this.#target || (length & 3) !== 0 || length > wordwiseBytesMax) {
-      requireBytes(target)
+      assertBytes('A message', target)
       target.set(this.#bytes.subarray(offset, offset + length))
       if (target === this.#target) return
       this.#target = target
@@ -62,10 +62,6 @@ export class MessageCopier {
       for (let at = offset >> 2, word = 0; word < length >> 2; at++, word++) to[word] = from[at] as number
     }
   }
-}
-
-function requireBytes(bytes: Uint8Array): void {
-  if (!(bytes instanceof Uint8Array)) throw new CardumenError('option-invalid', 'a message must be a Uint8Array')
 }
 
 /** The whole words of a buffer, or undefined if it is not aligned. A growable buffer may have more of them later. */

@@ -5,6 +5,7 @@
  * language has no atomic operations for floats.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
+import type { StructViews } from './struct-views.ts'
 
 const kinds = {
   int8: { bytes: 1, integer: true, view: Int8Array },
@@ -23,33 +24,9 @@ export type NumberKind = keyof typeof kinds
 export type IntegerKind = Exclude<NumberKind, 'float32' | 'float64'>
 export type ValueOf<K extends NumberKind> = K extends 'bigint64' | 'biguint64' ? bigint : number
 
-export type NumberView =
-  | Int8Array<SharedArrayBuffer>
-  | Uint8Array<SharedArrayBuffer>
-  | Int16Array<SharedArrayBuffer>
-  | Uint16Array<SharedArrayBuffer>
-  | Int32Array<SharedArrayBuffer>
-  | Uint32Array<SharedArrayBuffer>
-  | Float32Array<SharedArrayBuffer>
-  | Float64Array<SharedArrayBuffer>
-  | BigInt64Array<SharedArrayBuffer>
-  | BigUint64Array<SharedArrayBuffer>
-
 /** The typed array of a kind, over shared memory. */
-export type ViewOf<K extends NumberKind> = ReturnType<ViewsByKind[K]>
-
-interface ViewsByKind {
-  int8(): Int8Array<SharedArrayBuffer>
-  uint8(): Uint8Array<SharedArrayBuffer>
-  int16(): Int16Array<SharedArrayBuffer>
-  uint16(): Uint16Array<SharedArrayBuffer>
-  int32(): Int32Array<SharedArrayBuffer>
-  uint32(): Uint32Array<SharedArrayBuffer>
-  float32(): Float32Array<SharedArrayBuffer>
-  float64(): Float64Array<SharedArrayBuffer>
-  bigint64(): BigInt64Array<SharedArrayBuffer>
-  biguint64(): BigUint64Array<SharedArrayBuffer>
-}
+export type ViewOf<K extends NumberKind> = StructViews[K]
+type NumberView = ViewOf<NumberKind>
 
 export function isNumberKind(value: unknown): value is NumberKind {
   return typeof value === 'string' && Object.hasOwn(kinds, value)

@@ -10,7 +10,7 @@
  *
  * The first `Ring` object that writes becomes the writer, and the first that reads becomes the reader. Any other object
  * is refused until it takes over the role, which is meant for when the previous thread is dead. The ring does not
- * detect a dead writer; whoever does must close the ring. Published messages stay readable. A message whose writer died
+ * detect a dead writer; the thread that does must close the ring. Published messages stay readable. A message whose writer died
  * while writing it was not published and is lost.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -20,7 +20,7 @@ import { type AsyncWaitOptions, deadlineOf, type WaitOptions } from '../waiting/
 import { claimMemory, HEADER_BYTES, LINE_BYTES, type Placement } from './claimed-memory.ts'
 import { Doorbell } from './doorbell.ts'
 import { MessageCopier } from './message-copier.ts'
-import { assertCount } from '../waiting/option-checks.ts'
+import { assertBytes, assertCount } from '../waiting/option-checks.ts'
 
 export interface RingOptions extends Placement {
   /** Size of the ring; rounded up to a power of two. Default 64 KiB. A message can take at most a quarter of it. */
@@ -28,12 +28,6 @@ export interface RingOptions extends Placement {
 }
 
 export type RingRole = 'writer' | 'reader'
-
-interface RingState {
-  readonly capacityBytes: number
-  readonly memory: SharedArrayBuffer
-  readonly offsetBytes: number
-}
 
 const defaultCapacityBytes = 65_536
 const capacityBytesMin = 256
@@ -58,8 +52,6 @@ export class Ring implements Shareable {
   readonly capacityBytes: number
   /** The longest message. */
   readonly messageBytesMax: number
-  readonly #memory: SharedArrayBuffer
-  readonly #offsetBytes: number
   readonly #words: Int32Array<SharedArrayBuffer>
   readonly #data: Int32Array<SharedArrayBuffer>
   readonly #copier: MessageCopier
@@ -84,8 +76,6 @@ export class Ring implements Shareable {
     const needed = PREFIX_BYTES + this.capacityBytes
     const { memory, offsetBytes } = claimMemory(options, `ring of ${this.capacityBytes} bytes`, needed)
     this.messageBytesMax = this.capacityBytes / 4 - LENGTH_BYTES
-    this.#memory = memory
-    this.#offsetBytes = offsetBytes
     this.#words = new Int32Array(memory, offsetBytes, PREFIX_BYTES / 4)
     this.#data = new Int32Array(memory, offsetBytes + PREFIX_BYTES, this.capacityBytes / 4)
     this.#copier = new MessageCopier(this.#data)
@@ -113,7 +103,7 @@ export class Ring implements Shareable {
     const words = this.#words
     if (Atomics.load(words, CLOSED) !== 0) throw closed()
     const { length } = bytes
-    if (!(length <= this.messageBytesMax)) throw refused(bytes, this.messageBytesMax)
+    if (!(length <= this.messageBytesMax)) assertBytes('A message of this ring', bytes, this.messageBytesMax)
     const size = (length + LENGTH_BYTES + 3) & ~3
     let at = this.#head & this.#mask
     const skipped = at + size > this.capacityBytes ? this.capacityBytes - at : 0
@@ -161,8 +151,8 @@ export class Ring implements Shareable {
   }
 
   /**
-   * Blocks until there is room. Only in threads. @throws CardumenError `would-block`, `timed-out`, `interrupted`, as
-   * `tryWrite`
+   * Blocks until there is room. Only in threads.
+   * @throws CardumenError `would-block`, `timed-out`, `interrupted`, as `tryWrite`
    */
   write(bytes: Uint8Array, options: WaitOptions = {}): void {
     assertMayBlock('Ring.write', 'ring.writeAsync()')
@@ -172,8 +162,8 @@ export class Ring implements Shareable {
   }
 
   /**
-   * Blocks until there is a message. Only in threads. @throws CardumenError `would-block`, `timed-out`, `interrupted`,
-   * as `tryRead`
+   * Blocks until there is a message. Only in threads.
+   * @throws CardumenError `would-block`, `timed-out`, `interrupted`, as `tryRead`
    */
   read(into: Uint8Array, options: WaitOptions = {}): number {
     assertMayBlock('Ring.read', 'ring.readAsync()')
@@ -218,9 +208,8 @@ export class Ring implements Shareable {
   }
 
   [pack](): Packed {
-    const { capacityBytes } = this
-    const state: RingState = { capacityBytes, memory: this.#memory, offsetBytes: this.#offsetBytes }
-    return { kind: 'ring', state }
+    const { buffer: memory, byteOffset: offsetBytes } = this.#words
+    return { kind: 'ring', state: { capacityBytes: this.capacityBytes, memory, offsetBytes } satisfies RingOptions }
   }
 
   #hasRoom(size: number): boolean {
@@ -272,7 +261,7 @@ export class Ring implements Shareable {
 }
 
 /** Rebuilds the ring in the thread that received it. */
-export function unpackRing(state: RingState): Ring {
+export function unpackRing(state: RingOptions): Ring {
   return new Ring(state)
 }
 
@@ -283,12 +272,4 @@ function capacityOf({ capacityBytes = defaultCapacityBytes }: RingOptions): numb
 
 function closed(): CardumenError {
   return new CardumenError('closed', 'the ring is closed')
-}
-
-function refused(bytes: Uint8Array, most: number): CardumenError {
-  if (!(bytes instanceof Uint8Array)) return new CardumenError('option-invalid', 'a message must be a Uint8Array')
-  return new CardumenError(
-    'too-large',
-    `a message of ${bytes.length} bytes is too large: the limit for this ring is ${most}`,
-  )
 }

@@ -13,15 +13,13 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { type Packed, pack, type Shareable } from '../travel/shareable.ts'
-import { findMemory, memoryBytesMax, type Placement } from './claimed-memory.ts'
+import { findMemory, memoryBytesMax, type Place, type Placement } from './claimed-memory.ts'
 import { bytesOf, isInteger, type NumberKind, type ValueOf, type ViewOf, viewOf } from './number-kinds.ts'
 import { assertCount } from '../waiting/option-checks.ts'
 
-interface SharedArrayState {
+interface SharedArrayState extends Place {
   readonly kind: NumberKind
   readonly length: number
-  readonly memory: SharedArrayBuffer
-  readonly offsetBytes: number
 }
 
 /** Stands for all ten typed arrays, which the compiler cannot tell apart here. */

@@ -28,13 +28,7 @@ export interface MapOptions<K extends KeysOf, V extends ValuesOf> extends Placem
 export type KeyOf<K extends KeysOf> = K extends 'numbers' ? number : string
 export type MapValueOf<V extends ValuesOf> = V extends 'numbers' ? number : Uint8Array
 
-interface SharedMapState {
-  readonly capacity: number
-  readonly keys: KeysOf
-  readonly values: ValuesOf
-  readonly memory: SharedArrayBuffer
-  readonly offsetBytes: number
-}
+type SharedMapState = MapOptions<KeysOf, ValuesOf>
 
 const capacityMax = 4_194_304
 
@@ -85,8 +79,8 @@ export class SharedMap<K extends KeysOf = KeysOf, V extends ValuesOf = ValuesOf>
   }
 
   /**
-   * Returns a copy of the value. @throws CardumenError `too-large`, `option-invalid` if `key` cannot be a key of this
-   * map
+   * Returns a copy of the value.
+   * @throws CardumenError `too-large`, `option-invalid` if `key` cannot be a key of this map
    */
   get(key: KeyOf<K>): MapValueOf<V> | undefined {
     const keyBytes = this.#keyCell.encode(key)

@@ -9,6 +9,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { bytesOf, type IntegerKind, isNumberKind, type NumberKind, type ValueOf } from './number-kinds.ts'
 import type { SharedArray } from './shared-array.ts'
 import { assertCount } from '../waiting/option-checks.ts'
+import { aligned } from './claimed-memory.ts'
 
 /** A number; text or bytes of at most the given length in bytes; or a fixed number of numbers of one kind. */
 export type Field = NumberKind | readonly ['utf8' | 'bytes' | NumberKind, number]
@@ -101,8 +102,4 @@ function placeField(name: string, field: Field, end: number): PlacedField {
 
 function elementBytes(of: PlacedField['of']): number {
   return of === 'utf8' || of === 'bytes' ? 1 : bytesOf(of)
-}
-
-function aligned(offsetBytes: number, to: number): number {
-  return Math.ceil(offsetBytes / to) * to
 }

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
 import { pack } from '../travel/shareable.ts'
 import { struct, unpackSharedStruct } from './struct.ts'
-import type { Schema } from './struct-layout.ts'
+import { layoutOf, type Schema } from './struct-layout.ts'
 
 const Account = struct({
   id: 'uint8',
@@ -30,10 +30,10 @@ describe('a struct', () => {
 
   it('has each field at a multiple of its size, and rows of whole words', () => {
     assert.deepEqual(
-      Account.layout.fields.map(({ offsetBytes }) => offsetBytes),
+      layoutOf(Account.schema).fields.map(({ offsetBytes }) => offsetBytes),
       [0, 8, 16, 24, 32, 48],
     )
-    assert.equal(Account.layout.rowBytes, 56)
+    assert.equal(layoutOf(Account.schema).rowBytes, 56)
   })
 
   for (const index of [-1, 3, 0.5, Number.NaN]) {

@@ -11,7 +11,7 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { type Packed, pack, type Shareable } from '../travel/shareable.ts'
-import { claimMemory, HEADER_BYTES, memoryBytesMax, type Placement } from './claimed-memory.ts'
+import { claimMemory, HEADER_BYTES, memoryBytesMax, type Place, type Placement } from './claimed-memory.ts'
 import { isInteger } from './number-kinds.ts'
 import { accessorsOf, type PlacedRow } from './struct-accessors.ts'
 import { type FieldValue, type IntegerField, type Layout, layoutOf, type Row, type Schema } from './struct-layout.ts'
@@ -23,15 +23,14 @@ export type StructRow<S extends Schema> = Row<S> & { readonly atomic: AtomicFiel
 /** A row that can be moved by setting `index`. An index outside the array throws `out-of-bounds`. */
 export type StructCursor<S extends Schema> = StructRow<S> & { index: number }
 
-interface SharedStructState {
+interface SharedStructState extends Place {
   readonly schema: Schema
   readonly length: number
-  readonly memory: SharedArrayBuffer
-  readonly offsetBytes: number
 }
 
 /** The classes of a schema's rows. Each schema has its own, which makes field access fast. */
 interface RowClasses {
+  readonly layout: Layout
   readonly Row: new (rows: StructViews, start: number) => PlacedRow
   readonly Cursor: new (rows: StructViews, start: number, length: number) => PlacedRow
 }
@@ -39,18 +38,16 @@ interface RowClasses {
 /** The type of a struct's rows. Create it once per schema, and share the arrays that `array` returns. */
 export class StructType<S extends Schema> {
   readonly schema: S
-  readonly layout: Layout
   readonly #classes: RowClasses
 
   constructor(schema: S) {
     this.schema = schema
-    this.layout = layoutOf(schema)
-    this.#classes = rowClasses(this.layout)
+    this.#classes = rowClasses(layoutOf(schema))
   }
 
   /** Bytes that `length` rows need, including the header. */
   bytesNeeded(length: number): number {
-    return HEADER_BYTES + this.layout.rowBytes * length
+    return HEADER_BYTES + this.#classes.layout.rowBytes * length
   }
 
   /**
@@ -65,7 +62,8 @@ export class StructType<S extends Schema> {
 
 /**
  * Creates a struct type. Each field is a kind of number, `['utf8', bytesMax]`, `['bytes', bytesMax]` or `[kind,
- * count]`. @throws CardumenError `option-invalid`
+ * count]`.
+ * @throws CardumenError `option-invalid`
  */
 export function struct<const S extends Schema>(schema: S): StructType<S> {
   return new StructType(schema)
@@ -84,7 +82,7 @@ export class SharedStruct<S extends Schema = Schema> implements Shareable {
 
   /** Called by `StructType.array`. */
   constructor(type: StructType<S>, classes: RowClasses, length: number, placement: Placement) {
-    const { description, rowBytes } = type.layout
+    const { description, rowBytes } = classes.layout
     const { memory, offsetBytes } = claimMemory(placement, description, type.bytesNeeded(length))
     const rows = new StructViews(memory, offsetBytes + HEADER_BYTES, rowBytes * length)
     this.type = type
@@ -195,6 +193,11 @@ function rowClasses(layout: Layout): RowClasses {
     get atomic(): AtomicFields<Schema> {
       return new AtomicFields(this, layout)
     }
+
+    /** `console.log` shows the fields instead of the views. */
+    [Symbol.for('nodejs.util.inspect.custom')](): object {
+      return Object.fromEntries(layout.fields.map(({ name }) => [name, Reflect.get(this, name)]))
+    }
   }
   for (const field of layout.fields) Object.defineProperty(StructRowOfLayout.prototype, field.name, accessorsOf(field))
 
@@ -215,7 +218,7 @@ function rowClasses(layout: Layout): RowClasses {
       this.$base = index * layout.rowBytes
     }
   }
-  return { Row: StructRowOfLayout, Cursor: StructCursorOfLayout }
+  return { layout, Row: StructRowOfLayout, Cursor: StructCursorOfLayout }
 }
 
 function outside(index: number, length: number): CardumenError {

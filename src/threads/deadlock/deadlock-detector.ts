@@ -17,11 +17,11 @@ export class DeadlockDetector {
   #before: Findings = nothingFound
   #graph: ArenaGraph | undefined
   /** Deadlocks that were reported and still exist, each identified by one of its waits (`keyOf`). */
-  #told: ReadonlySet<number> = new Set()
+  #reported: ReadonlySet<number> = new Set()
 
   /** Whether the last look saw a deadlock that was not reported yet. Another look soon will confirm it or not. */
   get isSuspicious(): boolean {
-    return this.#before.deadlocks.some((deadlock) => !this.#told.has(keyOf(deadlock)))
+    return this.#before.deadlocks.some((deadlock) => !this.#reported.has(keyOf(deadlock)))
   }
 
   /** Returns the deadlocks that already existed at the previous look and were not reported yet. Cheap if there are none. */
@@ -30,9 +30,9 @@ export class DeadlockDetector {
     this.#graph = isAny ? graphOfArena() : undefined
     const now = this.#graph === undefined ? nothingFound : findDeadlocks(this.#graph)
     const standing = stillStanding(this.#before, now)
-    const fresh = standing.filter((deadlock) => !this.#told.has(keyOf(deadlock)))
+    const fresh = standing.filter((deadlock) => !this.#reported.has(keyOf(deadlock)))
     this.#before = now
-    this.#told = new Set(standing.map(keyOf))
+    this.#reported = new Set(standing.map(keyOf))
     return fresh
   }
 

@@ -6,7 +6,6 @@
  * it looks at intervals, and sooner if it has just seen a possible deadlock. A process without long waits therefore
  * pays nothing, and watching adds no cost to any wait.
  */
-import { writeSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { MessagePort } from 'node:worker_threads'
 import type { VictimRule } from '../../protocols/deadlock/choose-victim.ts'
@@ -17,8 +16,8 @@ import { onBurial } from '../running/dead-party.ts'
 import type { OperationContext } from '../running/service-operations.ts'
 import { openWaits, wait, waitRow } from '../waiting/waits.ts'
 import { DeadlockDetector } from './deadlock-detector.ts'
-import { confirmAfterMs } from './find-deadlocks.ts'
-import { type FoundDeadlock, reportedDeadlock } from './found-deadlock.ts'
+import { confirmAfterMs, type FoundDeadlock, reportedDeadlock } from './find-deadlocks.ts'
+import { printError } from '../running/standard-error.ts'
 
 /** Payload of `watch-deadlocks`. */
 export interface WatchOrder {
@@ -43,7 +42,6 @@ interface Watch extends WatchOrder {
   readonly party: number
 }
 
-const standardError = 2
 const watches = new Map<string, Watch>()
 const detector = new DeadlockDetector()
 let isWatching = false
@@ -100,34 +98,23 @@ function leastMs(): number {
 }
 
 function onDeadlock(deadlock: Deadlock): void {
-  if (!isWorthTelling(deadlock)) return
+  if (!isWorthReporting(deadlock)) return
   const raiser = [...watches.values()].find((watch) => mayRaise(watch, deadlock))
   const victim = raiser === undefined ? undefined : detector.failVictim(deadlock, raiser.victim)?.name
   const notice: DeadlockNotice = { deadlock: reportedDeadlock(deadlock), victim }
   for (const { port } of watches.values()) port?.postMessage(notice)
-  if (victim === undefined && [...watches.values()].some(({ port }) => port === undefined)) print(notice)
+  if (victim === undefined && [...watches.values()].some(({ port }) => port === undefined))
+    void printError(`cardumen: ${notice.deadlock.text}\n`)
 }
 
 /**
  * Leaves out suspected deadlocks that another awaiting party could end with an event or a message: that is how idle
  * programs look. `findDeadlocks` still reports them.
  */
-function isWorthTelling({ certainty, cycle }: Deadlock): boolean {
+function isWorthReporting({ certainty, cycle }: Deadlock): boolean {
   return certainty === 'certain' || cycle.every(({ next }) => next !== 'may-give')
 }
 
 function mayRaise({ policy, raiseSuspected }: Watch, { certainty }: Deadlock): boolean {
   return policy === 'raise' && (raiseSuspected || certainty === 'certain')
-}
-
-/**
- * Writes directly to the file descriptor, because the main thread, which normally prints for other threads, may be
- * stuck too.
- */
-function print({ deadlock }: DeadlockNotice): void {
-  try {
-    writeSync(standardError, `cardumen: ${deadlock.text}\n`)
-  } catch {
-    // Standard error is closed, or its reader is too slow.
-  }
 }

@@ -5,15 +5,10 @@
  * saw.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import {
-  type Deadlock,
-  findDeadlocks as findIn,
-  type Findings,
-  stillStanding,
-} from '../../protocols/deadlock/find-deadlocks.ts'
+import { type Deadlock, findDeadlocks as findIn, stillStanding } from '../../protocols/deadlock/find-deadlocks.ts'
 import type { Wait } from '../../protocols/deadlock/wait-graph.ts'
-import { type FoundDeadlock, reportedDeadlock } from './found-deadlock.ts'
 import { type ArenaGraph, graphOfArena } from './graph-of-arena.ts'
+import { describeDeadlock, summaryOf } from '../../protocols/deadlock/describe.ts'
 
 /** Time between the two looks. A wait that has lasted this long has its stack recorded. */
 export const confirmAfterMs = 20
@@ -38,7 +33,7 @@ export interface Confirmed {
 
 export async function lookTwice(): Promise<Confirmed> {
   const before = findIn(graphOfArena({ withStacks: false }))
-  if (!isAnything(before)) return { graph: undefined, deadlocks: [], stopped: [] }
+  if (before.deadlocks.length + before.stopped.length === 0) return { graph: undefined, deadlocks: [], stopped: [] }
   await delay(confirmAfterMs)
   const graph = graphOfArena()
   const now = findIn(graph)
@@ -50,6 +45,48 @@ export async function lookTwice(): Promise<Confirmed> {
   }
 }
 
-function isAnything({ deadlocks, stopped }: Findings): boolean {
-  return deadlocks.length + stopped.length > 0
+/** One party of a cycle. It waits for something that the next party (after the last: the first) has to provide. */
+export interface DeadlockLink {
+  readonly party: { readonly name: string; readonly kind: 'main' | 'thread' | 'process' }
+  /**
+   * What this party holds and the one before it waits for; empty if it holds nothing, for example if the end of a
+   * thread is waited for.
+   */
+  readonly holds: string
+  readonly waitsFor: string
+  /** Whether it awaits, so that its thread may do other work meanwhile. */
+  readonly isAwaited: boolean
+  readonly hasDeadline: boolean
+  /** The stack of the wait; empty if unknown. */
+  readonly stack: string
+}
+
+export interface FoundDeadlock {
+  /** `certain`: it lasts until something intervenes from outside. `suspected`: the text says what could end it. */
+  readonly certainty: 'certain' | 'suspected'
+  readonly text: string
+  /** Like `text`, without the stacks. */
+  readonly summary: string
+  readonly cycle: readonly DeadlockLink[]
+}
+
+export function reportedDeadlock(deadlock: Deadlock): FoundDeadlock {
+  const { certainty, cycle } = deadlock
+  return {
+    certainty,
+    text: describeDeadlock(deadlock),
+    summary: summaryOf(deadlock),
+    cycle: cycle.map(({ party, wait, resource }, at) => {
+      const before = cycle.at(at - 1)
+      const isHolder = before?.next === 'holds' && before.resource.kind !== 'join' && before.resource.kind !== 'barrier'
+      return {
+        party: { name: party.name, kind: party.kind },
+        holds: isHolder ? before.resource.name : '',
+        waitsFor: resource.name,
+        isAwaited: wait.isAsync,
+        hasDeadline: wait.hasDeadline,
+        stack: wait.stack ?? '',
+      }
+    }),
+  }
 }

@@ -25,7 +25,7 @@ import {
 import { primitiveName, primitives } from '../memory/primitives.ts'
 import { type FoundWait, openWaits, stackOf, wait, waitIn, waitRow } from '../waiting/waits.ts'
 import { allHoldings } from '../waiting/holdings.ts'
-import { shapeOf, type Surroundings } from './resource-shapes.ts'
+import { shapeOf } from './resource-shapes.ts'
 
 export interface ArenaGraph extends WaitGraph {
   /** The row of each wait, by the wait's identifier, for callers that want to end it. */
@@ -49,17 +49,22 @@ const sequenceMask = 0x1fff_ffff
 /** Reads the graph. Omitting the stacks is cheaper, for looks that usually find nothing. */
 export function graphOfArena({ withStacks = true } = {}): ArenaGraph {
   const rows = readWaits()
-  const awaited = waitersByResource(rows)
-  const resources = [...primitiveResources(awaited), ...joinResources(awaited.keys())]
+  const awaited = Map.groupBy(rows, ({ resource }) => resource)
+  const resources = [...primitiveResources(awaited)]
+  for (const id of awaited.keys())
+    if (id >= primitivesMax) resources.push({ resource: targetResource(id), unitsFor: () => 1 })
   const wanted = new Map(resources.map(({ resource, unitsFor }) => [resource.id, unitsFor]))
   const now = Atomics.load(arena().words, header.sequence)
   return {
     parties: readParties(),
     resources: resources.map(({ resource }) => resource),
-    waits: rows.map((row) => {
-      const told = waitOf(row, wanted.get(row.resource)?.(row.mode) ?? 1, now)
-      const stack = withStacks ? stackOf(row.found.row) : ''
-      return stack === '' ? told : { ...told, stack }
+    waits: rows.map(({ found, party: id, resource, mode, isAsync, hasDeadline }) => {
+      const count = wanted.get(resource)?.(mode) ?? 1
+      // Sequence numbers wrap around, but ages do not.
+      const age = (now - idOf(found)) & sequenceMask
+      const read: Wait = { id: idOf(found), party: id, resource, count, since: -age, isAsync, hasDeadline }
+      const stack = withStacks ? stackOf(found.row) : ''
+      return stack === '' ? read : { ...read, stack }
     }),
     found: new Map(rows.map(({ found }) => [idOf(found), found])),
   }
@@ -104,22 +109,6 @@ function readWaits(): readonly RowOfWait[] {
   })
 }
 
-function waitersByResource(rows: readonly RowOfWait[]): ReadonlyMap<number, ReadonlySet<number>> {
-  const waiters = new Map<number, Set<number>>()
-  for (const { resource, party: id } of rows) {
-    const known = waiters.get(resource)
-    if (known === undefined) waiters.set(resource, new Set([id]))
-    else known.add(id)
-  }
-  return waiters
-}
-
-function waitOf({ found, party: id, resource, isAsync, hasDeadline }: RowOfWait, count: number, now: number): Wait {
-  // Sequence numbers wrap around, but ages do not.
-  const age = (now - idOf(found)) & sequenceMask
-  return { id: idOf(found), party: id, resource, count, since: -age, isAsync, hasDeadline }
-}
-
 function idOf({ word }: FoundWait): number {
   return word >>> stateBits
 }
@@ -129,30 +118,25 @@ function joinOf(target: number): number {
   return primitivesMax + target
 }
 
-interface Told {
+interface ReadResource {
   readonly resource: Resource
   /** Units that a wait with this mode needs. */
   readonly unitsFor: (mode: number) => number
 }
 
-function* primitiveResources(awaited: ReadonlyMap<number, ReadonlySet<number>>): Generator<Told> {
-  const surroundings: Surroundings = {
-    holdings: allHoldings(),
-    waitersOf: (index) => awaited.get(index) ?? new Set(),
-  }
+function* primitiveResources(awaited: ReadonlyMap<number, readonly RowOfWait[]>): Generator<ReadResource> {
+  const holdings = allHoldings()
   for (const { index, kind } of primitives()) {
-    const { unitsFor, ...shape } = shapeOf(kind, index, surroundings)
+    const { unitsFor, ...shape } = shapeOf(kind, index, holdings.get(index) ?? [], awaited.get(index) ?? [])
     if (shape.holders.length === 0 && !awaited.has(index)) continue
     yield { resource: { id: index, name: primitiveName(index), ...shape }, unitsFor }
   }
 }
 
-/** Resources that are not primitives: the end of a party, and an answer of the service thread. */
-function* joinResources(awaited: Iterable<number>): Generator<Told> {
-  for (const id of awaited) if (id >= primitivesMax) yield { resource: targetResource(id), unitsFor: () => 1 }
-}
-
-/** Only the party itself can provide its end. A party that is no longer registered counts as ended in the reduction. */
+/**
+ * The end of a party, or an answer of the service thread. Only that party can provide it; one that is no longer
+ * registered counts as ended in the reduction.
+ */
 function targetResource(id: number): Resource {
   const target = id - primitivesMax
   const holders = [{ party: target, count: 1 }]

@@ -27,7 +27,6 @@ type Held = Map<OrderedLock, number>
 
 export class OrderedLocks {
   readonly #order: LockOrder = emptyLockOrder()
-  readonly #names = new Set<string>()
   readonly #heldByThread: Held = new Map()
   readonly #heldByTask = new AsyncLocalStorage<Held>()
 
@@ -39,50 +38,35 @@ export class OrderedLocks {
   add(lock: Lockable, rank?: number): OrderedLock {
     if (rank !== undefined && !Number.isFinite(rank))
       throw new CardumenError('option-invalid', `The rank of "${lock.name}" is ${rank}; it must be a finite number.`)
-    if (this.#names.has(lock.name))
+    if (this.#order.followers.has(lock.name))
       throw new CardumenError('option-invalid', `This order already has a lock named "${lock.name}".`, {
         hint: 'Give each lock a different name: the order identifies locks by name.',
       })
     if (!addLock(this.#order, lock.name, rank))
       throw new CardumenError('capacity-reached', `An order can have at most ${lockOrderLimits.locksMax} locks.`)
-    this.#names.add(lock.name)
-    return new OrderedLock(lock, { held: () => this.#held(), check: () => this.#check(lock.name) })
+    return new OrderedLock(lock, this.#order, () => this.#heldByTask.getStore() ?? this.#heldByThread)
   }
 
   /** Runs a task whose locks are counted separately from those of other tasks of this thread. */
   inTask<Result>(task: () => Result): Result {
     return this.#heldByTask.run(new Map(), task)
   }
-
-  #held(): Held {
-    return this.#heldByTask.getStore() ?? this.#heldByThread
-  }
-
-  #check(name: string): void {
-    const held = [...this.#held().keys()].map((lock) => lock.name)
-    const inversion = noteAcquire(this.#order, held, name)
-    if (inversion !== undefined) throw violated(inversion, this.#order)
-  }
-}
-
-interface Watch {
-  /** The locks that the calling thread or task holds now. */
-  held(): Held
-  /** @throws CardumenError `order-violated` */
-  check(): void
 }
 
 /** A lock with its position in an order. Only the lock inside can be shared with other threads. */
 export class OrderedLock extends Holdable implements Lockable {
   readonly #lock: Lockable
-  readonly #watch: Watch
+  readonly #order: LockOrder
+  /** Returns the locks that the calling thread or task holds now. */
+  readonly #held: () => Held
   /** Where each acquire was counted, since another task may release the lock. */
   readonly #countedIn: Held[] = []
 
-  constructor(lock: Lockable, watch: Watch) {
+  constructor(lock: Lockable, order: LockOrder, held: () => Held) {
     super()
     this.#lock = lock
-    this.#watch = watch
+    this.#order = order
+    this.#held = held
   }
 
   get name(): string {
@@ -91,14 +75,14 @@ export class OrderedLock extends Holdable implements Lockable {
 
   /** @throws CardumenError `order-violated`; and as the lock does */
   acquire(options?: WaitOptions): void {
-    this.#watch.check()
+    this.#check()
     this.#lock.acquire(options)
     this.#count()
   }
 
   /** @throws CardumenError `order-violated`; and as the lock does */
   async acquireAsync(options?: AsyncWaitOptions): Promise<void> {
-    this.#watch.check()
+    this.#check()
     await this.#lock.acquireAsync(options)
     this.#count()
   }
@@ -117,8 +101,14 @@ export class OrderedLock extends Holdable implements Lockable {
     else held?.delete(this)
   }
 
+  #check(): void {
+    const held = [...this.#held().keys()].map(({ name }) => name)
+    const inversion = noteAcquire(this.#order, held, this.name)
+    if (inversion !== undefined) throw violated(inversion, this.#order)
+  }
+
   #count(): void {
-    const held = this.#watch.held()
+    const held = this.#held()
     held.set(this, (held.get(this) ?? 0) + 1)
     this.#countedIn.push(held)
   }

@@ -11,9 +11,8 @@ import { Event } from '../waiting/event.ts'
 import { Lock } from '../waiting/lock.ts'
 import { RWLock } from '../waiting/reader-writer-lock.ts'
 import { Semaphore } from '../waiting/semaphore.ts'
-import { findDeadlocks } from './find-deadlocks.ts'
+import { findDeadlocks, type FoundDeadlock } from './find-deadlocks.ts'
 import { foundDeadlocks } from './fixtures/found-deadlocks.ts'
-import type { FoundDeadlock } from './found-deadlock.ts'
 import { watchDeadlocks } from './watch-deadlocks.ts'
 
 const work = new URL('./fixtures/deadlock-work.ts', import.meta.url)

@@ -4,7 +4,7 @@
  * That process belongs to the same user, but may run another version of cardumen, or something else entirely. Only the
  * fields that are printed are checked; additional fields do no harm.
  */
-import type { FoundDeadlock } from './found-deadlock.ts'
+import type { FoundDeadlock } from './find-deadlocks.ts'
 import type { HoldReport, ThreadReport, ThreadsReport, WaitReport } from './threads-report.ts'
 
 type Check = (value: unknown) => boolean

@@ -22,15 +22,10 @@ export interface Shape extends Pick<Resource, 'kind' | 'providers' | 'isFair' | 
   readonly unitsFor: (mode: number) => number
 }
 
-export interface Surroundings {
-  /** Recorded holdings, by row of the primitive. */
-  readonly holdings: ReadonlyMap<number, readonly Holder[]>
-  /** Parties that wait for the primitive. */
-  waitersOf(index: number): ReadonlySet<number>
-}
+type Waiters = readonly { readonly party: number }[]
 
-export function shapeOf(kind: PrimitiveKind, index: number, surroundings: Surroundings): Shape {
-  const recorded = surroundings.holdings.get(index) ?? []
+/** `recorded` has the primitive's entries in the holdings of all parties. */
+export function shapeOf(kind: PrimitiveKind, index: number, recorded: readonly Holder[], waiters: Waiters): Shape {
   switch (kind) {
     case 'lock':
     case 'reentrant lock':
@@ -46,7 +41,7 @@ export function shapeOf(kind: PrimitiveKind, index: number, surroundings: Surrou
     case 'resources':
       return resources(recorded)
     case 'barrier':
-      return barrier(index, recorded, surroundings.waitersOf(index))
+      return barrier(index, recorded, new Set(waiters.map(({ party }) => party)))
     case 'event':
     case 'condition':
     case 'channel':
@@ -108,15 +103,8 @@ function resources(holders: readonly Holder[]): Shape {
 function barrier(index: number, known: readonly Holder[], arrived: ReadonlySet<number>): Shape {
   if (known.length !== ownWord(index, barrierWord.parties)) return givenByAnyone('barrier')
   const holders = known.filter(({ party }) => !arrived.has(party))
-  const missing = Math.max(1, holders.length)
-  return {
-    kind: 'barrier',
-    providers: 'usually-holders',
-    isFair: false,
-    holders,
-    available: 0,
-    unitsFor: () => missing,
-  }
+  const unitsFor = (): number => Math.max(1, holders.length)
+  return { kind: 'barrier', providers: 'usually-holders', isFair: false, holders, available: 0, unitsFor }
 }
 
 function givenByAnyone(kind: Resource['kind']): Shape {

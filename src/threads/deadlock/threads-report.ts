@@ -10,10 +10,9 @@ import { readFileSync } from 'node:fs'
 import process from 'node:process'
 import type { Resource } from '../../protocols/deadlock/wait-graph.ts'
 import { arena, header } from '../memory/arena.ts'
-import { parties, party, partyKind, partyName, partyState, partyStateOf, partyWord, self } from '../memory/parties.ts'
+import { party, partyName, partyState, partyStateOf, partyWord, self } from '../memory/parties.ts'
 import { wait, waitRow } from '../waiting/waits.ts'
-import { lookTwice } from './find-deadlocks.ts'
-import { type FoundDeadlock, reportedDeadlock } from './found-deadlock.ts'
+import { type FoundDeadlock, lookTwice, reportedDeadlock } from './find-deadlocks.ts'
 import { type ArenaGraph, graphOfArena } from './graph-of-arena.ts'
 
 export interface ThreadsReport {
@@ -58,17 +57,13 @@ export interface WaitReport {
 }
 
 /** A wait of a thread for something in another process. */
-export interface WaitElsewhere {
+export interface WaitElsewhere extends Omit<WaitReport, 'heldBy' | 'stack'> {
   readonly party: number
-  readonly waitsFor: string
-  readonly isAwaited: boolean
-  readonly hasDeadline: boolean
-  readonly lastsMs: number
 }
 
 const commandLettersMax = 512
 const sinceMask = 0x7fffffff
-const holdersToldMax = 8
+const holdersListedMax = 8
 
 export async function reportOfThreads(elsewhere: readonly WaitElsewhere[] = []): Promise<ThreadsReport> {
   const { graph = graphOfArena(), deadlocks, stopped } = await lookTwice()
@@ -85,27 +80,15 @@ export async function reportOfThreads(elsewhere: readonly WaitElsewhere[] = []):
 function threadsOf(graph: ArenaGraph, elsewhere: readonly WaitElsewhere[]): readonly ThreadReport[] {
   const holds = holdsByParty(graph)
   const waits = waitsByParty(graph)
-  for (const { party: id, ...told } of elsewhere) addWaitElsewhere(waits, id, told)
-  const found: ThreadReport[] = []
-  for (const id of parties()) {
-    const kind = partyWord(id, party.kind)
-    if (kind === partyKind.service || partyStateOf(id) === partyState.ended) continue
-    const own = waits.get(id) ?? []
-    found.push({
-      name: partyName(id),
-      kind: kindOf(kind),
-      pid: partyWord(id, party.pid),
-      state: stateOf(id, own),
-      holds: holds.get(id) ?? [],
-      waits: own,
+  for (const { party: id, ...remote } of elsewhere) addWaitElsewhere(waits, id, remote)
+  // Party 0 stands in for a main thread that is in no table.
+  return graph.parties
+    .filter(({ id, isAlive }) => id !== 0 && isAlive)
+    .map(({ id, kind }) => {
+      const own = waits.get(id) ?? []
+      const pid = partyWord(id, party.pid)
+      return { name: partyName(id), kind, pid, state: stateOf(id, own), holds: holds.get(id) ?? [], waits: own }
     })
-  }
-  return found
-}
-
-function kindOf(kind: number): ThreadReport['kind'] {
-  if (kind === partyKind.main) return 'main'
-  return kind === partyKind.remote ? 'process' : 'thread'
 }
 
 function stateOf(id: number, waits: readonly WaitReport[]): ThreadReport['state'] {
@@ -134,7 +117,7 @@ function waitsByParty(graph: ArenaGraph): Map<number, WaitReport[]> {
     const holders = resource?.kind === 'join' ? [] : (resource?.holders ?? [])
     add(waits, of, {
       waitsFor: resource === undefined ? 'something that is gone' : textOf(resource),
-      heldBy: holders.slice(0, holdersToldMax).flatMap((holder) => names.get(holder.party) ?? []),
+      heldBy: holders.slice(0, holdersListedMax).flatMap((holder) => names.get(holder.party) ?? []),
       isAwaited: isAsync,
       hasDeadline,
       lastsMs: (Date.now() - (arena().words[waitRow(row) + wait.sinceMs] ?? 0)) & sinceMask,
@@ -145,11 +128,11 @@ function waitsByParty(graph: ArenaGraph): Map<number, WaitReport[]> {
 }
 
 /** A blocking thread appears here as waiting for the service's answer; this replaces that wait with the actual one. */
-function addWaitElsewhere(waits: Map<number, WaitReport[]>, id: number, told: Omit<WaitElsewhere, 'party'>): void {
+function addWaitElsewhere(waits: Map<number, WaitReport[]>, id: number, remote: Omit<WaitElsewhere, 'party'>): void {
   const own = waits.get(id) ?? []
-  const at = told.isAwaited ? -1 : own.findIndex(({ isAwaited }) => !isAwaited)
+  const at = remote.isAwaited ? -1 : own.findIndex(({ isAwaited }) => !isAwaited)
   const stack = own[at]?.stack ?? ''
-  waits.set(id, [...own.filter((_, index) => index !== at), { ...told, heldBy: [], stack }])
+  waits.set(id, [...own.filter((_, index) => index !== at), { ...remote, heldBy: [], stack }])
 }
 
 function textOf({ kind, name }: Resource): string {

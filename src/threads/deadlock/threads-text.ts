@@ -68,12 +68,8 @@ function describeWait(wait: WaitReport, paint: Paint): readonly string[] {
   const holders = heldBy.length === 0 ? '' : `, held by ${printable(heldBy.join(', '))}`
   const limit = hasDeadline ? ', with a time limit' : ''
   const line = `  ${isAwaited ? 'awaits' : 'waits for'} ${printable(waitsFor)}${holders}, for ${duration(lastsMs)}${limit}`
-  const frames = stack === '' ? [] : shortPaths(stack).split('\n')
+  const frames = stack === '' ? [] : stack.replaceAll('file://', '').split('\n')
   return [line, ...frames.map((frame) => paint('aside', `      ${printable(frame.trim())}`))]
-}
-
-function shortPaths(text: string): string {
-  return text.replaceAll('file://', '')
 }
 
 const minuteMs = 60_000

@@ -11,7 +11,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { hasOwnLine } from '../running/own-line.ts'
 import { askService } from '../running/service.ts'
 import type { DeadlockNotice, WatchOrder } from './deadlock-watch.ts'
-import type { FoundDeadlock } from './found-deadlock.ts'
+import type { FoundDeadlock } from './find-deadlocks.ts'
 import { assertFlag, assertOneOf, invalidOption } from '../waiting/option-checks.ts'
 
 export interface WatchDeadlocksOptions {

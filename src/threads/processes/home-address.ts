@@ -48,12 +48,6 @@ async function write(path: string, secret: string): Promise<void> {
   }
 }
 
-/** Returns the address of a running process, or undefined if it has none or does not belong to this user. */
-export async function homeAddressOf(pid: number): Promise<HomeReference | undefined> {
-  const [newest] = await homeAddressesOf(pid)
-  return newest
-}
-
 /**
  * Returns the addresses of one process or of all processes of this user, newest first. Killed processes may be among
  * them.

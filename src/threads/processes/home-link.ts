@@ -74,7 +74,7 @@ export class HomeLink {
     this.#socket.on('error', () => undefined)
     this.#socket.once('close', () => this.#onClose())
     this.#socket.write(reference.secret)
-    this.#say({ kind: 'hello', pid: process.pid })
+    this.#send({ kind: 'hello', pid: process.pid })
   }
 
   /**
@@ -94,7 +94,7 @@ export class HomeLink {
     const ask: Ask = { ...what, kind: 'ask', id: this.#nextId++ }
     const { promise, resolve, reject } = Promise.withResolvers<unknown>()
     const pending: Pending = { ask, resolve, reject, isGivenUp: false }
-    this.#say(ask)
+    this.#send(ask)
     this.#pending.set(ask.id, pending)
     if (signal === undefined) return promise
     const onAbort = (): void => this.#giveUp(pending)
@@ -105,21 +105,21 @@ export class HomeLink {
   /** Sends the stack of a thread whose operations take long to be answered. */
   tellStack(thread: number, stack: string): void {
     for (const { ask, isGivenUp } of this.#pending.values())
-      if (ask.thread === thread && !isGivenUp) this.#say({ kind: 'stack', id: ask.id, stack })
+      if (ask.thread === thread && !isGivenUp) this.#send({ kind: 'stack', id: ask.id, stack })
   }
 
   tellEnded(thread: number): void {
-    this.#say({ kind: 'ended', thread })
+    this.#send({ kind: 'ended', thread })
   }
 
   #giveUp(pending: Pending): void {
     if (pending.isGivenUp) return
     pending.isGivenUp = true
-    this.#say({ kind: 'give-up', id: pending.ask.id })
+    this.#send({ kind: 'give-up', id: pending.ask.id })
     pending.reject(new CardumenError('cancelled', `${pending.ask.operation} was cancelled.`))
   }
 
-  #say(message: ToHome): void {
+  #send(message: ToHome): void {
     if (!this.#socket.destroyed) this.#socket.write(writeMessage(message, 'The argument', homeFrameBytesMax))
   }
 

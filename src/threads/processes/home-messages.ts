@@ -62,26 +62,19 @@ export function asToHome(message: unknown): ToHome | undefined {
   const fields = message as Readonly<Record<string, unknown>>
   const kind = String(fields['kind'])
   const shape = Object.hasOwn(shapes, kind) ? shapes[kind] : undefined
-  const isFine = shape?.every(([key, type]) => typeof fields[key] === type) === true && isTimeout(fields['timeoutMs'])
-  return isFine ? (message as ToHome) : undefined
+  if (shape === undefined || !isTimeout(fields['timeoutMs'])) return undefined
+  for (const key in shape) if (typeof fields[key] !== shape[key]) return undefined
+  return message as ToHome
 }
 
-const shapes: Readonly<Record<string, readonly (readonly [string, string])[]>> = {
-  hello: [['pid', 'number']],
-  ask: [
-    ['id', 'number'],
-    ['thread', 'number'],
-    ['threadName', 'string'],
-    ['number', 'number'],
-    ['operation', 'string'],
-  ],
-  'give-up': [['id', 'number']],
-  stack: [
-    ['id', 'number'],
-    ['stack', 'string'],
-  ],
-  ended: [['thread', 'number']],
-  report: [['id', 'number']],
+/** The types of the fields that each kind of message must have. */
+const shapes: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  hello: { pid: 'number' },
+  ask: { id: 'number', thread: 'number', threadName: 'string', number: 'number', operation: 'string' },
+  'give-up': { id: 'number' },
+  stack: { id: 'number', stack: 'string' },
+  ended: { thread: 'number' },
+  report: { id: 'number' },
 }
 
 function isTimeout(timeoutMs: unknown): boolean {

@@ -9,7 +9,7 @@ import process from 'node:process'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { ThreadsReport } from '../deadlock/threads-report.ts'
 import { asThreadsReport } from '../deadlock/received-report.ts'
-import { homeAddressesOf, homeAddressOf } from './home-address.ts'
+import { homeAddressesOf } from './home-address.ts'
 import { within } from './deadline.ts'
 import { type FromHome, homeFrameBytesMax, type HomeReference } from './home-messages.ts'
 import { MessageReader, writeMessage } from './process-messages.ts'
@@ -32,10 +32,10 @@ export interface ListedProcess {
  * not answer
  */
 export async function reportOfProcess(pid: number): Promise<ThreadsReport> {
-  const home = await homeAddressOf(pid)
+  const [home] = await homeAddressesOf(pid)
   if (home === undefined) throw unknown(pid)
   try {
-    return await within(() => ask(home), `process ${pid} to report its threads`, { timeoutMs: reportMsMax })
+    return await ask(home, reportMsMax)
   } catch (error) {
     if (isCardumenError(error, 'timed-out')) throw silent(pid)
     throw isCardumenError(error) ? error : unknown(pid)
@@ -53,14 +53,14 @@ export async function reportsOfProcesses(): Promise<readonly ListedProcess[]> {
 async function listedProcess(home: HomeReference): Promise<ListedProcess | undefined> {
   const { pid } = home
   try {
-    return { pid, report: await within(() => ask(home), `process ${pid}`, { timeoutMs: listedMsMax }) }
+    return { pid, report: await ask(home, listedMsMax) }
   } catch (error) {
     // If the connection was refused, the process has ended and left its socket.
     return isCardumenError(error, 'timed-out') ? { pid, report: undefined } : undefined
   }
 }
 
-async function ask(home: HomeReference): Promise<ThreadsReport> {
+async function ask(home: HomeReference, timeoutMs: number): Promise<ThreadsReport> {
   const socket = connect(home.socketPath)
   const reader = new MessageReader(homeFrameBytesMax)
   const { promise, resolve, reject } = Promise.withResolvers<ThreadsReport>()
@@ -76,7 +76,7 @@ async function ask(home: HomeReference): Promise<ThreadsReport> {
   socket.write(home.secret)
   socket.write(writeMessage({ kind: 'report', id: 1 }, 'The question', homeFrameBytesMax))
   try {
-    return await promise
+    return await within(() => promise, `process ${home.pid} to report its threads`, { timeoutMs })
   } finally {
     socket.destroy()
   }

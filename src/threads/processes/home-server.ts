@@ -22,7 +22,7 @@ const peersMax = 1_024
 const exportsMax = 32_768
 
 /** The number by which other processes refer to the object, and its name in messages. */
-export interface ExportedThing {
+export interface ExportedObject {
   readonly number: number
   readonly name: string
 }
@@ -30,7 +30,7 @@ export interface ExportedThing {
 export class HomeServer {
   readonly reference: HomeReference
   #server: Server
-  readonly #things = new Map<string, ExportedThing>()
+  readonly #things = new Map<string, ExportedObject>()
   readonly #exported: Served[] = []
   /** Returns the report that `cardumen threads` prints. */
   readonly report: () => unknown
@@ -56,7 +56,7 @@ export class HomeServer {
    * Makes an object of this process usable in others, and returns its number and name.
    * @throws CardumenError `cannot-travel` for objects that only threads can share, `capacity-reached`
    */
-  async export(packed: Packed): Promise<ExportedThing> {
+  async export(packed: Packed): Promise<ExportedObject> {
     const key = JSON.stringify(packed, (_, value: unknown) => (value instanceof SharedArrayBuffer ? undefined : value))
     const known = this.#things.get(key)
     if (known !== undefined) return known

@@ -10,8 +10,14 @@ import { kinds } from '../travel/kinds.ts'
 import type { Packed } from '../travel/shareable.ts'
 import { sharedMemoryHint } from '../travel/travel-check.ts'
 import { isRemoteKind, remoteKindOf, type RemoteState } from './remote-primitive.ts'
-import type { ExportedThing } from './home-server.ts'
-import { exportToHome } from './own-home.ts'
+import type { ExportedObject } from './home-server.ts'
+import { rmSync } from 'node:fs'
+import { isMainThread } from 'node:worker_threads'
+import { askService } from '../running/service.ts'
+import { secretPathOf } from './home-address.ts'
+import type { HomeReference } from './home-messages.ts'
+import type { Exported } from './service-operations.ts'
+import process from 'node:process'
 
 /** @throws CardumenError `cannot-travel`, which names the argument and the path in it. */
 export function packForProcess(args: readonly unknown[], functionName: string): PackedArguments {
@@ -28,32 +34,25 @@ export async function exportShared(packed: PackedArguments): Promise<PackedArgum
   const local = packed.shared.filter(({ kind }) => isExportable(kind))
   if (local.length === 0) return packed
   const things = local.map(({ kind, state }): Packed => ({ kind, state }))
-  const { home, things: exported } = await exportToHome(things)
+  const { home, things: exported } = (await askService('export', things)) as Exported
+  removeAtExit(home)
   const references = local.map(({ place, kind }, index) => {
-    const state: RemoteState = { ...(exported[index] as ExportedThing), home, kind }
+    const state: RemoteState = { ...(exported[index] as ExportedObject), home, kind }
     return { place, kind: remoteKindOf(kind), state }
   })
   return { values: packed.values, shared: [...packed.shared.filter((each) => !local.includes(each)), ...references] }
 }
 
-/**
- * Kinds that can be described by the path of a file. Classical locks have a path only if they were created for
- * processes.
- */
-const kindsOfFiles: ReadonlySet<string> = new Set([
-  ...['bakeryLock', 'dekkerLock', 'fileLock', 'petersonLock'],
-  ...['registerFile', 'testAndSetLock', 'ticketLock'],
-])
-
 function checkShared(value: unknown, what: string): void {
   for (const { kind, state } of packArguments([value]).shared) {
-    if (isExportable(kind) || isRemoteKind(kind) || (kindsOfFiles.has(kind) && hasPath(state))) continue
+    if (isExportable(kind) || isRemoteKind(kind) || hasPath(state)) continue
     throw new CardumenError('cannot-travel', `${what} contains a ${kind}, which cannot be sent to another process.`, {
       hint: sharedMemoryHint,
     })
   }
 }
 
+/** File locks and register files have a path, and so do classical locks that were created for processes. */
 function hasPath(state: unknown): boolean {
   return typeof state === 'object' && state !== null && 'path' in state
 }
@@ -64,4 +63,18 @@ function isExportable(kind: string): boolean {
 
 function whatOf(index: number, functionName: string): string {
   return `argument ${index + 1} (of ${functionName})`
+}
+
+let isRemovedAtExit = false
+
+/**
+ * Removes the files of the socket at exit, which the service thread has no chance to do. If this process is killed, the
+ * next one removes them.
+ */
+function removeAtExit({ socketPath }: HomeReference): void {
+  if (isRemovedAtExit || !isMainThread) return
+  isRemovedAtExit = true
+  process.once('exit', () => {
+    for (const path of [socketPath, secretPathOf(socketPath)]) rmSync(path, { force: true })
+  })
 }

@@ -94,7 +94,7 @@ export class Program {
   #exit: Exit | undefined
   #failure: CardumenError | undefined
 
-  /** @internal Created by `popen`. */
+  /** Created by `popen`. */
   constructor(command: string, child: ChildProcess) {
     this.#command = command
     this.#child = child
@@ -253,12 +253,15 @@ export async function run(
     stderr: out,
   })
   const outputs = output === 'inherit' ? [] : [program.stdout, program.stderr]
-  const kept = outputs.map((stream) => new KeptOutput(stream, command, outputBytesMax))
+  const overflow = Promise.withResolvers<never>()
+  const kept = outputs.map((stream) =>
+    collect(stream, outputBytesMax, () => overflow.reject(tooLarge(command, outputBytesMax))),
+  )
   let exit: Exit
   try {
     if (input !== undefined) program.stdin.end(input)
     const ended = outputsRead(outputs as Socket[], program.waitAsync()).then(() => program.waitAsync())
-    const endedOrTooLarge = Promise.race([ended, ...kept.map(({ isTooLarge }) => isTooLarge)])
+    const endedOrTooLarge = Promise.race([ended, overflow.promise])
     exit = await within(() => endedOrTooLarge, `"${command}" to end; it was killed`, options)
   } catch (error) {
     await program[Symbol.asyncDispose]()
@@ -266,34 +269,23 @@ export async function run(
   }
   // Its stdout and stderr stay open for programs that it left running in the background.
   if (input !== undefined) program.stdin.destroy()
-  const [stdout = Buffer.alloc(0), stderr = Buffer.alloc(0)] = kept.map((each) => each.bytes())
+  const [stdout = Buffer.alloc(0), stderr = Buffer.alloc(0)] = kept.map((chunks) => Buffer.concat(chunks))
   if (check && exit.exitCode !== 0) throw failed(command, exit, stderr)
   return output === 'bytes'
     ? { ...exit, stdout, stderr }
     : { ...exit, stdout: stdout.toString(), stderr: stderr.toString() }
 }
 
-class KeptOutput {
-  readonly #chunks: Buffer[] = []
-  readonly #tooLarge = Promise.withResolvers<never>()
-  #sizeBytes = 0
-
-  constructor(stream: Readable, command: string, bytesMax: number) {
-    stream.on('data', (chunk: Buffer) => {
-      this.#sizeBytes += chunk.length
-      if (this.#sizeBytes <= bytesMax) this.#chunks.push(chunk)
-      else this.#tooLarge.reject(tooLarge(command, bytesMax))
-    })
-  }
-
-  /** Rejects when the output exceeds the limit. */
-  get isTooLarge(): Promise<never> {
-    return this.#tooLarge.promise
-  }
-
-  bytes(): Buffer {
-    return Buffer.concat(this.#chunks)
-  }
+/** Returns a list that grows by the stream's chunks, up to `bytesMax`. */
+function collect(stream: Readable, bytesMax: number, onOverflow: () => void): readonly Buffer[] {
+  const chunks: Buffer[] = []
+  let sizeBytes = 0
+  stream.on('data', (chunk: Buffer) => {
+    sizeBytes += chunk.length
+    if (sizeBytes <= bytesMax) chunks.push(chunk)
+    else onOverflow()
+  })
+  return chunks
 }
 
 function tooLarge(command: string, bytesMax: number): CardumenError {
@@ -304,10 +296,10 @@ function tooLarge(command: string, bytesMax: number): CardumenError {
 }
 
 /** Length of the last part of stderr that the error of a failed program includes, in characters. */
-const lastWordsMax = 500
+const stderrTailMax = 500
 
 function failed(command: string, exit: Exit, stderr: Buffer): CardumenError {
-  const said = stderr.toString().trim().slice(-lastWordsMax)
+  const said = stderr.toString().trim().slice(-stderrTailMax)
   return new CardumenError('program-failed', `"${command}" ended ${wayOf(exit)}${said === '' ? '.' : `: ${said}`}`, {
     executed: 'yes',
   })

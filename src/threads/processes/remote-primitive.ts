@@ -68,7 +68,7 @@ export class RemotePrimitive implements Remote {
     const { home } = this.#state
     const stop = whenLong((stack) => void askService('remote-stack', { home, stack }).catch(() => undefined))
     try {
-      return await askService('remote', this.#operation(operation, argument, options, false), patient(options))
+      return await askService('remote', this.#operation(operation, argument, options, false), withRoundTrip(options))
     } catch (error) {
       if (this.#mustSettle(operation, error))
         await askService('remote', this.#operation(settledOperation, undefined, {}, false), { timeoutMs: answerMsMax })
@@ -80,7 +80,7 @@ export class RemotePrimitive implements Remote {
 
   askBlocking(operation: string, argument?: unknown, options: WaitOptions = {}): unknown {
     try {
-      return askServiceBlocking('remote', this.#operation(operation, argument, options, true), patient(options))
+      return askServiceBlocking('remote', this.#operation(operation, argument, options, true), withRoundTrip(options))
     } catch (error) {
       if (this.#mustSettle(operation, error)) this.askNow(settledOperation)
       throw error
@@ -109,7 +109,7 @@ export class RemotePrimitive implements Remote {
   }
 }
 
-function patient<Options extends WaitOptions>(options: Options): Options {
+function withRoundTrip<Options extends WaitOptions>(options: Options): Options {
   return options.timeoutMs === undefined ? options : { ...options, timeoutMs: options.timeoutMs + tripMsMax }
 }
 

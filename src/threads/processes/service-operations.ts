@@ -8,20 +8,13 @@ import type { ThreadsReport, WaitElsewhere } from '../deadlock/threads-report.ts
 import type { Packed } from '../travel/shareable.ts'
 import { stackOf } from '../waiting/waits.ts'
 import { HomeLink } from './home-link.ts'
-import type { HomeReference } from './home-messages.ts'
-import { type ExportedThing, HomeServer } from './home-server.ts'
+import type { Ask, HomeReference } from './home-messages.ts'
+import { type ExportedObject, HomeServer } from './home-server.ts'
 
 /** Payload of the operation `remote`. */
-export interface RemoteOperation {
+export interface RemoteOperation extends Omit<Ask, 'kind' | 'id' | 'thread'> {
   readonly home: HomeReference
-  readonly number: number
   readonly name: string
-  readonly operation: string
-  readonly argument: unknown
-  readonly timeoutMs: number | undefined
-  readonly isBlocking: boolean
-  /** Name of the calling thread in messages of the home process. */
-  readonly threadName: string
 }
 
 /**
@@ -29,7 +22,7 @@ export interface RemoteOperation {
  */
 export interface Exported {
   readonly home: HomeReference
-  readonly things: readonly ExportedThing[]
+  readonly things: readonly ExportedObject[]
 }
 
 /** After this long, a blocked thread has stored its stack. */
@@ -38,7 +31,7 @@ const stackReadAfterMs = 25
 let home: Promise<HomeServer> | undefined
 const links = new Map<string, HomeLink>()
 /** Operations in other processes for which threads of this process wait. `HomeLink` limits their number. */
-const underWay = new Set<Omit<WaitElsewhere, 'lastsMs'> & { readonly since: number }>()
+const pending = new Set<Omit<WaitElsewhere, 'lastsMs'> & { readonly since: number }>()
 
 /** Opens the socket on which other processes can use exported objects, and `cardumen threads` can ask for a report. */
 export function openHome(): Promise<HomeServer> {
@@ -54,13 +47,13 @@ export function openHome(): Promise<HomeServer> {
 export async function report(): Promise<ThreadsReport> {
   const { reportOfThreads } = await import('../deadlock/threads-report.ts')
   const now = performance.now()
-  return reportOfThreads([...underWay].map(({ since, ...told }) => ({ ...told, lastsMs: Math.round(now - since) })))
+  return reportOfThreads([...pending].map(({ since, ...wait }) => ({ ...wait, lastsMs: Math.round(now - since) })))
 }
 
 /** @param payload - `Packed[]` */
 export async function exportThings(payload: unknown): Promise<Exported> {
   const opened = await openHome()
-  const things: ExportedThing[] = []
+  const things: ExportedObject[] = []
   for (const packed of payload as readonly Packed[]) things.push(await opened.export(packed))
   return { home: opened.reference, things }
 }
@@ -70,19 +63,19 @@ export function carryOutElsewhere(payload: unknown, { party, signal }: Operation
   const { home: reference, name, ...what } = payload as RemoteOperation
   const link = linkTo(reference)
   const answer = link.ask({ ...what, thread: party }, signal)
-  const told = {
+  const wait = {
     party,
     waitsFor: `${what.operation} of "${name}", in process ${reference.pid}`,
     isAwaited: !what.isBlocking,
     hasDeadline: what.timeoutMs !== undefined,
     since: performance.now(),
   }
-  underWay.add(told)
+  pending.add(wait)
   const tell = (): void => link.tellStack(party, stackOf(party))
   const timer = what.isBlocking ? setTimeout(tell, stackReadAfterMs).unref() : undefined
   return answer.finally(() => {
     clearTimeout(timer)
-    underWay.delete(told)
+    pending.delete(wait)
   })
 }
 

@@ -83,8 +83,8 @@ export class LockCustomer extends Holdable {
   }
 
   /**
-   * Takes the lock if that is possible without waiting. @throws CardumenError as `acquire`; `option-invalid` for a
-   * ticket lock
+   * Takes the lock if that is possible without waiting.
+   * @throws CardumenError as `acquire`; `option-invalid` for a ticket lock
    */
   tryAcquire(): boolean {
     this.#begin({ timeoutMs: 0 })

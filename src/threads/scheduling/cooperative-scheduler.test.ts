@@ -133,7 +133,7 @@ describe('the cooperative scheduler', () => {
     const generator = scheduler.start(function* () {
       yield Promise.reject(new Error('no disk'))
     })
-    const asynchronous = scheduler.start((turn) => turn.wait(Promise.reject(new Error('no net'))))
+    const asynchronous = scheduler.start((turn) => turn.waitAsync(Promise.reject(new Error('no net'))))
     await assert.rejects(generator.result, /no disk/)
     await assert.rejects(asynchronous.result, /no net/)
     assert.equal(scheduler.size, 0)
@@ -274,7 +274,7 @@ describe('the cooperative scheduler', () => {
     const scheduler = new CooperativeScheduler()
     const { promise, resolve } = Promise.withResolvers<void>()
     const waiting = scheduler.start(async (turn) => {
-      void turn.wait(promise)
+      void turn.waitAsync(promise)
       return 'ended'
     })
     const offering = scheduler.start(async (turn) => {
@@ -323,7 +323,7 @@ describe('the cooperative scheduler', () => {
     const other = scheduler.start(noting([], 'b', 1))
     const twice = scheduler.start(async (turn) => {
       busy(1)
-      const offers = [turn.offer(), turn.wait(Promise.resolve()), turn.offer()]
+      const offers = [turn.offer(), turn.waitAsync(Promise.resolve()), turn.offer()]
       return Promise.allSettled(offers)
     })
     await other.result

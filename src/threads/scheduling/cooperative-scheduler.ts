@@ -4,7 +4,7 @@
  * operating system. The scheduling rule can be chosen.
  *
  * Scheduling is cooperative, since JavaScript cannot be interrupted from outside: the scheduler can switch only where
- * the work offers to stop (`yield`, `await turn.offer()`), waits (`yield promise`, `await turn.wait(promise)`) or ends.
+ * the work offers to stop (`yield`, `await turn.offer()`), waits (`yield promise`, `await turn.waitAsync(promise)`) or ends.
  * A turn that is over ends at the next such point. Work without such points keeps all other work waiting. So does an
  * async function that awaits a promise without telling the scheduler, which then regards it as running.
  */
@@ -66,8 +66,8 @@ export class CooperativeScheduler {
   constructor(options: RuleOptions = {}) {
     this.#driver = new RuleDriver(options)
     this.#reports = {
-      onOffer: (task) => this.#goesOn({ kind: 'offer', task }),
-      onBegin: (task) => this.#goesOn({ kind: 'begin', task }),
+      onOffer: (task) => this.#keepsTurn({ kind: 'offer', task }),
+      onBegin: (task) => this.#keepsTurn({ kind: 'begin', task }),
       onWait: (task) => this.#tell({ kind: 'block', task }),
       onWoken: (task) => this.#tell({ kind: 'unblock', task }),
       onEnded: (task) => {
@@ -76,7 +76,8 @@ export class CooperativeScheduler {
         this.#jobs.delete(task)
         this.#tell({ kind: 'end', task })
       },
-      letEventLoopRun: () => this.#letEventLoopRun(),
+      letEventLoopRun: () =>
+        this.#isEventLoopDue() ? new Promise((resolve) => this.#afterEventLoop(resolve)) : undefined,
     }
   }
 
@@ -114,17 +115,18 @@ export class CooperativeScheduler {
       this.#tell({ kind: 'adjust-process', process: own.number, priority: own.priority })
     this.#driver.add(name, { task, process: own.number, priority, tickets })
     own.works++
-    const { promise, resolve, reject } = Promise.withResolvers<Result>()
-    this.#jobs.set(task, { job: new ScheduledJob(task, { work, resolve, reject }, this.#reports), process: own })
+    const job = new ScheduledJob(task, work, this.#reports)
+    this.#jobs.set(task, { job, process: own })
     this.#planPump()
-    return { name, result: promise, setPriority: (changed) => this.#setPriority(task, changed) }
+    const result = job.outcome.promise as Promise<Result>
+    return { name, result, setPriority: (changed) => this.#setPriority(task, changed) }
   }
 
   #setPriority(task: number, priority: number): void {
     if (this.#jobs.has(task)) this.#tell({ kind: 'adjust', task, priority })
   }
 
-  #goesOn(call: { readonly kind: 'offer' | 'begin'; readonly task: number }): boolean {
+  #keepsTurn(call: { readonly kind: 'offer' | 'begin'; readonly task: number }): boolean {
     this.#driver.tell(call)
     if (this.#driver.running === call.task) return true
     this.#planPump()
@@ -162,7 +164,7 @@ export class CooperativeScheduler {
       const task = this.#driver.running
       const job = this.#jobs.get(task)?.job
       if (task === noTask || job === undefined || job.isRunningAsync) break
-      if (this.#isEventLoopDue()) return this.#pumpAfterEventLoop()
+      if (this.#isEventLoopDue()) return this.#afterEventLoop(() => this.#pump(true))
       // Other work may have become ready since this one was chosen, and time spent in the event loop does not count
       // towards its turn.
       if (!job.isInTurn || isAfterEventLoop) this.#driver.tell({ kind: 'begin', task })
@@ -176,21 +178,10 @@ export class CooperativeScheduler {
     return this.#driver.nowMs - this.#eventLoopRanMs > eventLoopEveryMs
   }
 
-  #pumpAfterEventLoop(): void {
+  #afterEventLoop(then: () => void): void {
     setImmediate(() => {
       this.#eventLoopRanMs = this.#driver.readMs()
-      this.#pump(true)
-    })
-  }
-
-  /** Lets the event loop run if it is due; otherwise returns undefined. */
-  #letEventLoopRun(): Promise<void> | undefined {
-    if (!this.#isEventLoopDue()) return undefined
-    return new Promise((resolve) => {
-      setImmediate(() => {
-        this.#eventLoopRanMs = this.#driver.readMs()
-        resolve()
-      })
+      then()
     })
   }
 }

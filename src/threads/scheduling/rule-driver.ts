@@ -11,8 +11,15 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { instant } from '../../base/identifiers.ts'
 import type { Context } from '../../base/machine.ts'
 import { seededRandom } from '../../base/random.ts'
-import type { Call, NewTask, Outcome, RefusalReason, RuleName, Sink } from '../../protocols/scheduling/messages.ts'
-import { ruleNames } from '../../protocols/scheduling/messages.ts'
+import {
+  type Call,
+  type NewTask,
+  type Outcome,
+  type RefusalReason,
+  type RuleName,
+  ruleNames,
+  type Sink,
+} from '../../protocols/scheduling/messages.ts'
 import {
   emptySchedule,
   recordArrival,
@@ -23,6 +30,7 @@ import {
 } from '../../protocols/scheduling/schedule.ts'
 import { step } from '../../protocols/scheduling/scheduling.ts'
 import { defaultSettings, initialState, type Settings, type State } from '../../protocols/scheduling/state.ts'
+import { assertOneOf, invalidOption } from '../waiting/option-checks.ts'
 
 /** The machine's settings that users can choose. */
 export interface RuleOptions {
@@ -72,19 +80,10 @@ export class RuleDriver {
     }
   }
 
-  /** Number of tasks that have not ended. */
-  get size(): number {
-    return this.#state.tasks.size
-  }
-
-  get ready(): number {
-    return this.#state.ready
-  }
-
   /** @throws CardumenError `option-invalid`, `capacity-reached`. */
   add(name: string, task: NewTask): void {
     this.#startedMs ??= performance.now()
-    this.#readClock()
+    this.readMs()
     if (this.schedule !== undefined) recordArrival(this.schedule, task.task, name, this.#context.now)
     try {
       this.tellWithoutClock({ kind: 'add', tasks: [task] })
@@ -101,14 +100,14 @@ export class RuleDriver {
 
   /** Reads the clock and returns the driver's current time. */
   readMs(): number {
-    this.#readClock()
+    const nowMs = performance.now()
+    this.#context.now = instant(nowMs - (this.#startedMs ?? nowMs))
     return this.#context.now
   }
 
   /** Reports what a task does, or a change to it. @throws CardumenError if the call is not valid. */
   tell(call: Call): void {
-    this.#readClock()
-    if (this.#context.now >= this.#ageAtMs) this.#age()
+    if (this.readMs() >= this.#ageAtMs) this.#age()
     this.tellWithoutClock(call)
   }
 
@@ -125,8 +124,7 @@ export class RuleDriver {
       throw new CardumenError('option-invalid', 'The schedule was not recorded.', {
         hint: 'Set the option isRecorded to true.',
       })
-    this.#readClock()
-    recordUntil(this.schedule, this.#context.now)
+    recordUntil(this.schedule, this.readMs())
     return this.schedule
   }
 
@@ -134,11 +132,6 @@ export class RuleDriver {
   #age(): void {
     this.#ageAtMs = Number.POSITIVE_INFINITY
     step(this.#state, { kind: 'timer', timer: { kind: 'age' } }, this.#context, this.#sink)
-  }
-
-  #readClock(): void {
-    const nowMs = performance.now()
-    this.#context.now = instant(nowMs - (this.#startedMs ?? nowMs))
   }
 
   #onOutcome(outcome: Outcome): void {
@@ -182,23 +175,17 @@ export class RuleDriver {
   }
 }
 
-function settingsOf(options: RuleOptions): Partial<Settings> {
-  const { rule, quantumMs, sliceThreshold, ageingMs, boostMs } = options
-  if (rule !== undefined && !ruleNames.includes(rule))
-    throw new CardumenError('option-invalid', `There is no scheduling rule "${String(rule)}".`, {
-      hint: `The rules are ${ruleNames.join(', ')}.`,
-    })
+function settingsOf({
+  rule = defaultSettings.rule,
+  quantumMs = defaultSettings.quantumMs,
+  sliceThreshold = defaultSettings.sliceThreshold,
+  ageingMs = defaultSettings.ageingMs,
+  boostMs = defaultSettings.boostMs,
+}: RuleOptions): Partial<Settings> {
+  assertOneOf('rule', rule, ruleNames)
   for (const [name, value] of Object.entries({ quantumMs, ageingMs, boostMs }))
-    if (value !== undefined && !(value > 0))
-      throw new CardumenError('option-invalid', `${name} must be a time greater than 0, not ${String(value)}.`)
-  if (sliceThreshold !== undefined && (typeof sliceThreshold !== 'number' || Number.isNaN(sliceThreshold)))
-    throw new CardumenError('option-invalid', `sliceThreshold must be a priority, not ${String(sliceThreshold)}.`)
-  const { quantumMs: quantum, sliceThreshold: threshold, ageingMs: ageing, boostMs: boost } = defaultSettings
-  return {
-    rule: rule ?? defaultSettings.rule,
-    quantumMs: quantumMs ?? quantum,
-    sliceThreshold: sliceThreshold ?? threshold,
-    ageingMs: ageingMs ?? ageing,
-    boostMs: boostMs ?? boost,
-  }
+    if (!(value > 0)) throw invalidOption(name, value, 'a time greater than 0')
+  if (typeof sliceThreshold !== 'number' || Number.isNaN(sliceThreshold))
+    throw invalidOption('sliceThreshold', sliceThreshold, 'a priority')
+  return { rule, quantumMs, sliceThreshold, ageingMs, boostMs }
 }

@@ -12,6 +12,7 @@ import { fieldOf } from '../../base/thrown.ts'
 /** `yield` offers to stop; `yield promise` waits for the promise and returns its value. */
 export type GeneratorWork<Result> = () => Generator<unknown, Result, never>
 export type AsyncWork<Result> = (turn: Turn) => Promise<Result>
+type Work = GeneratorWork<unknown> | AsyncWork<unknown>
 
 /**
  * How an async function communicates with the scheduler. Use it only while the function has its turn, and make one call
@@ -21,6 +22,8 @@ export interface Turn {
   /** Offers to stop here. Resolves when the work may continue. */
   offer(): Promise<void>
   /** Lets other work run until the promise has settled and this work's turn has come again. */
+  waitAsync<Value>(promise: PromiseLike<Value>): Promise<Value>
+  /** @deprecated Use `waitAsync`. */
   wait<Value>(promise: PromiseLike<Value>): Promise<Value>
 }
 
@@ -36,12 +39,6 @@ export interface Reports {
   letEventLoopRun(): Promise<void> | undefined
 }
 
-export interface Assignment<Result> {
-  readonly work: GeneratorWork<Result> | AsyncWork<Result>
-  resolve(value: Result): void
-  reject(error: unknown): void
-}
-
 /** The value or error with which a generator is resumed. */
 type Resumption = { readonly value: unknown } | { readonly error: unknown }
 
@@ -49,7 +46,8 @@ const nothing: Resumption = { value: undefined }
 
 export class ScheduledJob {
   readonly task: number
-  readonly #assignment: Assignment<unknown>
+  readonly outcome = Promise.withResolvers<unknown>()
+  readonly #work: Work
   readonly #reports: Reports
   readonly #turn: Turn
   #generator: Generator<unknown, unknown, unknown> | undefined
@@ -61,12 +59,13 @@ export class ScheduledJob {
   #isRunningAsync = false
   #hasEnded = false
 
-  constructor(task: number, assignment: Assignment<unknown>, reports: Reports) {
+  constructor(task: number, work: Work, reports: Reports) {
     this.task = task
-    this.#assignment = assignment
+    this.#work = work
     this.#reports = reports
     this.#turn = {
       offer: async () => this.#offerAsync(),
+      waitAsync: async (promise) => this.#waitAsync(promise),
       wait: async (promise) => this.#waitAsync(promise),
     }
   }
@@ -95,7 +94,7 @@ export class ScheduledJob {
     this.#isRunningAsync = true
     // The function may throw before it returns a generator or a promise.
     try {
-      const { work } = this.#assignment
+      const work = this.#work
       const made: unknown = typeof work === 'function' ? work(this.#turn) : undefined
       if (isGenerator(made)) {
         this.#isRunningAsync = false
@@ -104,11 +103,11 @@ export class ScheduledJob {
       }
       if (!isThenable(made)) throw notWork()
       Promise.resolve(made).then(
-        (value) => this.#end(() => this.#assignment.resolve(value)),
-        (error: unknown) => this.#end(() => this.#assignment.reject(error)),
+        (value) => this.#end('resolve', value),
+        (error: unknown) => this.#end('reject', error),
       )
     } catch (error) {
-      this.#end(() => this.#assignment.reject(error))
+      this.#end('reject', error)
     }
   }
 
@@ -118,11 +117,11 @@ export class ScheduledJob {
     try {
       const step = 'error' in resumption ? generator.throw(resumption.error) : generator.next(resumption.value)
       const { value } = step
-      if (step.done === true) this.#end(() => this.#assignment.resolve(value))
+      if (step.done === true) this.#end('resolve', value)
       else if (isThenable(value)) this.#waitInGenerator(value)
       else this.#isInTurn = this.#reports.onOffer(this.task)
     } catch (error) {
-      this.#end(() => this.#assignment.reject(error))
+      this.#end('reject', error)
     }
   }
 
@@ -175,15 +174,15 @@ export class ScheduledJob {
     if (this.#isRunningAsync) return
     throw new CardumenError(
       'thread-state',
-      'Work can call offer() and wait() only while it has its turn, and only one at a time.',
+      'Work can call offer() and waitAsync() only while it has its turn, and only one at a time.',
     )
   }
 
-  #end(settle: () => void): void {
+  #end(how: 'resolve' | 'reject', result: unknown): void {
     this.#isRunningAsync = false
     this.#hasEnded = true
     this.#reports.onEnded(this.task)
-    settle()
+    this.outcome[how](result)
   }
 }
 

@@ -9,7 +9,15 @@ import { UserThreads } from './user-threads.ts'
 
 export interface SwitchingCost {
   readonly switches: number
+  readonly switchNs: number
+  /** @deprecated Use `switchNs`. */
   readonly nsPerSwitch: number
+}
+
+export interface CreationCost {
+  readonly creationNs: number
+  /** @deprecated Use `creationNs`. */
+  readonly nsPerThread: number
 }
 
 /** Measures threads that only yield to each other, for a total of `switches` switches. */
@@ -22,16 +30,18 @@ export async function measureSwitching(rule: RuleName, threadsCount: number, swi
     })
   const startedMs = performance.now()
   await threads.run()
-  return { switches: threads.switches, nsPerSwitch: ((performance.now() - startedMs) * 1e6) / threads.switches }
+  const switchNs = ((performance.now() - startedMs) * 1e6) / threads.switches
+  return { switches: threads.switches, switchNs, nsPerSwitch: switchNs }
 }
 
 /** Measures the time from `start` to the end of a thread that does nothing. */
-export async function measureCreation(threadsCount: number): Promise<{ readonly nsPerThread: number }> {
+export async function measureCreation(threadsCount: number): Promise<CreationCost> {
   const threads = new UserThreads()
   const startedMs = performance.now()
   for (let index = 0; index < threadsCount; index++) threads.start('thread', function* () {})
   await threads.run()
-  return { nsPerThread: ((performance.now() - startedMs) * 1e6) / threadsCount }
+  const creationNs = ((performance.now() - startedMs) * 1e6) / threadsCount
+  return { creationNs, nsPerThread: creationNs }
 }
 
 export interface BlockingCost {

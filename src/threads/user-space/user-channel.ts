@@ -3,18 +3,18 @@
  * waits for a receiver (Hoare, 1978).
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import type { Parking, UserThread, Waiting } from './user-thread.ts'
+import { type Parking, takeAlive, type ThreadRecord, type Waiting } from './user-thread.ts'
 import { assertCount } from '../waiting/option-checks.ts'
 
 const capacityMax = 1_000_000
 
 interface Sender<Message> {
-  readonly thread: UserThread<unknown>
+  readonly thread: ThreadRecord
   readonly message: Message
 }
 
 interface Receiver<Message> {
-  readonly thread: UserThread<unknown>
+  readonly thread: ThreadRecord
   given: { readonly message: Message } | undefined
 }
 
@@ -38,7 +38,7 @@ export class UserChannel<Message> {
   *send(message: Message): Waiting<void> {
     const thread = this.#parking.current()
     if (this.#isClosed) throw this.#closed()
-    const receiver = takeWhoseThreadLives(this.#receivers)
+    const receiver = takeAlive(this.#receivers)
     if (receiver !== undefined) {
       receiver.given = { message }
       return this.#parking.wake(receiver.thread)
@@ -54,15 +54,15 @@ export class UserChannel<Message> {
   /** Call as `yield* channel.receive()`. @throws CardumenError `closed` once all messages have been received. */
   *receive(): Waiting<Message> {
     const thread = this.#parking.current()
-    const isFull = this.#messages.length > 0
+    const hasMessage = this.#messages.length > 0
     const first = this.#messages.shift()
-    const sender = takeWhoseThreadLives(this.#senders)
+    const sender = takeAlive(this.#senders)
     if (sender !== undefined) {
       this.#parking.wake(sender.thread)
-      if (!isFull) return sender.message
+      if (!hasMessage) return sender.message
       this.#messages.push(sender.message)
     }
-    if (isFull) return first as Message
+    if (hasMessage) return first as Message
     if (this.#isClosed) throw this.#closed()
     const receiver: Receiver<Message> = { thread, given: undefined }
     this.#receivers.push(receiver)
@@ -83,12 +83,4 @@ export class UserChannel<Message> {
   #closed(): CardumenError {
     return new CardumenError('closed', `The channel "${this.name}" is closed.`)
   }
-}
-
-/** Skips threads that a deadlock ended while they waited. */
-function takeWhoseThreadLives<Party extends { readonly thread: UserThread<unknown> }>(
-  waiting: Party[],
-): Party | undefined {
-  for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) if (next.thread.isAlive) return next
-  return undefined
 }

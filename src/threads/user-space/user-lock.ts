@@ -6,13 +6,13 @@
  * that acquires it gets that error, once.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { type Held, type Parking, takeAlive, type UserThread, type Waiting } from './user-thread.ts'
+import { type Parking, takeAlive, type ThreadRecord, type Waiting } from './user-thread.ts'
 
-export class UserLock implements Held {
+export class UserLock {
   readonly name: string
   readonly #parking: Parking
-  readonly #waiting: UserThread<unknown>[] = []
-  #owner: UserThread<unknown> | undefined
+  readonly #waiting: { readonly thread: ThreadRecord }[] = []
+  #owner: ThreadRecord | undefined
   /** Name of a thread that ended while holding the lock, if no thread was waiting. */
   #diedWith: string | undefined
 
@@ -31,39 +31,36 @@ export class UserLock implements Held {
     const { name } = this
     if (this.#diedWith !== undefined) throw this.#holderDied(this.#diedWith)
     if (this.#owner === undefined) return this.#give(self)
-    this.#waiting.push(self)
-    yield* this.#parking.park(() => `the lock "${name}", which "${this.#owner?.name}" holds`)
+    this.#waiting.push({ thread: self })
+    yield* this.#parking.park(() => `the lock "${name}", which "${this.#owner?.handle.name}" holds`)
   }
 
   /** @throws CardumenError `not-owner`. */
   release(): void {
     const self = this.#parking.current()
-    if (this.#owner !== self)
-      throw new CardumenError(
-        'not-owner',
-        this.#owner === undefined
-          ? `"${self.name}" cannot release the lock "${this.name}": it is not held.`
-          : `"${self.name}" cannot release the lock "${this.name}": "${this.#owner.name}" holds it.`,
-      )
-    self.onReleased(this)
+    if (this.#owner !== self) {
+      const why = this.#owner === undefined ? 'it is not held' : `"${this.#owner.handle.name}" holds it`
+      throw new CardumenError('not-owner', `"${self.handle.name}" cannot release the lock "${this.name}": ${why}.`)
+    }
+    self.holds?.delete(this.#onHolderEnded)
     this.#owner = undefined
-    const next = takeAlive(this.#waiting)
+    const next = takeAlive(this.#waiting)?.thread
     if (next === undefined) return
     this.#give(next)
     this.#parking.wake(next)
   }
 
-  /** Only for the runtime. */
-  onHolderEnded(name: string): void {
+  readonly #onHolderEnded = (name: string): void => {
     this.#owner = undefined
-    const waiting = this.#waiting.splice(0).filter((thread) => thread.isAlive)
+    const waiting = this.#waiting.splice(0).filter(({ thread }) => thread.end === undefined)
     if (waiting.length === 0) this.#diedWith = name
-    for (const thread of waiting) this.#parking.wake(thread, this.#holderDied(name))
+    for (const { thread } of waiting) this.#parking.wake(thread, this.#holderDied(name))
   }
 
-  #give(thread: UserThread<unknown>): void {
+  #give(thread: ThreadRecord): void {
     this.#owner = thread
-    thread.onAcquired(this)
+    thread.holds ??= new Set()
+    thread.holds.add(this.#onHolderEnded)
   }
 
   #holderDied(name: string): CardumenError {

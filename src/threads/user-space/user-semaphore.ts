@@ -2,7 +2,7 @@
  * A counting semaphore (Dijkstra, 1962) between user-space threads. It has no owner: any thread can release it.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { type Parking, takeAlive, type UserThread, type Waiting } from './user-thread.ts'
+import { type Parking, takeAlive, type ThreadRecord, type Waiting } from './user-thread.ts'
 import { assertCount } from '../waiting/option-checks.ts'
 
 const countMax = 2 ** 31 - 1
@@ -10,7 +10,7 @@ const countMax = 2 ** 31 - 1
 export class UserSemaphore {
   readonly name: string
   readonly #parking: Parking
-  readonly #waiting: UserThread<unknown>[] = []
+  readonly #waiting: { readonly thread: ThreadRecord }[] = []
   #count: number
 
   constructor(count: number, name: string, parking: Parking) {
@@ -31,7 +31,7 @@ export class UserSemaphore {
       this.#count--
       return
     }
-    this.#waiting.push(self)
+    this.#waiting.push({ thread: self })
     yield* this.#parking.park(() => `the semaphore "${this.name}"`)
   }
 
@@ -41,7 +41,7 @@ export class UserSemaphore {
    * @throws CardumenError `semaphore-overflow`.
    */
   release(): void {
-    const next = takeAlive(this.#waiting)
+    const next = takeAlive(this.#waiting)?.thread
     if (next !== undefined) return this.#parking.wake(next)
     if (this.#count === countMax)
       throw new CardumenError(

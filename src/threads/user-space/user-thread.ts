@@ -16,56 +16,67 @@ export type Waiting<Value> = Generator<Step, Value, undefined>
 /** What the runtime does for a thread that waits. */
 export interface Parking {
   /** Returns the running thread. @throws CardumenError `thread-state` outside any thread. */
-  current(): UserThread<unknown>
+  current(): ThreadRecord
   /** Blocks the running thread until it is woken. `waitsFor` describes the wait in a deadlock report. */
   park(waitsFor: () => string): Waiting<void>
   /** Wakes the thread. If there is an `error`, it is thrown at the place where the thread waits. */
-  wake(thread: UserThread<unknown>, error?: CardumenError): void
-  setPriority(thread: UserThread<unknown>, priority: number): void
-}
-
-/** A lock that is released when its holder ends. */
-export interface Held {
-  onHolderEnded(name: string): void
+  wake(thread: ThreadRecord, error?: CardumenError): void
+  setPriority(id: number, priority: number): void
 }
 
 export type End<Result> = { readonly value: Result } | { readonly error: unknown }
 
+/** What the runtime knows of a thread. Programs see only its `handle`. */
+export class ThreadRecord {
+  readonly handle: UserThread<unknown>
+  readonly generator: Generator<Step, unknown, undefined>
+  readonly yieldCall: { readonly kind: 'yield'; readonly task: number }
+  end: End<unknown> | undefined
+  isJoined = false
+  waitsFor: (() => string) | undefined
+  /** Thrown in the thread at its next step. */
+  thrown: CardumenError | undefined
+  /** For each lock that it holds, what to call if it ends. Created on first use, like `joiners`: threads must be cheap. */
+  holds: Set<(name: string) => void> | undefined
+  joiners: ThreadRecord[] | undefined
+
+  constructor(id: number, name: string, body: ThreadBody<unknown>, parking: Parking) {
+    this.handle = new UserThread(id, name, this, parking)
+    this.generator = generatorOf(name, body)
+    this.yieldCall = { kind: 'yield', task: id }
+  }
+}
+
 export class UserThread<Result> {
   readonly name: string
   readonly id: number
+  readonly #record: ThreadRecord
   readonly #parking: Parking
-  #joiners: UserThread<unknown>[] | undefined
-  #end: End<Result> | undefined
-  #isJoined = false
-  /** Created on first use, like `#joiners`: most threads hold nothing, and threads must be cheap. */
-  #holds: Set<Held> | undefined
-  /** Only for the runtime, like all fields below. */
-  readonly generator: Generator<Step, Result, undefined>
-  readonly yieldCall: { readonly kind: 'yield'; readonly task: number }
-  waitsFor: (() => string) | undefined
-  thrown: CardumenError | undefined
 
-  constructor(id: number, name: string, body: ThreadBody<Result>, parking: Parking) {
+  constructor(id: number, name: string, record: ThreadRecord, parking: Parking) {
     this.id = id
     this.name = name
-    this.generator = generatorOf(name, body)
-    this.yieldCall = { kind: 'yield', task: id }
+    this.#record = record
     this.#parking = parking
   }
 
+  /** While the thread waits: a function that describes what for. */
+  get waitsFor(): (() => string) | undefined {
+    return this.#record.waitsFor
+  }
+
   get isAlive(): boolean {
-    return this.#end === undefined
+    return this.#record.end === undefined
   }
 
   /** Whether the thread's result or error has been passed to a joiner. */
   get isJoined(): boolean {
-    return this.#isJoined
+    return this.#record.isJoined
   }
 
   /** Undefined if the thread has not ended. */
   get end(): End<Result> | undefined {
-    return this.#end
+    return this.#record.end as End<Result> | undefined
   }
 
   /**
@@ -76,10 +87,10 @@ export class UserThread<Result> {
    */
   *join(): Waiting<Result> {
     const self = this.#parking.current()
-    if ((self as unknown) === this) throw new CardumenError('thread-state', `"${this.name}" cannot join itself.`)
-    if (this.#end === undefined) {
-      this.#joiners ??= []
-      this.#joiners.push(self)
+    if (self === this.#record) throw new CardumenError('thread-state', `"${this.name}" cannot join itself.`)
+    if (this.#record.end === undefined) {
+      this.#record.joiners ??= []
+      this.#record.joiners.push(self)
       yield* this.#parking.park(() => `the end of "${this.name}"`)
     }
     return this.result()
@@ -90,11 +101,12 @@ export class UserThread<Result> {
    * @throws CardumenError `thread-failed`, `thread-state` if it has not ended.
    */
   result(): Result {
-    const end = this.#end
+    const { end } = this
     if (end === undefined) throw new CardumenError('thread-state', `"${this.name}" has not ended.`)
-    this.#isJoined = true
+    this.#record.isJoined = true
     if ('value' in end) return end.value
-    throw failed(this.name, end.error)
+    const text = `The thread "${this.name}" ended with an error: ${messageOf(end.error)}`
+    throw new CardumenError('thread-failed', text, { cause: end.error })
   }
 
   /**
@@ -102,33 +114,14 @@ export class UserThread<Result> {
    * switch.
    */
   setPriority(priority: number): void {
-    if (this.isAlive) this.#parking.setPriority(this as UserThread<unknown>, priority)
-  }
-
-  /** Only for the runtime. */
-  onAcquired(held: Held): void {
-    this.#holds ??= new Set()
-    this.#holds.add(held)
-  }
-
-  /** Only for the runtime. */
-  onReleased(held: Held): void {
-    this.#holds?.delete(held)
-  }
-
-  /** Only for the runtime. */
-  onEnded(end: End<Result>): void {
-    this.#end = end
-    for (const held of this.#holds ?? []) held.onHolderEnded(this.name)
-    for (const joiner of this.#joiners ?? []) this.#parking.wake(joiner)
-    this.#holds = undefined
-    this.#joiners = undefined
+    if (this.isAlive) this.#parking.setPriority(this.id, priority)
   }
 }
 
-/** Takes the first waiting thread that is still alive: a deadlock ends threads while they wait. */
-export function takeAlive(waiting: UserThread<unknown>[]): UserThread<unknown> | undefined {
-  for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) if (next.isAlive) return next
+/** Takes the first waiter whose thread is still alive: a deadlock ends threads while they wait. */
+export function takeAlive<Waiter extends { readonly thread: ThreadRecord }>(waiting: Waiter[]): Waiter | undefined {
+  for (let next = waiting.shift(); next !== undefined; next = waiting.shift())
+    if (next.thread.end === undefined) return next
   return undefined
 }
 
@@ -137,9 +130,4 @@ function generatorOf<Result>(name: string, body: ThreadBody<Result>): Generator<
   if (typeof made === 'object' && made !== null && 'next' in made && 'throw' in made)
     return made as Generator<Step, Result, undefined>
   throw new CardumenError('option-invalid', `The thread "${name}" is not a generator function (function*).`)
-}
-
-function failed(name: string, error: unknown): CardumenError {
-  const text = `The thread "${name}" ended with an error: ${messageOf(error)}`
-  return new CardumenError('thread-failed', text, { cause: error })
 }

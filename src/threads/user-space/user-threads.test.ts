@@ -169,10 +169,10 @@ describe('threads in user space', () => {
   })
 
   it('are measured by what they do', async () => {
-    const { switches, nsPerSwitch } = await measureSwitching('round-robin', 10, 1_000)
+    const { switches, switchNs } = await measureSwitching('round-robin', 10, 1_000)
     assert.equal(switches, 1_010)
-    assert.ok(nsPerSwitch > 0)
-    assert.ok((await measureCreation(100)).nsPerThread > 0)
+    assert.ok(switchNs > 0)
+    assert.ok((await measureCreation(100)).creationNs > 0)
   })
 
   it('are drawn, where their schedule is recorded', async () => {

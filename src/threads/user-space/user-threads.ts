@@ -13,7 +13,16 @@ import { noTask, RuleDriver, type RuleOptions } from '../scheduling/rule-driver.
 import { UserChannel } from './user-channel.ts'
 import { UserLock } from './user-lock.ts'
 import { UserSemaphore } from './user-semaphore.ts'
-import { parked, type Parking, type Step, type ThreadBody, UserThread, type Waiting } from './user-thread.ts'
+import {
+  type End,
+  parked,
+  type Parking,
+  type Step,
+  type ThreadBody,
+  ThreadRecord,
+  type UserThread,
+  type Waiting,
+} from './user-thread.ts'
 
 export interface UserThreadOptions {
   /**
@@ -24,7 +33,7 @@ export interface UserThreadOptions {
 }
 
 /** After this many switches, the runtime checks the clock to see whether the event loop is due. */
-const switchesPerLook = 256
+const switchesPerClockCheck = 256
 const eventLoopEveryMs = 1
 /** Rules for which a yield does not depend on the time. */
 const timeless: readonly RuleName[] = ['first-come', 'round-robin', 'lottery']
@@ -32,19 +41,19 @@ const longestSleepMs = 2 ** 31 - 1
 /** Most failed threads that are remembered until the end of `run`. */
 const failedMax = 1_000
 /** Most threads listed in the report of a deadlock. */
-const toldMax = 20
+const listedMax = 20
 
 export class UserThreads {
   readonly #driver: RuleDriver
-  readonly #threads = new Map<number, UserThread<unknown>>()
+  readonly #threads = new Map<number, ThreadRecord>()
   readonly #parking: Parking
   readonly #isTimed: boolean
   /** Waits that an outside event will end. While there are any, the threads are not deadlocked. */
   #outside = 0
   #lastId = 0
   #switches = 0
-  #current: UserThread<unknown> | undefined
-  readonly #failed: UserThread<unknown>[] = []
+  #current: ThreadRecord | undefined
+  readonly #failed: ThreadRecord[] = []
   #isRunning = false
   #onOutsideEvent: (() => void) | undefined
 
@@ -54,10 +63,10 @@ export class UserThreads {
     this.#driver = new RuleDriver({ ...options, rule })
     this.#isTimed = !timeless.includes(rule) || options.isRecorded === true
     this.#parking = {
-      current: () => this.current,
+      current: () => this.#running(),
       park: (waitsFor) => this.#park(waitsFor),
       wake: (thread, error) => this.#wake(thread, error),
-      setPriority: ({ id }, priority) => this.#driver.tell({ kind: 'adjust', task: id, priority }),
+      setPriority: (id, priority) => this.#driver.tell({ kind: 'adjust', task: id, priority }),
     }
   }
 
@@ -78,6 +87,10 @@ export class UserThreads {
 
   /** The running thread. @throws CardumenError `thread-state` outside any thread. */
   get current(): UserThread<unknown> {
+    return this.#running().handle
+  }
+
+  #running(): ThreadRecord {
     if (this.#current !== undefined) return this.#current
     throw new CardumenError('thread-state', 'Only a running user-space thread can do this.')
   }
@@ -86,11 +99,11 @@ export class UserThreads {
   start<Result>(name: string, body: ThreadBody<Result>, options: UserThreadOptions = {}): UserThread<Result> {
     const id = ++this.#lastId
     const { priority = 0, tickets = 1 } = options
-    const thread = new UserThread(id, name, body, this.#parking)
+    const thread = new ThreadRecord(id, name, body, this.#parking)
     this.#driver.add(name, { task: id, process: 0, priority, tickets })
-    this.#threads.set(id, thread as UserThread<unknown>)
+    this.#threads.set(id, thread)
     this.#onOutsideEvent?.()
-    return thread
+    return thread.handle as UserThread<Result>
   }
 
   /**
@@ -113,7 +126,7 @@ export class UserThreads {
       this.#isRunning = false
     }
     const [unjoined] = this.#failed.splice(0).filter((thread) => !thread.isJoined)
-    unjoined?.result()
+    unjoined?.handle.result()
   }
 
   /** Call in a thread as `yield* threads.sleep(10)`. @throws CardumenError `option-invalid`. */
@@ -128,8 +141,8 @@ export class UserThreads {
    * threads run meanwhile.
    */
   *waitFor<Value>(promise: PromiseLike<Value>): Waiting<Value> {
-    const self = this.current
-    let settled: { readonly value: Value } | { readonly error: unknown } | undefined
+    const self = this.#running()
+    let settled: End<Value> | undefined
     const settle = (end: typeof settled): void => {
       settled = end
       this.#outside--
@@ -169,18 +182,18 @@ export class UserThreads {
   #runReady(): void {
     const driver = this.#driver
     const startedMs = performance.now()
-    let left = switchesPerLook
+    let left = switchesPerClockCheck
     while (driver.running !== noTask) {
       const thread = this.#threads.get(driver.running)
       if (thread === undefined) return
       this.#stepThread(thread)
       if (--left > 0) continue
-      left = switchesPerLook
+      left = switchesPerClockCheck
       if (performance.now() - startedMs > eventLoopEveryMs) return
     }
   }
 
-  #stepThread(thread: UserThread<unknown>): void {
+  #stepThread(thread: ThreadRecord): void {
     this.#switches++
     this.#current = thread
     let step: IteratorResult<Step, unknown>
@@ -189,25 +202,30 @@ export class UserThreads {
       step = thread.thrown === undefined ? thread.generator.next() : thread.generator.throw(thrownOnce(thread))
     } catch (error) {
       this.#current = undefined
+      if (this.#failed.length < failedMax) this.#failed.push(thread)
       return this.#endThread(thread, { error })
     }
     this.#current = undefined
     if (step.done === true) this.#endThread(thread, { value: step.value })
-    else if (step.value === parked) this.#driver.tell({ kind: 'block', task: thread.id })
+    else if (step.value === parked) this.#driver.tell({ kind: 'block', task: thread.handle.id })
     else this.#giveWay(thread, step.value)
   }
 
-  #giveWay(thread: UserThread<unknown>, yielded: Step): void {
-    if (yielded !== undefined) thread.thrown = yieldsSomething(thread)
+  #giveWay(thread: ThreadRecord, yielded: Step): void {
+    if (yielded !== undefined) thread.thrown = yieldsSomething(thread.handle.name)
     if (this.#isTimed) this.#driver.tell(thread.yieldCall)
     else this.#driver.tellWithoutClock(thread.yieldCall)
   }
 
-  #endThread(thread: UserThread<unknown>, end: { readonly value: unknown } | { readonly error: unknown }): void {
-    this.#threads.delete(thread.id)
-    thread.onEnded(end)
-    this.#driver.tell({ kind: 'end', task: thread.id })
-    if ('error' in end && this.#failed.length < failedMax) this.#failed.push(thread)
+  #endThread(thread: ThreadRecord, end: End<unknown>): void {
+    const { id, name } = thread.handle
+    this.#threads.delete(id)
+    thread.end = end
+    for (const onHolderEnded of thread.holds ?? []) onHolderEnded(name)
+    for (const joiner of thread.joiners ?? []) this.#wake(joiner)
+    thread.holds = undefined
+    thread.joiners = undefined
+    this.#driver.tell({ kind: 'end', task: id })
   }
 
   /** Ends all remaining threads, which wait for each other. Their `finally` blocks run, but cannot wait. */
@@ -221,9 +239,7 @@ export class UserThreads {
         // The deadlock is the more useful error, so errors of `finally` blocks are dropped.
       }
       this.#current = undefined
-      this.#threads.delete(thread.id)
-      thread.onEnded({ error })
-      this.#driver.tell({ kind: 'end', task: thread.id })
+      this.#endThread(thread, { error })
     }
     return error
   }
@@ -238,38 +254,38 @@ export class UserThreads {
   }
 
   *#park(waitsFor: () => string): Waiting<void> {
-    const self = this.current
+    const self = this.#running()
     self.waitsFor = waitsFor
     yield parked
     self.waitsFor = undefined
   }
 
-  #wake(thread: UserThread<unknown>, error?: CardumenError): void {
-    if (!thread.isAlive) return
+  #wake(thread: ThreadRecord, error?: CardumenError): void {
+    if (thread.end !== undefined) return
     thread.thrown = error
-    this.#driver.tell({ kind: 'unblock', task: thread.id })
+    this.#driver.tell({ kind: 'unblock', task: thread.handle.id })
     this.#onOutsideEvent?.()
   }
 }
 
 /** Returns the error to throw and clears it, so that the next wait starts without it. */
-function thrownOnce(thread: UserThread<unknown>): CardumenError | undefined {
+function thrownOnce(thread: ThreadRecord): CardumenError | undefined {
   const { thrown } = thread
   thread.thrown = undefined
   return thrown
 }
 
 /** The compiler rejects this. Without type checking, a forgotten star would turn a wait into a plain yield. */
-function yieldsSomething({ name }: UserThread<unknown>): CardumenError {
+function yieldsSomething(name: string): CardumenError {
   return new CardumenError('option-invalid', `"${name}" yields a value, which has no effect.`, {
     hint: 'To let others run, use "yield" alone; to wait, use "yield*".',
   })
 }
 
-function deadlockOf(threads: readonly UserThread<unknown>[]): CardumenError {
+function deadlockOf(threads: readonly ThreadRecord[]): CardumenError {
   const waits = threads
-    .slice(0, toldMax)
-    .map(({ name, waitsFor }) => `"${name}" waits for ${waitsFor?.() ?? 'nothing'}`)
-  const rest = threads.length > toldMax ? `; and ${threads.length - toldMax} more` : ''
+    .slice(0, listedMax)
+    .map(({ handle, waitsFor }) => `"${handle.name}" waits for ${waitsFor?.() ?? 'nothing'}`)
+  const rest = threads.length > listedMax ? `; and ${threads.length - listedMax} more` : ''
   return new CardumenError('deadlock', `Every thread waits for another one: ${waits.join('; ')}${rest}.`)
 }

@@ -98,8 +98,8 @@ export class Condition extends Primitive {
   }
 
   /**
-   * Wakes up to `count` of the longest-waiting threads and returns how many. @throws CardumenError `not-owner`,
-   * `closed`
+   * Wakes up to `count` of the longest-waiting threads and returns how many.
+   * @throws CardumenError `not-owner`, `closed`
    */
   notify(count = 1): number {
     const { remote } = this.#site

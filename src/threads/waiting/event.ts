@@ -53,8 +53,8 @@ export class Event extends Primitive {
   }
 
   /**
-   * Blocks until the event is set. @throws CardumenError `would-block`, `timed-out`, `interrupted`, `deadlock`,
-   * `closed`
+   * Blocks until the event is set.
+   * @throws CardumenError `would-block`, `timed-out`, `interrupted`, `deadlock`, `closed`
    */
   wait(options?: WaitOptions): void {
     const { remote } = this.#site

@@ -192,7 +192,6 @@ export class Lock extends Primitive {
   #attempt(me: number, row: number, isSignalled: boolean): boolean {
     if (isSignalled && isGranted(row)) return awaitOwner(this.#words, this.#at, me)
     for (;;) {
-      // The wait row is already open, so a thread that closes the lock from now on will find it.
       this.#site.assertOpen()
       const seen = Atomics.load(this.#words, this.#at)
       const isFree = seen !== closed && (seen & ownerMask) === 0

@@ -24,3 +24,10 @@ export function assertFlag(what: string, value: unknown): void {
 export function assertOneOf(what: string, value: unknown, allowed: readonly unknown[]): void {
   if (!allowed.includes(value)) throw invalidOption(what, value, `one of ${allowed.join(', ')}`)
 }
+
+/** Also throws `too-large`. */
+export function assertBytes(what: string, value: unknown, bytesMax = Infinity): asserts value is Uint8Array {
+  if (!(value instanceof Uint8Array)) throw new CardumenError('option-invalid', `${what} must be a Uint8Array.`)
+  if (value.length > bytesMax)
+    throw new CardumenError('too-large', `${what} has ${value.length} bytes; the limit is ${bytesMax}.`)
+}

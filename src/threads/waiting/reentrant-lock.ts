@@ -10,7 +10,7 @@ import { arena } from '../memory/arena.ts'
 import { self } from '../memory/parties.ts'
 import { primitive, primitiveRow } from '../memory/primitives.ts'
 import type { Unpack } from '../travel/kinds.ts'
-import { type Remote, serve } from '../travel/remote.ts'
+import { serve } from '../travel/remote.ts'
 import { Hold, release } from './hold.ts'
 import { Lock, type LockOptions, newLock, ownerOfLock, recoverLock } from './lock.ts'
 import { existing, Primitive, Site } from './site.ts'
@@ -23,14 +23,13 @@ const depthMax = 2_147_483_647
 
 export class RLock extends Primitive {
   readonly #lock: Lock
-  readonly #remote: Remote | undefined
+  /** The lock's row; 0 if it lives in another process, which then keeps the count. */
   readonly #index: number
 
   constructor(options: LockOptions = {}) {
     const site = new Site('lock', options, () => newLock(options, 'reentrant lock'))
     super('rLock', site)
     this.#lock = new Lock(site.state === undefined ? options : existing(site.state))
-    this.#remote = site.remote
     this.#index = site.place.index
   }
 
@@ -51,7 +50,6 @@ export class RLock extends Primitive {
 
   /** @throws CardumenError `holder-died`, `closed` */
   tryAcquire(): boolean {
-    if (this.#remote !== undefined) return this.#lock.tryAcquire()
     return this.#tryFor(self())
   }
 
@@ -64,8 +62,7 @@ export class RLock extends Primitive {
 
   /** @throws CardumenError `not-held`, `not-owner`, `closed` */
   release(): void {
-    if (this.#remote !== undefined) this.#lock.release()
-    else this.#releaseFor(self())
+    this.#releaseFor(self())
   }
 
   /** For `using held = lock.hold()`. */

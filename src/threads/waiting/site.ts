@@ -160,8 +160,8 @@ export abstract class Primitive implements Shareable, Served {
 }
 
 /**
- * Takes a row for a new primitive. `own` has the initial values of the kind's own words. @throws CardumenError
- * `capacity-reached`
+ * Takes a row for a new primitive. `own` has the initial values of the kind's own words.
+ * @throws CardumenError `capacity-reached`
  */
 export function newPlace(kind: PrimitiveKind, name: string | undefined, own: readonly number[] = []): Place {
   assertName(name)
