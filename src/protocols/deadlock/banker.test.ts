@@ -1,4 +1,4 @@
-/** The banker grants what is safe, lets the rest wait, and refuses what cannot be. */
+/** The banker grants safe requests, delays unsafe ones, and refuses impossible ones. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -22,7 +22,7 @@ function bankOf(total: Amounts, limits = bankLimits): Bank {
   return bank
 }
 
-/** Ten units, and three clients that claim so many and hold so many, as in Dijkstra's example. */
+/** Ten units, and three clients with the claims and holdings of Dijkstra's example. */
 function borrowers(): Bank {
   const bank = bankOf({ florin: 10 })
   const [a, b, c] = [1, 2, 3]
@@ -40,11 +40,11 @@ function borrowers(): Bank {
 }
 
 describe('the banker', () => {
-  it('grants what leaves everybody a way to the end', () => {
+  it('grants a request after which every client can finish', () => {
     assert.deepEqual(request(borrowers(), 20, 2, { florin: 1 }), { kind: 'granted' })
   })
 
-  it('lets a request wait that would leave no such way, though the units are there', () => {
+  it('delays an unsafe request although the units are free', () => {
     const bank = borrowers()
     assert.deepEqual(bank.free, [3])
     assert.deepEqual(request(bank, 20, 3, { florin: 3 }), { kind: 'waits' })
@@ -72,7 +72,7 @@ describe('the banker', () => {
     assert.deepEqual(bank.free, [4])
   })
 
-  it('keeps new clients waiting once the oldest request was passed as often as may be', () => {
+  it('delays new clients once the oldest request was overtaken too often', () => {
     const bank = bankOf({ florin: 4 }, { ...bankLimits, overtakesMax: 2 })
     for (const client of [1, 2, 3]) claim(bank, client, `client ${client}`, { florin: 4 - (client % 2) })
     request(bank, 1, 1, { florin: 1 })
@@ -150,7 +150,7 @@ describe('in every run', () => {
     return bank
   }
 
-  it('all clients can end in some order, after whatever was granted', () => {
+  it('all clients can finish in some order after every grant', () => {
     fc.assert(
       fc.property(claims, acts, (list, done) => play(claimed(list), done)),
       { numRuns: 500 },
@@ -170,7 +170,7 @@ describe('in every run', () => {
     )
   })
 
-  it('a state counts as safe exactly if some order of the clients brings all to their ends', () => {
+  it('a state is safe exactly if all clients can finish in some order', () => {
     const state = fc.tuple(amounts, fc.array(fc.tuple(amounts, amounts), { maxLength: 4 }))
     fc.assert(
       fc.property(state, ([free, list]) => {

@@ -23,7 +23,7 @@ describe('a deadlock', () => {
     assert.deepEqual(found(crossed), ['certain: A holds L1, waits for L2; B holds L2, waits for L1'])
   })
 
-  it('is told with the stacks of its waits', () => {
+  it('is described with the stacks of its waits', () => {
     const text = findDeadlocks(crossed).deadlocks.map(describeDeadlock).join('\n')
     assert.match(text, /^Deadlock: A holds L1.*\n {2}A waits for L2:\n {4}at takeBoth \(a\.ts:1\)$/)
   })
@@ -41,7 +41,7 @@ describe('a deadlock', () => {
     assert.deepEqual(found(graph), ['certain: A holds L1, waits for the end of B; B has not ended, waits for L1'])
   })
 
-  it('of messages is named where only those who wait could send', () => {
+  it('over messages is found if only the waiters could send', () => {
     const channels = { C1: { kind: 'channel', holders: { B: 1 } }, C2: { kind: 'channel', holders: { A: 1 } } } as const
     const graph = graphOf(['A', 'B'], channels, [
       { party: 'A', resource: 'C1' },
@@ -61,7 +61,7 @@ describe('a deadlock', () => {
     ])
   })
 
-  it('has those apart who wait behind it', () => {
+  it('lists the parties that wait behind it separately', () => {
     const graph = graphOf(['A', 'B', 'C'], locksOfTwo, [
       { party: 'A', resource: 'L2' },
       { party: 'B', resource: 'L1' },
@@ -82,13 +82,13 @@ describe('a deadlock', () => {
     assert.equal(findDeadlocks(ringsOf(1_000, 4)).deadlocks.length, 250)
   })
 
-  it('of ten thousand threads in one ring is found and told in short', () => {
+  it('of ten thousand threads in one ring is found and described briefly', () => {
     const [deadlock] = findDeadlocks(ringsOf(10_000, 10_000)).deadlocks
     assert.equal(deadlock?.cycle.length, 10_000)
     assert.match(describeCycle(deadlock?.cycle ?? []), /and 9968 more$/)
   })
 
-  it('counts as standing where two looks have seen the same waits', () => {
+  it('is confirmed if two readings show the same waits', () => {
     const [first, second] = [findDeadlocks(crossed), findDeadlocks(crossed)]
     const later = findDeadlocks({ ...crossed, waits: crossed.waits.map((wait) => ({ ...wait, id: wait.id + 10 })) })
     assert.equal(stillStanding(first, second).length, 1)
@@ -96,22 +96,22 @@ describe('a deadlock', () => {
   })
 })
 
-describe('no deadlock', () => {
+describe('there is no deadlock', () => {
   const waitsOfTwo = [
     { party: 'A', resource: 'L2' },
     { party: 'B', resource: 'L1' },
   ]
 
-  it('is a chain at whose end somebody can go on', () => {
+  it('in a chain whose last party can continue', () => {
     assert.deepEqual(found(ringsOf(100, 10, true)), [])
     assert.deepEqual(findDeadlocks(ringsOf(100, 10, true)), { deadlocks: [], stopped: [] })
   })
 
-  it('is a cycle of which one party has ended, for what it holds is recovered', () => {
+  it('in a cycle with a party that has ended, since its locks are recovered', () => {
     assert.deepEqual(found(graphOf(['A', 'B'], locksOfTwo, waitsOfTwo, ['A'])), [])
   })
 
-  it('is a cycle through a semaphore of which somebody else holds a unit', () => {
+  it('in a cycle through a semaphore of which another party holds a unit', () => {
     const resources = { L1: { holders: { A: 1 } }, S: { holders: { B: 1, C: 1 }, kind: 'semaphore' } } as const
     const waits = [
       { party: 'A', resource: 'S' },
@@ -120,19 +120,19 @@ describe('no deadlock', () => {
     assert.deepEqual(found(graphOf(['A', 'B', 'C'], resources, waits)), [])
   })
 
-  it('is a wait for an event while anybody goes on', () => {
+  it('in a wait for an event while any party can continue', () => {
     const event = { E: { kind: 'event', providers: 'anyone' } } as const
     assert.deepEqual(found(graphOf(['A', 'B'], event, [{ party: 'A', resource: 'E' }])), [])
   })
 
-  it('is a task that awaits what another task of its own process holds', () => {
+  it('if a task awaits what another task of its process holds', () => {
     const graph = graphOf(['main'], { L1: { holders: { main: 1 } } }, [
       { party: 'main', resource: 'L1', isAsync: true },
     ])
     assert.deepEqual(found(graph), [])
   })
 
-  it('is made out of what refers to parties and resources that are not there', () => {
+  it('in waits that refer to unknown parties and resources', () => {
     const gone = { ...crossed, parties: crossed.parties.slice(0, 1) }
     assert.deepEqual(found(gone), [])
     assert.deepEqual(found({ ...crossed, resources: crossed.resources.slice(1) }), [])
@@ -140,7 +140,7 @@ describe('no deadlock', () => {
 })
 
 describe('a suspected deadlock', () => {
-  it('is a cycle through one who awaits, for it may have other work', () => {
+  it('is a cycle through an awaiting party, which may have other work', () => {
     const graph = graphOf(['main', 'B'], { L1: { holders: { main: 1 } }, L2: { holders: { B: 1 } } }, [
       { party: 'main', resource: 'L2', isAsync: true },
       { party: 'B', resource: 'L1' },
@@ -160,7 +160,7 @@ describe('a suspected deadlock', () => {
     assert.match(found(graph).join(), /^suspected: /)
   })
 
-  it('is a cycle of semaphores, for somebody else may release them', () => {
+  it('is a cycle of semaphores, which another party may release', () => {
     const resources = {
       S1: { holders: { A: 1 }, kind: 'semaphore', providers: 'usually-holders' },
       S2: { holders: { B: 1 }, kind: 'semaphore', providers: 'usually-holders' },
@@ -193,11 +193,11 @@ describe('the victim', () => {
   ])
   const cycle = findDeadlocks(graph).deadlocks[0]?.cycle ?? []
 
-  it('is whoever began to wait last', () => {
+  it('is the party that began to wait last', () => {
     assert.equal(chooseVictim(cycle, 'youngest', graph.resources)?.party.name, 'B')
   })
 
-  it('is whoever holds least, where that is the rule', () => {
+  it('is the party that holds least, under that rule', () => {
     assert.equal(chooseVictim(cycle, 'least-held', graph.resources)?.party.name, 'A')
   })
 })

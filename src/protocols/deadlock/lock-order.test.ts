@@ -1,4 +1,4 @@
-/** Inversions of an order that was told, and of one that was learned. */
+/** Inversions of a given order and of a learned one. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -12,10 +12,10 @@ function orderOf(ranks: Readonly<Record<string, number | undefined>>, limits = l
 
 const unranked = { A: undefined, B: undefined, C: undefined }
 
-describe('an order that was told', () => {
+describe('a given order', () => {
   const order = orderOf({ A: 1, B: 2, C: 2 })
 
-  it('allows to go upwards', () => assert.equal(noteAcquire(order, ['A'], 'B'), undefined))
+  it('allows ascending ranks', () => assert.equal(noteAcquire(order, ['A'], 'B'), undefined))
 
   it('is inverted by going downwards', () => {
     assert.deepEqual(noteAcquire(order, ['B'], 'A'), { held: 'B', wanted: 'A', way: ['A', 'B'] })
@@ -27,20 +27,20 @@ describe('an order that was told', () => {
 })
 
 describe('an order that is learned', () => {
-  it('is inverted by the other way round, though nobody waits', () => {
+  it('is inverted by the opposite order, even if no party waits', () => {
     const order = orderOf(unranked)
     assert.equal(noteAcquire(order, ['A'], 'B'), undefined)
     assert.deepEqual(noteAcquire(order, ['B'], 'A'), { held: 'B', wanted: 'A', way: ['A', 'B'] })
   })
 
-  it('is inverted by a circle of three', () => {
+  it('is inverted by a cycle of three', () => {
     const order = orderOf(unranked)
     noteAcquire(order, ['A'], 'B')
     noteAcquire(order, ['B'], 'C')
     assert.deepEqual(noteAcquire(order, ['C'], 'A')?.way, ['A', 'B', 'C'])
   })
 
-  it('goes on over ranks that were told', () => {
+  it('extends through given ranks', () => {
     const order = orderOf({ A: 1, B: 2, C: undefined })
     noteAcquire(order, ['B'], 'C')
     assert.deepEqual(noteAcquire(order, ['C'], 'A')?.way, ['A', 'B', 'C'])
@@ -65,7 +65,7 @@ describe('an order that is learned', () => {
 describe('in every run', () => {
   const pairs = fc.array(fc.tuple(fc.nat(4), fc.nat(4)), { maxLength: 30 })
 
-  it('the pairs that were allowed never close a circle', () => {
+  it('the allowed pairs never form a cycle', () => {
     fc.assert(
       fc.property(
         pairs,
@@ -82,7 +82,7 @@ describe('in every run', () => {
   })
 })
 
-/** Takes away what nothing points to, until nothing is left or only circles are. */
+/** Removes nodes without incoming edges, until only cycles are left. */
 function isWithoutCircle(pairs: readonly (readonly [number, number])[]): boolean {
   const rest = pairs.filter(([from]) => pairs.some(([, to]) => to === from))
   return rest.length === 0 || (rest.length < pairs.length && isWithoutCircle(rest))

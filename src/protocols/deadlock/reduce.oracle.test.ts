@@ -1,4 +1,4 @@
-/** The reduction and the naming of cycles, held against a search through all schedules of small graphs. */
+/** Compares the reduction and the reported cycles with a search through all schedules of small graphs. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -103,7 +103,7 @@ describe('in every small graph', () => {
     )
   })
 
-  it('whoever is stuck for certain is in a deadlock, or is said to be stopped', () => {
+  it('a party that is certainly stuck is reported as deadlocked or stopped', () => {
     fc.assert(
       fc.property(graphs, (graph) => {
         const { deadlocks, stopped } = findDeadlocks(graph)

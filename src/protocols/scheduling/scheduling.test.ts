@@ -64,7 +64,7 @@ describe('the scheduler', () => {
     assert.deepEqual(machine.outcomes, [{ kind: 'run', task: 1, core: 0 }])
   })
 
-  it('bears a turn that is ended too early by a timer, and ends it when it is over', () => {
+  it('ignores an early timer, and ends the turn when it is over', () => {
     const machine = machineOf({ rule: 'round-robin', quantumMs: 5 })
     machine.add(task(1), task(2))
     machine.pass(3)
@@ -74,7 +74,7 @@ describe('the scheduler', () => {
     assert.deepEqual(machine.running(), [2])
   })
 
-  it('gives whoever was ousted the rest of its turn, before its equals', () => {
+  it('gives a preempted task the rest of its turn, before its equals', () => {
     const machine = machineOf({ rule: 'chorus', quantumMs: 10 })
     machine.add(task(1), task(2))
     machine.pass(4)
@@ -96,7 +96,7 @@ describe('the scheduler', () => {
     assert.deepEqual(machine.running(), [1])
   })
 
-  it('leaves a ready task its place in the queue where its new priority means nothing to the rule', () => {
+  it('keeps a ready task in its place if the rule ignores priorities', () => {
     const machine = machineOf({ rule: 'round-robin' })
     machine.add(task(1), task(2), task(3))
     machine.call({ kind: 'adjust', task: 2, priority: -5, tickets: 9 })
@@ -104,7 +104,7 @@ describe('the scheduler', () => {
     assert.deepEqual(machine.running(), [2])
   })
 
-  it('begins to slice a task that comes below the threshold while it runs, and ceases above', () => {
+  it('time-slices a running task only while it is below the threshold', () => {
     const machine = machineOf({ rule: 'chorus', sliceThreshold: 100, processPriority: 101, quantumMs: 5 })
     machine.add(task(1))
     assert.equal(machine.timers.size, 0)
@@ -114,7 +114,7 @@ describe('the scheduler', () => {
     assert.equal(machine.timers.size, 0)
   })
 
-  it('stops nobody but at offers, where it is told so', () => {
+  it('preempts only at offers, with that setting', () => {
     const machine = machineOf({ rule: 'chorus', quantumMs: 5, preemption: 'at-offers' })
     machine.add(task(1), task(2))
     machine.add(task(3, 1))
@@ -130,7 +130,7 @@ describe('the scheduler', () => {
     assert.deepEqual(machine.running(), [2])
   })
 
-  it('counts a turn from where it begins, and lets whoever has come since and is more urgent go before', () => {
+  it('counts a turn from its start, and first runs a more urgent task that has arrived since', () => {
     const machine = machineOf({ rule: 'chorus', quantumMs: 5, preemption: 'at-offers' })
     machine.add(task(1), task(2))
     machine.pass(100)
@@ -153,7 +153,7 @@ describe('the scheduler', () => {
     assert.deepEqual([machine.state.tasks.size, machine.state.processes.size], [0, 0])
   })
 
-  it('can be looked at', () => {
+  it('can be inspected', () => {
     const machine = machineOf({ rule: 'chorus', cores: 2 })
     machine.add(task(1), task(2), task(3))
     machine.call({ kind: 'block', task: 1 })
@@ -204,7 +204,7 @@ describe('the scheduler', () => {
       assert.equal(JSON.stringify([...machine.state.tasks.values()]), before)
     })
 
-  it('keeps its invariants whatever it is told, by every rule', () => {
+  it('keeps its invariants for any calls, under every rule', () => {
     const number = fc.integer({ min: 1, max: 6 })
     const told = fc.oneof(
       fc.record({
@@ -262,7 +262,7 @@ describe('starvation', () => {
     })
   }
 
-  it('is impossible by feedback also for who has sunk, and new tasks keep coming', () => {
+  it('is impossible under feedback, even in the last queue while new tasks keep arriving', () => {
     for (const feedbackLevels of [2, 3, 4]) {
       const machine = machineOf({ rule: 'feedback', quantumMs: 5, boostMs: 200, feedbackLevels })
       machine.add(task(0))
@@ -278,7 +278,7 @@ describe('starvation', () => {
     }
   })
 
-  it('by chorus is not ended by ageing where somebody above the threshold keeps the core', () => {
+  it('under chorus is not ended by ageing while a task above the threshold keeps the core', () => {
     assert.equal(victimShareMs({ rule: 'chorus', ageingMs: 20, processPriority: 100 }), 0)
   })
 
@@ -288,6 +288,6 @@ describe('starvation', () => {
       assert.ok(shareMs > 4_000 && shareMs < 6_000, `${shareMs} ms of 10 s`)
     })
 
-  it('by first come is of all others where one never stops', () =>
+  it('under first-come affects all other tasks if one never stops', () =>
     assert.equal(victimShareMs({ rule: 'first-come' }), 0))
 })

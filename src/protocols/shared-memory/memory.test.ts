@@ -22,7 +22,7 @@ interface Asked {
   call(call: Call): void
 }
 
-/** Two customers, and a chance that always gives the greatest number that it may. */
+/** Two customers, and a random source that always returns the largest value. */
 function memoryOf(program: RegisterProgram, kind: 'atomic' | 'safe', anythingMax = 3): Asked {
   const memory = initialMemory(own, customers, program.registersOf(2), kind, anythingMax)
   const context = { now: instant(0), random: { next: () => 0, below: (bound: number) => bound - 1 } }
@@ -47,7 +47,7 @@ function memoryOf(program: RegisterProgram, kind: 'atomic' | 'safe', anythingMax
   }
 }
 
-it('a read that overlaps a write gives what nobody wrote, and one that does not, what was written last', () => {
+it('a read returns any value if it overlaps a write, and otherwise the last one written', () => {
   const memory = memoryOf(bakery, 'safe')
   memory.write(1, number, 1)
   assert.equal(memory.read(number), 3)
@@ -62,13 +62,13 @@ it('an overlapped read gives no more than the register can hold', () => {
   assert.equal(memory.read(choosing), 1)
 })
 
-it('where no access overlaps another a write is over at once', () => {
+it('a write to atomic memory completes at once', () => {
   const memory = memoryOf(bakery, 'atomic')
   memory.write(1, number, 1)
   assert.equal(memory.read(number), 1)
 })
 
-it('anything remains of two writes of one register that overlap, whichever ends last', () => {
+it('two overlapping writes may leave any value, whichever ends last', () => {
   for (const [first, last] of [
     [1, 2],
     [2, 1],
@@ -83,7 +83,7 @@ it('anything remains of two writes of one register that overlap, whichever ends 
   }
 })
 
-it('the registers of a customer that failed give anything, and 0 from its reset on; it writes no more', () => {
+it('a failed customer writes no more, and its registers return any value until they are reset to 0', () => {
   const memory = memoryOf(bakery, 'safe')
   memory.write(1, number, 1)
   memory.call({ kind: 'fail', customer: 1 })

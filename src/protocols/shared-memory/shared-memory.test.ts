@@ -56,7 +56,7 @@ describe('the bakery', () => {
     assert.equal(played.run(2), 'inside')
   })
 
-  it('waits for a customer that is choosing, also where that one shows no number yet', () => {
+  it('waits for a customer that is choosing, even if it has no number yet', () => {
     const played = new Played(bakery, 2)
     played.enter(1)
     for (let access = 0; access < 3; access++) played.step(1)
@@ -69,7 +69,7 @@ describe('the bakery', () => {
   it('lets two in without "choosing", in an order of twelve accesses', () => {
     const played = new Played(bakeryWithoutChoosing, 2)
     for (const customer of [1, 2]) played.enter(customer)
-    // Both look, and 2 draws and finds nobody before it; then 1 draws the same number.
+    // Both read the numbers; 2 draws and finds no customer ahead; then 1 draws the same number.
     for (const customer of [1, 1, 2, 2]) played.step(customer)
     assert.equal(played.run(2), 'inside')
     assert.equal(played.run(1), 'inside')
@@ -90,7 +90,7 @@ describe('the bakery', () => {
 })
 
 describe('the programs for two', () => {
-  it('of Peterson lets in who came first, and the other one when it has left', () => {
+  it('Peterson admits the first customer, and the other when it has left', () => {
     const played = new Played(peterson, 2)
     for (const customer of [1, 2]) played.enter(customer)
     for (const customer of [1, 2, 1, 2]) played.step(customer)
@@ -102,7 +102,7 @@ describe('the programs for two', () => {
     assert.deepEqual(played.inside, [2])
   })
 
-  it('of Dekker has the one give way whose turn it is not', () => {
+  it('Dekker makes the customer without the turn yield', () => {
     const played = new Played(dekker, 2)
     for (const customer of [1, 2]) played.enter(customer)
     for (const customer of [1, 2, 1, 2]) played.step(customer)
@@ -112,7 +112,7 @@ describe('the programs for two', () => {
     assert.deepEqual(played.inside, [1])
   })
 
-  it('of Dekker passes the turn on when its holder dies', () => {
+  it('Dekker passes the turn on when its holder dies', () => {
     const turn = dekker.registersOf(2)[2]
     assert.ok(turn)
     assert.deepEqual([afterDeath(turn, 0, 1), afterDeath(turn, 1, 2)], [1, 0])
@@ -137,7 +137,7 @@ describe('the locks of one instruction', () => {
     }
   })
 
-  it('count tickets on through the largest number that a word holds', () => {
+  it('keep counting when the tickets wrap around', () => {
     const state = { ...ticket.initialState(1, 1), at: 'leaving', number: 2 ** 31 - 1 } as const
     assert.deepEqual(ticket.access(state), { kind: 'WRITE', register: 1, value: -(2 ** 31) })
     const next = { ...ticket.initialState(1, 2), at: 'serving', number: -(2 ** 31) } as const
@@ -169,7 +169,7 @@ describe('every program', () => {
     })
   }
 
-  it('that is broken is found out by the same orders', () => {
+  it('that is broken is caught by the same orders', () => {
     const order = fc.array(fc.integer({ min: 1, max: 2 }), { minLength: 100, maxLength: 400 })
     const found = fc.check(
       fc.property(order, (customers) => assertExcludes(new Played(bakeryWithoutChoosing, 2), customers)),

@@ -15,7 +15,7 @@ const code = (name: string) => ({ name: 'CardumenError', code: name })
 const timeoutMs = 60_000
 
 describe('a bounded queue', () => {
-  it('gives what a plain queue gives, and is full at its capacity', () => {
+  it('behaves like a plain queue, and is full at its capacity', () => {
     fc.assert(
       fc.property(fc.array(fc.option(fc.double()), { maxLength: 100 }), (actions) => {
         const queue = BoundedQueue.ofNumbers({ capacity: 4 })
@@ -32,7 +32,7 @@ describe('a bounded queue', () => {
     )
   })
 
-  it('carries values with all that is in them, and refuses those that are too large or cannot travel', () => {
+  it('carries nested values, and refuses those that are too large or cannot be cloned', () => {
     const queue = BoundedQueue.ofValues<unknown>(256, { capacity: 2 })
     const value = { list: [1, 'zwei', 3n], when: new Date(0), bytes: Uint8Array.of(1, 2), map: new Map([[1, 2]]) }
     queue.tryPut(value)
@@ -111,7 +111,7 @@ describe('a bounded queue', () => {
     }
   })
 
-  it('is taken to its end after it was closed, and then refuses both sides', async () => {
+  it('can be drained after it is closed, and then refuses both sides', async () => {
     const queue = BoundedQueue.ofNumbers()
     const other = unpackBoundedQueue(structuredClone(queue[pack]().state) as never)
     queue.tryPut(1)
@@ -145,7 +145,7 @@ describe('a bounded queue', () => {
     await assert.rejects(aborted, { code: 'cancelled', cause: reason })
   })
 
-  it('gives the next item to who still waits, after another gave up', async () => {
+  it('gives the next item to the remaining waiter after another gave up', async () => {
     const queue = BoundedQueue.ofNumbers()
     const giver = new AbortController()
     const given = assert.rejects(queue.takeAsync({ signal: giver.signal, timeoutMs }), code('cancelled'))

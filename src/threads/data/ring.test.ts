@@ -8,7 +8,7 @@ import { Ring, unpackRing } from './ring.ts'
 const code = (name: string) => ({ name: 'CardumenError', code: name })
 
 describe('a ring', () => {
-  it('gives what a plain queue gives, for messages of every length', () => {
+  it('behaves like a plain queue, for messages of every length', () => {
     const message = fc.uint8Array({ maxLength: 60 })
     fc.assert(
       fc.property(fc.array(fc.option(message), { maxLength: 200 }), (actions) => {
@@ -44,7 +44,7 @@ describe('a ring', () => {
     assert.throws(() => ring.tryWrite(new Uint8Array(ring.messageBytesMax + 1)), code('too-large'))
   })
 
-  it('leaves a message where it is that does not fit where it is to go', () => {
+  it('keeps a message that does not fit the buffer', () => {
     const ring = new Ring()
     ring.tryWrite(Uint8Array.of(1, 2, 3))
     assert.throws(() => ring.tryRead(new Uint8Array(2)), code('out-of-bounds'))
@@ -65,7 +65,7 @@ describe('a ring', () => {
     assert.throws(() => other.tryRead(into), code('not-owner'))
   })
 
-  it('is read to its end after it was closed, and then refuses both sides', () => {
+  it('can be drained after it is closed, and then refuses both sides', () => {
     const ring = new Ring()
     const into = new Uint8Array(1)
     ring.tryWrite(Uint8Array.of(1))
@@ -95,7 +95,7 @@ describe('a ring', () => {
     })
   }
 
-  it('refuses what is no message, and then still takes one', () => {
+  it('refuses an invalid message, and still accepts the next', () => {
     const ring = new Ring()
     for (const wrong of [5, 'abc', [1, 2], new Float64Array(4), { length: 1 }]) {
       assert.throws(() => ring.tryWrite(wrong as never), code('option-invalid'))
@@ -140,7 +140,7 @@ describe('a ring', () => {
     )
   })
 
-  it('refuses memory that is too small, or that another ring lies in', () => {
+  it('refuses memory that is too small or holds another ring', () => {
     const memory = new SharedArrayBuffer(Ring.bytesNeeded(1_024))
     assert.throws(() => new Ring({ capacityBytes: 2_048, memory }), code('memory-too-small'))
     new Ring({ capacityBytes: 512, memory })

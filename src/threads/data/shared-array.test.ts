@@ -33,7 +33,7 @@ describe('a shared array', () => {
     })
   }
 
-  it('refuses a kind that there is not', () => {
+  it('refuses an unknown kind', () => {
     assert.throws(() => new SharedArray('int128' as NumberKind, 1), code('option-invalid'))
   })
 
@@ -41,7 +41,7 @@ describe('a shared array', () => {
     assert.throws(() => new SharedArray('float64', 1).add(0, 1), code('option-invalid'))
   })
 
-  it('adds, exchanges and compares in one step, and gives what was there', () => {
+  it('adds, exchanges and compares atomically, and returns the previous value', () => {
     const array = new SharedArray('bigint64', 2)
     assert.equal(array.add(1, 5n), 0n)
     assert.equal(array.sub(1, 1n), 5n)
@@ -55,7 +55,7 @@ describe('a shared array', () => {
     assert.deepEqual([array.load(0), array.load(1)], [-1n, 1n])
   })
 
-  it('copies nothing where not all fits', () => {
+  it('copies nothing unless everything fits', () => {
     const array = new SharedArray('uint16', 3)
     assert.throws(() => array.copyFrom([1, 2, 3], 1), code('out-of-bounds'))
     assert.throws(() => array.fill(1, 2, 4), code('out-of-bounds'))

@@ -9,7 +9,7 @@ import { slow } from '../../../test/effort.ts'
 const code = (name: string) => ({ name: 'CardumenError', code: name })
 
 describe('a shared map', () => {
-  it('gives what a Map gives, for texts and bytes of every length', () => {
+  it('behaves like a Map, for text and bytes of every length', () => {
     const key = fc.oneof(fc.constantFrom('a', 'b', 'c', '', 'ab'), fc.string({ maxLength: 4 }))
     const action = fc.record({ key, value: fc.option(fc.uint8Array({ maxLength: 9 })) })
     fc.assert(
@@ -31,7 +31,7 @@ describe('a shared map', () => {
     )
   })
 
-  it('knows all numbers as keys, with one zero and one NaN', () => {
+  it('accepts all numbers as keys, with one zero and one NaN', () => {
     const map = new SharedMap({ capacity: 8, keys: 'numbers', values: 'numbers' })
     for (const [at, key] of [0, Number.NaN, 0.5, -1, Number.POSITIVE_INFINITY].entries()) map.set(key, at)
     assert.deepEqual(
@@ -71,7 +71,7 @@ describe('a shared map', () => {
     assert.deepEqual(new Map(map), new Map([4_997, 4_998, 4_999].map((key) => [key, key])))
   })
 
-  it('computes from what is there, and leaves it where the change gives undefined', () => {
+  it('updates from the current value, and keeps it if the function returns undefined', () => {
     const map = new SharedMap({ capacity: 4, keys: { textBytesMax: 8 }, values: 'numbers' })
     assert.equal(
       map.update('a', (value = 10) => value + 1),

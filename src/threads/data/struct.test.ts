@@ -75,7 +75,7 @@ describe('a struct', () => {
     assert.equal(row.text, '\ufeffa')
   })
 
-  it('refuses text that is none and bytes that are none', () => {
+  it('refuses values of the wrong type for text and bytes', () => {
     const row = Account.array(1).at(0)
     for (const wrong of [5, null, undefined]) assert.throws(() => (row.name = wrong as never), code('option-invalid'))
     for (const wrong of [[1], 'a', new DataView(new ArrayBuffer(1)), new Float64Array(1)]) {
@@ -112,7 +112,7 @@ describe('a struct', () => {
     assert.throws(() => struct({ id: 'uint8' }).array(2, { memory }), code('memory-too-small'))
   })
 
-  it('adds to an integer field in one step, and has no such thing for others', () => {
+  it('adds atomically to an integer field, and refuses that for other fields', () => {
     const row = Account.array(2).at(1)
     assert.equal(row.atomic.add('state', 5), 0)
     assert.equal(row.atomic.compareExchange('state', 5, 6), 5)

@@ -18,13 +18,13 @@ import { interruptParty, openWaits, stackOf, wait, waitRow } from '../waiting/wa
 const deadlineMs = 60_000
 
 describe('a ring between two threads', () => {
-  it('brings all messages, whole and in order, through a memory that is much smaller, and ends when it is closed', async () => {
+  it('delivers all messages intact and in order through a small memory, and ends when it is closed', async () => {
     const ring = new Ring({ capacityBytes: 1_024 })
     const [read] = await Promise.all([inThread('readRing', ring, 120), inThread('writeRing', ring, 50_000, 120)])
     assert.equal(read, 50_000)
   })
 
-  it('brings messages of whole words from one buffer to one buffer', async () => {
+  it('delivers messages of whole words between reused buffers', async () => {
     const ring = new Ring({ capacityBytes: 4_096 })
     const [read] = await Promise.all([inThread('readWords', ring, 200_000), inThread('writeWords', ring, 200_000)])
     assert.equal(read, 'right')
@@ -44,7 +44,7 @@ describe('a ring between two threads', () => {
 })
 
 describe('a queue between threads', () => {
-  it('gives every item to one taker, and those of one putter in their order', async () => {
+  it('gives every item to one consumer, in the order of its producer', async () => {
     const queue = BoundedQueue.ofNumbers({ capacity: 16 })
     const takers = [0, 1].map(() => inThread('takeNumbers', queue))
     await Promise.all([0, 1, 2].map((producer) => inThread('putNumbers', queue, producer, 10_000)))

@@ -46,7 +46,7 @@ describe('all locks at once', () => {
     assert.deepEqual(heldOf(all), [true, true, true])
   })
 
-  it('are all given back where the wait for one of them fails', () => {
+  it('are all released if the wait for one of them fails', () => {
     const all = locks()
     all[2].acquire()
     assert.throws(
@@ -56,14 +56,14 @@ describe('all locks at once', () => {
     assert.deepEqual(heldOf(all), [false, false, true])
   })
 
-  it('are all given back where one of them cannot even be tried', () => {
+  it('are all released if trying one of them throws', () => {
     const all = locks()
     all[2].trouble = new Error('its holder died')
     assert.throws(() => acquireAll(all), all[2].trouble)
     assert.deepEqual(heldOf(all), [false, false, false])
   })
 
-  it('are given back at the deadline, though it came between two tries', async () => {
+  it('are released at a deadline that falls between two attempts', async () => {
     const all = locks()
     all[1].acquire()
     await assert.rejects(acquireAllAsync(all, { timeoutMs: 0 }), (error) => isCardumenError(error, 'timed-out'))
@@ -78,7 +78,7 @@ describe('all locks at once', () => {
     )
   })
 
-  it('are real locks just as well', async () => {
+  it('can be real locks', async () => {
     using first = closing(new Lock({ name: 'L1' }))
     using second = closing(new Lock({ name: 'L2' }))
     const all = [first.lock, second.lock]

@@ -1,4 +1,4 @@
-/** Real threads in a deadlock: it is told once, and the victim's error lets the others go on. */
+/** Real threads in a deadlock: it is reported once, and the victim's error lets the others continue. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Deadlock } from '../../protocols/deadlock/find-deadlocks.ts'
@@ -7,7 +7,7 @@ import { DeadlockDetector } from './deadlock-detector.ts'
 import { crossedThreads } from './fixtures/crossed-threads.ts'
 import { until } from './fixtures/until.ts'
 
-/** Looks until a deadlock is told. */
+/** Checks until a deadlock is reported. */
 async function firstOf(detector: DeadlockDetector): Promise<Deadlock> {
   let told: Deadlock | undefined
   await until(() => {
@@ -19,7 +19,7 @@ async function firstOf(detector: DeadlockDetector): Promise<Deadlock> {
 }
 
 describe('the deadlock detector', () => {
-  it('ends one by failing the wait of whoever began to wait last, and the other goes on', async () => {
+  it('ends a deadlock by failing the latest wait, and the other thread continues', async () => {
     const locks = [new Lock({ name: 'L1' }), new Lock({ name: 'L2' })] as const
     const answers = crossedThreads(...locks)
     const detector = new DeadlockDetector()
@@ -32,7 +32,7 @@ describe('the deadlock detector', () => {
     for (const lock of locks) lock.close()
   })
 
-  it('tells one once, and only after a second look', async () => {
+  it('reports a deadlock once, and only after a second check', async () => {
     const locks = [new Lock({ name: 'L1' }), new Lock({ name: 'L2' })] as const
     const answers = crossedThreads(...locks)
     await firstOf(new DeadlockDetector())

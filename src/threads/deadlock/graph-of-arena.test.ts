@@ -37,7 +37,7 @@ describe('the graph of the arena', () => {
     lock.close()
   })
 
-  it('takes one task of a thread that awaits what another one holds for no deadlock', async () => {
+  it('shows no deadlock if a task awaits what another task of its thread holds', async () => {
     const lock = new Lock({ name: 'L4' })
     await lock.acquireAsync()
     const wanted = lock.acquireAsync({ timeoutMs: 1 })
@@ -48,7 +48,7 @@ describe('the graph of the arena', () => {
     lock.close()
   })
 
-  it('has the service thread not among its parties, for it sets no event by itself', () => {
+  it('omits the service thread, which never sets an event by itself', () => {
     const shape = { state: partyState.running, pid: process.pid, threadId: 98 } as const
     const service = addParty({ name: 'service', kind: partyKind.service, ...shape })
     assert.equal(

@@ -83,7 +83,7 @@ describe('locks under an order', () => {
     await one
   })
 
-  it('are free for all once another task than the one that acquired them has released them', async () => {
+  it('can be released by another task than the one that acquired them', async () => {
     const locks = new OrderedLocks()
     const [first, second] = ranked(locks)
     await second.acquireAsync()

@@ -33,7 +33,7 @@ async function untilStill(isStill: () => boolean): Promise<void> {
 }
 
 describe('dining philosophers', () => {
-  it('without a cure come to a standstill, and the graph of their waits names all five', async () => {
+  it('deadlock without a policy, and the graph of their waits names all five', async () => {
     const forks = forksOf((name) => new PlainLock(name))
     const table = dine(async (left, right) => {
       await forks(left).acquireAsync()
@@ -53,7 +53,7 @@ describe('dining philosophers', () => {
     )
   })
 
-  it('all eat who take both forks at once', async () => {
+  it('all eat if they take both forks at once', async () => {
     const forks = forksOf((name) => new PlainLock(name))
     const eaten = await dine(async (left, right) => {
       const held = await acquireAllAsync([forks(left), forks(right)])
@@ -62,7 +62,7 @@ describe('dining philosophers', () => {
     assert.deepEqual(eaten, allFull)
   })
 
-  it('all eat who take the forks in one order', async () => {
+  it('all eat if they take the forks in one order', async () => {
     const locks = new OrderedLocks()
     const forks = forksOf((name, rank) => locks.add(new PlainLock(name), rank))
     const eaten = await dine((left, right) =>
@@ -80,7 +80,7 @@ describe('dining philosophers', () => {
     assert.deepEqual(eaten, allFull)
   })
 
-  it('are told at the first meal where one of them goes against the order', async () => {
+  it('get an error at the first meal if one of them violates the order', async () => {
     const locks = new OrderedLocks()
     const forks = forksOf((name, rank) => locks.add(new PlainLock(name), rank))
     const table = dine((left, right) =>
@@ -98,7 +98,7 @@ describe('dining philosophers', () => {
     )
   })
 
-  it('all eat whose forks come from the banker, though each takes the left one first', async () => {
+  it('all eat if the banker grants the forks, though each takes the left one first', async () => {
     const resources = new ResourceManager(Object.fromEntries(forkNames.map((name) => [name, 1])))
     const eaten = await dine(async (left, right) => {
       const [first, second] = [`fork ${left}`, `fork ${right}`]

@@ -32,7 +32,7 @@ function crossedPair(): Pair {
   return { locks, threads }
 }
 
-/** Ends the deadlock by an interrupt to A, and gives what came of both. */
+/** Ends the deadlock by interrupting A, and returns the outcomes of both. */
 async function undo({ locks, threads }: Pair): Promise<readonly string[]> {
   threads[0]?.interrupt()
   const answers = await Promise.all(threads.map((thread) => thread.joinAsync()))
@@ -40,7 +40,7 @@ async function undo({ locks, threads }: Pair): Promise<readonly string[]> {
   return answers
 }
 
-/** The first line, whoever comes first in it. */
+/** The first line, whichever party it starts with. */
 function namesOf({ text }: FoundDeadlock): readonly string[] {
   const [line = ''] = text.split('\n')
   return line
@@ -51,7 +51,7 @@ function namesOf({ text }: FoundDeadlock): readonly string[] {
 }
 
 describe('the policy', () => {
-  it('"ignore" watches nothing: the threads wait on until somebody ends it', async () => {
+  it('"ignore" does not watch: the threads wait until one is interrupted', async () => {
     using _ = watchDeadlocks({ policy: 'ignore' })
     const pair = crossedPair()
     const [found] = await foundDeadlocks()
@@ -62,7 +62,7 @@ describe('the policy', () => {
     assert.equal(other, 'had both')
   })
 
-  it('"report" tells the handler the cycle with the stack of each wait, and harms nobody', async () => {
+  it('"report" passes the cycle and the stacks to the handler, and fails no wait', async () => {
     const { promise, resolve } = Promise.withResolvers<FoundDeadlock>()
     using _ = watchDeadlocks({ policy: 'report', everyMs: 20, onDeadlock: resolve })
     const pair = crossedPair()
@@ -106,7 +106,7 @@ describe('the policy', () => {
     assert.deepEqual([status, stdout], [0, 'watches\n'])
   })
 
-  it('that is none is refused', () => {
+  it('is refused if it is unknown', () => {
     const isInvalid = (error: unknown): boolean => isCardumenError(error, 'option-invalid')
     assert.throws(() => watchDeadlocks({ policy: 'pray' as 'ignore' }), isInvalid)
     assert.throws(() => watchDeadlocks({ victim: 'eldest' as 'youngest' }), isInvalid)

@@ -1,4 +1,4 @@
-/** What another process tells of its threads, where it tells nonsense. */
+/** Malformed reports of threads from another process. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -39,18 +39,18 @@ function replaced(value: unknown, [key, ...rest]: readonly string[], by: unknown
 }
 
 describe('a report from another process', () => {
-  it('is taken where it is one, also with more in it than this version knows', () => {
+  it('is accepted if valid, even with unknown fields', () => {
     assert.equal(asThreadsReport(report), report)
     assert.ok(asThreadsReport({ ...report, more: 1 }) !== undefined)
   })
 
-  it('is refused with anything else in the place of any of its parts', () => {
+  it('is refused if any of its parts has the wrong type', () => {
     const nothing = [null, undefined, Symbol('no value of any field')]
     for (const place of placesOf(report))
       for (const by of nothing) assert.equal(asThreadsReport(replaced(report, place, by)), undefined, place.join('.'))
   })
 
-  it('can be printed whenever it is taken', () => {
+  it('can be printed whenever it is accepted', () => {
     const place = fc.constantFrom(...placesOf(report))
     fc.assert(
       fc.property(place, fc.anything(), (at, by) => {

@@ -61,7 +61,7 @@ describe('a report of the threads', () => {
     for (const each of [lock, event, held]) each.close()
   })
 
-  it('shows no control characters that a name brings', () => {
+  it('replaces control characters in names', () => {
     const thread = {
       name: '\u001b[2Jevil\n\u202E',
       kind: 'thread',
@@ -88,7 +88,7 @@ describe('a report of the threads', () => {
     await once(child, 'exit')
   })
 
-  it('is given to another process of this user, also where the main thread is in an endless loop', async () => {
+  it('is given to another process of this user, even if the main thread is in an endless loop', async () => {
     const child = await programOf('looping-main.ts')
     const report = await reportFrom(child.pid)
     assert.deepEqual(
@@ -102,7 +102,7 @@ describe('a report of the threads', () => {
     await assert.rejects(reportOfProcess(child.pid), (error) => isCardumenError(error, 'process-unknown'))
   })
 
-  it('is refused where a process answers nonsense, which hides no other process', async () => {
+  it('is refused if malformed, without hiding other processes', async () => {
     const child = await programOf('garbage-home.ts')
     await assert.rejects(reportOfProcess(child.pid), (error) => isCardumenError(error, 'input-refused'))
     assert.ok((await reportsOfProcesses()).every(({ pid }) => pid !== child.pid))
@@ -110,7 +110,7 @@ describe('a report of the threads', () => {
     await once(child, 'exit')
   })
 
-  it('of what is no signal is refused', () => {
+  it('on an invalid signal is refused', () => {
     assert.throws(
       () => reportOnSignal('SIGNONE' as NodeJS.Signals),
       (error) => isCardumenError(error, 'option-invalid'),

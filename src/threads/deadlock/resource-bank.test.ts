@@ -36,8 +36,8 @@ function closed({ place }: ResourceState): Place {
   return place
 }
 
-describe('the bank of a manager of resources', () => {
-  it('takes back what a request was granted whose waiter had given up by then', () => {
+describe('the bank of a resource manager', () => {
+  it('takes back units that were granted after the waiter gave up', () => {
     const state = opened(2)
     claimed(state, one, one, 2)
     const order = requestOf(one, 2)
@@ -70,7 +70,7 @@ describe('the bank of a manager of resources', () => {
     closed(state)
   })
 
-  it('lets nobody act for the client of another thread', () => {
+  it('does not let a thread act for the client of another', () => {
     const state = opened(1)
     claimed(state, one, one, 1)
     requested(state, one, requestOf(one, 1))
@@ -81,7 +81,7 @@ describe('the bank of a manager of resources', () => {
     closed(state)
   })
 
-  it('is none any more once its manager is closed', () => {
+  it('is gone once its manager is closed', () => {
     const state = opened(1)
     claimed(state, one, one, 1)
     closed(state)

@@ -87,7 +87,7 @@ describe('in the graph of waits', () => {
     }
   })
 
-  it('who runs a once holds it until it is done', async () => {
+  it('the runner of a Once holds it until it is done', async () => {
     const once = new Once({ name: 'setup' })
     const gate = Promise.withResolvers<void>()
     const running = once.callAsync(() => gate.promise)

@@ -1,4 +1,4 @@
-/** The banker as a manager of resources for tasks that await. */
+/** The banker as a resource manager for tasks that await. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isCardumenError } from '../../base/cardumen-error.ts'
@@ -14,7 +14,7 @@ async function contended() {
   return { resources, one, other }
 }
 
-describe('the manager of resources', () => {
+describe('the resource manager', () => {
   it('grants what is safe at once, and shows who has what', async () => {
     const { resources } = await contended()
     assert.deepEqual(resources.report(), {
@@ -27,7 +27,7 @@ describe('the manager of resources', () => {
     })
   })
 
-  it('lets wait what is unsafe until it is safe', async () => {
+  it('delays an unsafe request until it is safe', async () => {
     const { resources, one, other } = await contended()
     const wanted = other.requestAsync({ unit: 1 })
     assert.deepEqual(resources.report().waiting, [{ client: 'other', amounts: { unit: 1 } }])
@@ -36,7 +36,7 @@ describe('the manager of resources', () => {
     assert.deepEqual(resources.report().free, { unit: 1 })
   })
 
-  it('fails a request at its deadline, which then is granted no more', async () => {
+  it('fails a request at its deadline, and never grants it later', async () => {
     const { resources, one, other } = await contended()
     await assert.rejects(other.requestAsync({ unit: 1 }, { timeoutMs: 1 }), code('timed-out'))
     one.release({ unit: 1 })
@@ -53,7 +53,7 @@ describe('the manager of resources', () => {
     assert.deepEqual(resources.report().waiting, [])
   })
 
-  it('gives a cancelled request to nobody, and goes on with those behind it', async () => {
+  it('never grants a cancelled request, and serves those behind it', async () => {
     const { resources, one, other } = await contended()
     const controller = new AbortController()
     const given = other.requestAsync({ unit: 2 }, { signal: controller.signal })
@@ -74,7 +74,7 @@ describe('the manager of resources', () => {
     assert.deepEqual(resources.report(), { free: { unit: 2 }, clients: [], waiting: [] })
   })
 
-  it('refuses claims over what there is and requests over the claim', async () => {
+  it('refuses claims above the total and requests above the claim', async () => {
     const resources = new ResourceManager({ printer: 1 })
     assert.throws(() => resources.claim({ printer: 2 }), code('claim-exceeded'))
     using client = resources.claim({ printer: 1 })
@@ -91,7 +91,7 @@ describe('the manager of resources', () => {
     await assert.rejects(client.requestAsync({ printer: 1 }, { timeoutMs: -1 }), code('option-invalid'))
   })
 
-  it('has a bound on those who wait', async () => {
+  it('limits the number of waiting requests', async () => {
     const resources = new ResourceManager({ unit: 1 }, { waitingMax: 1 })
     const clients = ['a', 'b', 'c'].map((name) => resources.claim({ unit: 1 }, { name }))
     await clients[0]?.requestAsync({ unit: 1 })

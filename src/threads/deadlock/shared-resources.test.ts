@@ -32,7 +32,7 @@ async function kept(resources: ResourceManager, most: number) {
   return { keeper, mayEnd }
 }
 
-describe('the manager of resources between threads', () => {
+describe('the resource manager between threads', () => {
   it('lets five philosophers eat who each take the left fork first', async () => {
     const [seats, meals] = [5, 20]
     const forks = new ResourceManager(Object.fromEntries(Array.from({ length: seats }, (_, at) => [`fork ${at}`, 1])))
@@ -67,7 +67,7 @@ describe('the manager of resources between threads', () => {
     assert.deepEqual(resources.report(), { free: { unit: 2 }, clients: [], waiting: [] })
   })
 
-  it('takes back the units of a thread that dies, and grants them to who waits', async () => {
+  it('takes back the units of a thread that dies, and grants them to a waiter', async () => {
     const resources = new ResourceManager({ unit: 2 })
     const { keeper } = await kept(resources, 2)
     const wanting = started<string>('wantUnits', 'wanting', [resources, 2])
@@ -76,7 +76,7 @@ describe('the manager of resources between threads', () => {
     assert.equal(await wanting.joinAsync(), 'granted')
   })
 
-  it('forgets what a thread waits for that dies, and goes on with those behind it', async () => {
+  it('drops the request of a thread that dies, and serves those behind it', async () => {
     const resources = new ResourceManager({ unit: 2 })
     const { keeper, mayEnd } = await kept(resources, 2)
     const wanting = started<string>('wantUnits', 'wanting', [resources, 2])
@@ -89,7 +89,7 @@ describe('the manager of resources between threads', () => {
     assert.deepEqual(resources.report().free, { unit: 2 })
   })
 
-  it('fails a request that blocks at its deadline, which then is granted no more', async () => {
+  it('fails a blocking request at its deadline, and never grants it later', async () => {
     const resources = new ResourceManager({ unit: 1 })
     const { keeper, mayEnd } = await kept(resources, 1)
     assert.equal(await started<string>('wantUnits', 'wanting', [resources, 1, 5]).joinAsync(), 'timed-out')
@@ -129,7 +129,7 @@ describe('the manager of resources between threads', () => {
     )
   })
 
-  it('is seen in a deadlock that a lock beside it brings about', async () => {
+  it('appears in a deadlock that also involves a lock', async () => {
     const [resources, lock] = [new ResourceManager({ unit: 1 }, { name: 'R' }), new Lock({ name: 'L' })]
     const [hasUnit, hasLock] = [new Event(), new Event()]
     const a = started<string>('unitThenLock', 'A', [resources, lock, hasUnit, hasLock])
@@ -145,7 +145,7 @@ describe('the manager of resources between threads', () => {
   })
 })
 
-describe('the manager of resources between processes', () => {
+describe('the resource manager between processes', () => {
   it('grants to a process, and takes back what it held when it is killed', async () => {
     const resources = new ResourceManager({ unit: 2 })
     const [has, mayEnd] = [new Event(), new Event()]

@@ -46,7 +46,7 @@ import {
 
 const options = { name: 'A', kind: partyKind.thread, state: partyState.running, pid: process.pid, threadId: 7 } as const
 
-test('a thread is one party for all its life, and the main thread is called so', () => {
+test('a thread keeps its party, and the main thread is named "main"', () => {
   assert.equal(self(), self())
   assert.equal(partyText(self()), 'the main thread')
 })
@@ -76,7 +76,7 @@ test('numbers stay small however many parties there were', () => {
   }
 })
 
-test('a party beyond the room of the table is refused with its bound', () => {
+test('a party beyond the capacity of the table is refused with the limit', () => {
   const taken: number[] = []
   try {
     assert.throws(
@@ -143,7 +143,7 @@ test('a primitive is passed over until it is published, and named after that', (
   removePrimitive(place)
 })
 
-test('what still names a removed primitive is refused, also when its row is in use again', () => {
+test('a reference to a removed primitive is refused, even after its row is reused', () => {
   const place = addPrimitive('event', undefined)
   publishPrimitive(place, 'event')
   removePrimitive(place)
@@ -152,7 +152,7 @@ test('what still names a removed primitive is refused, also when its row is in u
     () => assertOpen(place),
     (error) => isCardumenError(error, 'closed'),
   )
-  // Twice does no harm to whoever has the row now.
+  // A second removal does not affect the row's new owner.
   const others = Array.from({ length: 3 }, () => addPrimitive('event', undefined))
   removePrimitive(place)
   for (const other of others) {

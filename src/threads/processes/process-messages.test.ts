@@ -34,7 +34,7 @@ describe('messages of processes', () => {
     )
   })
 
-  it('that are none are refused with a code, whatever their bytes', () => {
+  it('are refused with a code if malformed, whatever their bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), shares, (bytes, places) => {
         const reader = new MessageReader(1_000)
@@ -48,7 +48,7 @@ describe('messages of processes', () => {
     )
   })
 
-  it('that were changed on the way reach nobody as something that they are not', () => {
+  it('are never misread if they were corrupted in transit', () => {
     const ask = { kind: 'ask', id: 1, thread: 1, threadName: 'a', number: 0, operation: 'acquire', timeoutMs: 5 }
     const mutated = fc.record({ at: fc.nat(200), value: fc.nat(255) })
     fc.assert(
@@ -120,15 +120,15 @@ describe('an error on its way to another process', () => {
     assert.deepEqual([deep.name, deep.message, deep.code], ['RangeError', 'deep', 'ENOENT'])
   })
 
-  it('ends also where its causes go round in a circle', () => {
+  it('is finite even if its causes form a cycle', () => {
     const error = new Error('round')
     error.cause = error
     assert.equal(unpackError(packError(error)).message, 'round')
   })
 })
 
-describe('arguments that a Node hands on to a Node', () => {
-  it('are loaders and conditions, but not what to run, to test or to look into', () => {
+describe('arguments that Node passes on to a child', () => {
+  it('include loaders and conditions, but not what to run, test or inspect', () => {
     const own = [
       '--import',
       './loader.ts',

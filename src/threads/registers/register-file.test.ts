@@ -23,7 +23,7 @@ test('a register is 0 at first, and then gives what was written last', () => {
   )
 })
 
-test('the same registers come out where the file was carried to', async () => {
+test('an unpacked file has the same registers', async () => {
   using file = new RegisterFile({ registers: 2 })
   file.write(1, 7)
   const { kind, state } = file[pack]()
@@ -34,7 +34,7 @@ test('the same registers come out where the file was carried to', async () => {
   assert.equal(file.read(0), 8)
 })
 
-test('only who made the file removes it', () => {
+test('only the creator of the file removes it', () => {
   const file = new RegisterFile({ registers: 1 })
   new RegisterFile({ path: file.path }).close()
   assert.equal(existsSync(file.path), true)
@@ -55,20 +55,20 @@ test('a register that is not there, and a file of no registers, are refused', ()
   }
 })
 
-test('all of a file is there from the beginning, so that no write of a lock finds the memory full', () => {
+test('the whole file is allocated at the start, so that no later write runs out of memory', () => {
   using file = new RegisterFile({ registers: 4_096 })
   const { size, blocks } = statSync(file.path)
   assert.equal(size, 4_096 * 8)
   assert.ok(blocks * 512 >= size, `${blocks} blocks`)
 })
 
-test('a file that is not there, and a folder that is none, are refused with a code', () => {
+test('a missing file and an invalid folder are refused with a code', () => {
   const absent = join(tmpdir(), 'no-such-folder')
   assert.throws(() => new RegisterFile({ path: join(absent, 'file') }), { code: 'state-unwritable' })
   assert.throws(() => new RegisterFile({ registers: 1, folder: absent }), { code: 'state-unwritable' })
 })
 
-test('a register holds whole numbers from 0 on, and what is none of them in the file counts as 0', () => {
+test('a register holds whole numbers from 0 on, and any other value in the file counts as 0', () => {
   using file = new RegisterFile({ registers: 2 })
   for (const value of [-1, 0.5, Number.NaN, Infinity, 2 ** 53]) {
     assert.throws(() => file.write(0, value), { code: 'option-invalid' })
@@ -81,7 +81,7 @@ test('a register holds whole numbers from 0 on, and what is none of them in the 
   closeSync(handle)
 })
 
-test('a register that was cut off the file is told as that', () => {
+test('reading a register of a truncated file fails with the reason', () => {
   using file = new RegisterFile({ registers: 2 })
   truncateSync(file.path, 8)
   assert.equal(file.read(0), 0)

@@ -47,7 +47,7 @@ for (const [name, make] of locks) {
       assert.throws(() => make().customer(1).acquire(), { code: 'would-block', hint: /acquireAsync/ })
     })
 
-    it('refuses an identifier that is not one, and one that is taken', () => {
+    it('refuses an identifier that is invalid or taken', () => {
       const lock = make()
       for (const identifier of [0, 3, 1.5, Number.NaN]) {
         assert.throws(() => lock.customer(identifier), { code: 'option-invalid' })
@@ -186,7 +186,7 @@ describe('a lock for processes', () => {
     assert.throws(() => new BakeryLock({ customers: 3, processes: file }), { code: 'memory-too-small' })
   })
 
-  it('names a process that others could not look up so that nobody takes it for dead', () => {
+  it('marks a process that others cannot look up, so that it is not taken for dead', () => {
     using file = new RegisterFile({ registers: 1 + 2 + 4 })
     file.write(0, 1)
     const lock = new BakeryLock({ customers: 2, processes: file })
@@ -227,7 +227,7 @@ describe('a lock for processes', () => {
 })
 
 describe('a bakery', () => {
-  it('whose numbers do not fit any more refuses, and is as before', () => {
+  it('that runs out of numbers refuses, and stays usable', () => {
     const lock = new BakeryLock({ customers: 2 })
     const [first, second] = [lock.customer(1), lock.customer(2)]
     const { buffer } = lock[pack]().state as { readonly buffer: SharedArrayBuffer }

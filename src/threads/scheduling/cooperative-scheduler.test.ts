@@ -7,7 +7,7 @@ import { CooperativeScheduler } from './cooperative-scheduler.ts'
 import { drawSchedule } from './draw-schedule.ts'
 import type { Turn } from './scheduled-job.ts'
 
-/** Computes for so long without telling anybody. */
+/** Computes for this long without offering to stop. */
 function busy(durationMs: number): void {
   const untilMs = performance.now() + durationMs
   while (performance.now() < untilMs);
@@ -61,7 +61,7 @@ describe('the cooperative scheduler', () => {
     }
   })
 
-  it('ends a turn that is longer than the event loop has to wait for its own', async () => {
+  it('ends a turn that spans several runs of the event loop', async () => {
     const scheduler = new CooperativeScheduler({ quantumMs: 5, isRecorded: true })
     const generator = function* () {
       for (let step = 0; step < 40; step++) {
@@ -128,7 +128,7 @@ describe('the cooperative scheduler', () => {
     assert.deepEqual([await other.result, await waiting.result], ['ran', 'got it'])
   })
 
-  it('throws into work what it waited for in vain', async () => {
+  it('throws the error of a rejected promise into the work that waited for it', async () => {
     const scheduler = new CooperativeScheduler()
     const generator = scheduler.start(function* () {
       yield Promise.reject(new Error('no disk'))
@@ -153,7 +153,7 @@ describe('the cooperative scheduler', () => {
     assert.deepEqual(notes, ['a1', 'b1', 'a2', 'b2'])
   })
 
-  it('follows a change of priority at the next point at which somebody could stop', async () => {
+  it('applies a change of priority at the next point where work can stop', async () => {
     const scheduler = new CooperativeScheduler()
     const notes: string[] = []
     const first = scheduler.start(
@@ -171,7 +171,7 @@ describe('the cooperative scheduler', () => {
     assert.deepEqual(notes, ['first', 'second1', 'first again'])
   })
 
-  it('looks after the timers of the program while work keeps offering', async () => {
+  it('serves the timers of the program while work keeps offering', async () => {
     const scheduler = new CooperativeScheduler()
     let hasFired = false
     setTimeout(() => {
@@ -194,7 +194,7 @@ describe('the cooperative scheduler', () => {
     assert.equal(await asynchronous.result, true)
   })
 
-  it('with ageing lets work run that the more urgent would keep waiting for ever', async () => {
+  it('with ageing runs work that would otherwise starve', async () => {
     const scheduler = new CooperativeScheduler({ ageingMs: 1, quantumMs: 1 })
     let isServed = false
     const untilMs = performance.now() + 5_000
@@ -270,7 +270,7 @@ describe('the cooperative scheduler', () => {
     assert.throws(() => scheduler.setProcessPriority('one more', 1), { code: 'capacity-reached' })
   })
 
-  it('bears work that ends without awaiting its offer or its wait', async () => {
+  it('tolerates work that ends without awaiting its offer or its wait', async () => {
     const scheduler = new CooperativeScheduler()
     const { promise, resolve } = Promise.withResolvers<void>()
     const waiting = scheduler.start(async (turn) => {
@@ -289,7 +289,7 @@ describe('the cooperative scheduler', () => {
     assert.equal(scheduler.size, 0)
   })
 
-  it('bears a promise of a stranger that settles twice', async () => {
+  it('tolerates a foreign thenable that settles twice', async () => {
     const scheduler = new CooperativeScheduler()
     const twice = {
       then: (settle: (value: string) => void) => {
@@ -311,7 +311,7 @@ describe('the cooperative scheduler', () => {
     assert.equal(await work.result, 'done')
   })
 
-  it('refuses work that is no generator function and no async one', async () => {
+  it('refuses work that is neither a generator function nor an async function', async () => {
     const scheduler = new CooperativeScheduler()
     for (const work of [() => 5, () => undefined, 7, () => unreadable['a revoked proxy']])
       await assert.rejects(scheduler.start(work as never).result, { code: 'option-invalid' })

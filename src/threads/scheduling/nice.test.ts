@@ -37,14 +37,14 @@ describe('the nice value of a process', () => {
       ))
 
   for (const pid of [0, -1, 1.5, 2 ** 31])
-    it(`is not that of a process ${pid}`, () =>
+    it(`is refused for the process ${pid}`, () =>
       assert.throws(
         () => processPriority(pid),
         (error) => isCardumenError(error, 'option-invalid'),
       ))
 
-  it('of a process of somebody else is refused with a code that says so', () => {
-    // Root may set every priority, so it becomes somebody else for a moment.
+  it('of another user is refused with a code that says so', () => {
+    // Root may set every priority, so the test briefly becomes another user.
     const isRoot = process.geteuid?.() === 0
     if (isRoot) process.seteuid?.(65_534)
     try {

@@ -28,7 +28,7 @@ describe('threads in user space', () => {
     assert.equal(notes, 'a1 b1 c1 a2 b2 c2')
   })
 
-  it('run by the priority that they have now, where the rule goes by it', async () => {
+  it('run by their current priority, if the rule uses priorities', async () => {
     const notes = await notesOf(
       (threads, note) => {
         const low = threads.start('low', counting(note, 'low', 2), { priority: 1 })
@@ -59,7 +59,7 @@ describe('threads in user space', () => {
     assert.equal(notes, 'child1 joined child and again child')
   })
 
-  it('hand their error to whoever joins them', async () => {
+  it('pass their error to the thread that joins them', async () => {
     const threads = new UserThreads()
     const failing = threads.start('failing', function* () {
       yield
@@ -140,7 +140,7 @@ describe('threads in user space', () => {
     await running
   })
 
-  it('that yield a value are told that nobody looks at it: the star was forgotten', async () => {
+  it('get an error if they yield a value, since the star was forgotten', async () => {
     const threads = new UserThreads()
     threads.start('hasty', function* (): Generator<undefined, void, undefined> {
       yield threads.sleep(60_000) as never
@@ -148,7 +148,7 @@ describe('threads in user space', () => {
     await assert.rejects(threads.run(), coded('thread-failed', /"hasty" yields a value/))
   })
 
-  it('leave the event loop its turns', async () => {
+  it('let the event loop run', async () => {
     const threads = new UserThreads()
     let hasFired = false
     setTimeout(() => {

@@ -1,4 +1,4 @@
-/** What threads in user space wait for: locks, semaphores, channels, and each other for ever. */
+/** What user-space threads wait for: locks, semaphores, channels, and each other in a deadlock. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -39,7 +39,7 @@ describe('a lock between threads in user space', () => {
     assert.equal(lock.isHeld, false)
   })
 
-  it('whose holder ends is free again, and who waited for it is told', async () => {
+  it('is free again after its holder ends, and its waiters get an error', async () => {
     const threads = new UserThreads()
     const lock = threads.lock('L')
     const told: string[] = []
@@ -61,7 +61,7 @@ describe('a lock between threads in user space', () => {
     assert.deepEqual(told, ['waiting: holder-died', 'next: holder-died'])
   })
 
-  it('whose holder ended while nobody waited tells the next one, once', async () => {
+  it('whose holder ended without waiters fails the next acquire, once', async () => {
     const threads = new UserThreads()
     const lock = threads.lock('L')
     const holder = threads.start('holder', () => lock.acquire())
@@ -107,7 +107,7 @@ describe('a lock between threads in user space', () => {
 })
 
 describe('semaphores and channels between threads in user space', () => {
-  it('what threads that a deadlock ended had or waited for serves the next ones', async () => {
+  it('stay usable after a deadlock has ended their threads', async () => {
     const threads = new UserThreads()
     const [one, two, permits] = [threads.lock('one'), threads.lock('two'), threads.semaphore(0)]
     const letters = threads.channel<string>()
@@ -186,7 +186,7 @@ describe('semaphores and channels between threads in user space', () => {
     )
   })
 
-  it('a receiver to whom nobody sends is deadlocked', async () => {
+  it('a receiver without a sender is deadlocked', async () => {
     const threads = new UserThreads()
     const channel = threads.channel(0, 'orders')
     threads.start('cook', () => channel.receive())

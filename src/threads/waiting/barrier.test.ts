@@ -1,4 +1,4 @@
-/** A barrier's action, how it breaks and is made whole again, and what a death does to it. */
+/** A barrier's action, how it breaks and is reset, and what happens when a party dies. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
@@ -22,7 +22,7 @@ function wordOf(barrier: Barrier): number {
 
 const whyOf = (error: unknown): string => (isCardumenError(error, 'barrier-broken') ? error.message : String(error))
 
-test('the action is done once in each phase, by the last to arrive, before anybody goes on', async () => {
+test('the last party to arrive runs the action once per phase, before any party continues', async () => {
   const steps: string[] = []
   const barrier = new Barrier(3, { action: () => void steps.push('action') })
   for (let phase = 0; phase < 2; phase++) {
@@ -35,7 +35,7 @@ test('the action is done once in each phase, by the last to arrive, before anybo
   )
 })
 
-test('an action that throws breaks the barrier for the others, and its own error goes to whoever did it', async () => {
+test('an action that throws breaks the barrier, and the party that ran it gets its error', async () => {
   const barrier = new Barrier(2, {
     action: () => {
       throw new RangeError('no report')
@@ -66,14 +66,14 @@ test('a reset fails those who wait, and the next phase begins empty', async () =
   assert.deepEqual([barrier.arrived, barrier.isBroken], [0, false])
 })
 
-test('who gives up at a barrier breaks it for the others', async () => {
+test('a party that gives up breaks the barrier for the others', async () => {
   const barrier = new Barrier(3)
   const waits = barrier.waitAsync()
   await assert.rejects(barrier.waitAsync({ timeoutMs: 1 }), { code: 'timed-out' })
   await assert.rejects(waits, (error) => whyOf(error).includes('gave up waiting'))
 })
 
-test('a barrier goes on past the end of its count of phases, also where a reset comes there', async () => {
+test('a barrier keeps working when its phase count wraps around, even at a reset', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(fc.boolean(), { minLength: 2, maxLength: 6 }), async (resets) => {
       const barrier = new Barrier(2)
@@ -106,7 +106,7 @@ for (const [how, hasDied] of [
     )
   })
 
-test('a function as an action does not travel, and a module that names one does', () => {
+test('a barrier can be sent if its action is an export of a module, but not if it is a function', () => {
   const action = { module: new URL('./barrier.ts', import.meta.url), name: 'doAction' }
   assert.throws(() => new Barrier(2, { action: () => undefined })[pack](), { code: 'cannot-travel' })
   assert.equal(new Barrier(2, { action })[pack]().kind, 'barrier')

@@ -6,7 +6,7 @@ import { Condition } from './condition.ts'
 import { Lock } from './lock.ts'
 import { monitor } from './monitor.ts'
 
-test('a notification that nobody waits for reaches nobody, and is not kept for whoever comes', async () => {
+test('a notification without waiters is not kept for later ones', async () => {
   const condition = new Condition()
   await condition.lock.acquireAsync()
   assert.deepEqual([condition.notify(), condition.notifyAll()], [0, 0])
@@ -14,7 +14,7 @@ test('a notification that nobody waits for reaches nobody, and is not kept for w
   condition.lock.release()
 })
 
-test('a notification reaches those who have waited longest, as many as it is for', async () => {
+test('a notification wakes the given number of the oldest waiters', async () => {
   const condition = new Condition()
   const order: number[] = []
   const waits = [0, 1, 2].map(async (own) => {
@@ -23,7 +23,7 @@ test('a notification reaches those who have waited longest, as many as it is for
     order.push(own)
     condition.lock.release()
   })
-  // Whoever comes to the lock after them finds all three waiting.
+  // The next task to get the lock finds all three waiting.
   await condition.lock.acquireAsync()
   assert.equal(condition.notify(2), 2)
   condition.lock.release()
@@ -59,7 +59,7 @@ test('a wait that is given up before it begins keeps the lock all the time', asy
   condition.lock.release()
 })
 
-test('waitFor asks its predicate under the lock, and its time is for all of its waits', async () => {
+test('waitFor calls its predicate under the lock, and its timeout covers all its waits', async () => {
   const condition = new Condition()
   await condition.lock.acquireAsync()
   let asked = 0
@@ -152,13 +152,13 @@ for (const method of ['failAsync', 'failLaterAsync'] as const)
     assert.equal(await counter.addAsync(1), 1)
   })
 
-test('within a time, a method whose condition does not come fails with timed-out and lets the lock go', async () => {
+test('a method whose condition does not hold in time fails with timed-out and releases the lock', async () => {
   const { counter, lock } = counterOf()
   await assert.rejects(counter.within({ timeoutMs: 2 }).atLeastAsync(1), { code: 'timed-out' })
   assert.equal(lock.isHeld, false)
 })
 
-test('within a time, a method that does not come in fails with timed-out', async () => {
+test('a method that does not get the lock in time fails with timed-out', async () => {
   const { counter, lock } = counterOf()
   await lock.acquireAsync()
   await assert.rejects(counter.within({ timeoutMs: 2 }).addAsync(1), { code: 'timed-out' })
@@ -166,14 +166,14 @@ test('within a time, a method that does not come in fails with timed-out', async
   assert.equal(await counter.addAsync(1), 1)
 })
 
-test('within a signal, a method is cancelled where it waits, and can hear of it', async () => {
+test('a signal cancels a method where it waits, and the method can catch that', async () => {
   const { counter, lock } = counterOf()
   const signal = AbortSignal.timeout(1)
   assert.equal(await counter.within({ signal }).patientlyAsync(1), 'gave up: cancelled')
   assert.equal(lock.isHeld, false)
 })
 
-test('within a negative time nothing begins', async () => {
+test('a negative timeout is refused before the method starts', async () => {
   const { counter, lock } = counterOf()
   await assert.rejects(counter.within({ timeoutMs: -1 }).addAsync(1), { code: 'option-invalid' })
   assert.equal(lock.isHeld, false)

@@ -1,4 +1,4 @@
-/** Whatever is held for a block is let go once, also where it is disposed of early and again at the end of the block. */
+/** A hold releases once, even if it is disposed of early and again at the end of the block. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -19,7 +19,7 @@ after(() => rmSync(folder, { recursive: true }))
 
 interface Held {
   hold(): Promise<Disposable>
-  /** Whether somebody has it. */
+  /** Whether it is held. */
   isTaken(): boolean
 }
 

@@ -1,5 +1,5 @@
 /**
- * Deaths between two steps, made by hand: the words are set as a thread leaves them that is stopped there, then its party is
+ * Deaths between two steps: each test sets the words as a thread terminated there would leave them, and then its party is
  * recovered. Random kills hit these places too seldom to be relied on.
  */
 import assert from 'node:assert/strict'
@@ -42,7 +42,7 @@ for (const [what, make, wait] of [
   ['Condition', () => new Condition(), 'waitAsync'],
   ['RWLock', () => new RWLock(), 'acquireWriteAsync'],
 ] as const)
-  test(`whoever waits for ${what === 'Event' ? 'an' : what === 'RWLock' ? 'an' : 'a'} ${what} hears that it was closed, also where the closer died before it said so`, async () => {
+  test(`waiters of a closed ${what} fail even if the closing thread died before it told them`, async () => {
     const it = make()
     if (it instanceof RWLock) await it.acquireReadAsync()
     if (it instanceof Condition) await it.lock.acquireAsync()
@@ -64,14 +64,14 @@ for (const fair of [false, true])
     assert.equal(isOpen(placeOfLock(lock)), false)
   })
 
-test('to close a lock does nothing to the lock that has its row since', () => {
+test('closing a lock does not affect a newer lock in the same row', () => {
   const old = new Lock()
   const place = placeOfLock(old)
   old.close()
   const { words } = arena()
   const [generation, word] = [primitive.generation, primitive.own].map((own) => primitiveRow(place.index) + own)
   assert.ok(generation !== undefined && word !== undefined)
-  // As if its row came round again while it was being closed: just after the look whether it is in force.
+  // Simulates reuse of the row during the close, right after the check that the lock is open.
   words[generation] = place.generation
   words[word] = ((place.generation + 2) << 16) | 7
   old.close()
@@ -97,7 +97,7 @@ test('a lock whose generation has its highest bit works, and is closed', async (
   assert.throws(() => lock.tryAcquire(), { code: 'closed' })
 })
 
-test('who dies holding an RLock twice leaves the next owner a count that begins anew', async () => {
+test('the count of an RLock starts again after its owner died holding it twice', async () => {
   const lock = new RLock()
   const dead = another()
   for (let depth = 0; depth < 2; depth++) await lock[serve](dead, 'acquire', undefined, {})
@@ -119,13 +119,13 @@ for (const fair of [false, true])
     assert.equal(lock.tryAcquire(), true)
   })
 
-test('units that were granted to one that died before it knew come back, once', () => {
+test('units granted to a party that died before it noticed are returned once', () => {
   const semaphore = new Semaphore(2, { fair: true })
   const dead = another()
   const { index } = placeOf(semaphore)
   assert.equal(semaphore.tryAcquire(2), true)
   const row = openAsyncWait(dead, { primitive: index, mode: 2 })
-  // Its mark, as whoever waits leaves it.
+  // The mark that a waiter leaves.
   Atomics.store(arena().words, firstWord(semaphore) + 1, 1)
   semaphore.release(2)
   assert.equal(waitIn(row), undefined)
@@ -134,19 +134,19 @@ test('units that were granted to one that died before it knew come back, once', 
   assert.equal(semaphore.value, 2)
 })
 
-test('a fair semaphore is had at once where one that wanted too many units died waiting', () => {
+test('a fair semaphore is available at once after a party died waiting for too many units', () => {
   const semaphore = new Semaphore(2, { fair: true })
   const dead = another()
   assert.equal(semaphore.tryAcquire(), true)
   openAsyncWait(dead, { primitive: placeOf(semaphore).index, mode: 2 })
-  // Its mark, as whoever waits leaves it.
+  // The mark that a waiter leaves.
   Atomics.store(arena().words, firstWord(semaphore) + 1, 1)
   assert.equal(semaphore.tryAcquire(), false)
   recoverParty(dead)
   assert.equal(semaphore.tryAcquire(), true)
 })
 
-test('units in the hand of one that died on its way to a waiter come back', async () => {
+test('units are returned if a party dies while passing them to a waiter', async () => {
   const semaphore = new Semaphore(3, { fair: true })
   const dead = another()
   Atomics.sub(arena().words, firstWord(semaphore), 2)
@@ -158,13 +158,13 @@ test('units in the hand of one that died on its way to a waiter come back', asyn
   assert.equal(semaphore.value, 0)
 })
 
-test('an RWLock whose writer died is had by nobody before somebody was told', async () => {
+test('an RWLock whose writer died is not granted until a party has been told', async () => {
   for (const prefer of ['readers', 'writers', 'fair'] as const) {
     const lock = new RWLock({ prefer })
     const dead = another()
     assert.equal(await lock[serve](dead, 'tryAcquireWrite', undefined, {}), true)
     recoverParty(dead)
-    // One whose wait has just begun, and that has not looked yet.
+    // A waiter that has just begun and has not made an attempt yet.
     const late = another()
     const row = openAsyncWait(late, { primitive: placeOf(lock).index, mode: 1 })
     recoverParty(another())
@@ -188,7 +188,7 @@ test('a grant for a condition that its waiter did not live to see goes to the ne
   assert.equal(await waits, 'had it')
 })
 
-test('what one that died was running once is run by the next', async () => {
+test('if the runner of a Once dies, the next party runs it', async () => {
   const once = new Once()
   const dead = another()
   assert.equal(await once[serve](dead, 'begin', undefined, {}), true)

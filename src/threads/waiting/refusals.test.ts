@@ -110,7 +110,7 @@ const owned = [
 for (const [what, make, acquire, release] of owned) {
   type Owned = Served & Record<string, () => unknown>
 
-  test(`a ${what} that nobody holds cannot be released: not-held`, async () => {
+  test(`a free ${what} cannot be released: not-held`, async () => {
     const it = make() as unknown as Owned
     assert.equal(await codeOf(() => it[release]?.()), 'not-held')
   })
@@ -122,7 +122,7 @@ for (const [what, make, acquire, release] of owned) {
     assert.equal(await codeOf(() => it[release]?.()), 'not-held')
   })
 
-  test(`a stranger that releases a ${what} is refused with not-owner, and it stays held`, async () => {
+  test(`another party that releases a ${what} is refused with not-owner, and it stays held`, async () => {
     const it = make() as unknown as Owned
     await it[acquire]?.()
     assert.equal(await codeOf(() => inAnother(it, release)), 'not-owner')
@@ -130,7 +130,7 @@ for (const [what, make, acquire, release] of owned) {
   })
 }
 
-test('a share of an RWLock is given back by who has it only: not-held', async () => {
+test('only the holder of a share of an RWLock can release it: not-held', async () => {
   const lock = new RWLock()
   await lock.acquireReadAsync()
   assert.equal(await codeOf(() => inAnother(lock, 'releaseRead')), 'not-held')
@@ -138,7 +138,7 @@ test('a share of an RWLock is given back by who has it only: not-held', async ()
   assert.equal(await codeOf(() => lock.releaseRead()), 'not-held')
 })
 
-test('a share is never made a write lock: who reads and writes at once is not let in', async () => {
+test('a read lock is never upgraded to a write lock', async () => {
   const lock = new RWLock()
   await lock.acquireReadAsync()
   assert.equal(lock.tryAcquireWrite(), false)
@@ -155,19 +155,19 @@ test('a bounded semaphore that was not acquired refuses a release with semaphore
   assert.equal(semaphore.value, 1)
 })
 
-test('a semaphore of all units that there can be refuses one more, and keeps what it has', async () => {
+test('a semaphore at its maximum refuses another unit, and keeps its value', async () => {
   const semaphore = new Semaphore(2_147_483_647)
   assert.equal(await codeOf(() => semaphore.release()), 'semaphore-overflow')
   assert.equal(semaphore.value, 2_147_483_647)
 })
 
-test('anybody may give a unit of a semaphore', () => {
+test('any party may release a semaphore', () => {
   const semaphore = new Semaphore(0)
   inAnother(semaphore, 'release')
   assert.equal(semaphore.value, 1)
 })
 
-test('a condition is waited for and notified by whoever holds its lock: not-owner', async () => {
+test('only the holder of its lock can wait for or notify a condition: not-owner', async () => {
   const condition = new Condition()
   for (const call of [() => condition.waitAsync(), () => condition.notify(), () => condition.notifyAll()])
     assert.equal(await codeOf(call), 'not-owner')

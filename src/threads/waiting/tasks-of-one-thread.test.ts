@@ -32,14 +32,14 @@ for (const fair of [false, true]) {
     assert.equal(lock.isHeld, false)
   })
 
-  test(`a task that has given up is let go, or has the ${kind} lock, whatever others do before it looks`, async () => {
+  test(`a task that gives up either fails or holds the ${kind} lock, whatever others do meanwhile`, async () => {
     const lock = new Lock({ fair })
     await lock.acquireAsync()
     const gaveUp = new AbortController()
     const waits = lock.acquireAsync({ signal: gaveUp.signal })
     gaveUp.abort()
     lock.release()
-    // A fair one is the waiter's already, and it has it.
+    // A fair lock has already been handed to the waiter.
     assert.equal(lock.tryAcquire(), !fair)
     if (fair) await waits
     else await assert.rejects(waits, { code: 'cancelled' })
