@@ -42,9 +42,8 @@ export function ganttOf(schedule: Schedule, options: GanttOptions = {}): string 
     columns,
     showsCores: schedule.stretches.some(({ core }) => core > 0),
   }
-  const stretches = Map.groupBy(schedule.stretches, ({ task }) => task)
   const rows = shown.map((task) =>
-    `${padName(nameOf(task.name), nameWidth)}  ${rowOf(task, stretches, scale)}`.trimEnd(),
+    `${padName(nameOf(task.name), nameWidth)}  ${rowOf(task, schedule.stretches, scale)}`.trimEnd(),
   )
   const rest = tasks.length > rowsMax ? [`… and ${tasks.length - rowsMax} more tasks`] : []
   const dropped = schedule.dropped > 0 ? [`${schedule.dropped} further changes are not drawn.`] : []
@@ -67,8 +66,8 @@ function roundTimeMs(spanMs: number, columnsMax: number): number {
   return factor * power
 }
 
-function rowOf(task: TaskRecord, all: ReadonlyMap<number, readonly Stretch[]>, scale: Scale): string {
-  const own = all.get(task.task) ?? []
+function rowOf({ task }: TaskRecord, all: readonly Stretch[], scale: Scale): string {
+  const own = all.filter((stretch) => stretch.task === task)
   let row = ''
   let from = 0
   for (let column = 0; column < scale.columns; column++) {

@@ -128,6 +128,17 @@ describe('a bounded queue', () => {
     await taking
   })
 
+  it('puts a Buffer as it was when putAsync was called', async () => {
+    const queue = BoundedQueue.ofBytes(1, { capacity: 2 })
+    const item = Buffer.of(1)
+    while (queue.tryPut(item));
+    const put = queue.putAsync(item)
+    item[0] = 2
+    while (queue.tryTake() !== undefined);
+    await put
+    assert.deepEqual(queue.tryTake(), Uint8Array.of(1))
+  })
+
   it('lets an awaited put wait for room', async () => {
     const queue = BoundedQueue.ofNumbers({ capacity: 2 })
     const putting = [1, 2, 3].map((item) => queue.putAsync(item, { timeoutMs }))

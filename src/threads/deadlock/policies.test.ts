@@ -200,7 +200,7 @@ describe('a cycle is named', () => {
     assert.equal(found.text.match(/ at crossLocks/g)?.length, 2)
     for (const each of processes) assert.match(found.text, new RegExp(`\\(process ${each.pid}\\)`))
     using _ = watchDeadlocks({ policy: 'raise', everyMs: 20, onDeadlock: () => undefined })
-    const answers = await Promise.all(processes.map((each) => each.join()))
+    const answers = await Promise.all(processes.map((each) => each.joinAsync()))
     const raised = answers.find((answer) => answer !== 'had both') ?? ''
     assert.ok(answers.includes('had both'))
     assert.match(raised, /^deadlock: .*holds L[12], waits for L[12]; .*holds L[12], waits for L[12]\.$/)
@@ -219,7 +219,7 @@ describe('a cycle is named', () => {
     assert.equal(found?.certainty, 'suspected')
     assert.equal(found?.text.match(/ at awaitCrossLocks/g)?.length, 2)
     using _ = watchDeadlocks({ policy: 'raise', raiseSuspected: true, everyMs: 20, onDeadlock: () => undefined })
-    const answers = await Promise.all(processes.map((each) => each.join()))
+    const answers = await Promise.all(processes.map((each) => each.joinAsync()))
     assert.ok(answers.includes('had both'))
     assert.ok(answers.some((answer) => answer.startsWith('deadlock: ')))
     for (const each of [one, other, gate]) each.close()

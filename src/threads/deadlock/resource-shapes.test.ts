@@ -12,8 +12,9 @@ import { Once } from '../waiting/once.ts'
 import { RWLock, sharesMax } from '../waiting/reader-writer-lock.ts'
 import { RLock } from '../waiting/reentrant-lock.ts'
 import { Semaphore } from '../waiting/semaphore.ts'
-import { self } from '../memory/parties.ts'
+import { addParty, partyKind, partyState, removeParty, self } from '../memory/parties.ts'
 import { graphOfArena } from './graph-of-arena.ts'
+import { serve } from '../travel/remote.ts'
 
 const me = self()
 
@@ -50,6 +51,16 @@ describe('in the graph of waits', () => {
     units.release(2)
     await wanted
     units.close()
+  })
+
+  it('a party no longer holds units that another party has released', async () => {
+    const units = new Semaphore(3, { name: 'passed on' })
+    await units.acquireAsync({ count: 2 })
+    const other = addParty({ name: 'B', kind: partyKind.remote, state: partyState.running, pid: 1, threadId: 9 })
+    units[serve](other, 'release', 1, {})
+    assert.deepEqual(resourceOf('passed on').holders, [{ party: me, count: 1 }])
+    units.close()
+    removeParty(other)
   })
 
   it('a semaphore that starts with none is a signal, which anyone may give', async () => {

@@ -159,7 +159,7 @@ describe('the resource manager between processes', () => {
     await until(isOneWaiting(resources))
     holder.kill()
     assert.equal(await wanting.joinAsync(), 'granted')
-    await holder.join().catch(() => undefined)
+    await holder.joinAsync().catch(() => undefined)
     assert.deepEqual(resources.report(), { free: { unit: 2 }, clients: [], waiting: [] })
   })
 })

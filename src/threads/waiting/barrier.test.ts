@@ -11,6 +11,7 @@ import { pack } from '../travel/shareable.ts'
 import { Barrier } from './barrier.ts'
 import { phaseOf } from './barrier-phase.ts'
 import { recoverParty } from './recovery.ts'
+import { Process } from '../processes/process.ts'
 
 function stranger(): number {
   return addParty({ name: 'B', kind: partyKind.remote, state: partyState.running, pid: process.pid, threadId: 9 })
@@ -110,4 +111,11 @@ test('a barrier can be sent if its action is an export of a module, but not if i
   const action = { module: new URL('./barrier.ts', import.meta.url), name: 'doAction' }
   assert.throws(() => new Barrier(2, { action: () => undefined })[pack](), { code: 'cannot-travel' })
   assert.equal(new Barrier(2, { action })[pack]().kind, 'barrier')
+})
+
+test('the action also runs if the last party to arrive is in another process', async () => {
+  const module = new URL('./fixtures/barrier-party.ts', import.meta.url)
+  await using party = new Process(module, 'arrive', { args: [new Barrier(1, { action: { module, name: 'count' } })] })
+  party.start()
+  assert.equal(await party.joinAsync(), 1)
 })
