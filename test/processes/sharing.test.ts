@@ -19,6 +19,7 @@ import { Lock } from '../../src/threads/waiting/lock.ts'
 import { openWaits, stackOf } from '../../src/threads/waiting/waits.ts'
 import { failsWith, refuses } from './fixtures/failing.ts'
 import { stateOf, until } from './fixtures/observing.ts'
+import { existing } from '../../src/threads/waiting/site.ts'
 
 const sharing = new URL('./fixtures/sharing.ts', import.meta.url)
 const folder = mkdtempSync(join(tmpdir(), 'sharing-'))
@@ -94,7 +95,7 @@ async function homeElsewhere(): Promise<{ home: Process; channel: Channel<string
   }
   const remote = new RemotePrimitive({ home: reference, number: 0, kind: 'channel', name: 'elsewhere' })
   await waitForExport(remote)
-  return { home, remote, channel: new Channel<string>({}, remote) }
+  return { home, remote, channel: new Channel<string>(existing(remote)) }
 }
 
 /** The socket is there an instant before what is reached by it. */
@@ -178,7 +179,7 @@ describe('a home whose socket was removed', () => {
 
   it('is lost to later peers, which are told its expected path, and not that it died', async () => {
     const state = { home: { pid: process.pid, socketPath: join(folder, 'no.sock'), secret: 'x' }, number: 0 }
-    const channel = new Channel<unknown>({}, new RemotePrimitive({ ...state, kind: 'channel', name: 'gone' }))
+    const channel = new Channel<unknown>(existing(new RemotePrimitive({ ...state, kind: 'channel', name: 'gone' })))
     await failsWith(channel.receiveAsync(), 'home-lost', /cannot be reached: ENOENT at .*no\.sock/)
     refuses(() => channel.length, 'home-lost', /cannot be reached/)
   })

@@ -19,6 +19,7 @@ import { recoverParty } from './recovery.ts'
 import { RLock } from './reentrant-lock.ts'
 import { Semaphore } from './semaphore.ts'
 import { grant, openAsyncWait, waitIn, waitsFor } from './waits.ts'
+import { existing } from './site.ts'
 
 function another(): number {
   return addParty({ name: 'B', kind: partyKind.remote, state: partyState.running, pid: process.pid, threadId: 9 })
@@ -85,7 +86,8 @@ test('a lock whose generation has its highest bit works, and is closed', async (
   const generation = 0xfffe
   words[primitiveRow(place.index) + primitive.generation] = generation
   words[primitiveRow(place.index) + primitive.own] = generation << 16
-  const lock = new Lock({}, { place: { index: place.index, generation }, isFair: true })
+  const state = { place: { index: place.index, generation }, isFair: true }
+  const lock = new Lock(existing(state))
   await lock.acquireAsync()
   const waits = settled(lock.acquireAsync({ timeoutMs: 10_000 }))
   lock.release()
