@@ -199,7 +199,7 @@ describe('how a process ends', () => {
     const one = started('idles')
     process.kill(one.pid as number, 'SIGSTOP')
     await until(() => stateOf(one.pid as number) === 'T', 'it is stopped')
-    await failsWith(one.join({ timeoutMs: 50 }), 'timed-out', /after 50 ms, waiting for process/)
+    await failsWith(one.join({ timeoutMs: 50 }), 'timed-out', /after 50 ms waiting for process/)
     assert.equal(one.isAlive, true)
     one.kill()
     await failsWith(one.join(), 'thread-exited', /by SIGKILL/)
