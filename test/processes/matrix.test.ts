@@ -92,9 +92,9 @@ const rows: readonly Row[] = [
   row({
     name: 'Once',
     make: () => ({ it: new Once() }),
-    hold: [['it', 'runAsync', 'for ever']],
+    hold: [['it', 'callAsync', 'for ever']],
     isHeld: ({ it: once }) => runnerOf((once[pack]().state as { place: Place }).place.index) !== 0,
-    wait: ['it', 'runAsync', 'nothing'],
+    wait: ['it', 'callAsync', 'nothing'],
     onDeath: 'done',
   }),
   {

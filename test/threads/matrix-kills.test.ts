@@ -139,7 +139,7 @@ function rowOfOnce(): Row {
     does: 'failAgain',
     things: [once],
     async assertFree() {
-      assert.equal(await once.runAsync(() => undefined, { timeoutMs: deadlineMs }), true)
+      assert.equal(await once.callAsync(() => undefined, { timeoutMs: deadlineMs }), true)
     },
   }
 }

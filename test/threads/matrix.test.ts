@@ -278,7 +278,7 @@ for (const row of rows) {
 
   test(`${row.name}: to block on the main thread is refused, and the awaitable form is named`, async () => {
     const things = row.make()
-    const [target, method] = row.wait[0] === 'exercise' ? ['once', 'run'] : row.wait
+    const [target, method] = row.wait[0] === 'exercise' ? ['once', 'call'] : row.wait
     const thing = things[target] as Record<string, (...given: unknown[]) => unknown>
     if (row.name === 'Condition') await (things.it as Condition).lock.acquireAsync()
     assert.throws(

@@ -9,7 +9,7 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Access } from '../../protocols/shared-memory/messages.ts'
 import { type Customer, type Phase, phaseOf } from '../../protocols/shared-memory/program.ts'
-import { Holdable, release } from '../waiting/hold.ts'
+import { Holdable } from '../waiting/hold.ts'
 import {
   type AsyncWaitOptions,
   cancelled,

@@ -128,7 +128,6 @@ function makeCounter(lock: Lock) {
       fail() {
         throw new RangeError('no such account')
       },
-      // oxlint-disable-next-line require-yield -- it fails before it would wait
       *failLater() {
         throw new RangeError('no such account')
       },
