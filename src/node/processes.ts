@@ -11,14 +11,15 @@ import { once } from 'node:events'
 import { stat } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import type { ChildProcess, ProcessEvents, Processes, ProcessSpec } from '../platform/processes.ts'
+import { existsSync } from 'node:fs'
+import type { ChildProcess, Processes, ProcessEvents, ProcessSpec } from '../platform/processes.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
-import { outputsRead } from './child-outputs.ts'
 import { programModule } from '../workers/program-module.ts'
 import { outsideRequests } from '../workers/outside-requests.ts'
 import { siblingModule } from '../workers/sibling-module.ts'
 import { leaveRemovedFolder } from '../workers/working-folder.ts'
+import { outputsRead } from './child-outputs.ts'
 
 export const childProcesses: Processes = { start: (spec, events) => outsideRequests(() => start(spec, events)) }
 
@@ -35,13 +36,39 @@ async function start(spec: ProcessSpec, events: ProcessEvents): Promise<ChildPro
       windowsHide: true,
     },
   ) as ChildProcessWithoutNullStreams
-  const hosted = new HostedChild(child, events)
   try {
     await once(child, 'spawn')
   } catch (cause) {
-    throw new CardumenError('process-failed', `${path} could not be started: ${String(cause)}`, { cause })
+    // For a missing working folder, Node reports that its own executable does not exist.
+    const folder = spec.workingFolder
+    const why =
+      folder === undefined || existsSync(folder) ? String(cause) : `its working folder ${folder} does not exist.`
+    throw new CardumenError('process-failed', `${path} could not be started: ${why}`, { cause })
   }
-  return hosted
+  return hosted(child, events)
+}
+
+function hosted(child: ChildProcessWithoutNullStreams, events: ProcessEvents): ChildProcess {
+  const { stdin, stdio } = child
+  const outputs = [child.stdout, child.stderr] as Socket[]
+  for (const stream of ['stdout', 'stderr'] as const)
+    child[stream].on('data', (chunk: Uint8Array) => events.onOutput(stream, plain(chunk)))
+  stdin.on('drain', () => events.onInputDrain())
+  // A child may stop reading its input; the rest of the input is then dropped.
+  stdin.on('error', () => events.onInputDrain())
+  stdio[3]?.on('error', () => undefined)
+  void outputsRead(outputs, once(child, 'exit')).then(() => {
+    stdio[3]?.destroy()
+    events.onExit({ code: child.exitCode ?? undefined, signal: child.signalCode ?? undefined })
+  })
+  return {
+    pid: child.pid ?? 0,
+    writeInput: (chunk) => !stdin.writable || stdin.write(chunk),
+    endInput: () => void stdin.end(),
+    pauseOutput: () => outputs.forEach((output) => output.pause()),
+    resumeOutput: () => outputs.forEach((output) => output.resume()),
+    signal: (name) => void child.kill(name),
+  }
 }
 
 /** @throws CardumenError `process-failed` */
@@ -63,57 +90,6 @@ function foundPath(module: string): string {
 function noFile(message: string, cause?: unknown): CardumenError {
   const hint = 'Give the path or file: URL of a JavaScript or TypeScript file.'
   return new CardumenError('process-failed', message, { cause, hint })
-}
-
-class HostedChild implements ChildProcess {
-  readonly #child: ChildProcessWithoutNullStreams
-
-  constructor(child: ChildProcessWithoutNullStreams, events: ProcessEvents) {
-    this.#child = child
-    for (const stream of ['stdout', 'stderr'] as const) {
-      child[stream].on('data', (chunk: Uint8Array) => events.onOutput(stream, plain(chunk)))
-    }
-    child.stdin.on('drain', () => events.onInputDrain())
-    // A child may stop reading its input; the rest of the input is then dropped.
-    child.stdin.on('error', () => events.onInputDrain())
-    child.stdio[3]?.on('error', () => undefined)
-    void this.#awaitEnd(events)
-  }
-
-  async #awaitEnd(events: ProcessEvents): Promise<void> {
-    const { stdout, stderr, stdio } = this.#child
-    const exited = once(this.#child, 'exit') as Promise<[number | null, string | null]>
-    await outputsRead([stdout, stderr] as Socket[], exited)
-    const [code, signal] = await exited
-    stdio[3]?.destroy()
-    events.onExit({ code: code ?? undefined, signal: signal ?? undefined })
-  }
-
-  get pid(): number {
-    return this.#child.pid ?? 0
-  }
-
-  writeInput(chunk: Uint8Array): boolean {
-    return !this.#child.stdin.writable || this.#child.stdin.write(chunk)
-  }
-
-  endInput(): void {
-    this.#child.stdin.end()
-  }
-
-  pauseOutput(): void {
-    this.#child.stdout.pause()
-    this.#child.stderr.pause()
-  }
-
-  resumeOutput(): void {
-    this.#child.stdout.resume()
-    this.#child.stderr.resume()
-  }
-
-  signal(name: 'SIGSTOP' | 'SIGCONT' | 'SIGTERM' | 'SIGKILL' | 'SIGINT'): void {
-    this.#child.kill(name)
-  }
 }
 
 /** Returns a plain view of the chunk, since the `slice` of Node's Buffer does not copy. */
