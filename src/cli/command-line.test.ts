@@ -1,8 +1,11 @@
-/** Every command is listed and documented. */
+/** Every command is listed and documented; how the values of options are parsed and completed. */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
+import { Command } from 'commander'
 import { commands } from './command-line.ts'
+import { shapeOf } from './completion/shape.ts'
+import { parseDuration } from './units.ts'
 
 describe('a command', () => {
   it('is in the list of the command line', async () => {
@@ -21,5 +24,16 @@ describe('a command', () => {
     const text = readFileSync(new URL('../../docs/command-line.md', import.meta.url), 'utf8')
     for (const { name } of commands)
       assert.ok(new RegExp(`(cardumen |\`)${name}[ \`\n]`).test(text), `Describe "${name}" in docs/command-line.md.`)
+  })
+})
+
+describe('the value of an option', () => {
+  it('is a whole number of milliseconds if it is a time, since timers refuse fractions', () => {
+    assert.deepEqual(['1.001s', '1.5ms'].map(parseDuration), [1_001, 2])
+  })
+
+  it('is not completed with the names of services just because it is called a name', () => {
+    const [signal] = shapeOf(new Command('kill').option('--signal <name>')).options
+    assert.deepEqual(signal?.value, { kind: 'nothing' })
   })
 })

@@ -3,11 +3,11 @@
  */
 const durationUnits = { ms: 1, s: 1_000, min: 60_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const
 
-/** Converts "500ms", "2s", "1.5m", "1h" or "7d" to milliseconds; a number alone means seconds. Undefined for anything else. */
+/** Converts "500ms", "2s", "1.5m", "1h" or "7d" to whole milliseconds; a number alone means seconds. Undefined for anything else. */
 export function parseDuration(text: string): number | undefined {
   const parts = /^(\d+(?:\.\d+)?)\s*(ms|s|min|m|h|d)?$/.exec(text.trim())
   if (parts === null) return undefined
-  return Number(parts[1]) * durationUnits[(parts[2] ?? 's') as keyof typeof durationUnits]
+  return Math.round(Number(parts[1]) * durationUnits[(parts[2] ?? 's') as keyof typeof durationUnits])
 }
 
 export function duration(ms: number): string {

@@ -6,10 +6,10 @@
  * anything goes wrong, it offers nothing and prints no error.
  */
 import { homedir } from 'node:os'
+import type { SystemLocation } from '../../node/state-folder.ts'
 import type { System } from '../../services/system.ts'
 import type { StandardOptions } from '../command.ts'
-import { membersOf, namesOf, joinRunning } from '../joined.ts'
-import type { SystemLocation } from '../../node/state-folder.ts'
+import { joinRunning, membersOf, namesOf } from '../joined.ts'
 import type { ValueKind } from './shape.ts'
 import type { Wanted } from './wanted.ts'
 
@@ -36,22 +36,16 @@ async function foundIn(kind: FoundKind, start: string, options: StandardOptions)
   if (kind === 'nothing') return []
   const found: string[] = []
   const { promise: late, resolve } = Promise.withResolvers<void>()
-  const timer = setTimeout(resolve, deadlineMs)
+  using _timer = setTimeout(resolve, deadlineMs)
   await Promise.race([lookUp(kind, start, options, found).catch(() => undefined), late])
-  clearTimeout(timer)
   return found
 }
 
 /** Adds each result to `found` immediately, so that the results so far are available at the deadline. */
-async function lookUp(
-  kind: Exclude<FoundKind, 'nothing'>,
-  start: string,
-  options: StandardOptions,
-  found: string[],
-): Promise<void> {
+async function lookUp(kind: FoundKind, start: string, options: StandardOptions, found: string[]): Promise<void> {
   const system = await joinRunning(options)
   if (kind === 'member') found.push(...membersOf(system).map((entry) => entry.id))
-  if (kind === 'name' || kind === 'target') found.push(...namesOf(system))
+  if (kind === 'target') found.push(...namesOf(system))
   const isPath = start === '' || start.startsWith('/')
   if ((kind === 'path' || kind === 'target') && isPath) await addPaths(system, start, found)
 }

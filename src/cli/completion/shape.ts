@@ -9,7 +9,7 @@ import type { Argument, Command, Option } from 'commander'
 /** How a value is completed. */
 export type ValueKind =
   | { readonly kind: 'words'; readonly words: readonly string[] }
-  | { readonly kind: 'path' | 'target' | 'name' | 'member' | 'file' | 'folder' | 'nothing' }
+  | { readonly kind: 'path' | 'target' | 'member' | 'file' | 'folder' | 'nothing' }
 
 export interface OptionShape {
   readonly short?: string | undefined
@@ -39,7 +39,6 @@ const kindsByName: Readonly<Record<string, ValueKind['kind']>> = {
   to: 'path',
   target: 'target',
   child: 'target',
-  name: 'name',
   member: 'member',
   file: 'file',
   folder: 'folder',
