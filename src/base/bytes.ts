@@ -4,7 +4,6 @@
  * Does not use Node's Buffer, so that the layers that also run in a simulator or a browser can use it.
  */
 /** Bytes passed as arguments of one `String.fromCharCode` call. */
-/** Arguments of one call. */
 const packedAtOnce = 4_096
 const digits = '0123456789abcdef'
 const hexOfByte: readonly string[] = Array.from(

@@ -41,3 +41,8 @@ export function restated(error: CardumenError, changes: ErrorDetails & { readonl
   const { code, message, executed, cause, hint } = error
   return new CardumenError(code, changes.message ?? message, { executed, cause, hint, ...changes })
 }
+
+/** @param expected - completes "it must be …". */
+export function invalidOption(name: string, value: unknown, expected: string): CardumenError {
+  return new CardumenError('option-invalid', `${name} is ${String(value)}; it must be ${expected}.`)
+}

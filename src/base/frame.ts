@@ -69,6 +69,11 @@ export function afterExtensions(bytes: Uint8Array, start: number, end: number): 
   return at === payloadStart ? payloadStart : -1
 }
 
-function readU16(bytes: Uint8Array, at: number): number {
+export function readU16(bytes: Uint8Array, at: number): number {
   return ((bytes[at] ?? 0) << 8) | (bytes[at + 1] ?? 0)
+}
+
+export function writeU16(target: Uint8Array, at: number, value: number): void {
+  target[at] = value >>> 8
+  target[at + 1] = value
 }

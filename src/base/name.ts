@@ -16,7 +16,7 @@ export function isName(text: string): boolean {
 /** @throws CardumenError `name-invalid`. The message does not repeat the text of a capability. */
 export function checkName(text: string): void {
   if (isName(text)) return
-  // A program in JavaScript may pass something else than a text.
+  // A program in JavaScript may pass a value that is not a string.
   const given = String(text)
   const isSecret = given.trimStart().startsWith('cap:')
   const subject = isSecret

@@ -1,5 +1,5 @@
 /**
- * UTF-8. Node and browsers both have the two encoders, but the ECMAScript library that the closed layers compile with
+ * UTF-8. Node and browsers both have the two encoders, but the ECMAScript library that the pure layers compile with
  * does not declare them; their types are declared only here.
  */
 declare class TextEncoder {

@@ -32,26 +32,29 @@ import { traceCommand } from './commands/trace.ts'
 import { treeCommand } from './commands/tree.ts'
 import { exitCode, exitCodeOf } from './exit-code.ts'
 import { printError, printFailure } from './failure.ts'
-import { flushOutput, styled, styledError, watchOutput, withoutColour } from './terminal.ts'
+import { flushOutput, styled, styledError } from './terminal.ts'
 
 /** Runs one command and ends the process. */
 export async function runCommandLine(args: readonly string[]): Promise<never> {
-  // The reader of our output has closed the pipe. Exit immediately; other members notice that this one is gone.
-  watchOutput(
-    () => process.exit(exitCode.ok),
-    (error) => {
-      printFailure(error)
-      process.exit(exitCode.failed)
-    },
-  )
+  for (const stream of [process.stdout, process.stderr]) stream.on('error', onOutputError)
   const code = await runToEnd(args)
   await flushOutput()
   process.exit(code)
 }
 
+/** Exits at once; other members notice that. It is not a failure if the reader has closed the pipe, as `head` does. */
+function onOutputError(error: NodeJS.ErrnoException): never {
+  if (error.code === 'EPIPE') process.exit(exitCode.ok)
+  printFailure(error)
+  process.exit(exitCode.failed)
+}
+
 /** Runs one command and returns its exit code, after printing its error if it has failed. */
 export async function runToEnd(args: readonly string[]): Promise<number> {
-  if (isColourRefused(args)) withoutColour()
+  if (isColourRefused(args)) {
+    delete process.env['FORCE_COLOR']
+    process.env['NO_COLOR'] = '1'
+  }
   let code: number = exitCode.ok
   try {
     await commandLine((result) => {

@@ -5,14 +5,17 @@
 import process from 'node:process'
 import { signalExitCode } from './exit-code.ts'
 
+const signalNames = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+
+export function onInterruption(listener: (name: NodeJS.Signals) => void): Disposable {
+  for (const name of signalNames) process.on(name, listener)
+  return { [Symbol.dispose]: () => signalNames.forEach((name) => process.off(name, listener)) }
+}
+
 export class Interruption implements Disposable {
   readonly #controller = new AbortController()
-  readonly #listener = (name: NodeJS.Signals): void => this.#onSignal(name)
+  readonly #listening = onInterruption((name) => this.#onSignal(name))
   #name: NodeJS.Signals | undefined
-
-  constructor() {
-    for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(name, this.#listener)
-  }
 
   get signal(): AbortSignal {
     return this.#controller.signal
@@ -24,7 +27,7 @@ export class Interruption implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.off(name, this.#listener)
+    this.#listening[Symbol.dispose]()
   }
 
   #onSignal(name: NodeJS.Signals): void {

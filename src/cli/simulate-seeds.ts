@@ -3,8 +3,6 @@
  *
  * `src/node/simulation/failed-run.ts` shrinks, saves and describes a failing run, as it does for `simulate` in a test.
  */
-import { parseExactJson } from '../base/exact-json.ts'
-import { messageOf } from '../base/thrown.ts'
 import { scenarioNamed } from '../lab/scenarios.ts'
 import { commandWord, shellWord } from '../node/simulation/command-word.ts'
 import { reportFailedRun, saveTrace, traced } from '../node/simulation/failed-run.ts'
@@ -22,7 +20,7 @@ import { usageError } from './failure.ts'
 import { Interruption } from './interruption.ts'
 import { ProgressBar } from './progress-bar.ts'
 import { note, print, styled } from './terminal.ts'
-import { readText } from './text-file.ts'
+import { readJson } from './text-file.ts'
 import { counted, virtualTimeText } from './units.ts'
 
 /** More than enough for ten thousand faults, the most that a run accepts. */
@@ -127,14 +125,9 @@ function seedCommand(word: string, seed: number, options: SimulateCommandOptions
 
 async function faultsOf(word: string): Promise<'swarm' | 'none' | Iterable<Fault>> {
   if (word === 'swarm' || word === 'none') return word
-  const text = await readText(word, scriptBytesMax)
-  try {
-    const script = parseExactJson(text)
-    if (Array.isArray(script)) return script as Fault[]
-    throw new TypeError('it is not a list')
-  } catch (cause) {
-    throw usageError(`The fault script ${word} cannot be read: ${messageOf(cause)}`, undefined, cause)
-  }
+  const script = await readJson(`The fault script ${word}`, word, scriptBytesMax)
+  if (Array.isArray(script)) return script as Fault[]
+  throw usageError(`The fault script ${word} cannot be read: it is not a list.`)
 }
 
 function totalsText(totals: Totals): string {

@@ -2,7 +2,7 @@
  * Output to the user: results go to stdout, messages about them to stderr.
  *
  * Colours depend on the stream (used on a terminal, not in a pipe), and on `NO_COLOR`, `FORCE_COLOR` and `--no-color`, which
- * Node supports itself. If the reader closes the pipe, as `head` does, the command ends without an error.
+ * Node supports itself.
  */
 import { once } from 'node:events'
 import process from 'node:process'
@@ -50,22 +50,4 @@ export async function flushOutput(): Promise<void> {
   for (const stream of [process.stdout, process.stderr]) {
     if (stream.writable) await new Promise<void>((resolve) => stream.write('', () => resolve()))
   }
-}
-
-/**
- * Call it once. `onClosed` is called when the reader has closed the pipe, `onFailed` when the output cannot be written, as
- * on a full disk.
- */
-export function watchOutput(onClosed: () => void, onFailed: (error: Error) => void): void {
-  for (const stream of [process.stdout, process.stderr]) {
-    stream.on('error', (error: NodeJS.ErrnoException) => {
-      if (error.code === 'EPIPE') onClosed()
-      else onFailed(error)
-    })
-  }
-}
-
-export function withoutColour(): void {
-  delete process.env['FORCE_COLOR']
-  process.env['NO_COLOR'] = '1'
 }

@@ -7,7 +7,10 @@
 import { isUtf8 } from 'node:buffer'
 import { createReadStream } from 'node:fs'
 import process from 'node:process'
+import { stripVTControlCharacters } from 'node:util'
 import { CardumenError } from '../base/cardumen-error.ts'
+import { parseExactJson } from '../base/exact-json.ts'
+import { messageOf } from '../base/thrown.ts'
 import { shellWord } from '../node/simulation/command-word.ts'
 import { systemErrorText, usageError } from './failure.ts'
 
@@ -172,4 +175,16 @@ function likelyEncoding(bytes: Buffer): string | undefined {
 
 function nameOf(path: string): string {
   return path === '-' ? 'The standard input' : path
+}
+
+/** @param what - the subject of the error. @throws CardumenError `option-invalid` */
+export async function readJson(what: string, path: string, bytesMax: number, hint?: string): Promise<unknown> {
+  const text = await readText(path, bytesMax)
+  try {
+    return parseExactJson(text)
+  } catch (cause) {
+    // The message quotes the file, which may contain control characters.
+    const reason = stripVTControlCharacters(messageOf(cause)).replaceAll(/\p{Cc}+/gu, ' ')
+    throw usageError(`${what} cannot be read: ${reason}.`, hint, cause)
+  }
 }

@@ -1,6 +1,6 @@
 /** The time limit of a close. Closing again can shorten it, but not extend it. */
 import type { Cancel, Clock } from '../platform/clock.ts'
-import { CardumenError } from '../base/cardumen-error.ts'
+import { invalidOption } from '../base/cardumen-error.ts'
 import { timerMsMax } from './sleep.ts'
 
 export interface CloseOptions {
@@ -29,10 +29,6 @@ export class ClosingTime {
     this.#clock = clock
     this.#timeoutMs = checkedTimeoutMs(options) ?? closeTimeoutMsDefault
     this.#deadline = clock.now() + this.#timeoutMs
-  }
-
-  get timeoutMs(): number {
-    return this.#timeoutMs
   }
 
   /** Applies later options only if they leave less time. */
@@ -85,8 +81,5 @@ export class ClosingTime {
 function checkedTimeoutMs(options: CloseOptions | null): number | undefined {
   const timeoutMs = options?.timeoutMs
   if (timeoutMs === undefined || (typeof timeoutMs === 'number' && timeoutMs >= 0)) return timeoutMs
-  throw new CardumenError(
-    'option-invalid',
-    `timeoutMs is ${String(timeoutMs)}; it must be a number of milliseconds, 0 or more.`,
-  )
+  throw invalidOption('timeoutMs', timeoutMs, 'a number of milliseconds, 0 or more')
 }

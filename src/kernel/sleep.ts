@@ -5,7 +5,7 @@
  * program that needs that also awaits `system.ended`.
  */
 import type { Clock } from '../platform/clock.ts'
-import { CardumenError } from '../base/cardumen-error.ts'
+import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import type { Signal } from '../base/signal.ts'
 
 /** The longest delay of a JavaScript timer, about 24 days; a longer one would fire at once. */
@@ -19,10 +19,7 @@ export async function sleep(
   options: { readonly background?: boolean } = {},
 ): Promise<void> {
   if (!(ms >= 0 && ms <= timerMsMax))
-    throw new CardumenError(
-      'option-invalid',
-      `sleep: ${ms} is not valid: use a number of milliseconds from 0 to ${timerMsMax}.`,
-    )
+    throw invalidOption('The time to sleep', ms, `a number of milliseconds from 0 to ${timerMsMax}`)
   if (signal?.aborted === true) throw givenUp(signal)
   await new Promise<void>((resolve, reject) => {
     const onEnd = (): void => {

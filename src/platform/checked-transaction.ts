@@ -2,18 +2,18 @@
  * Checks the arguments of engine calls against the limits in `engine.ts`, and copies transactions, so that the caller may
  * reuse its bytes while the engine works. Every engine uses these checks, so all refuse the same input.
  */
+import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
+import { toUtf8 } from '../base/text.ts'
 import {
+  type Condition,
   keyBytesMax,
   leaseTtlMsMax,
   leaseTtlMsMin,
-  operationsPerTransactionMax,
-  valueBytesMax,
-  type Condition,
   type Operation,
+  operationsPerTransactionMax,
   type Transaction,
+  valueBytesMax,
 } from './engine.ts'
-import { CardumenError } from '../base/cardumen-error.ts'
-import { toUtf8 } from '../base/text.ts'
 
 export interface CheckedTransaction {
   readonly transaction: Transaction
@@ -61,10 +61,7 @@ export function checkKey(key: string): void {
 /** @throws CardumenError `option-invalid`. */
 export function checkLeaseTtl(ttlMs: number): void {
   if (ttlMs >= leaseTtlMsMin && ttlMs <= leaseTtlMsMax) return
-  throw new CardumenError(
-    'option-invalid',
-    `ttlMs is ${ttlMs}; it must be between ${leaseTtlMsMin} and ${leaseTtlMsMax}.`,
-  )
+  throw invalidOption('ttlMs', ttlMs, `between ${leaseTtlMsMin} and ${leaseTtlMsMax}`)
 }
 
 function copyOperation(operation: Operation, size: { bytes: number }): Operation {

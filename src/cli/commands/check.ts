@@ -113,11 +113,6 @@ function jsonOf(
   const head = { holds: verdict.holds ?? null, model, consistency, operations: history.length }
   if (verdict.holds === true) return head
   if (verdict.holds === undefined) return { ...head, text: verdict.text }
-  return {
-    ...head,
-    text: verdict.text,
-    part: verdict.part ?? [],
-    culprit: verdict.culprit ?? null,
-    picture: picture ?? null,
-  }
+  const { text, part = [], culprit = null } = verdict
+  return { ...head, text, part, culprit, picture: picture ?? null }
 }

@@ -11,6 +11,7 @@ import { memberId } from '../../base/identifiers.ts'
 import type { ProgramOutput, RemoteProgram } from '../../services/run/remote-program.ts'
 import { argument, type CommandDefinition, option, type StandardOptions } from '../command.ts'
 import { signalExitCode } from '../exit-code.ts'
+import { onInterruption } from '../interruption.ts'
 import { joinAs } from '../joined.ts'
 import { flushOutput, note, styledError } from '../terminal.ts'
 
@@ -21,7 +22,6 @@ interface Options extends StandardOptions {
 
 /** If a member has not passed on a signal within this time, it is stopped or gone, and the command exits without it. */
 const signalTimeoutMs = 2_000
-const forwarded = { SIGINT: 'SIGINT', SIGTERM: 'SIGTERM', SIGHUP: 'SIGTERM' } as const
 
 export const runCommand: CommandDefinition = {
   name: 'run',
@@ -49,19 +49,15 @@ export const runCommand: CommandDefinition = {
       workingFolder: process.cwd(),
       ...(options.on !== undefined && { on: memberId(options.on) }),
     })
-    const stopForwarding = forwardSignals(program)
-    try {
-      const [{ code, signal }] = await Promise.all([
-        program.exit,
-        pass(program.stdout, process.stdout),
-        pass(program.stderr, process.stderr),
-      ])
-      if (signal === undefined) return code ?? 0
-      note(styledError('yellow', `The program was ended by ${signal}.`))
-      return signalExitCode(signal)
-    } finally {
-      stopForwarding()
-    }
+    using _forwarding = onInterruption((name) => void forward(program, name))
+    const [{ code, signal }] = await Promise.all([
+      program.exit,
+      pass(program.stdout, process.stdout),
+      pass(program.stderr, process.stderr),
+    ])
+    if (signal === undefined) return code ?? 0
+    note(styledError('yellow', `The program was ended by ${signal}.`))
+    return signalExitCode(signal)
   },
 }
 
@@ -73,24 +69,13 @@ async function pass(from: ProgramOutput, to: NodeJS.WriteStream): Promise<void> 
   for await (const chunk of from) if (!to.write(chunk)) await once(to, 'drain')
 }
 
-function forwardSignals(program: RemoteProgram): () => void {
-  const listeners = Object.entries(forwarded).map(([name, passedOn]) => {
-    const listener = (): void => void forward(program, name, passedOn)
-    process.on(name, listener)
-    return () => process.off(name, listener)
-  })
-  return () => {
-    for (const stop of listeners) stop()
-  }
-}
-
-async function forward(program: RemoteProgram, name: string, passedOn: 'SIGINT' | 'SIGTERM'): Promise<void> {
+async function forward(program: RemoteProgram, name: string): Promise<void> {
   const late = setTimeout(() => {
     note(`${program.memberId} does not answer; the program may still be running there.`)
     void flushOutput().then(() => process.exit(signalExitCode(name)))
   }, signalTimeoutMs)
   // Errors are ignored: the program may just have ended.
-  await program.kill(passedOn).catch(() => undefined)
+  await program.kill(name === 'SIGINT' ? name : 'SIGTERM').catch(() => undefined)
   clearTimeout(late)
 }
 

@@ -4,15 +4,11 @@
  * The workload is a built-in one, or a JSON file. No system is needed, and anything random is determined by the seed.
  */
 import process from 'node:process'
-import { stripVTControlCharacters } from 'node:util'
-import { CardumenError } from '../../base/cardumen-error.ts'
-import { parseExactJson } from '../../base/exact-json.ts'
-import { messageOf } from '../../base/thrown.ts'
 import type { Workload } from '../../simulator/scheduling/workload.ts'
 import { argument, type CommandDefinition, option, type StandardOptions, wholeNumber } from '../command.ts'
 import { wrapped } from '../table.ts'
 import { columnsDefault, print, terminalWidth } from '../terminal.ts'
-import { readText } from '../text-file.ts'
+import { readJson } from '../text-file.ts'
 
 interface Options extends StandardOptions {
   readonly rule?: string
@@ -78,7 +74,8 @@ async function workloadOf(word: string, { rule, cores, quantum }: Options): Prom
   const { checkWorkload } = await import('../../simulator/scheduling/workload.ts')
   const { textbookWorkload } = await import('../../simulator/scheduling/textbook-workloads.ts')
   const isFile = word === '-' || /[./\\]/.test(word)
-  const given = isFile ? await readJson(word) : textbookWorkload(word)
+  const hint = 'Give a JSON file, or - for stdin; docs/scheduling.md describes the format.'
+  const given = isFile ? await readJson('The workload', word, fileBytesMax, hint) : textbookWorkload(word)
   const instead = {
     ...(rule === undefined ? {} : { rule }),
     ...(cores === undefined ? {} : { cores }),
@@ -87,19 +84,4 @@ async function workloadOf(word: string, { rule, cores, quantum }: Options): Prom
   // Anything but an object is passed on unchanged, and refused there.
   const isObject = typeof given === 'object' && given !== null && !Array.isArray(given)
   return checkWorkload(isObject ? { ...given, ...instead } : given)
-}
-
-async function readJson(path: string): Promise<unknown> {
-  const text = await readText(path, fileBytesMax)
-  try {
-    return parseExactJson(text)
-  } catch (error) {
-    const message = messageOf(error)
-    // The message quotes the file, which may contain control characters.
-    const reason = stripVTControlCharacters(message).replaceAll(/\p{Cc}+/gu, ' ')
-    throw new CardumenError('option-invalid', `The workload cannot be read: ${reason}.`, {
-      cause: error,
-      hint: 'Give a JSON file, or - for stdin; docs/scheduling.md describes the format.',
-    })
-  }
 }

@@ -24,7 +24,7 @@ interface Options extends StandardOptions {
 
 /** The machines that members run: `rpc` for calls, `locate` for finding ports. */
 const machines = ['rpc', 'locate']
-const giveIntervalMs = 100
+const releaseIntervalMs = 100
 /** How long an event is held back, in case an earlier one is still on its way. */
 const holdMs = 250
 
@@ -47,13 +47,13 @@ export const traceCommand: CommandDefinition = {
   async run(options: Options) {
     using interruption = new Interruption()
     await using system = await joinRunning(options)
-    const merge = new EventMerge((event) => print(JSON.stringify(event)))
+    const merge = new EventMerge()
     const signal =
       options.follow === true
         ? interruption.signal
         : AbortSignal.any([interruption.signal, AbortSignal.timeout(options.for)])
     const followed = await followMembers(system, merge, options, signal)
-    const timer = setInterval(() => merge.releaseUntil(Date.now() - holdMs), giveIntervalMs)
+    const timer = setInterval(() => merge.releaseUntil(Date.now() - holdMs), releaseIntervalMs)
     if (!signal.aborted) await once(signal, 'abort')
     clearInterval(timer)
     merge.releaseUntil(Number.POSITIVE_INFINITY)
@@ -90,25 +90,20 @@ async function followMembers(
   return () => count
 }
 
-/** Above this, the oldest half is passed on early. */
+/** Above this, the oldest half is printed early. */
 const heldEventsMax = 65_536
 
 /**
  * Merges the traces of several members into one, in chronological order.
  *
- * Events arrive with the delay of each member's link. So each event is held for a moment, and passed on when no earlier one
+ * Events arrive with the delay of each member's link. So each event is held for a moment, and printed when no earlier one
  * is expected any more. Within one millisecond, Lamport time decides, so that a message is never received before it is
  * sent.
  */
 class EventMerge {
-  readonly #onEvent: (event: TraceEvent) => void
   #held: TraceEvent[] = []
-  /** Number of events passed on so far. */
+  /** Number of events printed so far. */
   count = 0
-
-  constructor(onEvent: (event: TraceEvent) => void) {
-    this.#onEvent = onEvent
-  }
 
   add(event: TraceEvent): void {
     if (this.#held.push(event) <= heldEventsMax) return
@@ -116,7 +111,7 @@ class EventMerge {
     this.#release(heldEventsMax / 2)
   }
 
-  /** Passes on all events up to this time; Infinity means all. */
+  /** Prints all events up to this time; Infinity means all. */
   releaseUntil(atMs: number): void {
     this.#sort()
     const later = this.#held.findIndex((event) => event.atMs > atMs)
@@ -130,7 +125,7 @@ class EventMerge {
   }
 
   #release(count: number): void {
-    for (const event of this.#held.splice(0, count)) this.#onEvent(event)
+    for (const event of this.#held.splice(0, count)) print(JSON.stringify(event))
     this.count += count
   }
 }

@@ -2,15 +2,15 @@
  * One operation of a client, bound to its target: what it sends to which server, and the checks of a call's argument
  * and options before anything is sent.
  */
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { decode, encode } from '../../base/codec.ts'
 import { messageBytesMax, prioritiesCount } from '../../base/cells.ts'
 import type { Capability } from '../capabilities/capability.ts'
 import type { Route } from '../ports/route.ts'
-import { headerBytesMax } from './rpc-frames.ts'
-import { refused, type Refusal } from '../schema-check.ts'
-import { encodeBareSelector, encodeSelector } from './selector.ts'
+import { type Refusal, refused } from '../schema-check.ts'
 import type { CallOptions, OperationDefinition, Semantics, Service } from '../service.ts'
+import { headerBytesMax } from './rpc-frames.ts'
+import { encodeBareSelector, encodeSelector } from './selector.ts'
 
 /** Maximum encoded size of an argument, a result or an item. With its header, the message has at most 128 MiB. */
 export const bodyBytesMax = messageBytesMax - headerBytesMax
@@ -81,22 +81,10 @@ export function decodeOutput({ definition, refusal }: Binding, body: Uint8Array)
 
 /** @throws CardumenError `option-invalid`. */
 export function checkOptions({ timeoutMs, semantics, priority }: CallOptions): void {
-  if (timeoutMs !== undefined && !(timeoutMs >= 0)) {
-    throw new CardumenError(
-      'option-invalid',
-      `timeoutMs is ${timeoutMs}; it must be a number of milliseconds, 0 or more, or Infinity.`,
-    )
-  }
-  if (semantics !== undefined && !semanticsKnown.includes(semantics)) {
-    throw new CardumenError(
-      'option-invalid',
-      `semantics is ${String(semantics)}; it must be one of ${semanticsKnown.join(', ')}.`,
-    )
-  }
-  if (priority !== undefined && !(Number.isInteger(priority) && priority >= 0 && priority < prioritiesCount)) {
-    throw new CardumenError(
-      'option-invalid',
-      `priority is ${String(priority)}; it must be a whole number from 0 to ${prioritiesCount - 1}.`,
-    )
-  }
+  if (timeoutMs !== undefined && !(timeoutMs >= 0))
+    throw invalidOption('timeoutMs', timeoutMs, 'a number of milliseconds, 0 or more, or Infinity')
+  if (semantics !== undefined && !semanticsKnown.includes(semantics))
+    throw invalidOption('semantics', semantics, `one of ${semanticsKnown.join(', ')}`)
+  if (priority !== undefined && !(Number.isInteger(priority) && priority >= 0 && priority < prioritiesCount))
+    throw invalidOption('priority', priority, `a whole number from 0 to ${prioritiesCount - 1}`)
 }

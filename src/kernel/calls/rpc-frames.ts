@@ -12,7 +12,7 @@
  * undefined for a malformed message, which is then dropped and counted.
  */
 import { toHex } from '../../base/bytes.ts'
-import { readU32, readU48, writeU32, writeU48 } from '../../base/frame.ts'
+import { readU16, readU32, readU48, writeU16, writeU32, writeU48 } from '../../base/frame.ts'
 import { type Port, port } from '../../base/identifiers.ts'
 import type { Message, ReplyStatus, Req } from '../../protocols/rpc/messages.ts'
 import { portBytes, writePort } from '../capabilities/capability.ts'
@@ -58,7 +58,7 @@ export function encodeMessage(message: Message): Readonly<typeof encoded> {
   const header = encoded.header
   encoded.kind = kindNumbers[message.kind]
   encoded.body = undefined
-  writeUint16(header, 0, message.slot)
+  writeU16(header, 0, message.slot)
   writeU48(header, 2, message.sequence)
   encoded.headerBytes = writeRest(header, message)
   return encoded
@@ -101,10 +101,10 @@ function writeReq(header: Uint8Array, message: Req): number {
   writeU48(header, 8, message.incarnation)
   const { remainingMs } = message
   writeU48(header, 14, remainingMs < noDeadline ? Math.max(0, Math.ceil(remainingMs)) : noDeadline)
-  writeUint16(header, 20, message.window)
+  writeU16(header, 20, message.window)
   header[22] = message.priority
   writePort(header, 23, message.port)
-  writeUint16(header, selectorStart - 2, message.selector.length)
+  writeU16(header, selectorStart - 2, message.selector.length)
   header.set(message.selector, selectorStart)
   return selectorStart + message.selector.length
 }
@@ -113,7 +113,7 @@ function writeReq(header: Uint8Array, message: Req): number {
 export function decodeMessage(kind: number, bytes: Uint8Array, start: number, end: number): Message | undefined {
   const name = kinds[kind - firstKind]
   if (name === undefined || end - start < 8) return undefined
-  const slot = readUint16(bytes, start)
+  const slot = readU16(bytes, start)
   const sequence = readU48(bytes, start + 2)
   const rest = start + 8
   switch (name) {
@@ -156,7 +156,7 @@ export function decodeMessage(kind: number, bytes: Uint8Array, start: number, en
 function readReq(slot: number, sequence: number, bytes: Uint8Array, at: number, end: number): Message | undefined {
   const selectorAt = at + selectorStart - 8
   if (end < selectorAt) return undefined
-  const selectorBytes = readUint16(bytes, selectorAt - 2)
+  const selectorBytes = readU16(bytes, selectorAt - 2)
   const bodyStart = selectorAt + selectorBytes
   if (selectorBytes > selectorBytesMax || end < bodyStart) return undefined
   const remaining = readU48(bytes, at + 6)
@@ -166,7 +166,7 @@ function readReq(slot: number, sequence: number, bytes: Uint8Array, at: number, 
     sequence,
     incarnation: readU48(bytes, at),
     remainingMs: remaining === noDeadline ? Number.POSITIVE_INFINITY : remaining,
-    window: readUint16(bytes, at + 12),
+    window: readU16(bytes, at + 12),
     priority: bytes[at + 14] ?? 0,
     port: portAt(bytes, at + 15),
     selector: bytes.subarray(selectorAt, bodyStart),
@@ -201,13 +201,4 @@ function portAt(bytes: Uint8Array, at: number): Port {
 function isSame(known: Uint8Array, bytes: Uint8Array, at: number): boolean {
   for (let index = 0; index < portBytes; index++) if (known[index] !== bytes[at + index]) return false
   return true
-}
-
-function writeUint16(target: Uint8Array, at: number, value: number): void {
-  target[at] = value >>> 8
-  target[at + 1] = value
-}
-
-function readUint16(bytes: Uint8Array, at: number): number {
-  return ((bytes[at] ?? 0) << 8) | (bytes[at + 1] ?? 0)
 }

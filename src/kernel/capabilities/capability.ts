@@ -12,7 +12,7 @@
  */
 import { fromBase64Url, toBase64Url } from '../../base/base64url.ts'
 import { concatBytes, equalBytes, packBytes, toHex, unpackBytes } from '../../base/bytes.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { crc32 } from '../../base/crc32.ts'
 import { type Port, port } from '../../base/identifiers.ts'
 import { registerTravelling } from '../../base/codec.ts'
@@ -323,7 +323,7 @@ function checkedExpiry(key: string, given: unknown): number {
   const atMs = given instanceof Object && 'getTime' in given ? (given as { getTime(): unknown }).getTime() : given
   if (typeof atMs === 'number' && atMs >= 0 && atMs <= expiryMsMax) return Math.floor(atMs)
   const what = typeof atMs === 'number' ? String(atMs) : `a ${typeof atMs}`
-  throw new CardumenError('option-invalid', `${key} is ${what}; it must be a Date or milliseconds of Unix time.`)
+  throw invalidOption(key, what, 'a Date or milliseconds of Unix time')
 }
 
 function checkedHolder(publicKey: unknown): Uint8Array {

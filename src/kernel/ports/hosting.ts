@@ -13,7 +13,7 @@
 import type { Clock } from '../../platform/clock.ts'
 import type { Crypto } from '../../platform/crypto.ts'
 import type { Engine, Lease } from '../../platform/engine.ts'
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
 import { type Address, type Port, revision, type Revision } from '../../base/identifiers.ts'
 import { checkName } from '../../base/name.ts'
 import { defaultConcurrency, defaultMailbox, type Dispatch } from '../calls/dispatch.ts'
@@ -22,18 +22,18 @@ import { Authority } from '../capabilities/authority.ts'
 import type { Capability } from '../capabilities/capability.ts'
 import { type CloseOptions, ClosingTime } from '../closing-time.ts'
 import { farewells, refusalAfter, withCauseOf } from '../ending.ts'
-import type { LocateDriver } from './locate-driver.ts'
 import { drawnIdentity, type Identity, keptIdentity } from '../capabilities/identity.ts'
 import type { Refusals } from '../capabilities/refusals.ts'
 import { Revocations } from '../capabilities/revocations.ts'
 import { allRights } from '../capabilities/rights.ts'
-import type { Names, ServerEntry } from './names.ts'
-import type { ServerEntries, ServerRows } from './server-entries.ts'
-import { portKeyOf } from './server-rows.ts'
 import { ServedService } from '../calls/served-service.ts'
 import type { Handlers, Operations, Service } from '../service.ts'
 import type { KernelServeOptions, Served } from '../serving.ts'
 import { addStandardOperations } from '../standard/standard-operations.ts'
+import type { LocateDriver } from './locate-driver.ts'
+import type { Names, ServerEntry } from './names.ts'
+import type { ServerEntries, ServerRows } from './server-entries.ts'
+import { portKeyOf } from './server-rows.ts'
 
 /** Stands for "no row yet": a server that has not claimed its port writes nothing. */
 const noRevision = revision(0)
@@ -381,5 +381,5 @@ export class Hosting {
 
 function atLeast(least: number, option: string, value: number): void {
   if (Number.isInteger(value) && value >= least) return
-  throw new CardumenError('option-invalid', `${option} is ${value}; it must be a whole number, ${least} or more.`)
+  throw invalidOption(option, value, `a whole number, ${least} or more`)
 }

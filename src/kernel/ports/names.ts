@@ -1,23 +1,23 @@
 /**
- * Finds the servers of a name, from rows in the engine that stand under their members' leases (`server-rows.ts`).
+ * Finds the servers of a name, from rows in the engine that are held under their members' leases (`server-rows.ts`).
  *
  * Several servers can register under one name and share its calls. This class follows the rows in memory, so that
  * choosing a server needs no engine read. A row is used only if it proves that its member serves the port; the proof is
  * checked once, before the first call. Rows disappear with their member's lease, so a name leads to a dead member only
  * until its death is noticed. For the address of a single port, see `ports.ts`.
  */
-import type { Cancel, Clock } from '../../platform/clock.ts'
-import type { Crypto } from '../../platform/crypto.ts'
-import type { Change, Engine, Entry } from '../../platform/engine.ts'
+import type { Cancel } from '../../platform/clock.ts'
+import type { Change, Entry } from '../../platform/engine.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import type { Address, Port } from '../../base/identifiers.ts'
 import { Capability } from '../capabilities/capability.ts'
-import { type Following, follow } from '../follow.ts'
+import { follow, type Following } from '../follow.ts'
 import { Listeners } from '../listeners.ts'
 import { isPortProof } from './port-proof.ts'
 import { decodeNameRow, nameKeyOf, namePrefix } from './server-rows.ts'
 import { Vanished } from './vanished.ts'
+import type { PortsOptions } from './ports.ts'
 
 /** How long to wait before looking again for a server that could not be reached. */
 const lookAgainMs = 1_000
@@ -41,18 +41,11 @@ interface Known {
   readonly isKept: boolean
 }
 
-export interface NamesOptions {
-  readonly engine: Engine
-  readonly clock: Clock
-  readonly crypto: Crypto
+export interface NamesOptions extends Omit<PortsOptions, 'driver' | 'identify'> {
   /** Returns the remembered key that a member proves with each link. */
   readonly publicKeyOf: (of: Address) => Uint8Array | undefined
   /** Looks a live member up, after which `publicKeyOf` knows its key. */
   readonly identify: (of: Address) => Promise<unknown>
-  /** Called when a row has no valid proof. Its writer is unknown. */
-  readonly onUnproven: () => void
-  /** See `Vanished`. */
-  readonly mayReturn?: (from: Address) => boolean
 }
 
 /** A server that runs on this member. */

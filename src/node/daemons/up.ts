@@ -7,7 +7,7 @@
 import { availableParallelism } from 'node:os'
 import { join as joinPath } from 'node:path'
 import type { MemberEntry } from '../../kernel/membership.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { MemberService, memberServiceName } from '../../services/member/interface.ts'
 import { runName } from '../../services/run/interface.ts'
 import { join } from '../join.ts'
@@ -87,7 +87,7 @@ export async function up(options: UpOptions = {}): Promise<readonly DaemonInfo[]
 
 function checkedMembers(members: number): number {
   if (Number.isInteger(members) && members >= 1 && members <= membersMax) return members
-  throw new CardumenError('option-invalid', `members is ${members}; it must be a whole number from 1 to ${membersMax}.`)
+  throw invalidOption('members', members, `a whole number from 1 to ${membersMax}`)
 }
 
 async function untilAllServe(system: System, names: readonly string[], options: UpOptions): Promise<void> {
