@@ -26,7 +26,7 @@ const withRealDisk: WithDisk = async (use) => {
 
 const withVirtualDisk: WithDisk = async (use) => {
   const disk = new VirtualDisk(seededRandom(1))
-  const edge = (): Disk => disk.edgeFor((_delayMs, run) => void setImmediate(run))
+  const edge = (): Disk => disk.forLife((_delayMs, run) => void setImmediate(run))
   await use(edge(), () => {
     disk.crash('machine')
     return Promise.resolve(edge())

@@ -9,12 +9,13 @@
  */
 import type { Address } from '../../base/identifiers.ts'
 import type { Random } from '../../base/random.ts'
-import type { CallForm } from './rpc-in-form.ts'
+import type { FormRunOptions } from './scenario-run.ts'
 
 /** What a client needs from its world. */
 export interface ClientHost {
   /** The client's own stream, so that its pauses are the same in every form. */
   readonly random: Random
+  readonly figures: ClientFigures
   nowMs(): number
   /** Runs a function after a delay, unless the client's life has ended by then. */
   after(delayMs: number, run: () => void): void
@@ -31,11 +32,6 @@ export interface ClientFigures {
   overheadMs: number
 }
 
-export interface ClientBounds {
-  readonly roundsMax: number
-  readonly untilMs: number
-}
-
 export const requestBytes = 4_000
 /** The bandwidth of each link, also used by the network: 10 megabits per second. */
 export const linkBytesPerMs = 1_250
@@ -48,10 +44,8 @@ const interruptMs = 0.1
 const transmitMs = requestBytes / linkBytesPerMs
 
 export class CallingClient {
-  readonly #blocking: CallForm['blocking']
+  readonly #terms: FormRunOptions
   readonly #host: ClientHost
-  readonly #figures: ClientFigures
-  readonly #bounds: ClientBounds
   /** Whether the client will not start another round. */
   isDone = false
   #rounds = 0
@@ -63,11 +57,9 @@ export class CallingClient {
   /** The number of interrupts that will delay the current computation. */
   #interrupts = 0
 
-  constructor(blocking: CallForm['blocking'], host: ClientHost, figures: ClientFigures, bounds: ClientBounds) {
-    this.#blocking = blocking
+  constructor(terms: FormRunOptions, host: ClientHost) {
+    this.#terms = terms
     this.#host = host
-    this.#figures = figures
-    this.#bounds = bounds
   }
 
   begin(): void {
@@ -76,7 +68,7 @@ export class CallingClient {
 
   #beginRound(): void {
     const nowMs = this.#host.nowMs()
-    if (nowMs >= this.#bounds.untilMs || this.#rounds >= this.#bounds.roundsMax) {
+    if (nowMs >= this.#terms.durationMs || this.#rounds >= this.#terms.roundsMax) {
       this.isDone = true
       return
     }
@@ -87,7 +79,7 @@ export class CallingClient {
     this.#isWaiting = false
     const ids = Array.from({ length: callsARound }, () => this.#host.open(() => this.#onOver()))
     this.#host.find((at) => {
-      this.#figures.idleMs += this.#host.nowMs() - nowMs
+      this.#host.figures.idleMs += this.#host.nowMs() - nowMs
       this.#sendAll(ids, at)
     })
   }
@@ -104,13 +96,13 @@ export class CallingClient {
       submit()
       return sent()
     }
-    switch (this.#blocking) {
+    switch (this.#terms.form.blocking) {
       case 'blocking':
         submit()
         return this.#idle(transmitMs, sent)
       case 'copied': {
         const copyMs = requestBytes / copyBytesPerMs
-        this.#figures.overheadMs += copyMs
+        this.#host.figures.overheadMs += copyMs
         return this.#host.after(copyMs, () => {
           submit()
           sent()
@@ -119,7 +111,7 @@ export class CallingClient {
       case 'interrupting':
         return this.#idle(Math.max(0, this.#bufferFreeAtMs - this.#host.nowMs()), () => {
           this.#bufferFreeAtMs = this.#host.nowMs() + transmitMs
-          this.#figures.overheadMs += interruptMs
+          this.#host.figures.overheadMs += interruptMs
           this.#interrupts++
           submit()
           sent()
@@ -143,7 +135,7 @@ export class CallingClient {
   #endRound(): void {
     const nowMs = this.#host.nowMs()
     this.#isWaiting = false
-    this.#figures.idleMs += nowMs - this.#waitsSinceMs
+    this.#host.figures.idleMs += nowMs - this.#waitsSinceMs
     this.#host.after(Math.max(0, this.#nextAtMs - nowMs), () => this.#beginRound())
   }
 
@@ -152,7 +144,7 @@ export class CallingClient {
   }
 
   #idle(forMs: number, then: () => void): void {
-    this.#figures.idleMs += forMs
+    this.#host.figures.idleMs += forMs
     this.#host.after(forMs, then)
   }
 }

@@ -194,21 +194,15 @@ export class FormRun extends MachineRun<State, Message, Timer, Call, Outcome> {
   }
 
   #becomeClient(self: Address): void {
-    const { seed, form, durationMs, roundsMax } = this.#terms
-    const after = (delayMs: number, run: () => void): void =>
-      this.world.after(delayMs, () => {
-        if (this.world.isRunning(self)) run()
-      })
-    const host = {
+    const client = new CallingClient(this.#terms, {
+      random: randomStream(this.plan.seed, `client ${self}`),
+      figures: this.clientFigures,
       nowMs: () => this.world.nowMs,
-      after,
-      random: randomStream(seed, `client ${self}`),
-      find: (found: Found) => this.#find(self, found),
-      open: (isOver: () => void) => this.#open(self, isOver),
-      submit: (id: number, to: Address | undefined) => this.#send(id, to),
-    }
-    const bounds = { roundsMax, untilMs: durationMs }
-    const client = new CallingClient(form.blocking, host, this.clientFigures, bounds)
+      after: (delayMs, run) => this.afterIn(self, delayMs, run),
+      find: (found) => this.#find(self, found),
+      open: (isOver) => this.#open(self, isOver),
+      submit: (id, to) => this.#send(id, to),
+    })
     this.#clients.push(client)
     client.begin()
   }
@@ -251,9 +245,7 @@ export class FormRun extends MachineRun<State, Message, Timer, Call, Outcome> {
     if (!isRepeated || asked.attempts >= sendsMax) {
       return this.#close(asked, code, executed === 'no' && asked.isDoubtful ? 'unknown' : executed)
     }
-    this.world.after(moveMs, () => {
-      if (this.world.isRunning(asked.client)) this.#find(asked.client, (at) => this.#send(asked.id, at))
-    })
+    this.afterIn(asked.client, moveMs, () => this.#find(asked.client, (at) => this.#send(asked.id, at)))
   }
 
   #close(asked: Asked, code: string, executed: 'no' | 'yes' | 'unknown'): void {
@@ -355,8 +347,7 @@ export class FormRun extends MachineRun<State, Message, Timer, Call, Outcome> {
     const id = numberIn(deliver.body)
     this.#delivered.add(keyOf(member, deliver.caller, deliver))
     this.ledger.onBegun(id, member)
-    this.world.after(handlerMs, () => {
-      if (!this.world.isRunning(member)) return
+    this.afterIn(member, handlerMs, () => {
       this.ledger.onEnded(id)
       this.#reply(member, deliver, numberedBody(id, replyBytes))
     })

@@ -24,7 +24,7 @@ class HandDisk {
 
   edge(): Disk {
     const life = this.#life
-    return this.platters.edgeFor((_delayMs, run) => {
+    return this.platters.forLife((_delayMs, run) => {
       const step = (): void => (life === this.#life ? run() : undefined)
       if (this.#isAutomatic) setImmediate(step)
       else this.#waiting.push(step)

@@ -47,7 +47,7 @@ export class VirtualDisk {
   }
 
   /** Returns the `Disk` interface for one life of the member. */
-  edgeFor(later: Later): Disk {
+  forLife(later: Later): Disk {
     const open = new Set<string>()
     const run = <Result>(delayMs: number, act: () => Result): Promise<Result> =>
       new Promise((resolve, reject) => {

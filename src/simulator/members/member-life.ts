@@ -7,38 +7,20 @@
  */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { Member, type MemberPlatform } from '../../kernel/member.ts'
-import type { Clock } from '../../platform/clock.ts'
-import type { Disk } from '../../platform/disk.ts'
-import type { Engine } from '../../platform/engine.ts'
-import type { Processes } from '../../platform/processes.ts'
-import type { Workers } from '../../platform/workers.ts'
 import { System } from '../../services/system.ts'
-import type { VirtualProcess } from './virtual-process.ts'
-import type { Life, MemberProgram } from './world.ts'
-
-export interface LifeParts {
-  readonly number: number
-  readonly process: VirtualProcess
-  readonly clock: Clock
-  readonly disk: Disk
-  /** Returns a new engine client for each attempt to join, as a restarted process would have. */
-  connectEngine(): Engine
-  readonly edges: Omit<MemberPlatform, 'engine'>
-  readonly workers: Workers
-  readonly processes: Processes
-}
-
-export interface LifeEvents {
-  /** The member has joined; its program has not started yet. */
-  onJoined(system: System): void
-  onReady(): void
-  /** The membership ended, but not because the program left. */
-  onLost(why: string): void
-  onProgramFailed(error: unknown): void
-}
+import type { VirtualDisk } from '../disk/virtual-disk.ts'
+import { randomStream } from '../random-streams.ts'
+import { virtualProcesses } from '../running/virtual-processes.ts'
+import { VirtualWorkers } from '../running/virtual-workers.ts'
+import type { MemberWorld } from './member-world.ts'
+import { VirtualCrypto } from './virtual-crypto.ts'
+import { type ProcessTimeline, VirtualClock, VirtualProcess } from './virtual-process.ts'
+import type { Life } from './world.ts'
 
 export type LifeState = 'starting' | 'ready' | 'left' | 'over'
 
+/** Delay before a lost life is replaced by a new one. */
+const startAgainMs = 100
 const joinAgainMs = 200
 /** The number of pending calls listed when a stuck member is described. */
 const callsShownMax = 5
@@ -51,27 +33,34 @@ export class MemberLife {
   readonly process: VirtualProcess
   /** What the member's program sees of this life. */
   readonly shown: Life
-  readonly #parts: LifeParts
-  readonly #events: LifeEvents
-  readonly #program: MemberProgram | undefined
+  readonly #world: MemberWorld
+  readonly #disk: VirtualDisk
+  readonly #platform: Omit<MemberPlatform, 'engine'>
   /** Reject the operations that are still running when the life ends. */
   readonly #waiting = new Set<(error: CardumenError) => void>()
   #system: System | undefined
   #state: LifeState = 'starting'
   #lastRefusal: string | undefined
 
-  constructor(parts: LifeParts, program: MemberProgram | undefined, events: LifeEvents) {
-    this.name = parts.process.name
-    this.number = parts.number
-    this.process = parts.process
-    this.shown = { name: this.name, number: this.number, disk: parts.disk }
-    this.#parts = parts
-    this.#program = program
-    this.#events = events
-    parts.process.onEnded(() => this.#onEnded())
-    parts.process.post(parts.process.timeline.nowMs, () => {
-      this.#run().catch((error: unknown) => events.onProgramFailed(error))
-    })
+  constructor(world: MemberWorld, name: string, number: number, disk: VirtualDisk) {
+    const { timeline, options } = world
+    const purpose = `life ${number} of ${name}`
+    const random = randomStream(options.seed, purpose)
+    const process = new VirtualProcess(name, guardedTimeline(world, name), random)
+    this.name = name
+    this.number = number
+    this.process = process
+    this.shown = { name, number, disk: disk.forLife((delayMs, run) => process.post(timeline.nowMs + delayMs, run)) }
+    this.#world = world
+    this.#disk = disk
+    this.#platform = {
+      clock: new VirtualClock(process),
+      random,
+      network: world.links.forLife(process),
+      crypto: new VirtualCrypto(randomStream(options.seed, `${purpose}, secrets`), world.keys),
+      process: { pid: world.nextPid(), host: name, user: 'simulated' },
+    }
+    process.post(timeline.nowMs, () => void this.#run().catch((error: unknown) => this.#onProgramFailed(error)))
   }
 
   get system(): System | undefined {
@@ -105,27 +94,49 @@ export class MemberLife {
     })
   }
 
+  end(how: 'process' | 'machine'): void {
+    this.process.crash(how)
+    this.#state = 'over'
+    const error = new CardumenError('member-died', `${this.name} died during the operation.`, { executed: 'unknown' })
+    for (const onEnd of [...this.#waiting]) onEnd(error)
+    this.#waiting.clear()
+    this.#disk.crash(how)
+    this.#world.engine.clientDied(this.name, how)
+    this.#world.timeline.note(`end ${this.name} ${this.number}`)
+  }
+
   async #run(): Promise<void> {
     const system = await this.#join()
     this.#system = system
     void system.ended.then((how) => this.#onMembershipEnded(how))
-    this.#events.onJoined(system)
-    try {
-      await this.#program?.(system, this.shown)
-      if (this.#state !== 'starting') return
-      this.#state = 'ready'
-      this.#events.onReady()
-    } catch (error) {
-      this.#events.onProgramFailed(error)
-    }
+    const { timeline, options } = this.#world
+    const { onTrace } = options.surroundings
+    if (onTrace !== undefined) system.member.traces.follow((event) => onTrace({ ...event, atMs: timeline.nowMs }))
+    await options.program?.(system, this.shown)
+    if (this.#state !== 'starting') return
+    this.#state = 'ready'
+    timeline.note(`ready ${this.name} ${this.number}`)
+    this.#world.trace('ready', { life: this.number }, this.name)
   }
 
   async #join(): Promise<System> {
+    const { process } = this
+    const { clock, random } = this.#platform
+    const { modules = {}, programs = {} } = this.#world.options
+    const workers = new VirtualWorkers({ clock, random, modules })
+    const processes = virtualProcesses({ clock, random, programs, nextPid: () => this.#world.nextPid() })
     for (;;) {
       try {
-        const { edges, workers, processes, process } = this.#parts
-        const engine = this.#parts.connectEngine()
-        const member = await Member.join({ ...edges, engine }, { name: this.name }).catch(async (error: unknown) => {
+        // Each attempt has a new engine client, as a restarted process would.
+        const engine = this.#world.engine.connect({
+          name: this.name,
+          deliver: (run) => process.post(process.timeline.nowMs, run),
+          isLive: () => process.isAlive,
+          isStopped: () => process.isPaused,
+          monotonicNow: () => process.localMs,
+        })
+        const platform = { ...this.#platform, engine }
+        const member = await Member.join(platform, { name: this.name }).catch(async (error: unknown) => {
           await engine.close()
           throw error
         })
@@ -136,32 +147,53 @@ export class MemberLife {
           threadsDefault: threadsOfMember,
           freeMegabytes: () => freeMegabytes,
           processStatus: () => ({
-            pid: edges.process.pid,
+            pid: platform.process.pid,
             residentBytes: 0,
             cpuMs: 0,
             nodeVersion: 'simulated',
             upMs: process.timeline.nowMs,
           }),
-          warn: (text) => this.#events.onProgramFailed(new CardumenError('engine-failed', text)),
+          warn: (text) => this.#onProgramFailed(new CardumenError('engine-failed', text)),
         })
       } catch (error) {
         if (!isCardumenError(error)) throw error
         this.#lastRefusal = error.code
       }
-      await new Promise<void>((resolve) => this.#parts.clock.after(joinAgainMs, resolve))
+      await new Promise<void>((resolve) => clock.after(joinAgainMs, resolve))
     }
   }
 
   #onMembershipEnded(how: string): void {
     if (this.#state === 'over') return
     this.#state = 'left'
-    if (how !== 'left') this.#events.onLost(how)
+    if (how === 'left') return
+    this.#world.trace('lost', { life: this.number, why: how }, this.name)
+    this.end('process')
+    this.#world.timeline.after(startAgainMs, () => this.#world.restart(this.name))
   }
 
-  #onEnded(): void {
-    this.#state = 'over'
-    const error = new CardumenError('member-died', `${this.name} died during the operation.`, { executed: 'unknown' })
-    for (const onEnd of [...this.#waiting]) onEnd(error)
-    this.#waiting.clear()
+  #onProgramFailed(error: unknown): void {
+    // The guards have recorded this error and report it with more detail.
+    if (isCardumenError(error, 'real-world')) return
+    this.#world.violated('program', `the program of ${this.name} threw: ${textOf(error)}`)
+  }
+}
+
+export function textOf(error: unknown): string {
+  if (!(error instanceof Error)) return String(error)
+  const code = 'code' in error && typeof error.code === 'string' ? ` (${error.code})` : ''
+  return `${error.name}${code}: ${error.message}`
+}
+
+/** Runs every event of the member inside the guards, if there are any, so that they recognise simulated code. */
+function guardedTimeline({ timeline, options }: MemberWorld, name: string): ProcessTimeline {
+  const { guards } = options.surroundings
+  if (guards === undefined) return timeline
+  return {
+    get nowMs() {
+      return timeline.nowMs
+    },
+    enter: (atMs, run, isBackground) => timeline.enter(atMs, () => guards.run(name, run), isBackground),
+    cancel: (entry) => timeline.cancel(entry),
   }
 }

@@ -18,7 +18,8 @@ import type { Modules } from '../running/virtual-workers.ts'
 import { memberNames, type Plan, type Report, type Scenario, type Surroundings } from '../scenario.ts'
 import type { Ending } from '../time/timeline.ts'
 import { DirectedWorld, DirectorLog } from './directed-world.ts'
-import { MemberWorld, textOf } from './member-world.ts'
+import { textOf } from './member-life.ts'
+import { MemberWorld } from './member-world.ts'
 import type { Director, MemberProgram } from './world.ts'
 
 export interface MemberScenarioOptions {
@@ -195,7 +196,7 @@ class MemberRun {
   }
 
   #report(): Report {
-    const { timeline, violations, faults, connections } = this.#world
+    const { timeline, violations, faults, links } = this.#world
     for (const { events } of this.#log.histories) for (const event of events) timeline.note(JSON.stringify(event))
     for (const { claim } of violations) timeline.note(claim)
     return {
@@ -203,7 +204,7 @@ class MemberRun {
       virtualMs: timeline.nowMs,
       events: timeline.events,
       checked: this.#log.checked,
-      asked: this.#log.operations + connections,
+      asked: this.#log.operations + links.connections,
       faults: faults.counts,
       digest: timeline.digest,
     }

@@ -6,9 +6,7 @@
  * removing one fault from a script changes the rest of the run as little as possible.
  */
 import { unreachable } from '../../base/assert.ts'
-import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
-import type { System } from '../../services/system.ts'
 import { VirtualDisk } from '../disk/virtual-disk.ts'
 import { VirtualEngineStore } from '../engine/virtual-engine-store.ts'
 import { ActiveFaults } from '../faults/active-faults.ts'
@@ -16,15 +14,12 @@ import { diskFaultKinds, type Fault, isOfKind, networkFaultKinds } from '../faul
 import { NetworkConditions, type NetworkOptions } from '../faults/network-conditions.ts'
 import { worldEvent } from '../machines/life-trace.ts'
 import { randomStream } from '../random-streams.ts'
-import { virtualProcesses } from '../running/virtual-processes.ts'
-import { VirtualWorkers } from '../running/virtual-workers.ts'
 import { type Surroundings, type Violation, violationsMax } from '../scenario.ts'
 import { Timeline } from '../time/timeline.ts'
 import { MemberLife } from './member-life.ts'
 import type { MemberScenarioOptions } from './member-scenario.ts'
-import { VirtualCrypto, VirtualKeys } from './virtual-crypto.ts'
+import { VirtualKeys } from './virtual-crypto.ts'
 import { VirtualNetwork } from './virtual-network.ts'
-import { type ProcessTimeline, VirtualClock, VirtualProcess } from './virtual-process.ts'
 
 export interface MemberWorldOptions extends Pick<MemberScenarioOptions, 'program' | 'modules' | 'programs'> {
   readonly seed: number
@@ -33,8 +28,6 @@ export interface MemberWorldOptions extends Pick<MemberScenarioOptions, 'program
   readonly surroundings: Surroundings
 }
 
-/** Delay before a lost life is replaced by a new one. */
-const startAgainMs = 100
 const firstStartMsMax = 5
 /** The faults of a process that also affect the next one: a slow machine is still slow after a restart. */
 const lastingKinds = ['pause', 'slow', 'clock-offset', 'clock-drift'] as const
@@ -43,11 +36,11 @@ export class MemberWorld {
   readonly timeline: Timeline
   readonly faults = new ActiveFaults((fault, isOn) => this.#onFault(fault, isOn))
   readonly violations: Violation[] = []
-  readonly #options: MemberWorldOptions
+  readonly options: MemberWorldOptions
   readonly #network: NetworkConditions
-  readonly #links: VirtualNetwork
-  readonly #engine: VirtualEngineStore
-  readonly #keys = new VirtualKeys()
+  readonly links: VirtualNetwork
+  readonly engine: VirtualEngineStore
+  readonly keys = new VirtualKeys()
   readonly #disks = new Map<string, VirtualDisk>()
   readonly #lives = new Map<string, MemberLife>()
   #pids = 100
@@ -55,22 +48,17 @@ export class MemberWorld {
 
   constructor(options: MemberWorldOptions) {
     const { seed, names, surroundings } = options
-    this.#options = options
+    this.options = options
     this.timeline = new Timeline(randomStream(seed, 'ties'), surroundings.macrotask)
     this.#network = new NetworkConditions(options.network, names)
-    const onEvent = surroundings.onTrace && this.#trace.bind(this)
-    this.#links = new VirtualNetwork({ seed, timeline: this.timeline, conditions: this.#network, onEvent })
-    this.#engine = new VirtualEngineStore({ seed, time: this.timeline, onEvent })
+    const onEvent = surroundings.onTrace && this.trace.bind(this)
+    this.links = new VirtualNetwork({ seed, timeline: this.timeline, conditions: this.#network, onEvent })
+    this.engine = new VirtualEngineStore({ seed, time: this.timeline, onEvent })
     for (const name of names) this.#disks.set(name, new VirtualDisk(randomStream(seed, `disk of ${name}`)))
   }
 
   get names(): readonly string[] {
-    return this.#options.names
-  }
-
-  /** The number of connections ever made between members. */
-  get connections(): number {
-    return this.#links.connections
+    return this.options.names
   }
 
   /** The member's current life, or its last one. */
@@ -82,13 +70,17 @@ export class MemberWorld {
   get isWhole(): boolean {
     return this.names.every((name) => {
       const state = this.#lives.get(name)?.state
-      return state === 'left' || (state === 'ready' && this.#engine.holdsLease(name))
+      return state === 'left' || (state === 'ready' && this.engine.holdsLease(name))
     })
   }
 
   startAll(): void {
-    const random = randomStream(this.#options.seed, 'starts')
+    const random = randomStream(this.options.seed, 'starts')
     for (const name of this.names) this.timeline.after(random.next() * firstStartMsMax, () => this.restart(name))
+  }
+
+  nextPid(): number {
+    return ++this.#pids
   }
 
   violated(claim: string, text: string): void {
@@ -113,7 +105,7 @@ export class MemberWorld {
   #onFault(fault: Fault, isOn: boolean): void {
     this.timeline.note(`${fault.kind} ${isOn}`)
     const { kind, ...detail } = fault
-    this.#trace(kind, { ...detail, isOn }, 'member' in fault ? fault.member : '')
+    this.trace(kind, { ...detail, isOn }, 'member' in fault ? fault.member : '')
     this.#carryOut(fault, isOn)
   }
 
@@ -126,14 +118,14 @@ export class MemberWorld {
     switch (fault.kind) {
       case 'crash':
         if (!isOn) return this.restart(name)
-        return life?.process.isAlive === true ? this.#end(life, fault.how) : undefined
+        return life?.process.isAlive === true ? life.end(fault.how) : undefined
       case 'pause':
         if (isOn) {
           life?.process.pause()
-          this.#engine.clientPaused(name)
+          this.engine.clientPaused(name)
         } else if (isOver) {
           life?.process.resume()
-          this.#engine.clientResumed(name)
+          this.engine.clientResumed(name)
         }
         return
       case 'slow':
@@ -144,16 +136,16 @@ export class MemberWorld {
         return life?.process.setDrift(this.faults.last(fault.kind, name)?.rate ?? 0)
       case 'clock-jump':
         if (!isOn) return
-        if (fault.monotonic === true) this.#engine.clientClockWillJump(name)
+        if (fault.monotonic === true) this.engine.clientClockWillJump(name)
         return life?.process.jump(fault.monotonic === true ? Math.max(0, fault.jumpMs) : fault.jumpMs, fault.monotonic)
       case 'engine-slow':
-        return this.#engine.setDelay(this.faults.last(fault.kind)?.delay)
+        return this.engine.setDelay(this.faults.last(fault.kind)?.delay)
       case 'engine-crash':
-        return isOver ? this.#engine.restart() : this.#engine.crash()
+        return isOver ? this.engine.restart() : this.engine.crash()
       case 'engine-unreachable':
-        return this.#engine.setUnreachable(name, !isOver)
+        return this.engine.setUnreachable(name, !isOver)
       case 'lease-expiry':
-        return isOn ? this.#engine.expireLease(name) : undefined
+        return isOn ? this.engine.expireLease(name) : undefined
       default:
         return unreachable(fault)
     }
@@ -161,109 +153,16 @@ export class MemberWorld {
 
   #start(name: string): void {
     const number = (this.#lives.get(name)?.number ?? 0) + 1
-    const { seed, program, modules = {}, programs = {} } = this.#options
-    const purpose = `life ${number} of ${name}`
-    const random = randomStream(seed, purpose)
-    const process = new VirtualProcess(name, this.#timelineOf(name), random)
-    const clock = new VirtualClock(process)
     const disk = this.#disks.get(name)
     if (disk === undefined) return
-    const client = {
-      name,
-      deliver: (run: () => void) => process.post(this.timeline.nowMs, run),
-      isLive: () => process.isAlive,
-      isStopped: () => process.isPaused,
-      monotonicNow: () => process.localMs,
-    }
-    const life: MemberLife = new MemberLife(
-      {
-        number,
-        process,
-        clock,
-        disk: disk.edgeFor((delayMs, run) => process.post(this.timeline.nowMs + delayMs, run)),
-        connectEngine: () => this.#engine.connect(client),
-        edges: {
-          clock,
-          random,
-          network: this.#links.edgeFor(process),
-          crypto: new VirtualCrypto(randomStream(seed, `${purpose}, secrets`), this.#keys),
-          process: { pid: ++this.#pids, host: name, user: 'simulated' },
-        },
-        workers: new VirtualWorkers({ clock, random, modules }),
-        processes: virtualProcesses({
-          clock,
-          random,
-          programs,
-          nextPid: () => ++this.#pids,
-        }),
-      },
-      program,
-      {
-        onJoined: (system) => this.#onJoined(system),
-        onReady: () => this.#tellReady(life),
-        onLost: (why) => this.#onLost(life, why),
-        onProgramFailed: (error) => this.#onProgramFailed(life, error),
-      },
-    )
-    this.#lives.set(name, life)
-    this.#trace('start', { life: number }, name)
+    this.#lives.set(name, new MemberLife(this, name, number, disk))
+    this.trace('start', { life: number }, name)
     for (const fault of this.faults.inForce)
       if (isOfKind(fault, lastingKinds) && fault.member === name) this.#carryOut(fault, true)
   }
 
-  #end(life: MemberLife, how: 'process' | 'machine'): void {
-    life.process.crash(how)
-    this.#disks.get(life.name)?.crash(how)
-    this.#engine.clientDied(life.name, how)
-    this.timeline.note(`end ${life.name} ${life.number}`)
-  }
-
-  #tellReady(life: MemberLife): void {
-    this.timeline.note(`ready ${life.name} ${life.number}`)
-    this.#trace('ready', { life: life.number }, life.name)
-  }
-
-  /** Does what a supervisor does: ends the process and starts a new one. */
-  #onLost(life: MemberLife, why: string): void {
-    this.#trace('lost', { life: life.number, why }, life.name)
-    this.#end(life, 'process')
-    this.timeline.after(startAgainMs, () => this.restart(life.name))
-  }
-
-  #onProgramFailed(life: MemberLife, error: unknown): void {
-    // The guards have recorded this error and report it with more detail.
-    if (isCardumenError(error, 'real-world')) return
-    this.violated('program', `the program of ${life.name} threw: ${textOf(error)}`)
-  }
-
-  #onJoined(system: System): void {
-    const { onTrace } = this.#options.surroundings
-    if (onTrace === undefined) return
-    system.member.traces.follow((event) => onTrace({ ...event, atMs: this.timeline.nowMs }))
-  }
-
-  /** Runs every event of the member inside the guards, if there are any, so that they recognise simulated code. */
-  #timelineOf(name: string): ProcessTimeline {
-    const { guards } = this.#options.surroundings
-    if (guards === undefined) return this.timeline
-    const { timeline } = this
-    return {
-      get nowMs() {
-        return timeline.nowMs
-      },
-      enter: (atMs, run, isBackground) => timeline.enter(atMs, () => guards.run(name, run), isBackground),
-      cancel: (entry) => timeline.cancel(entry),
-    }
-  }
-
-  #trace(type: string, detail: object, of: string): void {
+  trace(type: string, detail: object, of: string): void {
     const member = this.#lives.get(of)?.system?.member.address ?? (`${of === '' ? 'world' : of}#0` as Address)
-    this.#options.surroundings.onTrace?.(worldEvent(this.timeline.nowMs, ++this.#traced, member, type, detail))
+    this.options.surroundings.onTrace?.(worldEvent(this.timeline.nowMs, ++this.#traced, member, type, detail))
   }
-}
-
-export function textOf(error: unknown): string {
-  if (!(error instanceof Error)) return String(error)
-  const code = 'code' in error && typeof error.code === 'string' ? ` (${error.code})` : ''
-  return `${error.name}${code}: ${error.message}`
 }

@@ -58,7 +58,7 @@ export class VirtualNetwork {
   }
 
   /** Returns the `Network` interface for one life. Must be called once for each life, at its start. */
-  edgeFor(process: VirtualProcess): Network {
+  forLife(process: VirtualProcess): Network {
     this.#lives.set(process.name, process)
     this.#connections.set(process, new Set())
     process.onEnded((how) => this.#onProcessEnded(process, how))

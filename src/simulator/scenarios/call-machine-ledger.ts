@@ -18,9 +18,9 @@ export interface Made {
   consumed: number
   runs: number
   /** What the handler replied. `produced` is the number of items it sent. */
-  replied: 'ok' | 'failed' | undefined
+  replied?: 'ok' | 'failed'
   produced: number
-  end: Extract<Outcome, { kind: 'completed' | 'failed' }> | undefined
+  end?: Extract<Outcome, { kind: 'completed' | 'failed' }>
 }
 
 export class CallLedger {
@@ -32,8 +32,7 @@ export class CallLedger {
   }
 
   open(call: Pick<Made, 'token' | 'from' | 'to' | 'window'>): Made {
-    const nothingYet = { items: 0, consumed: 0, runs: 0, replied: undefined, produced: 0, end: undefined }
-    const made: Made = { ...call, deadline: Number.POSITIVE_INFINITY, ...nothingYet }
+    const made: Made = { ...call, deadline: Number.POSITIVE_INFINITY, items: 0, consumed: 0, runs: 0, produced: 0 }
     this.calls.set(made.token, made)
     return made
   }

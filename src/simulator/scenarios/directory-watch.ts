@@ -72,13 +72,8 @@ class WatchRun extends SystemRun {
     for (const member of world.names)
       for (const held of columns) {
         const directory = this.pick(directories)
-        const watcher = new DirectoryWatcher({
-          world,
-          member,
-          directory,
-          held,
-          open: (of) => this.#open(of, directory),
-        })
+        const open = (system: System) => this.#open(system, directory).restrict({ rights: held })
+        const watcher = new DirectoryWatcher({ world, member, directory, held, open })
         this.#watchers.push(watcher)
         await this.expectSuccess(`the sequence of ${directory}`, () => watcher.begin())
       }
@@ -141,7 +136,7 @@ class WatchRun extends SystemRun {
     const { object } = Capability.partsOf(capability)
     const steps = await this.expectAnywhere('reading the log', (system) => stepsOf(system, object, last))
     if (steps === undefined) return
-    for (const watcher of this.#watchers.filter((each) => each.directory === directory)) {
+    for (const watcher of this.#watchers.filter((each) => each.options.directory === directory)) {
       await watcher.until(last, this.withinMs)
       watcher.check(steps)
       this.count('told')

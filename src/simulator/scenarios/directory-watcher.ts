@@ -4,7 +4,7 @@
  * After each life of its member, and whenever it has stopped on its own, it continues from the last sequence number it
  * saw. In between, the watch itself must resume after failures.
  */
-import { type CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { isCardumenError } from '../../base/cardumen-error.ts'
 import { signalSource } from '../../base/signal.ts'
 import type { Directory } from '../../services/directory/client.ts'
 import type { System } from '../../services/system.ts'
@@ -26,30 +26,28 @@ export interface WatcherOptions {
 }
 
 export class DirectoryWatcher {
-  readonly #options: WatcherOptions
+  readonly options: WatcherOptions
   readonly #told = new Map<number, readonly string[]>()
+  readonly #who: string
   #from = 0
   #seen = 0
   readonly #over = signalSource()
 
   constructor(options: WatcherOptions) {
-    this.#options = options
-  }
-
-  get directory(): string {
-    return this.#options.directory
+    this.options = options
+    this.#who = `the watcher of ${options.directory} on ${options.member}`
   }
 
   /** Starts the record: later changes count. */
   async begin(): Promise<void> {
-    const { world, member } = this.#options
-    this.#from = await world.on(member, (system) => this.#opened(system).sequence())
+    const { world, member } = this.options
+    this.#from = await world.on(member, (system) => this.options.open(system).sequence())
     this.#seen = this.#from
   }
 
   /** Watches until `until` has seen what it waits for. */
   async run(): Promise<void> {
-    const { world, member } = this.#options
+    const { world, member } = this.options
     while (!this.#over.signal.aborted) {
       try {
         await world.on(member, (system) => this.#watch(system))
@@ -61,23 +59,19 @@ export class DirectoryWatcher {
   }
 
   async until(sequence: number, withinMs: number): Promise<void> {
-    const { world, member, directory } = this.#options
+    const { world } = this.options
     await world
       .until(() => this.#seen >= sequence, { withinMs })
       .catch((error: unknown) => {
         if (!isCardumenError(error, 'timed-out')) throw error
-        world.expect(
-          false,
-          'progress',
-          `the watcher of ${directory} on ${member} was told ${this.#seen} of ${sequence}`,
-        )
+        world.expect(false, 'progress', `${this.#who} was told ${this.#seen} of ${sequence}`)
       })
     this.#over.abort()
   }
 
   check(steps: readonly DirectoryStep[]): void {
-    const { world, member, directory, held } = this.#options
-    const who = `the watcher of ${directory} on ${member} with the rights ${held.toString(16)}`
+    const { world, held } = this.options
+    const who = `${this.#who} with the rights ${held.toString(16)}`
     const expected = steps.filter(({ sequence }) => sequence > this.#from)
     for (const step of expected) {
       const due = toldOf(step, held).join(', ')
@@ -90,37 +84,27 @@ export class DirectoryWatcher {
   }
 
   async #watch(system: System): Promise<void> {
-    const { random } = this.#options.world
+    const { random } = this.options.world
     const { signal } = this.#over
     try {
-      for await (const event of this.#opened(system).watch('/', { from: this.#seen, signal })) {
+      for await (const event of this.options.open(system).watch('/', { from: this.#seen, signal })) {
         this.#take(event)
         if (random.below(stopsOnceIn) === 0) return
       }
     } catch (error) {
-      if (isCardumenError(error)) this.#expectEnd(error)
+      if (!isCardumenError(error)) throw error
+      // A watch may end only with its own member; it must survive all other failures.
+      const isOwn = error.code === 'closed' || error.code === 'lease-lost'
+      this.options.world.expect(isOwn, 'resumes', `${this.#who} ended with ${error.code}: ${error.message}`)
       throw error
     }
   }
 
-  /** Checks why a watch ended. It may end only with its own member; it must survive all other failures. */
-  #expectEnd({ code, message }: CardumenError): void {
-    const { world, member, directory } = this.#options
-    const isOwn = code === 'closed' || code === 'lease-lost'
-    world.expect(isOwn, 'resumes', `the watch of ${directory} on ${member} ended with ${code}: ${message}`)
-  }
-
   #take({ sequence, changes }: DirectoryEvent): void {
-    const { world, member, directory } = this.#options
-    const who = `the watcher of ${directory} on ${member}`
+    const { world } = this.options
     const isLater = sequence > this.#seen
-    world.expect(isLater, 'once', `${who} was told of ${sequence} after it had been told of ${this.#seen}`)
+    world.expect(isLater, 'once', `${this.#who} was told of ${sequence} after it had been told of ${this.#seen}`)
     this.#seen = Math.max(this.#seen, sequence)
     this.#told.set(sequence, changes.map(({ kind, name }) => `${kind} ${name}`).toSorted())
-  }
-
-  #opened(system: System): Directory {
-    const { open, held } = this.#options
-    return open(system).restrict({ rights: held })
   }
 }

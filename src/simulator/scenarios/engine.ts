@@ -20,6 +20,7 @@ import type { Counts } from '../counts.ts'
 import type { Life } from '../members/world.ts'
 import type { Scenario } from '../scenario.ts'
 import { engineOf, type EngineVariant } from './engine-faulty.ts'
+import { casOf } from './register-service.ts'
 import { SystemRun, systemScenario, tolerate } from './system-run.ts'
 
 const keys = ['a', 'b', 'c'] as const
@@ -121,14 +122,8 @@ class EngineRun extends SystemRun<EngineVariant> {
   async #compareAndSet(client: string, member: string, key: string): Promise<void> {
     const expected = this.#lastSeen.get(key)
     const next = this.#nextValue()
-    const at = `kv/${key}`
-    const condition =
-      expected === undefined
-        ? { kind: 'absent' as const, key: at }
-        : { kind: 'value' as const, key: at, equals: toUtf8(expected) }
     const run = async (engine: Engine): Promise<void> => {
-      const then = [{ kind: 'put' as const, key: at, value: toUtf8(next) }]
-      const { succeeded } = await engine.transact({ conditions: [condition], then })
+      const { succeeded } = await engine.transact(casOf(`kv/${key}`, expected, next))
       if (!succeeded) throw new CardumenError('option-invalid', 'It did not match.')
     }
     await this.history.record(client, { f: 'cas', key, value: [expected ?? null, next] }, () => this.#on(member, run))
@@ -182,7 +177,7 @@ class EngineRun extends SystemRun<EngineVariant> {
 
   async #checkWatchers(): Promise<void> {
     const { world } = this
-    const listing = await this.expectSuccess(`a listing on m1`, () => this.#on('m1', (engine) => engine.list('kv/')))
+    const listing = await this.expectSuccess('a listing on m1', () => this.#on('m1', (engine) => engine.list('kv/')))
     const last = Math.max(0, ...(listing?.entries ?? []).map((entry) => entry.revision))
     const isCaughtUp = (): boolean => [...this.#present.values()].every((seen) => seen.revision >= last)
     await world.until(isCaughtUp, { withinMs: settledWithinMs, what: `all watchers to see revision ${last}` })
@@ -194,7 +189,7 @@ class EngineRun extends SystemRun<EngineVariant> {
     const { world } = this
     // All leases that are no longer renewed have ended by then.
     await world.sleep(settledWithinMs)
-    const all = await this.expectSuccess(`the last listing on m1`, () =>
+    const all = await this.expectSuccess('the last listing on m1', () =>
       this.#on('m1', async (engine) => [
         ...(await engine.list('once/')).entries,
         ...(await engine.list('held/')).entries,

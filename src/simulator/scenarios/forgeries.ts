@@ -28,13 +28,7 @@ export type ForgeriesVariant = 'right' | 'given'
 
 export function forgeriesScenario(variant: ForgeriesVariant = 'right'): Scenario {
   return memberScenario(
-    {
-      name: 'forgeries',
-      about: 'a forged capability opens nothing',
-      members: 2,
-      membersMin: 2,
-      durationMs: 1_000,
-    },
+    { name: 'forgeries', about: 'a forged capability opens nothing', members: 2, membersMin: 2, durationMs: 1_000 },
     (world) => tryAll(world, variant),
   )
 }

@@ -136,6 +136,13 @@ export abstract class MachineRun<State, Message, Timer, Call, Outcome extends { 
     return this.world.addressOf(pick(random, this.names))
   }
 
+  /** Runs a function after a delay, unless this life has ended by then. */
+  protected afterIn(life: Address, delayMs: number, run: () => void): void {
+    this.world.after(delayMs, () => {
+      if (this.world.isRunning(life)) run()
+    })
+  }
+
   /** Runs a function at random moments within the plan's duration. */
   protected sometimes(random: Random, times: number, run: (number: number) => void): void {
     for (let number = 1; number <= times; number++)

@@ -298,10 +298,7 @@ class MovingRun extends SystemRun {
 
   /** The lives that serve, as far as their members know. */
   #present(): readonly System[] {
-    return this.world.names
-      .filter((name) => this.world.isUp(name))
-      .map((name) => this.world.system(name))
-      .filter((system) => this.#servings.has(system))
+    return this.systems().filter((system) => this.#servings.has(system))
   }
 
   async #ensureServed(): Promise<void> {

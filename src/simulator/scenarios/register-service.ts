@@ -4,9 +4,10 @@
  * Each handler makes one engine request and keeps nothing in memory, so any member can serve, and several can at once.
  * The `stale` variant answers from memory, which a linearizable register must not do.
  */
-import { defineService, type Handlers } from '../../kernel/service.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
 import { objectOf, optional, text, truth } from '../../kernel/schemas.ts'
+import { defineService, type Handlers } from '../../kernel/service.ts'
+import type { Transaction } from '../../platform/engine.ts'
 import type { System } from '../../services/system.ts'
 
 const charactersMax = 200
@@ -47,17 +48,20 @@ export function registerHandlers(
     },
     write: async (input) => void (await engine.put(prefix + input.key, toUtf8(input.value))),
     cas: async (input) => {
-      const at = prefix + input.key
-      const isAsExpected =
-        input.expected === undefined
-          ? { kind: 'absent' as const, key: at }
-          : { kind: 'value' as const, key: at, equals: toUtf8(input.expected) }
-      const put = { kind: 'put' as const, key: at, value: toUtf8(input.next) }
+      const { expected, next } = input
       if (variant !== 'careless-cas')
-        return (await engine.transact({ conditions: [isAsExpected], then: [put] })).succeeded
-      if ((await look(input.key)) !== input.expected) return false
-      await engine.put(at, put.value)
+        return (await engine.transact(casOf(prefix + input.key, expected, next))).succeeded
+      if ((await look(input.key)) !== expected) return false
+      await engine.put(prefix + input.key, toUtf8(next))
       return true
     },
+  }
+}
+
+/** A compare-and-set as a transaction of the engine. */
+export function casOf(key: string, expected: string | undefined, next: string): Transaction {
+  return {
+    conditions: [expected === undefined ? { kind: 'absent', key } : { kind: 'value', key, equals: toUtf8(expected) }],
+    then: [{ kind: 'put', key, value: toUtf8(next) }],
   }
 }

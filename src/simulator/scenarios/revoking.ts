@@ -109,10 +109,7 @@ class RevokingRun extends SystemRun {
 
   /** The lives that serve, as far as they know. */
   #present(): readonly System[] {
-    return this.world.names
-      .filter((name) => this.world.isUp(name))
-      .map((name) => this.world.system(name))
-      .filter((system) => this.#servings.has(system))
+    return this.systems().filter((system) => this.#servings.has(system))
   }
 
   /** Ends a generation at the server itself, whatever was requested before, and starts a line in the new one. */

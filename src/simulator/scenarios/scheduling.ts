@@ -80,10 +80,7 @@ export class SchedulingRun extends MachineRun<State, Message, Timer, Call, Outco
     const computer = new SimulatedComputer({
       nowMs: () => this.world.nowMs,
       submit: (call) => this.world.submit(self, call),
-      after: (delayMs, run) =>
-        this.world.after(delayMs, () => {
-          if (this.world.isRunning(self)) run()
-        }),
+      after: (delayMs, run) => this.afterIn(self, delayMs, run),
       onDoing: (task, doing, core) => ledger.onDoing(task, doing, core),
       onRefused: ({ call, subject, reason }) =>
         this.violations.expect(subject < 0, 'refused', `${self}: ${call} of ${subject} is refused: ${reason}`),
@@ -105,8 +102,7 @@ export class SchedulingRun extends MachineRun<State, Message, Timer, Call, Outco
     const count = 1 + random.below(tasksMax)
     for (let task = 1; task <= count; task++) {
       const drawn = drawTask(random, task)
-      this.world.after(random.next() * 200, () => {
-        if (!this.world.isRunning(self)) return
+      this.afterIn(self, random.next() * 200, () => {
         ledger.onAdded(task, drawn.process, drawn.priority)
         computer.arrive([drawn])
       })

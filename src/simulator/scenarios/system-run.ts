@@ -66,6 +66,11 @@ export abstract class SystemRun<Variant = 'right'> {
     return this.#history
   }
 
+  /** The current lives of the members that are up. */
+  protected systems(): System[] {
+    return this.world.names.filter((name) => this.world.isUp(name)).map((name) => this.world.system(name))
+  }
+
   protected count(what: string): void {
     countIn(this.#counts, what)
   }
