@@ -5,10 +5,14 @@
  * module imports counts, however it is imported; an installed package is represented by its package.json. A check costs
  * one `stat` per file. A file is read again only if its `stat` differs, or if a change might not show there: file
  * systems record times in steps of some milliseconds, so two changes in quick succession may look like one.
+ *
+ * Node loads a file by its real path. Deployments and pnpm change versions by moving a symbolic link and leave the old
+ * files as they are, so the targets of links are compared too.
  */
 import * as nodeCrypto from 'node:crypto'
-import { readFileSync, type Stats, statSync } from 'node:fs'
+import { existsSync, readFileSync, realpathSync, type Stats, statSync } from 'node:fs'
 import * as nodeModule from 'node:module'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 interface LoadedFile {
@@ -24,6 +28,8 @@ const packageFolder = /^.*[\\/]node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+[\\/]/
 
 export class LoadedCode {
   readonly #files = new Map<string, LoadedFile>()
+  /** The real path of each imported path that leads through a symbolic link. */
+  readonly #links = new Map<string, string>()
   #digests: Readonly<Record<string, string>> | undefined
   #outdatedFile: string | undefined
 
@@ -32,15 +38,20 @@ export class LoadedCode {
     nodeModule.registerHooks({
       resolve: (specifier, context, next) => {
         const found = next(specifier, context)
-        if (found.url.startsWith('file:')) this.#note(fileURLToPath(found.url))
+        if (!found.url.startsWith('file:')) return found
+        this.#note(fileURLToPath(found.url))
+        this.#noteLink(importedPath(specifier, context.parentURL))
         return found
       },
     })
   }
 
-  /** The digest of each file, by path. */
+  /** The digest of each file and the target of each link, by path. */
   get digests(): Readonly<Record<string, string>> {
-    this.#digests ??= Object.fromEntries([...this.#files].map(([path, { digest }]) => [path, digest]))
+    this.#digests ??= Object.fromEntries([
+      ...this.#links,
+      ...[...this.#files].map(([path, { digest }]) => [path, digest] as const),
+    ])
     return this.#digests
   }
 
@@ -53,7 +64,16 @@ export class LoadedCode {
   findOutdated(): string | undefined {
     if (this.#outdatedFile !== undefined) return this.#outdatedFile
     for (const [path, file] of this.#files) if (hasChanged(path, file)) return (this.#outdatedFile = path)
+    for (const [path, target] of this.#links) if (realPathOf(path) !== target) return (this.#outdatedFile = path)
     return undefined
+  }
+
+  #noteLink(path: string | undefined): void {
+    if (path === undefined || this.#links.has(path)) return
+    const target = realPathOf(path)
+    if (target === path) return
+    this.#links.set(path, target)
+    this.#digests = undefined
   }
 
   #note(loaded: string): void {
@@ -63,6 +83,25 @@ export class LoadedCode {
     const stats = statsOf(path)
     this.#files.set(path, { digest: digestOf(path), stats, isFresh: isFresh(stats) })
     this.#digests = undefined
+  }
+}
+
+/** The file or package folder that an import names, before links are followed. Imports within packages are left out. */
+function importedPath(specifier: string, parentUrl = ''): string | undefined {
+  if (specifier.startsWith('file:')) return fileURLToPath(specifier)
+  if (specifier.startsWith('/')) return specifier
+  if (!parentUrl.startsWith('file:') || packageFolder.test(parentUrl)) return undefined
+  if (specifier.startsWith('.')) return join(fileURLToPath(parentUrl), '..', specifier)
+  const name = specifier.split('/', specifier.startsWith('@') ? 2 : 1)
+  const folders = nodeModule.createRequire(parentUrl).resolve.paths(specifier)
+  return folders?.map((folder) => join(folder, ...name)).find(existsSync)
+}
+
+function realPathOf(path: string): string {
+  try {
+    return realpathSync.native(path)
+  } catch {
+    return path
   }
 }
 

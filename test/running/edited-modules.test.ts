@@ -1,6 +1,6 @@
 /** Which version of a module runs, when it is edited while members are up that have loaded it. */
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join as joinPath } from 'node:path'
 import { after, afterEach, before, beforeEach, describe, it } from 'node:test'
@@ -50,6 +50,23 @@ describe('a module that is edited while its members are up', () => {
       assert.equal(await shop.tax(100), rate * 100)
     }
   })
+
+  for (const [link, file, specifier] of [
+    ['shop.mjs', 'index.js', undefined],
+    ['current', '', './current/index.js'],
+    ['node_modules/tax', '', 'tax'],
+  ] as const)
+    it(`follows the symbolic link ${link} when it is moved`, async () => {
+      mkdirSync(joinPath(folder, 'node_modules'))
+      if (specifier !== undefined) write('shop.mjs', `export { tax } from '${specifier}'`)
+      for (const rate of [2, 3]) {
+        write(`${rate}/package.json`, '{ "type": "module", "main": "index.js" }')
+        write(`${rate}/index.js`, taxOf(rate))
+        rmSync(joinPath(folder, link), { force: true })
+        symlinkSync(joinPath(folder, `${rate}`, file), joinPath(folder, link))
+        assert.equal(await shop.tax(100), rate * 100)
+      }
+    })
 
   it('runs in one version for all items of a later map', async () => {
     write('shop.mjs', taxOf(2))
