@@ -61,6 +61,8 @@ describe('the functions of a module', () => {
   const texts = {
     'named.mjs': 'export const twice = (n) => 2 * n\nexport const rate = 3',
     'object.cjs': 'module.exports = { twice: (n) => 2 * n, half(n) { return n / 2 }, rate: 3 }',
+    'methods.cjs':
+      'module.exports = { twice(n) { return this.classify(n) }, classify(n) { return this.rate * n }, rate: 2 }',
     'single.cjs': 'exports.twice = (n) => 2 * n\nexports.rate = 3',
     'compiled.cjs':
       'Object.defineProperty(exports, "__esModule", { value: true })\nexports.default = (n) => 2 * n\nexports.twice = exports.default',
@@ -81,6 +83,11 @@ describe('the functions of a module', () => {
       }
     })
   }
+
+  it('include a compiled default export, and a method whose name starts with "class"', async () => {
+    assert.equal((await ProgramModule.load(urlOf('compiled.cjs'))).find('default')(21), 42)
+    assert.equal((await ProgramModule.load(urlOf('methods.cjs'))).find('classify')(21), 42)
+  })
 
   it('are those of its default export where that is all it has', async () => {
     const path = join(folder, 'function.cjs')

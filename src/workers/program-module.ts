@@ -67,10 +67,17 @@ export class ProgramModule {
    * @throws CardumenError `function-unknown`
    */
   find(name: string): ProgramFunction {
-    const found =
-      this.#exports[name] ?? (Object.hasOwn(this.#commonJs, name) ? fieldOf(this.#commonJs, name) : undefined)
-    if (typeof found === 'function') return found as ProgramFunction
-    throw functionUnknown(this.url, name)
+    const found = this.#exported(name) as ProgramFunction
+    if (typeof found !== 'function') throw functionUnknown(this.url, name)
+    if (!Object.hasOwn(this.#commonJs, name) || isClass(found)) return found
+    // A method of `module.exports` may use `this`. Unlike `bind`, a proxy keeps the prototype of a constructor.
+    return new Proxy(found, { apply: (method, _, args: unknown[]) => method.apply(this.#commonJs, args) })
+  }
+
+  /** For Node, `default` is all of `module.exports`, while compilers put a default export into `exports.default`. */
+  #exported(name: string): unknown {
+    const named = this.#exports[name]
+    return typeof named !== 'function' && Object.hasOwn(this.#commonJs, name) ? fieldOf(this.#commonJs, name) : named
   }
 
   /** Names of all exports, including those that are not functions. */
@@ -81,8 +88,12 @@ export class ProgramModule {
   }
 
   functionNames(matches = (value: unknown): boolean => typeof value === 'function'): string[] {
-    return this.names().filter((name) => matches(this.#exports[name] ?? fieldOf(this.#commonJs, name)))
+    return this.names().filter((name) => matches(this.#exported(name)))
   }
+}
+
+export function isClass(target: object): boolean {
+  return /^class\b/.test(Function.prototype.toString.call(target))
 }
 
 /**

@@ -1,7 +1,7 @@
 /**
  * Runs a function of a module for another thread or process, and tells that one how it ended.
  */
-import { type ProgramFunction, ProgramModule } from '../../workers/program-module.ts'
+import { isClass, type ProgramFunction, ProgramModule } from '../../workers/program-module.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { isGeneratorFunction } from '../../base/generator-call.ts'
 import { type PackedError, packError, unpackError } from '../../base/tagged.ts'
@@ -67,10 +67,6 @@ export async function outcomeOf<Result>(
 function isBody(target: object): target is Body {
   const prototype: unknown = Reflect.get(target, 'prototype')
   return typeof prototype === 'object' && prototype !== null && 'run' in prototype
-}
-
-function isClass(target: object): boolean {
-  return Function.prototype.toString.call(target).startsWith('class')
 }
 
 /** The outcome if sending the result fails. */
