@@ -89,6 +89,14 @@ for (const [route, call] of Object.entries(routes)) {
       })
     }
 
+    it('keeps the class and fields of an error that is sent as a value', async () => {
+      const reason = Object.assign(new AggregateError([new RangeError('far')], 'all'), { code: 2, status: 429 })
+      const items = call('each', [{ reason }])[Symbol.asyncIterator]()
+      assert.deepEqual((await items.next()).value, { reason })
+      const { value } = await items.next()
+      if (route !== 'a process') assert.deepEqual(value, [{ reason }])
+    })
+
     it('thins out a flood of reports, and delivers the last one before the result', async () => {
       const seen: unknown[] = []
       assert.equal(await call('report', 100_000, { onProgress: (done) => seen.push(done) }), 'done')

@@ -19,7 +19,7 @@ import { useDirectOutput } from '../running/direct-output.ts'
 import { maySynchronouslyUnpack, setOwnPort } from '../running/own-line.ts'
 import { unsendable } from '../travel/function-outcome.ts'
 import { packError } from '../../base/tagged.ts'
-import { loadUnpackers, packArguments, unpackArguments } from '../travel/arguments.ts'
+import { isOnlyValues, loadUnpackers, packArguments, unpackArguments } from '../travel/arguments.ts'
 import type { PackedArguments } from '../travel/arguments.ts'
 import { HandedOver } from './hand-over.ts'
 import { LoadedVersions } from './loaded-versions.ts'
@@ -188,7 +188,7 @@ function beginSent(mail: ToThread): void {
   const { slot } = mail
   if (mail.kind === 'none') return board.report(thread, slot, report.ended)
   if (mail.wanted !== undefined) return occupyUntil(callWithOutput(slot, mail.packed, mail.wanted))
-  if (mail.packed.shared.length === 0) return call(slot, mail.packed.values)
+  if (isOnlyValues(mail.packed)) return call(slot, mail.packed.values)
   occupyUntil(answerLater(slot, callWithShared(slot, mail.packed)))
 }
 
@@ -245,7 +245,7 @@ function answer(slot: number, result: unknown): void {
   try {
     const [value, transfer] = result instanceof HandedOver ? [result.value as unknown, result.transfer] : [result, []]
     const packed = packArguments([value], { what: () => 'The result', transfer })
-    const isPlain = packed.shared.length === 0 && transfer.length === 0
+    const isPlain = isOnlyValues(packed) && transfer.length === 0
     if (isPlain && writeSerialized(board, slot, packed.values)) board.report(thread, slot, report.ended)
     else send({ kind: 'result', slot, result: packed }, transfer)
   } catch (error) {

@@ -17,7 +17,7 @@ import type { WantedOutput } from '../../platform/workers.ts'
 import { functionUnknown } from '../../base/module-errors.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { unpackError } from '../../base/tagged.ts'
-import { packArguments, unpackArguments } from '../travel/arguments.ts'
+import { isOnlyValues, packArguments, unpackArguments } from '../travel/arguments.ts'
 import type { PackedArguments } from '../travel/arguments.ts'
 import { OutputReader } from '../travel/function-output.ts'
 import { deadlineOf } from '../waiting/wait-options.ts'
@@ -265,7 +265,7 @@ export class Pool implements AsyncDisposable {
     const { transfer = [] } = task.options
     if (transfer.length === 0 && writeWords(this.#board, slot, task.values)) return
     const packed = packArguments(task.values, { transfer })
-    if (transfer.length === 0 && packed.shared.length === 0 && writeSerialized(this.#board, slot, packed.values)) return
+    if (transfer.length === 0 && isOnlyValues(packed) && writeSerialized(this.#board, slot, packed.values)) return
     writeNothing(this.#board, slot)
     task.packed = packed
   }
@@ -348,7 +348,7 @@ export class Pool implements AsyncDisposable {
 
   /** The classes of shared objects may have to be loaded first. */
   #onResult(task: PoolTask, result: PackedArguments): void {
-    if (result.shared.length === 0) return this.#succeed(task, result.values[0])
+    if (isOnlyValues(result)) return this.#succeed(task, result.values[0])
     unpackArguments(result).then(
       ([value]) => task.isDone || this.#succeed(task, value),
       (error: Error) => task.isDone || this.#fail(task, error),

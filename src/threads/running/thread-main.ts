@@ -26,14 +26,14 @@ process.on('uncaughtExceptionMonitor', onUncaught)
 process.once('beforeExit', () =>
   end({ kind: 'exited', how: 'ended while waiting for a promise that nothing could settle', isReported: true }),
 )
-const { values, shared } = start.args instanceof MessagePort ? received(start.args) : start.args
+const args = start.args instanceof MessagePort ? received(start.args) : start.args
 const output =
   start.wanted &&
-  (await import('../travel/function-output.ts')).OutputWriter.overPort(start.wanted, values.at(-1) as MessagePort)
+  (await import('../travel/function-output.ts')).OutputWriter.overPort(start.wanted, args.values.at(-1) as MessagePort)
 void outcomeOf(start, takeArguments, (value) => packArguments([value], { what: () => 'the result' }), output).then(end)
 
 async function takeArguments(): Promise<unknown[]> {
-  const unpacked = await unpackArguments({ values: output ? values.slice(0, -1) : values, shared })
+  const unpacked = await unpackArguments(output ? { ...args, values: args.values.slice(0, -1) } : args)
   if (maySynchronouslyUnpack()) await loadUnpackers()
   return unpacked
 }

@@ -11,6 +11,7 @@
 import { types } from 'node:util'
 import type { Transferable } from 'node:worker_threads'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { type PackedError, packError, unpackError } from '../../base/tagged.ts'
 import { kinds, type Unpack } from './kinds.ts'
 import { isShareable, pack, type Packed } from './shareable.ts'
 import { type Destination, isData, isPlain, TravelCheck } from './travel-check.ts'
@@ -19,6 +20,8 @@ import { type Destination, isData, isPlain, TravelCheck } from './travel-check.t
 export interface PackedArguments {
   readonly values: readonly unknown[]
   readonly shared: readonly PackedPlace[]
+  /** The errors in `values`, if any, with the name and fields that structured clone drops. */
+  readonly errors?: readonly (readonly [Error, PackedError])[]
 }
 
 interface PackedPlace extends Packed {
@@ -41,9 +44,15 @@ export function packArguments(values: readonly unknown[], options: PackOptions =
   const check = new TravelCheck(to, new Set(transfer))
   values.forEach((value, index) => check.look(value, what(index)))
   // In the usual case there is nothing to replace, and so nothing to copy.
-  if (!check.hasShared) return { values, shared: [] }
-  const copies = new Copies()
-  return { values: values.map((value) => copies.of(value)), shared: copies.shared }
+  const copies = check.hasShared ? new Copies() : undefined
+  const packed = { values: copies ? values.map((value) => copies.of(value)) : values, shared: copies?.shared ?? [] }
+  if (check.errors.length === 0) return packed
+  return { ...packed, errors: check.errors.map((error) => [error, packError(error)]) }
+}
+
+/** Whether `values` can be sent and used without the rest. */
+export function isOnlyValues({ shared, errors }: PackedArguments): boolean {
+  return shared.length === 0 && errors === undefined
 }
 
 /**
@@ -59,11 +68,19 @@ export async function unpackArguments(packed: PackedArguments): Promise<unknown[
  * Like `unpackArguments`, but synchronous: only for kinds that this thread has loaded (`loadUnpackers`).
  * @throws CardumenError `thread-state`
  */
-export function unpackNow({ values, shared }: PackedArguments): unknown[] {
+export function unpackNow({ values, shared, errors = [] }: PackedArguments): unknown[] {
+  for (const [clone, packed] of errors) complete(clone, unpackError(packed))
   const things = new Map<unknown, unknown>()
   for (const { place, kind, state } of shared) things.set(place, unpackerOf(kind)(state as never))
   if (things.size > 0) fill(values, things, new Set())
   return [...values]
+}
+
+function complete(clone: Error, whole: Error): void {
+  if (clone instanceof DOMException) return
+  Object.setPrototypeOf(clone, Reflect.getPrototypeOf(whole))
+  for (const [key, field] of Object.entries(Object.getOwnPropertyDescriptors(whole)))
+    if (!Object.hasOwn(clone, key)) Object.defineProperty(clone, key, field)
 }
 
 const loaded = new Map<string, Unpack>()

@@ -12,7 +12,7 @@ import { type OutputKind, overtimeMs, RunningJob } from '../../platform/running-
 import type { WantedOutput } from '../../platform/workers.ts'
 import { currentJob, jobClock } from '../../workers/current-job.ts'
 import { HandedOver } from '../pools/hand-over.ts'
-import { packArguments, type PackedArguments, unpackArguments } from './arguments.ts'
+import { packArguments, type PackedArguments, unpackArguments, unpackNow } from './arguments.ts'
 import { unsendable } from './function-outcome.ts'
 import type { Destination } from './travel-check.ts'
 
@@ -108,7 +108,7 @@ export class OutputReader {
     if (this.#failure !== undefined) return
     try {
       if (kind === 'item') this.#items.push(value)
-      else this.#options.onProgress?.(value.values[0])
+      else this.#options.onProgress?.(unpackNow(value)[0])
     } catch (error) {
       this.#failure = { error }
       this.#kill()
@@ -146,7 +146,7 @@ export class OutputReader {
         const item = this.#items.shift()
         if (item !== undefined) {
           this.reply('credit')
-          yield (item.shared.length === 0 ? item.values : await unpackArguments(item))[0]
+          yield (item.shared.length === 0 ? unpackNow(item) : await unpackArguments(item))[0]
         } else if (hasEnded) return await result
         else await new Promise<void>((resolve) => (this.#wake = resolve))
       }

@@ -25,6 +25,7 @@ export class TravelCheck {
   readonly #transfer: ReadonlySet<unknown>
   /** Whether a `Shareable` object was found. */
   hasShared = false
+  readonly errors: Error[] = []
 
   /** `transfer`: objects that are transferred with the message. */
   constructor(to: Destination, transfer: ReadonlySet<unknown> = new Set()) {
@@ -60,7 +61,7 @@ export class TravelCheck {
   #inside(value: object, path: string, depth: number): void {
     if (types.isMap(value)) return this.#insideMap(value, path, depth)
     if (types.isSet(value)) return [...value].forEach((one, index) => this.#at(one, `${path}[${index}]`, depth))
-    if (types.isNativeError(value)) return this.#cause(value, path, depth)
+    if (types.isNativeError(value)) return this.#insideError(value, path, depth)
     if (!Array.isArray(value) && !isPlain(value))
       return this.#refuse(path, `an instance of ${classNameOf(value)}`, instanceHint)
     for (const [key, part] of Object.entries(value)) this.#at(part, `${path}${stepText(key, value)}`, depth)
@@ -76,7 +77,9 @@ export class TravelCheck {
   }
 
   /** Structured clone copies an error's cause, but shareable objects in it cannot be replaced. */
-  #cause({ cause }: Error, path: string, depth: number): void {
+  #insideError(error: Error, path: string, depth: number): void {
+    const { cause } = error
+    this.errors.push(error)
     if (isShareable(cause)) return this.#refuse(`${path}.cause`, 'a shared object in an error')
     this.#at(cause, `${path}.cause`, depth)
   }
