@@ -149,3 +149,17 @@ it('an idempotent stream fails instead of repeating items when its member is kil
 it('a module can be given as an absolute path', async () => {
   assert.equal(await system.client.importModule<typeof Generators>(fileURLToPath(url)).report(1), 'done')
 })
+
+it('the stack of a failed task or thread shows the function that awaits it', async function awaitsIt() {
+  const thread = new Thread(url, 'absent')
+  thread.start()
+  for (const call of [() => pool.run('fail'), () => thread.joinAsync()]) {
+    let stack = ''
+    try {
+      await call()
+    } catch (error) {
+      stack = String((error as Error).stack)
+    }
+    assert.match(stack, /awaitsIt/)
+  }
+})

@@ -30,22 +30,14 @@ export class PoolTask {
   /** If output is wanted, the last of the values is the port for it. */
   wanted: WantedOutput | undefined
   readonly #resolve: (value: unknown) => void
-  readonly #reject: (error: unknown) => void
   #timer: NodeJS.Timeout | undefined
   #onAbort: (() => void) | undefined
 
-  constructor(
-    name: string,
-    values: readonly unknown[],
-    options: TaskOptions,
-    resolve: (value: unknown) => void,
-    reject: (error: unknown) => void,
-  ) {
+  constructor(name: string, values: readonly unknown[], options: TaskOptions, resolve: (value: unknown) => void) {
     this.name = name
     this.values = values
     this.options = options
     this.#resolve = resolve
-    this.#reject = reject
   }
 
   watch(onTimeout: () => void, onAbort: () => void): void {
@@ -61,9 +53,9 @@ export class PoolTask {
     this.#resolve(value)
   }
 
-  fail(error: unknown): void {
+  fail(error: Error): void {
     this.#end()
-    this.#reject(error)
+    this.#resolve(withCallSite(error))
   }
 
   #end(): void {
@@ -71,6 +63,16 @@ export class PoolTask {
     if (this.#timer !== undefined) clearTimeout(this.#timer)
     if (this.#onAbort !== undefined) this.options.signal?.removeEventListener('abort', this.#onAbort)
   }
+}
+
+/** Works like `answerOf`, but appends the awaiting code to the stack, which may be that of the function's own error. */
+async function withCallSite(error: Error): Promise<never> {
+  await Promise.resolve()
+  await Promise.resolve()
+  const site = { stack: '' }
+  Error.captureStackTrace(site, withCallSite)
+  error.stack += String(site.stack).replace(/^.*/, '')
+  throw error
 }
 
 /**

@@ -196,7 +196,7 @@ export class Pool implements AsyncDisposable {
   #enqueue(name: string, args: readonly unknown[], options: TaskOptions, wanted?: WantedOutput): Promise<unknown> {
     return new Promise((resolve, reject) => {
       if (options !== noOptions) deadlineOf(options)
-      const task = new PoolTask(name, args, options, resolve, reject)
+      const task = new PoolTask(name, args, options, resolve)
       task.wanted = wanted
       const refusal = this.#refusalOf(task)
       if (refusal !== undefined) return reject(refusal)

@@ -2,6 +2,7 @@
  * Runs a function of a module for another thread or process, and tells that one how it ended.
  */
 import { isClass, type ProgramFunction, ProgramModule } from '../../workers/program-module.ts'
+import { showCallSite } from '../../base/call-site.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { isGeneratorFunction } from '../../base/generator-call.ts'
 import { type PackedError, packError, unpackError } from '../../base/tagged.ts'
@@ -87,6 +88,6 @@ export function unsendable(cause: unknown): CardumenError {
 /** The error for those that wait for the result. @param title - of the thread or process */
 export function failureOf(title: string, kind: 'threw' | 'refused', error: PackedError): Error {
   const cause = unpackError(error)
-  if (kind === 'refused') return cause
+  if (kind === 'refused') return showCallSite(cause)
   return new CardumenError('thread-failed', `${title} failed with ${headlineOf(cause)}`, { executed: 'yes', cause })
 }
