@@ -163,3 +163,11 @@ it('the stack of a failed task or thread shows the function that awaits it', asy
     assert.match(stack, /awaitsIt/)
   }
 })
+
+it('a signal that was passed to `with` ends a map', async () => {
+  const controller = new AbortController()
+  const map = jobs.report
+    .with({ signal: controller.signal })
+    .map([1, 2, 3], { concurrency: 1, onProgress: () => controller.abort() })
+  await assert.rejects(async () => map, { code: 'cancelled' })
+})

@@ -216,6 +216,7 @@ class ModuleCaller implements FunctionCaller {
     let plan: CallPlan | undefined
     return new FunctionMap(items, options, {
       closed: this.#client.closed,
+      signal: this.#own.signal,
       concurrency: (signal) => this.#client.concurrency(signal),
       call: (item, signal, counts) => {
         plan ??= {

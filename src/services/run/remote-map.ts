@@ -44,6 +44,8 @@ export interface MapCalls {
    * items would not notice.
    */
   readonly closed: Signal
+  /** The signal that was passed to `with`. It ends the map like the map's own. */
+  readonly signal?: Signal | undefined
 }
 
 export class FunctionMap<Result> implements RemoteMap<Result> {
@@ -118,12 +120,12 @@ export class FunctionMap<Result> implements RemoteMap<Result> {
         'A map can only be awaited or iterated, and only once: call `map` again.',
       )
     this.#isBegun = true
-    const { signal } = this.#options
+    const signals = [this.#options.signal, this.#calls.signal].filter((signal) => signal !== undefined)
     const onAbort = (): void =>
       this.#fail(
         new CardumenError('cancelled', 'The map was cancelled by its signal.', {
           executed: 'unknown',
-          cause: signal?.reason,
+          cause: signals.find((signal) => signal.aborted)?.reason,
         }),
       )
     const { closed } = this.#calls
@@ -131,12 +133,12 @@ export class FunctionMap<Result> implements RemoteMap<Result> {
       const { code, message } = closed.reason as CardumenError
       this.#fail(new CardumenError(code, `The map was cancelled: ${message}`, { executed: 'unknown' }))
     }
-    if (signal?.aborted === true) return onAbort()
+    if (signals.some((signal) => signal.aborted)) return onAbort()
     if (closed.aborted) return onClosed()
-    signal?.addEventListener('abort', onAbort)
+    for (const signal of signals) signal.addEventListener('abort', onAbort)
     closed.addEventListener('abort', onClosed)
     this.#stop.signal.addEventListener('abort', () => {
-      signal?.removeEventListener('abort', onAbort)
+      for (const signal of signals) signal.removeEventListener('abort', onAbort)
       closed.removeEventListener('abort', onClosed)
     })
     const concurrency = this.#options.concurrency ?? (await this.#concurrencyDefault())
