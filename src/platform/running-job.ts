@@ -5,17 +5,22 @@
  * Items are sent against credit, so a slow reader pauses the generator. Progress cannot wait for credit, since a
  * synchronous function never sees an answer. It is limited by time instead, and the latest report always arrives.
  */
+import { CardumenError } from '../base/cardumen-error.ts'
 import { itemsOf } from '../base/generator-call.ts'
 import { type Signal, type SignalSource, signalSource } from '../base/signal.ts'
 import { isThenable } from '../base/thenable.ts'
+import { asError, fieldOf } from '../base/thrown.ts'
 import type { Cancel } from './clock.ts'
 
 export type OutputKind = 'item' | 'progress'
 
 export interface JobOutput {
   readonly clock: { now(): number; soon(run: () => void): void; after(delayMs: number, run: () => void): Cancel }
-  /** Sends at once, since the function may not return to the event loop. Throws if the value cannot be sent. */
-  send(kind: OutputKind, value: unknown): void
+  /**
+   * Sends at once, since the function may not return to the event loop. Throws if the value cannot be sent.
+   * @returns its size in bytes, if that is known
+   */
+  send(kind: OutputKind, value: unknown): number | void
   /** The generator waits for its reader. */
   onPause?(): void
 }
@@ -24,6 +29,8 @@ export interface JobOutput {
 export const overtimeMs = 1_000
 /** Items that are sent before the reader has taken any. */
 const itemsAheadMax = 32
+/** Items of a job wait in its member, outside the memory limit of the thread, so their size is limited too. */
+const bytesAheadMax = 8_388_608
 /** A burst of this many progress reports is sent whole; after that, one in each interval. */
 export const reportsInBurstMax = 128
 const reportIntervalMs = 10
@@ -36,7 +43,9 @@ export class RunningJob {
   #output: JobOutput | undefined
   #source: SignalSource | undefined
   #isCancelled = false
-  #credit = itemsAheadMax
+  /** The sizes of the items that the reader has not taken yet. */
+  readonly #ahead: number[] = []
+  #aheadBytes = 0
   #resume: (() => void) | undefined
   /** When the reports sent so far would have been due, at one in each interval. */
   #reportsDueMs: number | undefined
@@ -63,12 +72,26 @@ export class RunningJob {
 
   /** Call this when the reader has taken an item. */
   grant(): void {
-    this.#credit++
-    this.#resume?.()
+    this.#aheadBytes -= this.#ahead.shift() ?? 0
+    if (this.#hasCredit) this.#resume?.()
+  }
+
+  get #hasCredit(): boolean {
+    return this.#ahead.length < itemsAheadMax && this.#aheadBytes < bytesAheadMax
   }
 
   /** Sends the items of a function's result, and returns what the generator returns. Closes it if it ends early. */
   async stream(result: unknown): Promise<unknown> {
+    try {
+      return await this.#sendItems(result)
+    } catch (error) {
+      // A generator that stops because its signal aborted has not failed.
+      if (this.#isCancelled && fieldOf(asError(error), 'name') === 'AbortError') return undefined
+      throw error
+    }
+  }
+
+  async #sendItems(result: unknown): Promise<unknown> {
     let returned: unknown
     const items = async function* (): AsyncGenerator {
       returned = yield* itemsOf(isThenable(result) ? await result : result)
@@ -78,9 +101,11 @@ export class RunningJob {
     let turnStartMs = output.clock.now()
     for await (const item of items()) {
       this.hasUnsendableItem = true
-      this.#output?.send('item', item)
+      const sizeBytes = this.#output?.send('item', item) ?? 0
       this.hasUnsendableItem = false
-      if (--this.#credit === 0 && !this.#isCancelled) {
+      this.#ahead.push(sizeBytes)
+      this.#aheadBytes += sizeBytes
+      if (!this.#hasCredit && !this.#isCancelled) {
         output.onPause?.()
         await new Promise<void>((resolve) => (this.#resume = resolve))
       } else if (output.clock.now() - turnStartMs > turnMsMax) {
@@ -126,4 +151,13 @@ export class RunningJob {
     held?.cancel()
     return held
   }
+}
+
+/** For the reader of a stream: once its signal has aborted, it does not want the items that have already arrived. */
+export function throwIfCancelled(signal: Signal | undefined): void {
+  if (signal?.aborted !== true) return
+  throw new CardumenError('cancelled', 'The stream was cancelled by its signal.', {
+    executed: 'unknown',
+    cause: signal.reason,
+  })
 }

@@ -10,7 +10,7 @@ import type { ErrorCode } from '../base/error-codes.ts'
 import type { OutputKind } from './running-job.ts'
 
 /** Limit for the unfinished jobs of one worker. */
-export const jobsPerWorkerMax = 64
+export const jobsPerWorkerMax = 320
 
 export interface Workers {
   /** Starts a thread. Jobs may be submitted immediately. */

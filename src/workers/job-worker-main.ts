@@ -212,9 +212,11 @@ function end(slot: number, job: RunningJob, label: number, reply?: Uint8Array): 
   send(parcel(slot, label, reply))
 }
 
-function sendOutput(slot: number, kind: OutputKind, value: unknown): void {
-  answers.push(parcel(slot, fromWorker[kind], encode(value)))
+function sendOutput(slot: number, kind: OutputKind, value: unknown): number {
+  const content = encode(value)
+  answers.push(parcel(slot, fromWorker[kind], content))
   flush()
+  return content.length
 }
 
 function send(one: Parcel): void {

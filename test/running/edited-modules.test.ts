@@ -68,6 +68,15 @@ describe('a module that is edited while its members are up', () => {
       }
     })
 
+  it('runs the new version while streams of several older ones are open', async () => {
+    const { rates } = system.client.importModule<{ rates(): Generator<number> }>(joinPath(folder, 'rates.mjs'))
+    await using streams = new AsyncDisposableStack()
+    for (let rate = 1; rate <= 5; rate++) {
+      write('rates.mjs', `export function* rates() { for (;;) yield ${rate} }`)
+      assert.equal((await streams.use(await rates()).next()).value, rate)
+    }
+  })
+
   it('runs in one version for all items of a later map', async () => {
     write('shop.mjs', taxOf(2))
     const items = Array.from({ length: 40 }, () => 100)

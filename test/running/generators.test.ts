@@ -5,6 +5,8 @@ import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { RunningJob } from '../../src/platform/running-job.ts'
+import { jobClock } from '../../src/workers/current-job.ts'
 import { Pool, Process, Thread } from '../../src/threads.ts'
 import type * as Generators from './fixtures/generators.ts'
 import { newSystem } from './fixtures/members.ts'
@@ -170,4 +172,54 @@ it('a signal that was passed to `with` ends a map', async () => {
     .with({ signal: controller.signal })
     .map([1, 2, 3], { concurrency: 1, onProgress: () => controller.abort() })
   await assert.rejects(async () => map, { code: 'cancelled' })
+})
+
+for (const [route, { count, quiet }] of Object.entries({ jobs, tasks })) {
+  it(`${route}: one thread serves a hundred streams that are read side by side`, async () => {
+    const streams = await Promise.all(Array.from({ length: 100 }, () => count(1_000)))
+    for (const { value } of await Promise.all(streams.map((stream) => stream.next()))) assert.equal(value, 0)
+    await Promise.all(streams.map((stream) => stream.return(undefined)))
+  })
+
+  it(`${route}: no item is delivered after the signal has aborted`, async () => {
+    const controller = new AbortController()
+    const stream = await count.with({ signal: controller.signal })(10)
+    await stream.next()
+    await Array.fromAsync(count(100))
+    controller.abort()
+    await assert.rejects(stream.next(), { code: 'cancelled' })
+  })
+
+  it(`${route}: leaving a generator that waits does not end another stream of its thread`, async () => {
+    const other = await count(200)
+    await other.next()
+    for await (const _ of quiet(false)) break
+    await Array.fromAsync(count(1))
+    assert.equal((await Array.fromAsync(other)).length, 199)
+  })
+}
+
+it('a generator that stops at its signal has not failed', async () => {
+  const thread = new Thread(url, 'quiet', { args: [true] })
+  for await (const _ of thread) break
+  assert.equal(await thread.joinAsync(), undefined)
+})
+
+it('a pool that closes finishes the loops that have begun, and starts no later one', async () => {
+  const own = new Pool(url, { threads: 1 })
+  const { count } = own.functions<typeof Generators>()
+  const late = await count(2)
+  assert.deepEqual(await Promise.all([Array.fromAsync(count(2)), own.close()]), [[0, 1], undefined])
+  await assert.rejects(late.next(), { code: 'closed' })
+})
+
+it('a job pauses after fewer items if they are large', async () => {
+  let sent = 0
+  const job: RunningJob = new RunningJob({
+    clock: jobClock,
+    send: () => ++sent && 5_000_000,
+    onPause: () => setImmediate(() => job.cancel()),
+  })
+  await job.stream(Array.from({ length: 100 }))
+  assert.equal(sent, 2)
 })

@@ -9,6 +9,7 @@ import type { Clock } from '../../platform/clock.ts'
 import type { JobReply, WantedOutput } from '../../platform/workers.ts'
 import type { CallOptions, Client } from '../../kernel/service.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { throwIfCancelled } from '../../platform/running-job.ts'
 import { decode } from '../../base/codec.ts'
 import { packParcels, parcel, unpackParcels } from '../../base/parcels.ts'
 import { jobLabel, wantedByLabel } from './interface.ts'
@@ -127,6 +128,7 @@ export class JobChannel {
     const request = packParcels([parcel(0, wantedByLabel.indexOf(job.wanted), job.request)])
     for await (const message of this.#run.callMany(request, job.options)) {
       if (isElsewhere()) return undefined
+      if (job.wanted === 'items') throwIfCancelled(job.options.signal)
       for (const { id, label, content } of unpackParcels(message)) {
         if (label === jobLabel.load) this.#onLoad(loadOf(id, content))
         else if (label === jobLabel.progress) job.onProgress(decoded(content))

@@ -21,6 +21,9 @@ export const threadsPerJobMax = 3
 /** Replacements that `load` reports. */
 export const replacementsKeptMax = 8
 
+/** Spent threads that even a small pool keeps beyond its limit: each edit under an open stream leaves one behind. */
+const spentAllowed = 8
+
 const tickMs = 10
 /** Time without a result after which a thread gives jobs away, and gets none while another thread has room. */
 const stalledMs = 40
@@ -158,12 +161,12 @@ export class JobPool {
 
   /**
    * Spent threads end after their jobs. Until then they do not count towards the limit, up to as many as the limit
-   * itself.
+   * itself, or `spentAllowed`.
    */
   get #threadsMax(): number {
     let spent = 0
     for (const thread of this.#threads) if (thread.isSpent) spent++
-    return this.#options.threadsMax + Math.min(spent, this.#options.threadsMax)
+    return this.#options.threadsMax + Math.min(spent, Math.max(spentAllowed, this.#options.threadsMax))
   }
 
   /** Returns the thread with the fewest jobs, or a new one if all are busy and the pool may grow. */
@@ -182,6 +185,7 @@ export class JobPool {
       (events) => this.#workers.start({ name, memoryMegabytesMax: this.#options.memoryMegabytesMax }, events),
       {
         onResult: (job, status, reply) => this.#onResult(thread, job, status, reply),
+        onRoom: () => this.#fill(thread),
         onModule: (url) => this.#onModule(url),
         onExit: (reason, detail) => this.#onExit(thread, reason, detail),
       },
@@ -195,7 +199,7 @@ export class JobPool {
     thread.isStalled = false
     if (status === 'outdated' && !job.isAbandoned) this.#placeAgain(job)
     else this.#end(job, status === 'ok' ? 'ok' : 'failed', reply)
-    while (thread.hasRoom && this.#queue.size > 0) this.#giveNext(thread)
+    this.#fill(thread)
     if (thread.isSpent && thread.jobs.size === 0) thread.end()
   }
 
@@ -207,6 +211,10 @@ export class JobPool {
     if (job.threadsTried < this.#threadsMax + threadsPerJobMax) return this.#place(job)
     const message = 'The module, or one that it imports, kept changing while it was being loaded.'
     this.#end(job, 'failed', encodeFailure({ code: 'module-failed', executed: 'no', message }))
+  }
+
+  #fill(thread: PoolThread): void {
+    while (thread.hasRoom && this.#queue.size > 0) this.#giveNext(thread)
   }
 
   #giveNext(thread: PoolThread): void {

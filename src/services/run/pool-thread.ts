@@ -14,13 +14,17 @@ import type { PoolJob } from './job-pool.ts'
  * for a while.
  */
 export const jobsPerThreadMax = 32
+/** Streams that a thread holds beyond its jobs. Their readers may be waiting for the next job, so it needs room. */
+const streamsMax = 256
 /** Withdrawn jobs that the thread has not acknowledged yet. Beyond this number it gets no more jobs. */
-const takenBackMax = jobsPerWorkerMax - jobsPerThreadMax
+const takenBackMax = jobsPerWorkerMax - jobsPerThreadMax - streamsMax
 /** Cancelled jobs that may still run in a thread before it is replaced because of them. */
 const abandonedMax = 16
 
 export interface PoolThreadEvents {
   onResult(job: PoolJob, status: JobStatus, reply: Uint8Array): void
+  /** A job has become a stream, which makes room for another. */
+  onRoom(): void
   onModule(url: string): void
   onExit(reason: WorkerExit, detail: string): void
 }
@@ -37,6 +41,8 @@ export class PoolThread {
   /** It has loaded modules that have changed since, or that failed to load, and takes no more jobs. */
   #isOutdated = false
   #isEnding = false
+  /** Jobs that have yielded an item. */
+  readonly #streams = new Set<number>()
   #takenBack = 0
   #abandoned = 0
 
@@ -46,6 +52,9 @@ export class PoolThread {
       onOutput: (id, kind, value) => {
         const job = this.jobs.get(id)
         if (job?.isAbandoned === false) job.reader?.onOutput(kind, value)
+        if (kind !== 'item' || this.#streams.has(id)) return
+        this.#streams.add(id)
+        events.onRoom()
       },
       onExit: (reason, detail) => events.onExit(reason, detail),
       onResult: (id, status, reply) => {
@@ -64,7 +73,8 @@ export class PoolThread {
   }
 
   get hasRoom(): boolean {
-    return this.jobs.size < jobsPerThreadMax && this.#takenBack < takenBackMax && !this.isSpent && !this.#isEnding
+    const jobs = this.jobs.size - Math.min(this.#streams.size, streamsMax)
+    return jobs < jobsPerThreadMax && this.#takenBack < takenBackMax && !this.isSpent && !this.#isEnding
   }
 
   /** The number of jobs, plus a penalty if none of them makes progress. */
@@ -97,6 +107,7 @@ export class PoolThread {
     const job = this.jobs.get(id)
     assert(job !== undefined, 'a worker answers only jobs that it has')
     this.jobs.delete(id)
+    this.#streams.delete(id)
     if (status === 'abandoned') this.#abandoned++
     if (status === 'outdated') this.#isOutdated = true
     return job

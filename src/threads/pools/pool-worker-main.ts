@@ -12,6 +12,7 @@ import { LoadedCode } from '../../workers/loaded-code.ts'
 import { type ProgramFunction, ProgramModule } from '../../workers/program-module.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { isGeneratorFunction } from '../../base/generator-call.ts'
+import { overtimeMs } from '../../platform/running-job.ts'
 import type { WantedOutput } from '../../platform/workers.ts'
 import { isThenable } from '../../base/thenable.ts'
 import { becomeParty } from '../memory/parties.ts'
@@ -41,6 +42,8 @@ const code = new LoadedCode()
 let module: ProgramModule
 let names: readonly string[] = []
 let running = 0
+/** Like `running`, but includes the generators that no longer occupy the thread. */
+let unanswered = 0
 let isTurnDue = false
 let isWaiterPending = false
 let searchMs = searchMsMax
@@ -210,7 +213,20 @@ async function callWithOutput(slot: number, packed: PackedArguments, wanted: Wan
   const { OutputWriter } = await import('../travel/function-output.ts')
   const writer = OutputWriter.overPort(wanted, packed.values.at(-1) as MessagePort)
   const result = writer.run(() => callWithShared(slot, { ...packed, values: packed.values.slice(0, -1) }))
-  await Promise.race([answerLater(slot, result), writer.paused])
+  const outcome = wanted === 'items' ? unlessForgotten(result, writer.job.signal) : result
+  await Promise.race([answerLater(slot, outcome), writer.paused])
+}
+
+/**
+ * A generator cannot be closed while it waits for something. The pool would end this thread for that, so if the thread
+ * has other tasks, the generator is answered now and closes at its next `yield`.
+ */
+function unlessForgotten(result: Promise<unknown>, cancelled: AbortSignal): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    const forgetLater = (): unknown => setTimeout(() => unanswered > 1 && resolve(undefined), overtimeMs / 2)
+    cancelled.addEventListener('abort', forgetLater)
+    void result.then(resolve, reject).then(() => cancelled.removeEventListener('abort', forgetLater))
+  })
 }
 
 function call(slot: number, values: readonly unknown[]): void {
@@ -233,11 +249,13 @@ function occupyUntil(done: Promise<void>): void {
 
 /** Uses `await`, because a thenable may call back twice, when the slot may already belong to another task. */
 async function answerLater(slot: number, result: PromiseLike<unknown>): Promise<void> {
+  unanswered++
   try {
     answer(slot, await result)
   } catch (error) {
     fail(slot, error)
   }
+  unanswered--
 }
 
 function answer(slot: number, result: unknown): void {

@@ -7,6 +7,7 @@
  *
  * A pool keeps the process alive only while it has tasks. It does not retry a task whose thread died.
  */
+import { setImmediate } from 'node:timers/promises'
 import { moduleUrl } from '../../workers/program-module.ts'
 import type { WorkerEnd } from '../../workers/program-worker.ts'
 import { CardumenError, type Executed, isCardumenError } from '../../base/cardumen-error.ts'
@@ -76,6 +77,8 @@ export class Pool implements AsyncDisposable {
   #failed = 0
   #threadsLost = 0
   #isClosed = false
+  /** Stays true while the pool drains, since the call of such a stream was accepted earlier. */
+  #startsStreams = true
   #whenIdle: PromiseWithResolvers<void> | undefined
 
   /**
@@ -148,7 +151,12 @@ export class Pool implements AsyncDisposable {
   /** Accepts no more tasks, waits for the existing ones, and then ends the threads. */
   async close(): Promise<void> {
     this.#isClosed = true
-    if (this.#unfinished > 0) await (this.#whenIdle ??= Promise.withResolvers<void>()).promise
+    do {
+      if (this.#unfinished > 0) await (this.#whenIdle ??= Promise.withResolvers<void>()).promise
+      // A loop starts its stream a few microtasks after the call has resolved.
+      if (this.#generators.size > 0) await setImmediate()
+    } while (this.#unfinished > 0)
+    this.#startsStreams = false
     await this.#roster.close()
     this.#watch.close()
   }
@@ -156,6 +164,7 @@ export class Pool implements AsyncDisposable {
   /** Ends the threads immediately; unfinished tasks fail with `closed`. */
   async terminate(): Promise<void> {
     this.#isClosed = true
+    this.#startsStreams = false
     this.#collect()
     for (const task of [...this.#backlog.all(), ...this.#tasks]) {
       if (task?.isDone === false) this.#giveUp(task, 'closed', 'The pool was terminated.')
@@ -175,7 +184,7 @@ export class Pool implements AsyncDisposable {
 
   async *#generator(name: string, args: readonly unknown[], options: TaskOptions): AsyncGenerator<unknown, unknown> {
     const { reader, result } = this.#withOutput(name, args, options, 'items')
-    return yield* reader.items(result)
+    return yield* reader.items(result, options.signal)
   }
 
   #withOutput(
@@ -210,9 +219,10 @@ export class Pool implements AsyncDisposable {
   }
 
   /** Undefined if the pool can accept the task. */
-  #refusalOf({ name, options: { signal } }: PoolTask): CardumenError | undefined {
+  #refusalOf({ name, wanted, options: { signal } }: PoolTask): CardumenError | undefined {
     const { name: pool, queueMax, threadsMax, concurrency } = this.#settings
-    if (this.#isClosed) return new CardumenError('closed', `The pool "${pool}" is closed.`)
+    if (wanted === 'items' ? !this.#startsStreams : this.#isClosed)
+      return new CardumenError('closed', `The pool "${pool}" is closed.`)
     if (this.#unfinished >= queueMax + threadsMax * concurrency)
       return new CardumenError('try-again', `The queue of the pool "${pool}" is full: ${queueMax} tasks are waiting.`)
     if (signal?.aborted !== true) return undefined
@@ -432,6 +442,7 @@ export class Pool implements AsyncDisposable {
     poolsWithTasks.delete(this)
     this.#watch.onIdle()
     this.#whenIdle?.resolve()
+    this.#whenIdle = undefined
   }
 
   #taskOf(slot: number): PoolTask {

@@ -8,7 +8,7 @@
  */
 import { MessageChannel, type MessagePort, receiveMessageOnPort, type Transferable } from 'node:worker_threads'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { type OutputKind, overtimeMs, RunningJob } from '../../platform/running-job.ts'
+import { type OutputKind, overtimeMs, RunningJob, throwIfCancelled } from '../../platform/running-job.ts'
 import type { WantedOutput } from '../../platform/workers.ts'
 import { currentJob, jobClock } from '../../workers/current-job.ts'
 import { HandedOver } from '../pools/hand-over.ts'
@@ -135,7 +135,7 @@ export class OutputReader {
    * Yields the items, and then ends as `result` does, which must settle after `close`. Leaving the loop closes the
    * generator and waits for that.
    */
-  async *items(result: Promise<unknown>): AsyncGenerator<unknown, unknown, void> {
+  async *items(result: Promise<unknown>, signal?: AbortSignal): AsyncGenerator<unknown, unknown, void> {
     let hasEnded = false
     const ended = Promise.allSettled([result]).then(() => {
       hasEnded = true
@@ -145,6 +145,7 @@ export class OutputReader {
       for (;;) {
         const item = this.#items.shift()
         if (item !== undefined) {
+          throwIfCancelled(signal)
           this.reply('credit')
           yield (item.shared.length === 0 ? unpackNow(item) : await unpackArguments(item))[0]
         } else if (hasEnded) return await result
