@@ -12,22 +12,18 @@ import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { currentFolder } from './working-folder.ts'
 
-/** Arguments that say what this process runs, and whose value is the next argument. */
-const withValue = new Set(['-e', '--eval', '-p', '--print', '-pe'])
 /** Not inherited: a child would claim the same port, run the tests again, or watch the same files. */
-const ownBusiness = /^--(?:inspect|debug|test|watch|input-type|eval=|print=|check|cpu-prof|heap-prof)|^-[ci]$/
+const ownBusiness = /^--(?:inspect|debug|test|watch|input-type|eval|print|check|cpu-prof|heap-prof)|^-(?:[ciep]|pe)$/
 const textArgument = /^--(?:input-type|eval|print)|^-(?:e|p|pe)$/
 const preload = /^(?:--import|--require|-r|--loader|--experimental-loader)$/
 const startFolder = currentFolder()
 
 /** Arguments for a child process. */
 export function inheritedArguments(execArgv: readonly string[] = process.execArgv): string[] {
-  const kept: string[] = []
-  for (let index = 0; index < execArgv.length; index++) {
-    const argument = execArgv[index] as string
-    if (withValue.has(argument)) index++
-    else if (!ownBusiness.test(argument)) kept.push(argument)
-  }
+  // An argument without a dash is the value of the one before it. Left alone, it would be run as the main module.
+  const kept = execArgv.filter(
+    (each, index) => !ownBusiness.test(each.startsWith('-') ? each : (execArgv[index - 1] ?? '')),
+  )
   return withFoundPreloads(kept)
 }
 

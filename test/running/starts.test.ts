@@ -63,6 +63,20 @@ describe('all that is started with a module', () => {
     assert.equal(await run([], [module, program, elsewhere], { NODE_OPTIONS: '--import ./setup.mjs' }), allStart)
   })
 
+  it('starts from standard input, also if the folder is removed after the first thread', async () => {
+    const running = promisify(execFile)(process.execPath, ['--input-type', 'module'], { cwd: elsewhere })
+    running.child.stdin?.end(`
+      import { rmSync } from 'node:fs'
+      import { Process, Thread } from '${import.meta.resolve('../../src/threads.ts')}'
+      for (const Runner of [Thread, Thread, Process]) {
+        const runner = new Runner('${module}', 'add', { args: ['a', 'b'] })
+        runner.start()
+        console.log(await runner.joinAsync())
+        rmSync(${JSON.stringify(elsewhere)}, { recursive: true, force: true })
+      }`)
+    assert.equal((await running).stdout, 'ab\nab\nab\n')
+  })
+
   it('starts after the working folder was removed', async () => {
     assert.equal(await run([], [module, program, elsewhere, 'removed']), allStart)
   })

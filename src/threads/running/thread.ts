@@ -8,6 +8,7 @@
  */
 import { MessageChannel, MessagePort, type Transferable } from 'node:worker_threads'
 import { moduleUrl } from '../../workers/program-module.ts'
+import { leaveRemovedFolder } from '../../workers/working-folder.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { WantedOutput } from '../../platform/workers.ts'
 import { messageOf } from '../../base/thrown.ts'
@@ -111,6 +112,8 @@ export class Thread<Result = unknown> implements Shareable {
         hint: 'A Thread runs only once, started by start() or by a loop over it: create another one.',
       })
     throwIfDead()
+    // The service thread starts the worker, but cannot change the folder.
+    leaveRemovedFolder()
     const { args = [], memoryMegabytesMax } = this.#options
     this.#output = wanted && new OutputReader(this.#options, () => void this.terminate().catch(() => undefined))
     const ports = this.#output === undefined ? [] : [this.#output.openPort()]
