@@ -5,6 +5,7 @@
  */
 import type { GeneratorCall, IfGenerator, ItemOf } from '../../base/generator-call.ts'
 import { functionsByName, unlessPrinted } from '../../base/logged.ts'
+import type { Shareable } from '../travel/shareable.ts'
 import type { HandedOver } from './hand-over.ts'
 import type { TaskOptions } from './pool-options.ts'
 
@@ -26,7 +27,7 @@ export type PoolFunctions<Module extends object> = {
   readonly [Name in keyof Module as Module[Name] extends (...args: never) => unknown
     ? Name
     : never]: Module[Name] extends (...args: infer Args) => infer Result
-    ? IfGenerator<Result, PoolGenerator<Args, ItemOf<Result>>, PoolFunction<Args, Result>>
+    ? IfGenerator<Exclude<Result, Shareable>, PoolGenerator<Args, ItemOf<Result>>, PoolFunction<Args, Result>>
     : never
 }
 

@@ -1,4 +1,5 @@
 /** A module's functions through a pool keep their types. The compiler runs this, Node does not. */
+import type { Thread } from '../running/thread.ts'
 import type { HandedOver } from './hand-over.ts'
 import type { PoolFunctions } from './pool-functions.ts'
 
@@ -6,6 +7,7 @@ interface Work {
   readonly title: string
   double(value: number): number
   find(name: string): Promise<boolean>
+  spawn(): Thread<number>
   pixels(): HandedOver<Uint8Array>
 }
 
@@ -13,7 +15,8 @@ export async function calls(functions: PoolFunctions<Work>): Promise<void> {
   const doubled: number = await functions.double(2)
   const found: boolean = await functions.find.with({ timeoutMs: 5 })('x')
   const pixels: Uint8Array = await functions.pixels()
-  void [doubled, found, pixels]
+  const thread: Thread<number> = await functions.spawn()
+  void [doubled, found, pixels, thread]
   // @ts-expect-error the argument is a number
   await functions.double('2')
   // @ts-expect-error a result comes as a promise
