@@ -39,6 +39,7 @@ import {
   raiseAll,
   raising,
   reportDeadHolder,
+  stateOfWait,
   wait,
   waitRow,
   waitState,
@@ -195,6 +196,8 @@ export class Lock extends Primitive {
       this.#site.assertOpen()
       const seen = Atomics.load(this.#words, this.#at)
       const isFree = seen !== closed && (seen & ownerMask) === 0
+      // The death of the holder may have been reported to this wait just now, and then to no other.
+      if (isFree && stateOfWait(row) === waitState.raised) return false
       if (isFree) this.#site.throwIfAbandoned(word.abandonedBy)
       // Keeps the waiters bit set: other waiters may have relied on a mark left by a waiter that is gone.
       const wanted = isFree ? seen | me | waitersBit : seen | waitersBit
