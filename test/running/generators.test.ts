@@ -96,7 +96,7 @@ for (const [route, call] of Object.entries(routes)) {
       const items = call('each', [{ reason }])[Symbol.asyncIterator]()
       assert.deepEqual((await items.next()).value, { reason })
       const { value } = await items.next()
-      if (route !== 'a process') assert.deepEqual(value, [{ reason }])
+      assert.deepEqual(value, [{ reason }])
     })
 
     it('thins out a flood of reports, and delivers the last one before the result', async () => {

@@ -40,7 +40,7 @@ export async function exportShared(packed: PackedArguments): Promise<PackedArgum
     const state: RemoteState = { ...(exported[index] as ExportedObject), home, kind }
     return { place, kind: remoteKindOf(kind), state }
   })
-  return { values: packed.values, shared: [...packed.shared.filter((each) => !local.includes(each)), ...references] }
+  return { ...packed, shared: [...packed.shared.filter((each) => !local.includes(each)), ...references] }
 }
 
 function checkShared(value: unknown, what: string): void {

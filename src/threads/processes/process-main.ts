@@ -49,6 +49,9 @@ async function carryOut(order: Order): Promise<void> {
   let output: OutputWriter | undefined
   if (order.wanted !== undefined) {
     const { OutputWriter } = await import('../travel/function-output.ts')
+    // Otherwise the rest of a large item waits for the event loop, and is lost if the function exits.
+    const handle = Reflect.get(channel, '_handle') as { setBlocking(isBlocking: boolean): void }
+    handle.setBlocking(true)
     output = new OutputWriter(order.wanted, 'process', (sent) => channel.write(writeMessage(sent, `The ${sent.kind}`)))
   }
   if (order.wanted === 'items') listen(repliesDescriptor, (reply) => output?.onReply(reply as OutputReply)).unref()
@@ -62,10 +65,7 @@ async function carryOut(order: Order): Promise<void> {
   const outcome = await outcomeOf(
     order,
     () => unpackArguments(order.args),
-    (value) => {
-      checkTravels(value, 'the result')
-      return value
-    },
+    (value) => checkTravels(value, 'the result'),
     output,
   )
   channel.ref()

@@ -26,7 +26,7 @@ export interface Order {
   readonly wanted: WantedOutput | undefined
 }
 
-export type Notice = FunctionOutcome<unknown> | { readonly kind: 'unhandled'; readonly error: PackedError }
+export type Notice = FunctionOutcome<PackedArguments> | { readonly kind: 'unhandled'; readonly error: PackedError }
 
 /** Limit for the arguments or the result of a process. Send larger data through a file or a pipe. */
 const processMessageBytesMax = 256 * 1_048_576

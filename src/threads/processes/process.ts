@@ -18,6 +18,7 @@ import { siblingModule } from '../../workers/sibling-module.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { AsyncWaitOptions } from '../waiting/wait-options.ts'
 import { within } from './deadline.ts'
+import { unpackNow } from '../travel/arguments.ts'
 import { failureOf } from '../travel/function-outcome.ts'
 import { type Output, OutputReader, type ProgressOptions } from '../travel/function-output.ts'
 import { exportShared, packForProcess } from './process-arguments.ts'
@@ -255,7 +256,7 @@ export class Process<Result = unknown> {
   #outcome(): Result {
     this.#output.close()
     const word = this.#lastWord
-    if (word?.kind === 'returned') return word.value as Result
+    if (word?.kind === 'returned') return unpackNow(word.value)[0] as Result
     if (word !== undefined) throw failureOf(this.#title, word.kind === 'refused' ? 'refused' : 'threw', word.error)
     const text = `${this.#title} ended ${wayOf(this.#exit as Exit)} before its function had returned.`
     throw new CardumenError('thread-exited', text, { executed: 'unknown' })

@@ -3,17 +3,17 @@
  *
  * Shared objects can be sent only as arguments of a process (`process-arguments.ts`), not in results or messages.
  */
-import { packArguments } from '../travel/arguments.ts'
+import { packArguments, type PackedArguments } from '../travel/arguments.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 
 /**
  * @param what - start of the path that an error names: `the result`.
  * @throws CardumenError `cannot-travel`
  */
-export function checkTravels(value: unknown, what: string): void {
-  const { shared } = packArguments([value], { what: () => what, to: 'process' })
-  const [first] = shared
-  if (first === undefined) return
+export function checkTravels(value: unknown, what: string): PackedArguments {
+  const packed = packArguments([value], { what: () => what, to: 'process' })
+  const [first] = packed.shared
+  if (first === undefined) return packed
   throw new CardumenError(
     'cannot-travel',
     `${what} contains a ${first.kind}, which can be sent to a process only in its arguments.`,
