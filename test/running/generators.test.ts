@@ -145,7 +145,7 @@ it('an idempotent stream fails instead of repeating items when its member is kil
     assert.equal(pid, member.pid)
     member.kill('SIGKILL')
   })
-  await assert.rejects(all, { code: 'member-died' })
+  await assert.rejects(all, { code: 'member-died', message: /^endless of file:/ })
 })
 
 it('a module can be given as an absolute path', async () => {
@@ -222,4 +222,18 @@ it('a job pauses after fewer items if they are large', async () => {
   })
   await job.stream(Array.from({ length: 100 }))
   assert.equal(sent, 2)
+})
+
+it('a loop over a thread or process ends with the generator, even if that left a timer running', async () => {
+  for (const Runner of [Thread, Process])
+    assert.equal((await Array.fromAsync(new Runner(url, 'leavesTimer'))).length, 1)
+})
+
+it('a process delivers large items that it yielded before it exited', async () => {
+  let count = 0
+  await assert.rejects(
+    Array.fromAsync(new Process(url, 'exitsAfterLargeItems'), () => count++),
+    { code: 'thread-exited' },
+  )
+  assert.equal(count, 5)
 })

@@ -13,7 +13,7 @@ import type { JobFailure, JobReply, WantedOutput } from '../../platform/workers.
 import { afterEarlierTries, eitherExecuted, mayCallAgain } from '../../kernel/calls/call-failure.ts'
 import type { CallOptions } from '../../kernel/service.ts'
 import { answerOf, showCallSite } from '../../base/call-site.ts'
-import { CardumenError, type Executed } from '../../base/cardumen-error.ts'
+import { CardumenError, type Executed, restated } from '../../base/cardumen-error.ts'
 import type { Address, Instant } from '../../base/identifiers.ts'
 import type { JobItems, OutgoingJob } from './job-channel.ts'
 import { errorOfFailure } from '../../platform/job-replies.ts'
@@ -21,6 +21,7 @@ import type { Worksite } from './worksites.ts'
 
 /** The most members that one call is sent to, not counting those that had no room. */
 export const sitesPerCallMax = 8
+const carrier = /^run\.call(Many)?/
 const waitMsMin = 10
 const waitMsMax = 1_000
 
@@ -133,8 +134,10 @@ export class RemoteCall implements OutgoingJob {
       yield start.first
       const reply = (yield* start.rest) as JobReply
       const error = this.#errorOf(reply, start.site)
-      if (error !== undefined) throw showCallSite(error)
+      if (error !== undefined) throw error
       return reply[1]
+    } catch (error) {
+      throw showCallSite(this.#named(error))
     } finally {
       await start.rest.return(undefined)
     }
@@ -147,7 +150,13 @@ export class RemoteCall implements OutgoingJob {
   }
 
   onError(error: unknown): void {
-    this.#onFailure(this.#leave(), error)
+    this.#onFailure(this.#leave(), this.#named(error))
+  }
+
+  /** Errors of the call that carries a job name its operation, which means nothing to the job's caller. */
+  #named(error: unknown): unknown {
+    if (!(error instanceof CardumenError) || !carrier.test(error.message)) return error
+    return restated(error, { message: error.message.replace(carrier, () => this.#subject) })
   }
 
   /**

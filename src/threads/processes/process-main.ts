@@ -69,8 +69,9 @@ async function carryOut(order: Order): Promise<void> {
     output,
   )
   channel.ref()
-  // The socket stays open, since there may still be an uncaught error to report.
-  channel.write(lastWord(outcome), () => channel.unref())
+  // The socket stays open, since there may still be an uncaught error to report. A loop, though, must end with its
+  // generator, whatever that has left running.
+  channel.write(lastWord(outcome), () => (order.wanted === 'items' ? process.exit() : channel.unref()))
 }
 
 function lastWord(notice: Notice): Buffer {
