@@ -1,6 +1,6 @@
 /** Members come up and go down, whatever happens to them in between. */
 import assert from 'node:assert/strict'
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { join as joinSystem } from '../../src/cardumen.ts'
@@ -88,6 +88,23 @@ describe('up and down', () => {
     const { stdout } = await sandbox.run(['down'])
     assert.match(stdout, /^m1 {2}pid \d+ {2}left\n/)
     assert.equal(await result, 1)
+  })
+
+  it('a member drains after one Ctrl-C, and ends at once after a second', async () => {
+    await using sandbox = new Sandbox()
+    await sandbox.run(['up', '--members', '1'])
+    const pid = await sandbox.pidOf('m1')
+    await using system = await joinSystem({ home: sandbox.home })
+    const begun = join(sandbox.folder, 'begun')
+    const log = () => readFileSync(join(system.stateFolder, 'logs', 'm1.log'), 'utf8')
+    const result = system.import<typeof Jobs>(jobs).leaveLine(begun, 1, 120_000)
+    await until('the job runs', () => existsSync(begun))
+    process.kill(pid, 'SIGINT')
+    await until('the member drains', () => log().includes('leaving: SIGINT'))
+    process.kill(pid, 'SIGINT')
+    await assert.rejects(result, { code: 'member-died', executed: 'unknown' })
+    await until('the member has ended', () => !isAlive(pid))
+    assert.doesNotMatch(log(), /m1 left/)
   })
 
   it('down if nothing ever ran makes no folder', async () => {
