@@ -32,7 +32,8 @@ import { traceCommand } from './commands/trace.ts'
 import { treeCommand } from './commands/tree.ts'
 import { exitCode, exitCodeOf } from './exit-code.ts'
 import { printError, printFailure } from './failure.ts'
-import { flushOutput, styled, styledError } from './terminal.ts'
+import { wrapped } from './table.ts'
+import { columnsDefault, flushOutput, styled, styledError } from './terminal.ts'
 
 /** Runs one command and ends the process. */
 export async function runCommandLine(args: readonly string[]): Promise<never> {
@@ -151,8 +152,11 @@ function commandLine(onEnd: (code: number) => void): Command {
 
 function helpTextOf({ notes = [], examples, exitCodes }: CommandDefinition): string {
   const width = Math.max(...examples.map(([line]) => line.length))
-  const lines = examples.map(([line, meaning]) => `  $ ${line.padEnd(width)}  ${meaning}`)
-  if (exitCodes !== undefined) lines.push(`\nExit codes: ${exitCodes}`)
+  const columns = process.stdout.columns || columnsDefault
+  const beside = examples.map(([line, meaning]) => `  $ ${line.padEnd(width)}  ${meaning}`)
+  const below = examples.map(([line, meaning]) => `  $ ${line}\n      ${wrapped(meaning, columns - 6, '      ')}`)
+  const lines = beside.every((line) => line.length <= columns) ? beside : below
+  if (exitCodes !== undefined) lines.push('', wrapped(`Exit codes: ${exitCodes}`, columns, ''))
   return [...notes, '\nExamples:', ...lines].join('\n')
 }
 

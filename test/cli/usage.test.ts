@@ -19,6 +19,8 @@ describe('the command line', () => {
       const { code, stdout, stderr } = await sandbox.run([command, '--help'])
       assert.deepEqual([code, stderr], [0, ''])
       assert.match(stdout, new RegExp(`Examples:\n {2}\\$ cardumen ${command}`))
+      // A command is never wrapped, so that it can be copied.
+      assert.doesNotMatch(stdout.slice(stdout.indexOf('Examples:')), /^(?=.{81})(?! {2}\$( \S+)+$)/m)
     }
   })
 
