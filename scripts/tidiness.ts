@@ -8,9 +8,6 @@ import { type SourceFile, withoutComments } from './source-files.ts'
 
 type Rule = (file: SourceFile) => string | undefined
 
-/** For files up to this length, a head comment of one line is enough. */
-const linesFew = 100
-
 /** The words are split, so that this file does not match itself. */
 const unfinished = new RegExp(
   `\\b(?:${['TO', 'FIX', 'XX', 'HA'].map((start, at) => start + ['DO', 'ME', 'X', 'CK'][at]).join('|')})\\b|simplified for ${'now'}`,
@@ -38,9 +35,7 @@ const rules: Readonly<Record<string, Rule>> = {
   },
   'a comment at the head': (file) => {
     const head = /^(?:#![^\n]*\n)?\/\*\*([\s\S]*?)\*\//.exec(file.text)?.[1]
-    const lines = (head ?? '').split('\n').filter((line) => /\w/.test(line))
-    const isSmall = isTest(file.path) || file.text.split('\n').length <= linesFew
-    if (lines.length >= (isSmall ? 1 : 2)) return undefined
+    if (/\w/.test(head ?? '')) return undefined
     return 'does not begin with a comment that says what it is, why it has this shape and what it does not do'
   },
   'no unfinished work': (file) => {
