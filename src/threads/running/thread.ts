@@ -72,6 +72,7 @@ export class Thread<Result = unknown> implements Shareable {
    * @param module - its URL or absolute path: `new URL('./work.ts', import.meta.url)`.
    * @throws CardumenError `option-invalid`
    */
+  constructor(module: URL | string, functionName: string, options?: ThreadOptions)
   constructor(module: URL | string, functionName: string, options: ThreadOptions = {}, started?: StartedState) {
     if (started === undefined) checkOptions(functionName, options)
     this.#module = started === undefined ? moduleUrl(module) : ''
@@ -262,7 +263,8 @@ export class Thread<Result = unknown> implements Shareable {
 /** Creates a handle in another thread from what `pack` returned. */
 export const unpackThread: Unpack = (state: StartedState) => {
   adoptArena(state.memory)
-  return new Thread('', '', {}, state)
+  // The last parameter is not part of the public signature.
+  return Reflect.construct(Thread, ['', '', {}, state]) as Thread
 }
 
 /** Once the only handle of a thread is collected, its outcome can no longer be asked for. */
