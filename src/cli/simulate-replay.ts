@@ -137,7 +137,7 @@ function tellRun(header: RunHeader, report: Report, isSame: boolean): void {
   if (report.violations.length === 0) print(`${styled('green', 'holds')}`)
   if (isSame) return print(`the same run as the saved one (digest ${report.digest})`)
   print(
-    `${styled('yellow', 'not the saved run')}: digest ${report.digest}, saved ${header.digest}; the program has changed`,
+    `${styled('yellow', 'not the saved run')}: digest ${report.digest}, saved ${header.digest}; the program has changed, or Cardumen has`,
   )
 }
 
