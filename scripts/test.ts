@@ -46,6 +46,9 @@ const files = sourceFiles(root, ['src', 'test', 'examples', 'bench'], ['.test.ts
 
 process.env['NODE_COMPILE_CACHE'] ??= join(root, 'node_modules', '.cache', 'node-compile')
 if (given.includes('--thorough')) process.env['THOROUGH'] = '1'
+else
+  process.env['NODE_OPTIONS'] =
+    `${process.env['NODE_OPTIONS'] ?? ''} --import=${import.meta.resolve('./quick-imports.mjs')}`
 
 if (files.length === 0) {
   console.error(`no test file has ${filters.join(' or ')} in its path`)

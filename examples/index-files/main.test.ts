@@ -8,7 +8,7 @@ import { after, describe, it } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { readOptions, WrongArguments } from './options.ts'
-import { isThorough } from '../../test/effort.ts'
+import { isThorough, slow } from '../../test/effort.ts'
 
 const script = fileURLToPath(new URL('./main.ts', import.meta.url))
 const root = mkdtempSync(join(tmpdir(), 'cardumen-main-job-'))
@@ -106,7 +106,7 @@ describe('the main job', () => {
     if (isThorough) assert.match(stdout, /speed-up: \d+\.\d\d on /)
   })
 
-  it('builds the right index when all but one of its members are killed from outside', async () => {
+  it('builds the right index when all but one of its members are killed from outside', slow, async () => {
     let killed: readonly number[] = []
     const { code, stdout, stderr } = await run([medium, '--quick'], (_, text) => {
       const pids = pidsIn(text)
@@ -143,7 +143,7 @@ describe('the main job', () => {
     assert.equal(code, null)
   })
 
-  it('indexes a nearly empty folder', async () => {
+  it('indexes a nearly empty folder', slow, async () => {
     const { code, stdout, stderr } = await run([small, '--quick', '--members', '2'])
     assert.equal(code, 0, stdout + stderr)
     assert.match(stdout, /12 text files .* 24,012 words/)

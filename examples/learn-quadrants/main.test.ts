@@ -3,8 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assertDocumented } from '../../test/learn/documented.ts'
 import { cellsOf, linesOf } from '../../test/learn/program-lines.ts'
+import { slow } from '../../test/effort.ts'
 
-test('a variable belongs to one thread, a shared array to one process, and a file to all', async () => {
+test('a variable belongs to one thread, a shared array to one process, and a file to all', slow, async () => {
   const printed = await linesOf(new URL('./main.ts', import.meta.url))
   assertDocumented('examples/learn-quadrants/main.ts', printed)
   const [, ...rows] = cellsOf(printed)

@@ -8,6 +8,7 @@ import { isCardumenError } from 'cardumen'
 import { simulate } from 'cardumen/simulate'
 import { takeNumbers, lockOptions } from './lock-scenario.ts'
 import type { Store } from './servers.ts'
+import { slow } from '../../test/effort.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'cardumen-lock-'))
 after(() => rmSync(folder, { recursive: true, force: true }))
@@ -28,11 +29,15 @@ describe('the lock', () => {
     test.diagnostic(message)
   })
 
-  it('still does so if only writes are guarded: an old holder writes between a read and its write', async (test) => {
-    const message = await messageOf('guards-writes', 1_000, false)
-    assert.match(message, /"unique-numbers"/)
-    test.diagnostic(message)
-  })
+  it(
+    'still does so if only writes are guarded: an old holder writes between a read and its write',
+    slow,
+    async (test) => {
+      const message = await messageOf('guards-writes', 1_000, false)
+      assert.match(message, /"unique-numbers"/)
+      test.diagnostic(message)
+    },
+  )
 
   it('holds for 60 seeds if the store refuses every stale token', async () => {
     const { seeds, checked, faults } = await simulate(

@@ -11,6 +11,7 @@ import { answered, assertTruthful, type CallOutcome, outcomeOf, waitingAt } from
 import { probeHandlers } from './fixtures/probe-handlers.ts'
 import { type Behaviour, Probe } from './fixtures/probe-service.ts'
 import { TestSystem, within } from './fixtures/test-system.ts'
+import { slow } from '../effort.ts'
 
 const allSemantics: readonly Semantics[] = ['maybe', 'at-most-once', 'at-least-once']
 
@@ -102,33 +103,37 @@ describe('a call whose server is killed', () => {
 
   for (const [index, phase] of phases.entries()) {
     for (const semantics of allSemantics) {
-      it(`${phase.name} is told the truth (${semantics})`, async () => {
-        const id = `${semantics}-${index}`
-        const name = `probe-${id}`
-        const serverName = `server-${id}`
-        const server = await test.startServer(serverName, { serve: { name, concurrency: 1 } })
-        const client = system.open(Probe, name)
-        const call = (of: string, behaviour: Behaviour): Promise<CallOutcome> =>
-          outcomeOf(client.run({ id: of, behaviour }, { semantics: of === id ? semantics : 'maybe' }))
-        const given: Case = { system, server, serverName, id, call }
+      it(
+        `${phase.name} is told the truth (${semantics})`,
+        semantics === 'at-most-once' || phase.behaviour === 'hold' ? {} : slow,
+        async () => {
+          const id = `${semantics}-${index}`
+          const name = `probe-${id}`
+          const serverName = `server-${id}`
+          const server = await test.startServer(serverName, { serve: { name, concurrency: 1 } })
+          const client = system.open(Probe, name)
+          const call = (of: string, behaviour: Behaviour): Promise<CallOutcome> =>
+            outcomeOf(client.run({ id: of, behaviour }, { semantics: of === id ? semantics : 'maybe' }))
+          const given: Case = { system, server, serverName, id, call }
 
-        await phase.prepare?.(given)
-        const outcome = call(id, phase.behaviour)
-        await phase.reach?.(given, outcome)
-        if (phase.behaviour === 'now' || phase.behaviour === 'hold') await server.kill()
-        // A call that may be retried is retried once there is a server.
-        const other = semantics === 'at-least-once' ? await serveOnce(name) : undefined
-        const told = await within(outcome, 'the outcome')
+          await phase.prepare?.(given)
+          const outcome = call(id, phase.behaviour)
+          await phase.reach?.(given, outcome)
+          if (phase.behaviour === 'now' || phase.behaviour === 'hold') await server.kill()
+          // A call that may be retried is retried once there is a server.
+          const other = semantics === 'at-least-once' ? await serveOnce(name) : undefined
+          const told = await within(outcome, 'the outcome')
 
-        const executions = test.executions(id)
-        assertTruthful(told, executions, semantics)
-        if (semantics === 'at-least-once') assert.deepEqual(told, answered)
-        else {
-          if (phase.told !== undefined) assert.equal(told.executed, phase.told)
-          assert.equal(executions, phase.executions)
-        }
-        await other?.close()
-      })
+          const executions = test.executions(id)
+          assertTruthful(told, executions, semantics)
+          if (semantics === 'at-least-once') assert.deepEqual(told, answered)
+          else {
+            if (phase.told !== undefined) assert.equal(told.executed, phase.told)
+            assert.equal(executions, phase.executions)
+          }
+          await other?.close()
+        },
+      )
     }
   }
 })

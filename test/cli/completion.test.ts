@@ -20,8 +20,18 @@ function isInstalled(shell: string): boolean {
   return spawnSync(shell, ['-c', 'true']).status === 0
 }
 
+/** The command offers nothing if the system takes 3 s to answer, as it may on a busy machine. A user would then press Tab again. */
+async function pressTab<Result extends { readonly stdout: string }>(complete: () => Promise<Result>): Promise<Result> {
+  for (let left = 10; ; left--) {
+    const startMs = performance.now()
+    const result = await complete()
+    const mayHaveGivenUp = /^(?:words)?\s*$/.test(result.stdout) && performance.now() - startMs > 2_900
+    if (!mayHaveGivenUp || left === 0) return result
+  }
+}
+
 async function wordsAfter(sandbox: Sandbox, ...words: readonly string[]): Promise<readonly string[]> {
-  const { code, stdout, stderr } = await sandbox.run(['completion', '--words', '--', ...words])
+  const { code, stdout, stderr } = await pressTab(() => sandbox.run(['completion', '--words', '--', ...words]))
   assert.deepEqual([code, stderr], [0, ''])
   return stdout.trimEnd().split('\n')
 }
@@ -136,14 +146,16 @@ describe('the scripts', () => {
 
 /** As bash does it when Tab is pressed at the end of the line. Words are those between blanks. */
 async function inBash(sandbox: Sandbox, line: string): Promise<string> {
-  const { stdout, stderr } = await sandbox.shell(
-    `source <(cardumen completion bash)
+  const { stdout, stderr } = await pressTab(() =>
+    sandbox.shell(
+      `source <(cardumen completion bash)
      COMP_LINE='${line}' COMP_POINT=${line.length}
      read -ra COMP_WORDS <<< "$COMP_LINE"
      [[ $COMP_LINE == *' ' ]] && COMP_WORDS+=('')
      COMP_CWORD=$((\${#COMP_WORDS[@]} - 1))
      _cardumen cardumen
      printf '%s\\n' "\${COMPREPLY[@]}"`,
+    ),
   )
   assert.equal(stderr, '')
   return stdout
@@ -153,6 +165,6 @@ async function inFish(sandbox: Sandbox, line: string): Promise<string> {
   const script = `function cardumen; bash -c 'cardumen "$@"' cardumen $argv; end
     cardumen completion fish | source
     complete -C '${line}'`
-  const { stdout } = await sandbox.shell(`export -f cardumen; fish --no-config <<'END'\n${script}\nEND`)
+  const { stdout } = await pressTab(() => sandbox.shell(`export -f cardumen; fish --no-config <<'END'\n${script}\nEND`))
   return stdout
 }

@@ -12,6 +12,7 @@ import { revision } from '../../src/base/identifiers.ts'
 import { bytes, WatchReader } from './engine-assertions.ts'
 import { EngineModel } from './engine-model.ts'
 import type { MakeEngines } from './engine.ts'
+import { isThorough } from '../effort.ts'
 
 const openersCount = 3
 const keys = ['a', 'b', 'p/a', 'p/b', 'p/é', 'q']
@@ -61,7 +62,7 @@ export function describeModel(makeEngines: MakeEngines): void {
             await watch.stop()
           }
         }),
-        { numRuns: 60 },
+        { numRuns: isThorough ? 60 : 20 },
       )
     })
 
@@ -90,7 +91,7 @@ export function describeModel(makeEngines: MakeEngines): void {
             .sort()
           assert.deepEqual((await openerAt(openers, 0).list('')).entries.map((entry) => entry.key).sort(), present)
         }),
-        { numRuns: 40 },
+        { numRuns: isThorough ? 40 : 15 },
       )
     })
   })

@@ -7,6 +7,7 @@ import { DirectoryHost } from '../../src/services/directory/host.ts'
 import { within } from '../calls/fixtures/test-system.ts'
 import { DirectorySystem } from './fixtures/directory-system.ts'
 import type { Hold } from './fixtures/holding-engine.ts'
+import { slow } from '../effort.ts'
 
 interface Change {
   readonly what: string
@@ -49,20 +50,24 @@ describe('a directory server that is killed', () => {
   after(() => directories[Symbol.asyncDispose]())
 
   for (const [index, change] of changes.entries()) {
-    it(`at any step of ${change.what} leaves all of it or nothing, and the next server continues`, async () => {
-      // Before each call of the engine; that is also after the one before it.
-      let calls = 0
-      while (
-        (await outcomeOf(directories, change, `${index}-${calls}`, { call: calls + 1, when: 'before' })) !== 'done'
-      ) {
-        calls++
-      }
-      assert.ok(calls > 1, 'it was killed at steps before')
-      // After the last one: it is written, but not acknowledged.
-      const round = `${index}-last`
-      assert.equal(await outcomeOf(directories, change, round, { call: calls, when: 'after' }), 'unknown')
-      assert.deepEqual(await thereOf(directories, round), change.whole(round))
-    })
+    it(
+      `at any step of ${change.what} leaves all of it or nothing, and the next server continues`,
+      change.what.startsWith('install') ? {} : slow,
+      async () => {
+        // Before each call of the engine; that is also after the one before it.
+        let calls = 0
+        while (
+          (await outcomeOf(directories, change, `${index}-${calls}`, { call: calls + 1, when: 'before' })) !== 'done'
+        ) {
+          calls++
+        }
+        assert.ok(calls > 1, 'it was killed at steps before')
+        // After the last one: it is written, but not acknowledged.
+        const round = `${index}-last`
+        assert.equal(await outcomeOf(directories, change, round, { call: calls, when: 'after' }), 'unknown')
+        assert.deepEqual(await thereOf(directories, round), change.whole(round))
+      },
+    )
   }
 
   it('loses no row that was acknowledged before', async () => {

@@ -9,13 +9,15 @@ import { openSqliteEngine } from '../../src/engines/sqlite/sqlite-engine.ts'
 import { fromUtf8 } from '../../src/base/text.ts'
 import { until } from '../conformance/engine-assertions.ts'
 import { EngineProcess, temporaryFolder } from './engine-process.ts'
+import { isThorough } from '../effort.ts'
 
 const longTtlMs = 600_000
+const rounds = isThorough ? 6 : 3
 
 describe('a process killed while it writes', () => {
   it('loses nothing that was acknowledged and leaves a consistent file, at whatever instant it dies', async () => {
     await using folder = await temporaryFolder()
-    for (let round = 0; round < 6; round++) {
+    for (let round = 0; round < rounds; round++) {
       await using writer = await EngineProcess.start(folder.path)
       void writer.tryOrder({ kind: 'write-pairs' })
       await until(() => writer.acknowledged > 0, 'the first acknowledged write')
@@ -34,7 +36,7 @@ describe('a process killed while it writes', () => {
 
   it('while it begins a system leaves a folder that opens', async () => {
     await using parent = await temporaryFolder()
-    for (let round = 0; round < 6; round++) {
+    for (let round = 0; round < rounds; round++) {
       const folder = join(parent.path, String(round))
       await using beginner = new EngineProcess(folder)
       await until(() => existsSync(folder), 'the folder')
@@ -50,7 +52,7 @@ describe('a process killed while it writes', () => {
   it('does not keep the others from writing, though it dies with the lock', async () => {
     await using folder = await temporaryFolder()
     await using engine = await openSqliteEngine({ folder: folder.path })
-    for (let round = 0; round < 5; round++) {
+    for (let round = 0; round < rounds; round++) {
       await using writer = await EngineProcess.start(folder.path)
       void writer.tryOrder({ kind: 'write-pairs' })
       const before = writer.acknowledged

@@ -8,6 +8,7 @@ import { MemberService, memberServiceName } from '../../src/services/member/inte
 import { MemberProcess } from '../calls/fixtures/member-process.ts'
 import { Probe } from '../calls/fixtures/probe-service.ts'
 import { TestSystem, within } from '../calls/fixtures/test-system.ts'
+import { slow } from '../effort.ts'
 
 const honestCalls = 100
 /** What a member may grow by under any of these, as docs/limits.md says. */
@@ -45,29 +46,33 @@ describe('under a flood', () => {
   after(() => test[Symbol.asyncDispose]())
 
   for (const { attack, what, reason, serve } of floods) {
-    it(`of ${what}, honest calls are answered and the server stays small`, async () => {
-      await using server = await test.startServer(`under-${attack}`, serve === undefined ? {} : { serve })
-      const address = (await server.line('serving')).split(' ')[1] ?? ''
-      const probe = system.open(Probe, 'probe')
-      const beforeBytes = await probe.residentBytes()
-      await using hostile = hostileProcess(attack, test.home, address)
-      await hostile.line('flooding')
-      // One has linked before the flood, the other must do so now.
-      const late = (await test.join({ name: `late-${attack}` })).open(Probe, 'probe')
-      for (let made = 0; made < honestCalls; made++) {
-        const body = Uint8Array.of(made & 0xff)
-        const answer = (made % 2 === 0 ? late : probe).echo(body)
-        assert.deepEqual(await within(answer, 'the answer to an honest call'), body)
-      }
-      const grownBytes = (await probe.residentBytes()) - beforeBytes
-      assert.ok(grownBytes < grownBytesMax, `it grew by ${grownBytes} bytes`)
-      assert.equal(hostile.hasEnded, false)
-      if (reason !== undefined) {
-        const member = system.open(MemberService, memberServiceName(memberId(`under-${attack}`)))
-        const { refusals } = await member.status()
-        assert.ok((refusals.byReason[reason] ?? 0) > 100, JSON.stringify(refusals))
-      }
-    })
+    it(
+      `of ${what}, honest calls are answered and the server stays small`,
+      ['garbage', 'hanging-calls'].includes(attack) ? {} : slow,
+      async () => {
+        await using server = await test.startServer(`under-${attack}`, serve === undefined ? {} : { serve })
+        const address = (await server.line('serving')).split(' ')[1] ?? ''
+        const probe = system.open(Probe, 'probe')
+        const beforeBytes = await probe.residentBytes()
+        await using hostile = hostileProcess(attack, test.home, address)
+        await hostile.line('flooding')
+        // One has linked before the flood, the other must do so now.
+        const late = (await test.join({ name: `late-${attack}` })).open(Probe, 'probe')
+        for (let made = 0; made < honestCalls; made++) {
+          const body = Uint8Array.of(made & 0xff)
+          const answer = (made % 2 === 0 ? late : probe).echo(body)
+          assert.deepEqual(await within(answer, 'the answer to an honest call'), body)
+        }
+        const grownBytes = (await probe.residentBytes()) - beforeBytes
+        assert.ok(grownBytes < grownBytesMax, `it grew by ${grownBytes} bytes`)
+        assert.equal(hostile.hasEnded, false)
+        if (reason !== undefined) {
+          const member = system.open(MemberService, memberServiceName(memberId(`under-${attack}`)))
+          const { refusals } = await member.status()
+          assert.ok((refusals.byReason[reason] ?? 0) > 100, JSON.stringify(refusals))
+        }
+      },
+    )
   }
 })
 

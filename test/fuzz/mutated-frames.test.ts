@@ -1,5 +1,5 @@
 /**
- * 100,000 mutated inputs, the same in each run: whatever bytes come in, they are read or refused, and harm nothing.
+ * 20,000 mutated inputs (100,000 in a thorough run), the same in each run: whatever bytes come in, they are read or refused, and harm nothing.
  *
  * The seed decides all of them. `npm run fuzz` tries millions, guided by coverage.
  */
@@ -13,6 +13,7 @@ import { codecTarget } from '../../scripts/fuzz/codec-target.ts'
 import { cellsTarget, framesTarget } from '../../scripts/fuzz/frames-target.ts'
 import { handshakeTarget } from '../../scripts/fuzz/handshake-target.ts'
 import { locateTarget } from '../../scripts/fuzz/locate-target.ts'
+import { isThorough } from '../effort.ts'
 
 const seed = 4
 const facts: readonly (readonly [fact: string, target: Target, inputs: number])[] = [
@@ -25,7 +26,8 @@ const facts: readonly (readonly [fact: string, target: Target, inputs: number])[
   ['mutated searches find no port without a proof, and are answered at most once', locateTarget, 5_000],
 ]
 
-for (const [fact, target, inputs] of facts) {
+for (const [fact, target, inputsMax] of facts) {
+  const inputs = isThorough ? inputsMax : inputsMax / 5
   it(`${inputs.toLocaleString('en')} ${fact}`, async (context) => {
     context.diagnostic(`target ${target.name}, seed ${seed}`)
     const campaign = new Campaign(target, seed)

@@ -5,8 +5,9 @@ import { describe, it } from 'node:test'
 import { answered, outcomeOf } from '../calls/fixtures/outcomes.ts'
 import { Probe } from '../calls/fixtures/probe-service.ts'
 import { TestSystem, until, within } from '../calls/fixtures/test-system.ts'
+import { isThorough } from '../effort.ts'
 
-const restarts = 4
+const restarts = isThorough ? 4 : 2
 const callersCount = 16
 const itemsCount = 100
 

@@ -83,7 +83,7 @@ describe('npm install git+file://…', slow, () => {
   checkProject(project)
 })
 
-describe('npm install ../cardumen', () => {
+describe('npm install ../cardumen', slow, () => {
   const project = projectFolder('linked')
   before(
     async () => {

@@ -12,7 +12,7 @@ import { serveSources } from './fixtures/source-server.ts'
 import { slow } from '../effort.ts'
 
 const browserPath = '/usr/bin/chromium'
-const skip = existsSync(browserPath) ? false : 'apt-get install -y chromium'
+const skip = existsSync(browserPath) ? slow.skip : 'apt-get install -y chromium'
 const seed = 3
 const runMsMax = 120_000
 
@@ -46,15 +46,11 @@ describe('the simulator in a browser', { skip }, () => {
   }
 
   for (const scenario of scenarios) {
-    it(
-      `runs "${scenario.name}" as Node does`,
-      ['calls', 'call-machine'].includes(scenario.name) ? {} : slow,
-      async () => {
-        const inNode = await scenario.run(planOf(scenario, seed), nodeSurroundings())
-        assert.ok(inNode.events > 0)
-        assert.deepEqual(await inBrowser(scenario.name), inNode)
-      },
-    )
+    it(`runs "${scenario.name}" as Node does`, async () => {
+      const inNode = await scenario.run(planOf(scenario, seed), nodeSurroundings())
+      assert.ok(inNode.events > 0)
+      assert.deepEqual(await inBrowser(scenario.name), inNode)
+    })
   }
 
   it('needs nothing but its sources, and no module of Node or of a layer that is not pure', () => {

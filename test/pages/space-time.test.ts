@@ -9,9 +9,10 @@ import { type Browser, chromium, type Page } from 'playwright-core'
 import { exportTrace } from '../../src/simulator/traces/export-trace.ts'
 import { generatedTrace } from '../../src/simulator/traces/fixtures/generated-trace.ts'
 import { spaceTimeOf } from '../../src/simulator/traces/space-time.ts'
+import { slow } from '../effort.ts'
 
 const browserPath = '/usr/bin/chromium'
-const skip = existsSync(browserPath) ? false : 'apt-get install -y chromium'
+const skip = existsSync(browserPath) ? slow.skip : 'apt-get install -y chromium'
 const events = generatedTrace({ seed: 3, members: 5, events: 2_500 })
 const { messages } = spaceTimeOf(events)
 const loadMsMax = 20_000

@@ -12,8 +12,9 @@ import { fileURLToPath } from 'node:url'
 import { BakeryLock } from '../../src/threads/registers/register-locks.ts'
 import { RegisterFile } from '../../src/threads/registers/register-file.ts'
 import { pack } from '../../src/threads/travel/shareable.ts'
+import { isThorough } from '../effort.ts'
 
-const rounds = 1_500
+const rounds = isThorough ? 1_500 : 300
 const deadlineMs = 60_000
 const program = fileURLToPath(new URL('./fixtures/hammer-process.ts', import.meta.url))
 
