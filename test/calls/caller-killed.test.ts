@@ -11,6 +11,7 @@ import type { MemberProcess } from './fixtures/member-process.ts'
 import { waitingAt } from './fixtures/outcomes.ts'
 import { type Behaviour, Probe } from './fixtures/probe-service.ts'
 import { type CallerProcess, TestSystem, until, within } from './fixtures/test-system.ts'
+import { slow } from '../effort.ts'
 
 const allSemantics: readonly Semantics[] = ['maybe', 'at-most-once', 'at-least-once']
 
@@ -73,7 +74,7 @@ for (const [index, phase] of phases.entries()) {
       assertExecutions('a')
     })
 
-    it('with its server leaves nothing for the next lives of both to run', async () => {
+    it('with its server leaves nothing for the next lives of both to run', index === 0 ? {} : slow, async () => {
       const serve = { name: `probe-${index}`, concurrency: phase.isBlocked ? 1 : 8 }
       const server = await test.startServer('server-b', { serve })
       const caller = await test.startCaller('caller-b', { server: serve.name })

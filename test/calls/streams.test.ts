@@ -6,6 +6,7 @@ import { z } from 'zod'
 import type { MemberProcess } from './fixtures/member-process.ts'
 import { Probe } from './fixtures/probe-service.ts'
 import { TestSystem, until } from './fixtures/test-system.ts'
+import { slow } from '../effort.ts'
 
 describe('a stream', () => {
   let test: TestSystem
@@ -18,7 +19,7 @@ describe('a stream', () => {
   })
   after(() => test[Symbol.asyncDispose]())
 
-  it('brings a hundred thousand items in order, and its ends hold no more than the window', async () => {
+  it('brings a hundred thousand items in order, and its ends hold no more than the window', slow, async () => {
     const probe = system.open(Probe, 'probe')
     let expected = 0
     let residentBytesMax = 0

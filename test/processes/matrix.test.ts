@@ -151,17 +151,21 @@ function waitsForThings(): ReadonlySet<number> {
 
 describe('between processes', () => {
   for (const row of rows) {
-    it(`${row.name}: an awaited wait ends out of time, given up, and as it should when the holder is killed`, async () => {
-      const things = row.make()
-      await using holder = new ProcessActor('holder', { ...things })
-      await using waiter = new ProcessActor('waiter', { ...things })
-      await hold(row, things, holder)
-      for (const call of row.prepare ?? []) assert.equal(await waiter.do(...call), 'done')
-      if (row.isBrokenByEnds !== true) await endsInTime(waiter, row.wait)
-      const waiting = await begun(() => waiter.begin(row.wait))
-      await end(row, things, holder)
-      assert.equal((await waiting.ended).code, row.onDeath === 'nothing' ? 'done' : row.onDeath)
-    })
+    it(
+      `${row.name}: an awaited wait ends out of time, given up, and as it should when the holder is killed`,
+      /fair|Bounded|reader/.test(row.name) ? slow : {},
+      async () => {
+        const things = row.make()
+        await using holder = new ProcessActor('holder', { ...things })
+        await using waiter = new ProcessActor('waiter', { ...things })
+        await hold(row, things, holder)
+        for (const call of row.prepare ?? []) assert.equal(await waiter.do(...call), 'done')
+        if (row.isBrokenByEnds !== true) await endsInTime(waiter, row.wait)
+        const waiting = await begun(() => waiter.begin(row.wait))
+        await end(row, things, holder)
+        assert.equal((await waiting.ended).code, row.onDeath === 'nothing' ? 'done' : row.onDeath)
+      },
+    )
 
     it(
       `${row.name}: a thread that blocks comes back out of time, interrupted, and as it should when the holder is killed`,

@@ -32,7 +32,10 @@ async function stuck(given: object, director: Director): Promise<string> {
   const error = await rejection(given, director)
   assert.ok(isCardumenError(error, 'simulation-stuck'), String(error))
   assert.match(error.message, /^seed 1 of "simulation" breaks "stuck"\n/)
-  assert.match(error.message, /\nrun it again: {5}CARDUMEN_SEED=1 node test\/simulation\/bad-input\.test\.ts\n/)
+  assert.match(
+    error.message,
+    /\nrun it again: {5}CARDUMEN_SEED=1 node (?:--\S+ )*test\/simulation\/bad-input\.test\.ts\n/,
+  )
   return error.message
 }
 

@@ -21,7 +21,7 @@ import { openWaits, wait, waitRow } from '../../src/threads/waiting/waits.ts'
 import { isThorough } from '../effort.ts'
 
 const crew = 3
-const deaths = isThorough ? 8 : 2
+const deaths = isThorough ? 8 : 1
 const deadlineMs = 60_000
 const module = new URL('./fixtures/churn.ts', import.meta.url)
 

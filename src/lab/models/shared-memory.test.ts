@@ -12,6 +12,7 @@ import { explore } from '../../simulator/explorer/explore.ts'
 import { replay } from '../../simulator/explorer/replay.ts'
 import { builtInModel } from './built-in-models.ts'
 import { sharedMemoryModel } from './shared-memory.ts'
+import { slow } from '../../../test/effort.ts'
 
 function explored(name: string, customers: number, more: Partial<Bounds> = {}): ExplorationResult {
   const { make, bounds } = builtInModel(name)
@@ -29,10 +30,14 @@ test('the bakery holds for three customers in all orders of single reads and wri
   assert.deepEqual([verdict, states], ['holds', 22_818])
 })
 
-test('the bakery holds for two customers of which one dies anywhere, also while its registers give anything', () => {
-  assert.equal(explored('bakery', 2, { crashesMax: 1 }).verdict, 'holds')
-  assert.equal(explored('bakery-overlapping', 2, { crashesMax: 1 }).verdict, 'holds')
-})
+test(
+  'the bakery holds for two customers of which one dies anywhere, also while its registers give anything',
+  slow,
+  () => {
+    assert.equal(explored('bakery', 2, { crashesMax: 1 }).verdict, 'holds')
+    assert.equal(explored('bakery-overlapping', 2, { crashesMax: 1 }).verdict, 'holds')
+  },
+)
 
 test('whole states instead of hashes give the same numbers, and the same ways to rest', () => {
   for (const name of ['peterson', 'dekker-overlapping']) {

@@ -8,12 +8,13 @@ import { describe, it } from 'node:test'
 import { swarmFaults } from '../../simulator/faults/swarm.ts'
 import { memberNames, type Plan } from '../../simulator/scenario.ts'
 import { CallMachineRun, callMachineScenario } from '../../simulator/scenarios/call-machine.ts'
+import { isThorough } from '../../../test/effort.ts'
 
 const callMachine = callMachineScenario()
 const only = process.env['SEED']
 const seeds =
   only === undefined
-    ? Array.from({ length: Number(process.env['SEEDS'] ?? 1_000) }, (_, index) => index + 1)
+    ? Array.from({ length: Number(process.env['SEEDS'] ?? (isThorough ? 1_000 : 300)) }, (_, index) => index + 1)
     : [Number(only)]
 
 function planOf(seed: number): Plan {

@@ -13,6 +13,7 @@ import { currentThread, threads } from './current-thread.ts'
 import { askService } from './service.ts'
 import { Thread, type ThreadOptions } from './thread.ts'
 import { ThreadLocal } from './thread-local.ts'
+import { slow } from '../../../test/effort.ts'
 
 const work = new URL('./fixtures/work.ts', import.meta.url)
 const timeoutMs = 60_000
@@ -307,7 +308,7 @@ test('what the service thread does not know is refused to whoever blocks for it'
   assert.equal(await run('askNonsense'), 'operation-unknown')
 })
 
-test('sixty threads, four at a time, leave no rows behind', async () => {
+test('sixty threads, four at a time, leave no rows behind', slow, async () => {
   await run('add', 1, 2)
   const before = [...parties()].filter((id) => id !== self()).length
   const fifteen = async (): Promise<void> => {

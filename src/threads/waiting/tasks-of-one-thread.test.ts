@@ -9,6 +9,7 @@ import { RWLock } from './reader-writer-lock.ts'
 import { RLock } from './reentrant-lock.ts'
 import { Semaphore } from './semaphore.ts'
 import { openWaits } from './waits.ts'
+import { slow } from '../../../test/effort.ts'
 
 for (const fair of [false, true]) {
   const kind = fair ? 'fair' : 'unfair'
@@ -86,24 +87,31 @@ for (const [what, make] of things)
     assert.equal(it.tryAcquire(), true)
   })
 
-test('awaited waits beyond the room of the table are refused with capacity-reached, and nothing of them is left', async () => {
-  const room = waitsMax - partiesMax
-  const before = openWaits().length
-  const event = new Event()
-  const waits = Array.from({ length: room - before }, () => event.waitAsync())
-  const refused = [
-    new Semaphore(0).acquireAsync(),
-    event.waitAsync(),
-    new RWLock().acquireReadAsync(),
-    new Lock().acquireAsync(),
-  ]
-  for (const each of refused)
-    await assert.rejects(each, (error) => isCardumenError(error, 'capacity-reached') && error.message.includes('15360'))
-  assert.equal(openWaits().length, room)
-  event.set()
-  await Promise.all(waits)
-  assert.equal(openWaits().length, before)
-  await new Event()
-    .waitAsync({ timeoutMs: 1 })
-    .catch((error: unknown) => assert.ok(isCardumenError(error, 'timed-out')))
-})
+test(
+  'awaited waits beyond the room of the table are refused with capacity-reached, and nothing of them is left',
+  slow,
+  async () => {
+    const room = waitsMax - partiesMax
+    const before = openWaits().length
+    const event = new Event()
+    const waits = Array.from({ length: room - before }, () => event.waitAsync())
+    const refused = [
+      new Semaphore(0).acquireAsync(),
+      event.waitAsync(),
+      new RWLock().acquireReadAsync(),
+      new Lock().acquireAsync(),
+    ]
+    for (const each of refused)
+      await assert.rejects(
+        each,
+        (error) => isCardumenError(error, 'capacity-reached') && error.message.includes('15360'),
+      )
+    assert.equal(openWaits().length, room)
+    event.set()
+    await Promise.all(waits)
+    assert.equal(openWaits().length, before)
+    await new Event()
+      .waitAsync({ timeoutMs: 1 })
+      .catch((error: unknown) => assert.ok(isCardumenError(error, 'timed-out')))
+  },
+)
