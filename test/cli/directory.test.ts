@@ -167,6 +167,7 @@ describe('what the directory refuses', () => {
     [['ls', '/here/../there'], 2, /^error \[name-invalid\]/],
     [['mkdir', '/here'], 1, /^error \[name-exists\]: \/here exists already/],
     [['mkdir', '/nothing/below'], 1, /^error \[name-unknown\]/],
+    [['mkdir', '-p', '/here/run'], 1, /^error \[not-a-directory\]: \/here\/run exists and is not a directory/],
     [['mkdir', '/bad', '--masks', 'owner'], 2, /^error \[option-invalid\].*Masks look like/],
     [['chmod', 'everybody=all', '/here'], 2, /^error \[option-invalid\].*Masks look like/],
     [['enter', '/here/new', 'nobody'], 1, /^error \[name-unknown\]/],

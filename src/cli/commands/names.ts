@@ -115,7 +115,7 @@ export const mkdirCommand: CommandDefinition = {
     const masks = masksOf(options.masks)
     await using system = await joinExisting(options)
     if (options.parents !== true) await system.directory.create(path, masks)
-    else for (const each of pathsTo(path)) await system.directory.create(each, masks).catch(ignoreExisting)
+    else for (const each of pathsTo(path)) await ensureDirectory(system, each, masks)
   },
 }
 
@@ -172,6 +172,13 @@ function masksOf(text: string | undefined): { readonly masks?: readonly number[]
   return text === undefined ? {} : { masks: withMasks([], parseMasks(text)) }
 }
 
-function ignoreExisting(error: unknown): void {
-  if (!isCardumenError(error, 'name-exists')) throw error
+async function ensureDirectory(system: System, path: string, masks: ReturnType<typeof masksOf>): Promise<void> {
+  try {
+    await system.directory.create(path, masks)
+  } catch (error) {
+    if (!isCardumenError(error, 'name-exists')) throw error
+    // A caller may have the right to create names without the right to list them.
+    const row = await presentRow(system, path).catch(() => undefined)
+    if (row?.isDirectory === false) throw new CardumenError('not-a-directory', `${path} exists and is not a directory.`)
+  }
 }
