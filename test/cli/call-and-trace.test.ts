@@ -20,6 +20,8 @@ describe('call', () => {
     const piped = await sandbox.run(['call', 'greeter', 'greet', '-'], { input: '{"who":"pipe"}\n' })
     assert.equal(piped.stdout, '"hello pipe"\n')
     assert.equal((await sandbox.run(['call', 'greeter', 'bytes'])).stdout, '"AQID"\n')
+    const large = await sandbox.run(['call', 'greeter', 'successor', '1152921504606846977'])
+    assert.equal(large.stdout, '"1152921504606846978"\n')
   })
 
   it('prints each result of a stream on a line, for as long as somebody reads', async () => {

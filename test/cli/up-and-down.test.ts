@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { join as joinSystem } from '../../src/cardumen.ts'
+import { down as stopDaemons, join as joinSystem, System } from '../../src/cardumen.ts'
 import type * as Jobs from '../running/fixtures/jobs.ts'
 import { ended, isAlive, Sandbox, until } from './fixtures/sandbox.ts'
 
@@ -111,6 +111,17 @@ describe('up and down', () => {
     await using sandbox = new Sandbox()
     assert.equal((await sandbox.run(['down'])).code, 0)
     assert.deepEqual(readdirSync(sandbox.folder), [])
+  })
+
+  it('down gives a member 3 seconds to answer, and then signals it', async (t) => {
+    await using sandbox = new Sandbox()
+    await sandbox.run(['up', '--members', '1'])
+    const stop = t.mock.fn((_request: unknown, _options: unknown) => Promise.reject(new Error('no answer')))
+    t.mock.method(System.prototype, 'open', () => ({ stop }))
+    const [stopped] = await stopDaemons({ home: sandbox.home })
+    t.mock.restoreAll()
+    assert.deepEqual(stop.mock.calls[0]?.arguments[1], { timeoutMs: 3_000 })
+    assert.notEqual(stopped?.how, 'asked')
   })
 
   it('a stopped member is shown as unresponsive, refused by up, and ended by down', async () => {
