@@ -57,6 +57,15 @@ describe('a channel', () => {
       }
   })
 
+  it('gives its last messages to waiting receivers although it is closed before they wake', async () => {
+    const channel = new Channel<number>()
+    const received = [1, 2, 3].map(() => channel.receiveAsync().catch(({ code }: { code: string }) => code))
+    channel.trySend(1)
+    channel.trySend(2)
+    channel.close()
+    assert.deepEqual(new Set(await Promise.all(received)), new Set([1, 2, 'closed']))
+  })
+
   it('makes a sender wait while it is full, a thread as well as a task', async () => {
     const channel = new Channel<number>({ capacity: 2 })
     const sender = thread(channel, 'send', 5)

@@ -25,7 +25,7 @@ import { pack } from '../travel/shareable.ts'
 import { assertMayBlock, block, blockAsync, type Waiting } from '../waiting/block.ts'
 import { existing, newPlace, Primitive, type PrimitiveState, Site } from '../waiting/site.ts'
 import type { AsyncWaitOptions, WaitOptions } from '../waiting/wait-options.ts'
-import { raiseAll, raising, wakeFirst } from '../waiting/waits.ts'
+import { raiseAll, raising, wakeAll, wakeFirst } from '../waiting/waits.ts'
 import { checkTravels } from './travelling-value.ts'
 
 export interface ChannelOptions {
@@ -165,8 +165,10 @@ export class Channel<Message = unknown> extends Primitive {
     if (this.#queue.isClosed) return
     this.#queue.close()
     raiseAll(this.#room.index, raising.closed)
+    // Waiting receivers must still get the remaining messages. Those that find none fail with `closed`.
+    if (this.#queue.size > 0) return wakeAll(this.#site.place.index)
     raiseAll(this.#site.place.index, raising.closed)
-    if (this.#queue.size === 0) this.#freeRows()
+    this.#freeRows()
   }
 
   override [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {
