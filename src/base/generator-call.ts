@@ -7,14 +7,19 @@
  */
 export interface GeneratorCall<Item> extends Promise<AsyncGenerator<Item, unknown, void>>, AsyncIterable<Item> {}
 
-/** `Then` if `Result` is what a generator function returns. The first two conditions exclude `any` and `never`. */
-export type IfGenerator<Result, Then, Else> = unknown extends Result
-  ? Else
+/**
+ * `Then` if `Result` is what a generator function returns. The first two conditions exclude `any` and `never`.
+ *
+ * Intersect it with the type of a plain call. The compiler cannot choose between the two while `Result` is a type
+ * parameter, and generic code must still see a plain call.
+ */
+export type IfGenerator<Result, Then> = unknown extends Result
+  ? unknown
   : [Result] extends [never]
-    ? Else
+    ? unknown
     : [Result] extends [AsyncIterable<unknown> | IterableIterator<unknown>]
       ? Then
-      : Else
+      : unknown
 
 export type ItemOf<Result> = Result extends AsyncIterable<infer Item> | Iterable<infer Item> ? Item : unknown
 

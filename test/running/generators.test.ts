@@ -120,7 +120,7 @@ it('awaiting the call of a generator function gives a generator, and a map gives
 })
 
 it('a signal ends a stream and closes its generator', async () => {
-  for (const { endless } of [jobs, tasks]) {
+  for (const { endless } of [jobs as typeof tasks, tasks]) {
     const path = newPath()
     const controller = new AbortController()
     const items = endless.with({ signal: controller.signal })(path)
@@ -174,7 +174,7 @@ it('a signal that was passed to `with` ends a map', async () => {
   await assert.rejects(async () => map, { code: 'cancelled' })
 })
 
-for (const [route, { count, quiet }] of Object.entries({ jobs, tasks })) {
+for (const [route, { count, quiet }] of Object.entries({ jobs: jobs as typeof tasks, tasks })) {
   it(`${route}: one thread serves a hundred streams that are read side by side`, async () => {
     const streams = await Promise.all(Array.from({ length: 100 }, () => count(1_000)))
     for (const { value } of await Promise.all(streams.map((stream) => stream.next()))) assert.equal(value, 0)

@@ -18,7 +18,7 @@ export type RemoteModule<Module> = {
       ? never
       : Name
     : never]: Module[Name] extends Callable
-    ? IfGenerator<ReturnType<Module[Name]>, RemoteGenerator<Module[Name]>, RemoteFunction<Module[Name]>>
+    ? IfGenerator<ReturnType<Module[Name]>, RemoteGenerator<Module[Name]>> & RemoteFunction<Module[Name]>
     : never
 }
 

@@ -1,5 +1,5 @@
 /** What the compiler refuses of a remote module; `tsc -b` runs this file. */
-import type { System } from '../../cardumen.ts'
+import type { RemoteModule, System } from '../../cardumen.ts'
 
 export async function jobs(system: System): Promise<void> {
   const remote = system.import<typeof import('./fixtures/typed-jobs.ts')>('file:///typed-jobs.ts')
@@ -48,4 +48,8 @@ export async function jobs(system: System): Promise<void> {
   // @ts-expect-error the name of a function that is idempotent is no option of one call
   remote.add.with({ idempotent: ['add'] })
   void [text, now, awaited, texts, other]
+}
+
+export async function genericCalls<Result>(remote: RemoteModule<{ work(item: number): Result }>): Promise<Result[]> {
+  return [await remote.work(1), ...(await remote.work.map([2]))]
 }

@@ -27,7 +27,7 @@ export type PoolFunctions<Module extends object> = {
   readonly [Name in keyof Module as Module[Name] extends (...args: never) => unknown
     ? Name
     : never]: Module[Name] extends (...args: infer Args) => infer Result
-    ? IfGenerator<Exclude<Result, Shareable>, PoolGenerator<Args, ItemOf<Result>>, PoolFunction<Args, Result>>
+    ? IfGenerator<Exclude<Result, Shareable>, PoolGenerator<Args, ItemOf<Result>>> & PoolFunction<Args, Result>
     : never
 }
 

@@ -1,7 +1,7 @@
 /** A module's functions through a pool keep their types. The compiler runs this, Node does not. */
 import type { Thread } from '../running/thread.ts'
 import type { HandedOver } from './hand-over.ts'
-import type { PoolFunctions } from './pool-functions.ts'
+import type { PoolFunction, PoolFunctions } from './pool-functions.ts'
 
 interface Work {
   readonly title: string
@@ -26,4 +26,8 @@ export async function calls(functions: PoolFunctions<Work>): Promise<void> {
   // @ts-expect-error no such option
   void functions.double.with({ timeout: 5 })
   void now
+}
+
+export function generic<Result>(functions: PoolFunctions<{ work(): Result }>): PoolFunction<[], Result> {
+  return functions.work
 }
