@@ -16,7 +16,7 @@ type Public =
   | Exports
   | Instances
   | threads.Program
-  | threads.Turn
+  | threads.WorkTurn
   | threads.LockCustomer
   | threads.ResourceClient
   | ReturnType<threads.OrderedLocks['add']>
@@ -83,4 +83,14 @@ test('the deprecated names still work', async () => {
   assert.equal((await threads.popen(process.execPath, ['--version'], { stdout: 'ignore' }).wait()).exitCode, 0)
   const { nsPerThread, creationNs } = await threads.measureCreation(1)
   assert.equal(nsPerThread, creationNs)
+})
+
+test('work still accepts a turn that has only offer and wait', async () => {
+  const work: threads.AsyncWork<number> = (turn) => turn.wait(Promise.resolve(7))
+  const turn: threads.Turn = { offer: () => Promise.resolve(), wait: async (promise) => await promise }
+  assert.equal(await work(turn), await new threads.CooperativeScheduler().start(work).result)
+})
+
+test('instanceof tells the two semaphores apart', () => {
+  assert.ok(!(new threads.BoundedSemaphore() instanceof threads.Semaphore))
 })

@@ -5,7 +5,7 @@ import { isCardumenError } from '../../base/cardumen-error.ts'
 import { unreadable } from '../../base/fixtures/unreadable.ts'
 import { CooperativeScheduler } from './cooperative-scheduler.ts'
 import { drawSchedule } from './draw-schedule.ts'
-import type { Turn } from './scheduled-job.ts'
+import type { WorkTurn } from './scheduled-job.ts'
 
 /** Computes for this long without offering to stop. */
 function busy(durationMs: number): void {
@@ -69,7 +69,7 @@ describe('the cooperative scheduler', () => {
         yield
       }
     }
-    const asynchronous = async (turn: Turn) => {
+    const asynchronous = async (turn: WorkTurn) => {
       for (let step = 0; step < 40; step++) {
         busy(0.5)
         await turn.offer()
@@ -142,7 +142,7 @@ describe('the cooperative scheduler', () => {
   it('takes turns between async functions at the points where they offer', async () => {
     const scheduler = new CooperativeScheduler({ rule: 'round-robin', quantumMs: 1 })
     const notes: string[] = []
-    const work = (name: string) => async (turn: Turn) => {
+    const work = (name: string) => async (turn: WorkTurn) => {
       for (const step of [1, 2]) {
         notes.push(`${name}${step}`)
         busy(2)

@@ -11,7 +11,7 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Schedule } from '../../protocols/scheduling/schedule.ts'
 import { noTask, RuleDriver, type RuleOptions } from './rule-driver.ts'
-import { type AsyncWork, type GeneratorWork, type Reports, ScheduledJob } from './scheduled-job.ts'
+import { type Reports, ScheduledJob, type Work } from './scheduled-job.ts'
 
 export interface WorkOptions {
   readonly name?: string
@@ -106,7 +106,7 @@ export class CooperativeScheduler {
    * Adds work, which never starts immediately but when its turn comes.
    * @throws CardumenError `option-invalid`, `capacity-reached`.
    */
-  start<Result>(work: GeneratorWork<Result> | AsyncWork<Result>, options: WorkOptions = {}): ScheduledWork<Result> {
+  start<Result>(work: Work<Result>, options: WorkOptions = {}): ScheduledWork<Result> {
     const task = ++this.#lastTask
     const { name = `work ${task}`, process = 'main', priority = 0, tickets = 1 } = options
     const own = this.#process(process)

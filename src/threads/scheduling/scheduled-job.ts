@@ -11,14 +11,14 @@ import { fieldOf } from '../../base/thrown.ts'
 
 /** `yield` offers to stop; `yield promise` waits for the promise and returns its value. */
 export type GeneratorWork<Result> = () => Generator<unknown, Result, never>
-export type AsyncWork<Result> = (turn: Turn) => Promise<Result>
-type Work = GeneratorWork<unknown> | AsyncWork<unknown>
+export type AsyncWork<Result, Given = Turn> = (turn: Given) => Promise<Result>
+export type Work<Result = unknown> = GeneratorWork<Result> | AsyncWork<Result, WorkTurn>
 
 /**
  * How an async function communicates with the scheduler. Use it only while the function has its turn, and make one call
  * at a time.
  */
-export interface Turn {
+export interface WorkTurn {
   /** Offers to stop here. Resolves when the work may continue. */
   offer(): Promise<void>
   /** Lets other work run until the promise has settled and this work's turn has come again. */
@@ -26,6 +26,9 @@ export interface Turn {
   /** @deprecated Use `waitAsync`. */
   wait<Value>(promise: PromiseLike<Value>): Promise<Value>
 }
+
+/** @deprecated Use `WorkTurn`. This type lacks `waitAsync`, because programs implement it in their tests. */
+export type Turn = Pick<WorkTurn, 'offer' | 'wait'>
 
 export interface Reports {
   /** Returns whether the task may continue immediately. */
@@ -49,7 +52,7 @@ export class ScheduledJob {
   readonly outcome = Promise.withResolvers<unknown>()
   readonly #work: Work
   readonly #reports: Reports
-  readonly #turn: Turn
+  readonly #turn: WorkTurn
   #generator: Generator<unknown, unknown, unknown> | undefined
   #resumption = nothing
   /** Resumes an async function that waits for its turn. */

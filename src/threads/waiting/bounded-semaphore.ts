@@ -4,12 +4,12 @@
  * One release too many is refused where it happens, instead of letting in one thread too many some time later.
  */
 import type { Unpack } from '../travel/kinds.ts'
-import { newSemaphore, Semaphore, type SemaphoreOptions } from './semaphore.ts'
-import { existing, existingIn } from './site.ts'
+import { CountingSemaphore, type SemaphoreOptions } from './semaphore.ts'
+import { existing } from './site.ts'
 
-export class BoundedSemaphore extends Semaphore {
+export class BoundedSemaphore extends CountingSemaphore {
   constructor(bound = 1, options: SemaphoreOptions = {}) {
-    super(bound, existing(existingIn(options) ?? newSemaphore('boundedSemaphore', bound, bound, options)))
+    super('boundedSemaphore', bound, bound, options)
   }
 }
 

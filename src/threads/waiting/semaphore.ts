@@ -69,11 +69,10 @@ interface SemaphoreState extends PrimitiveState {
   readonly isFair: boolean
   readonly recovers: boolean
   readonly bound: number
-  /** The kind under which it is sent to other threads. */
-  readonly kind: 'semaphore' | 'boundedSemaphore'
 }
 
-export class Semaphore extends Primitive {
+/** The base of `Semaphore` and `BoundedSemaphore`. Neither extends the other, so `instanceof` tells them apart. */
+export abstract class CountingSemaphore extends Primitive {
   readonly #site: Site
   readonly #isFair: boolean
   readonly #recovers: boolean
@@ -82,9 +81,9 @@ export class Semaphore extends Primitive {
   /** Index of this thread's entry in the holdings; 0: not known yet. */
   #slot = 0
 
-  constructor(initial = 1, options: SemaphoreOptions = {}) {
-    const site = new Site('semaphore', options, () => newSemaphore('semaphore', initial, unitsMax, options))
-    super(site.state?.kind ?? 'semaphore', site)
+  protected constructor(kind: string, initial: number, bound: number, options: SemaphoreOptions) {
+    const site = new Site('semaphore', options, () => newSemaphore(initial, bound, options))
+    super(kind, site)
     this.#site = site
     this.#isFair = site.state?.isFair ?? false
     this.#recovers = site.state?.recovers ?? false
@@ -271,10 +270,15 @@ export class Semaphore extends Primitive {
   }
 }
 
+export class Semaphore extends CountingSemaphore {
+  constructor(initial = 1, options: SemaphoreOptions = {}) {
+    super('semaphore', initial, unitsMax, options)
+  }
+}
+
 export const unpackSemaphore: Unpack = (source) => new Semaphore(0, existing(source))
 
-export function newSemaphore(
-  kind: SemaphoreState['kind'],
+function newSemaphore(
   initial: number,
   bound: number,
   { name, fair = false, recover = initial > 0 }: SemaphoreOptions,
@@ -284,7 +288,7 @@ export function newSemaphore(
   assertFlag('fair', fair)
   assertFlag('recover', recover)
   const options = (fair ? flags.fair : 0) | (recover ? flags.recovers : 0)
-  return { place: newPlace('semaphore', name, [initial, 0, options]), isFair: fair, recovers: recover, bound, kind }
+  return { place: newPlace('semaphore', name, [initial, 0, options]), isFair: fair, recovers: recover, bound }
 }
 
 /**

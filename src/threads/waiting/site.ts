@@ -45,7 +45,7 @@ export function existing(source: PrimitiveState | Remote): object {
 }
 
 /** Returns what was passed to `existing`, or undefined for the options of a program. */
-export function existingIn(options: object): PrimitiveState | Remote | undefined {
+function existingIn(options: object): PrimitiveState | Remote | undefined {
   return (options as { readonly [existingKey]?: PrimitiveState | Remote })[existingKey]
 }
 
