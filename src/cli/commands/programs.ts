@@ -125,7 +125,7 @@ function signalNamed(text: string): SignalName {
 interface ListedProgram {
   readonly memberId: MemberId
   readonly process: Capability
-  readonly info: ProcessInfo
+  readonly info: Omit<ProcessInfo, 'exit'> & { readonly exit?: Partial<ProcessInfo['exit']> }
 }
 
 interface Programs {

@@ -28,7 +28,7 @@ export interface RemoteFunction<Function extends Callable> {
    * Calls the function once for each item, with many calls at a time. Starts when the result is awaited or iterated.
    * Functions that require more than one argument cannot be mapped.
    */
-  map(items: ItemsFor<Function>, options?: MapOptions): RemoteMap<Awaited<ReturnType<Function>>>
+  map: MapOf<Function, Awaited<ReturnType<Function>>>
   /** The same function with other options. */
   with(options: RemoteCallOptions): RemoteFunction<Function>
 }
@@ -37,14 +37,15 @@ export interface RemoteGenerator<Function extends Callable> {
   /** Runs when a loop asks for the first item, and pauses while the loop is behind. Leaving the loop closes it. */
   (...args: Parameters<Function>): GeneratorCall<ItemOf<ReturnType<Function>>>
   /** Calls the function once for each item. The result of each call is an array of everything that it yielded. */
-  map(items: ItemsFor<Function>, options?: MapOptions): RemoteMap<ItemOf<ReturnType<Function>>[]>
+  map: MapOf<Function, ItemOf<ReturnType<Function>>[]>
   with(options: RemoteCallOptions): RemoteGenerator<Function>
 }
 
 export type Items<Item> = Iterable<Item> | AsyncIterable<Item>
 
-type ItemsFor<Function extends Callable> = Function extends (item: never) => unknown
-  ? Items<Parameters<Function>[0]>
+/** The condition is around the whole method, so that code in which `Function` is a type parameter can still call it. */
+type MapOf<Function extends Callable, Result> = Function extends (item: never) => unknown
+  ? (items: Items<Parameters<Function>[0]>, options?: MapOptions) => RemoteMap<Result>
   : never
 
 export interface RemoteCallOptions {

@@ -1,5 +1,5 @@
 /** What the compiler refuses of a remote module; `tsc -b` runs this file. */
-import type { RemoteModule, System } from '../../cardumen.ts'
+import type { RemoteModule, RemoteFunction, RemoteProgram, System } from '../../cardumen.ts'
 
 export async function jobs(system: System): Promise<void> {
   const remote = system.import<typeof import('./fixtures/typed-jobs.ts')>('file:///typed-jobs.ts')
@@ -52,4 +52,22 @@ export async function jobs(system: System): Promise<void> {
 
 export async function genericCalls<Result>(remote: RemoteModule<{ work(item: number): Result }>): Promise<Result[]> {
   return [await remote.work(1), ...(await remote.work.map([2]))]
+}
+
+export function mapInGenericCode<Job extends (item: number) => string>(
+  job: RemoteFunction<Job>,
+  items: Parameters<Job>[0][],
+): PromiseLike<Awaited<ReturnType<Job>>[]> {
+  return job.map(items)
+}
+
+export function mapOfGenericItems<Item, Result>(
+  job: RemoteFunction<(item: Item) => Result>,
+  items: Item[],
+): PromiseLike<Result[]> {
+  return job.map(items)
+}
+
+export async function exitOf(program: RemoteProgram): RemoteProgram['exit'] {
+  return (await program.info()).exit ?? program.exit
 }

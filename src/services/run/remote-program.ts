@@ -18,7 +18,9 @@ import { inputBytesMax, type Process, type signalNames } from './interface.ts'
 import { type Asker, untilAnswered } from '../until-answered.ts'
 
 export type ProcessClient = Client<(typeof Process)['operations']>
-export type ProcessInfo = Awaited<ReturnType<ProcessClient['info']>>
+export type ProcessInfo = Omit<Awaited<ReturnType<ProcessClient['info']>>, 'exit'> & {
+  readonly exit: ExitStatus | undefined
+}
 export type SignalName = (typeof signalNames)[number]
 export type ProgramInput = string | Uint8Array | AsyncIterable<string | Uint8Array>
 
@@ -158,7 +160,8 @@ export class RemoteProgram {
   }
 
   info(): Promise<ProcessInfo> {
-    return this.#process.info(undefined)
+    // The schema fills in fields that were left out, as undefined.
+    return this.#process.info(undefined) as Promise<ProcessInfo>
   }
 
   /** Resolves when the program has room for more. */
