@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import process from 'node:process'
 import { describe, it } from 'node:test'
 import { sourceFiles } from '../scripts/source-files.ts'
@@ -27,8 +27,7 @@ describe('the programs in our documents', () => {
   })
 
   for (const snippet of runnable) {
-    const isFirstOfPage = snippet === runnable.find(({ path }) => dirname(path) === dirname(snippet.path))
-    it(`${snippet.source} runs`, isFirstOfPage ? {} : slow, async () => {
+    it(`${snippet.source} runs`, slow, async () => {
       const home = mkdtempSync(join(tmpdir(), 'cardumen-snippet-'))
       try {
         // Names outlive a program, which must run again all the same.

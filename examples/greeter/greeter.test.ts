@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { after, afterEach, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { slow } from '../../test/effort.ts'
 
 const home = mkdtempSync(join(tmpdir(), 'cardumen-greeter-'))
 const children: ChildProcess[] = []
@@ -44,7 +45,7 @@ async function codeOf(child: ChildProcess): Promise<number | null> {
   return child.exitCode
 }
 
-describe('the greeter', () => {
+describe('the greeter', slow, () => {
   it('answers a client in another process, and counts down for it', async () => {
     const server = await startServer()
     const lines: string[] = []

@@ -119,7 +119,7 @@ describe('the main job', () => {
     assert.match(stdout, /the same index as in a single process/)
   })
 
-  it('says so and fails with 3 when all of its members are killed', async () => {
+  it('says so and fails with 3 when all of its members are killed', slow, async () => {
     const { code, stderr, left } = await run([medium, '--quick', '--members', '2'], (_, text) => {
       for (const pid of pidsIn(text)) if (isRunning(pid)) process.kill(pid, 'SIGKILL')
     })
@@ -128,7 +128,7 @@ describe('the main job', () => {
     assert.deepEqual(left, [])
   })
 
-  it('exits with 130 when interrupted, and leaves nothing behind', async () => {
+  it('exits with 130 when interrupted, and leaves nothing behind', slow, async () => {
     const { code, stderr, left } = await run([medium, '--quick', '--members', '2'], (child, text) => {
       if (pidsIn(text).length > 0) child.kill('SIGINT')
     })
@@ -136,7 +136,7 @@ describe('the main job', () => {
     assert.deepEqual(left, [])
   })
 
-  it('leaves no member behind when it is itself killed with SIGKILL', async () => {
+  it('leaves no member behind when it is itself killed with SIGKILL', slow, async () => {
     const { code } = await run([medium, '--quick', '--members', '2'], (child, text) => {
       if (pidsIn(text).length > 0) child.kill('SIGKILL')
     })

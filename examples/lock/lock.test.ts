@@ -39,7 +39,7 @@ describe('the lock', () => {
     },
   )
 
-  it('holds for 60 seeds if the store refuses every stale token', async () => {
+  it('holds for 60 seeds if the store refuses every stale token', slow, async () => {
     const { seeds, checked, faults } = await simulate(
       { ...lockOptions('guards-all'), seeds: 60, faults: 'swarm' },
       takeNumbers,

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { describe, it } from 'node:test'
 import { run } from '../../src/threads.ts'
+import { slow } from '../../test/effort.ts'
 
 const printed: Readonly<Record<string, string>> = {
   'files-with-locks': '40 lines of 40 are there.\nAna: 20\nBen: 20\n',
@@ -15,7 +16,7 @@ const printed: Readonly<Record<string, string>> = {
   semaphores: 'ping 1\n  pong 1\nping 2\n  pong 2\nping 3\n  pong 3\n',
 }
 
-describe('two processes', () => {
+describe('two processes', slow, () => {
   for (const [way, expected] of Object.entries(printed)) {
     it(`communicate by ${way.replaceAll('-', ' ')} as the example says`, async () => {
       const { exitCode, stdout, stderr } = await run(process.execPath, [join(import.meta.dirname, `${way}.ts`)], {

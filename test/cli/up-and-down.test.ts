@@ -6,6 +6,7 @@ import { describe, it } from 'node:test'
 import { down as stopDaemons, join as joinSystem, System } from '../../src/cardumen.ts'
 import type * as Jobs from '../running/fixtures/jobs.ts'
 import { ended, isAlive, Sandbox, until } from './fixtures/sandbox.ts'
+import { slow } from '../effort.ts'
 
 const jobs = new URL('../running/fixtures/jobs.ts', import.meta.url)
 
@@ -43,7 +44,7 @@ describe('up and down', () => {
     assert.deepEqual([again.code, again.stdout, again.stderr], [0, '', 'Nothing was running.\n'])
   })
 
-  it('two ups at once in one folder both succeed, and there is one member of each name', async () => {
+  it('two ups at once in one folder both succeed, and there is one member of each name', slow, async () => {
     await using sandbox = new Sandbox()
     const both = await Promise.all([1, 2].map(() => ended(sandbox.start(['up', '--members', '2']))))
     assert.deepEqual(
@@ -143,7 +144,7 @@ describe('up and down', () => {
     assert(!isAlive(pid))
   })
 
-  it('a member that was stopped for longer than its lease is still found by status and down', async () => {
+  it('a member that was stopped for longer than its lease is still found by status and down', slow, async () => {
     await using sandbox = new Sandbox()
     await sandbox.run(['up', '--members', '1'])
     const pid = await sandbox.pidOf('m1')
@@ -160,7 +161,7 @@ describe('up and down', () => {
     assert(!isAlive(pid))
   })
 
-  it('an up that is killed half-way leaves nothing that a later up cannot use', async () => {
+  it('an up that is killed half-way leaves nothing that a later up cannot use', slow, async () => {
     await using sandbox = new Sandbox()
     const child = sandbox.start(['up', '--members', '2'])
     const daemons = join(sandbox.home, 'main', 'daemons')

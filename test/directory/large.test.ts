@@ -10,11 +10,12 @@ import { DirectoryService } from '../../src/services/directory/interface.ts'
 import { rowsScannedMax } from '../../src/services/directory/reads.ts'
 import { encodeHead, encodeRow, headKeyOf, rowKeyOf } from '../../src/services/directory/rows.ts'
 import { DirectorySystem, namesIn } from './fixtures/directory-system.ts'
+import { slow } from '../effort.ts'
 
 const rowsCount = 100_000
 const rowsPerTransaction = 128
 
-describe('a directory of a hundred thousand rows', () => {
+describe('a directory of a hundred thousand rows', slow, () => {
   let directories: DirectorySystem
   before(async () => {
     directories = await DirectorySystem.begin()

@@ -12,6 +12,7 @@ import { stateFiles } from '../../src/engines/sqlite/state-folder.ts'
 import { within } from '../conformance/engine-assertions.ts'
 import { temporaryFolder } from './engine-process.ts'
 import type { Seen } from './fixtures/member-on-failing-disk.ts'
+import { slow } from '../effort.ts'
 
 const program = fileURLToPath(new URL('./fixtures/member-on-failing-disk.ts', import.meta.url))
 
@@ -34,15 +35,19 @@ describe('a disk', { skip: !hasStrace() && 'needs strace, and the right to trace
     assert.equal(existsSync(stateFiles(folder).failedSync), false)
   })
 
-  it('that can no longer be written to ends the member with engine-failed when its lease has run out', async () => {
-    await using home = await temporaryFolder()
-    using member = new MemberOnFailingDisk(home.path, 'pwrite64:error=EIO:when=400+')
-    const { acknowledged, code } = await member.seen
-    assert.equal(code, 'engine-failed')
-    assert.equal(await member.ended, 'engine-failed')
-    await using next = await openSqliteEngine({ folder: joinPath(home.path, 'main') })
-    assert.ok((await next.list('kept/')).entries.length >= acknowledged)
-  })
+  it(
+    'that can no longer be written to ends the member with engine-failed when its lease has run out',
+    slow,
+    async () => {
+      await using home = await temporaryFolder()
+      using member = new MemberOnFailingDisk(home.path, 'pwrite64:error=EIO:when=400+')
+      const { acknowledged, code } = await member.seen
+      assert.equal(code, 'engine-failed')
+      assert.equal(await member.ended, 'engine-failed')
+      await using next = await openSqliteEngine({ folder: joinPath(home.path, 'main') })
+      assert.ok((await next.list('kept/')).entries.length >= acknowledged)
+    },
+  )
 
   it('on which a quota is used up refuses writes with disk-full', async () => {
     await using home = await temporaryFolder()

@@ -36,7 +36,7 @@ const floods: readonly Flood[] = [
   { attack: 'capabilities', what: 'a member that shows wrong capabilities without end', reason: 'throttled' },
 ]
 
-describe('under a flood', () => {
+describe('under a flood', slow, () => {
   let test: TestSystem
   let system: System
   before(async () => {

@@ -21,13 +21,14 @@ import { after, afterEach, beforeEach, describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { root } from '../../scripts/tools.ts'
 import { canRunMembers, isSqliteSound } from '../../src/node-version.ts'
+import { slow } from '../effort.ts'
 
 const timeoutMs = 240_000
 const lockfile = (version: string) => {
   return { name: 'small', version, lockfileVersion: 3, requires: true, packages: { '': { name: 'small', version } } }
 }
 
-describe('the installation before a command', () => {
+describe('the installation before a command', slow, () => {
   let checkout = ''
 
   beforeEach(() => {

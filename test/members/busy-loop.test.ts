@@ -5,11 +5,12 @@ import { after, before, describe, it } from 'node:test'
 import type { System } from '../../src/cardumen.ts'
 import { MemberProcess } from '../calls/fixtures/member-process.ts'
 import { TestSystem, until } from '../calls/fixtures/test-system.ts'
+import { slow } from '../effort.ts'
 
 /** Longer than a member's lease. */
 const busyMs = 12_000
 
-describe('an event loop that is blocked for longer than a lease', () => {
+describe('an event loop that is blocked for longer than a lease', slow, () => {
   let test: TestSystem
   let watcher: System
   before(async () => {

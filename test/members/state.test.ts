@@ -9,11 +9,12 @@ import { describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { Probe } from '../calls/fixtures/probe-service.ts'
 import { TestSystem, within } from '../calls/fixtures/test-system.ts'
+import { slow } from '../effort.ts'
 
 const daemon = fileURLToPath(new URL('../../src/cli/daemon.ts', import.meta.url))
 
 describe('the state folder', () => {
-  it('holds no more rows after five members have come and gone than after one', async () => {
+  it('holds no more rows after five members have come and gone than after one', slow, async () => {
     await using test = await TestSystem.begin()
     const staying = await test.join({ name: 'staying' })
     const rows = async (): Promise<readonly string[]> =>

@@ -153,7 +153,7 @@ describe('between processes', () => {
   for (const row of rows) {
     it(
       `${row.name}: an awaited wait ends out of time, given up, and as it should when the holder is killed`,
-      /fair|Bounded|reader/.test(row.name) ? slow : {},
+      ['Lock', 'Semaphore', 'Barrier'].includes(row.name) ? {} : slow,
       async () => {
         const things = row.make()
         await using holder = new ProcessActor('holder', { ...things })

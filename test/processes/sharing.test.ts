@@ -20,6 +20,7 @@ import { openWaits, stackOf } from '../../src/threads/waiting/waits.ts'
 import { failsWith, refuses } from './fixtures/failing.ts'
 import { stateOf, until } from './fixtures/observing.ts'
 import { existing } from '../../src/threads/waiting/site.ts'
+import { slow } from '../effort.ts'
 
 const sharing = new URL('./fixtures/sharing.ts', import.meta.url)
 const folder = mkdtempSync(join(tmpdir(), 'sharing-'))
@@ -162,7 +163,7 @@ describe('the home of shared things', () => {
   })
 })
 
-describe('a home whose socket was removed', () => {
+describe('a home whose socket was removed', slow, () => {
   it('recreates it soon, with its secret, and is reached by later peers', async () => {
     const channel = new Channel<unknown>()
     await started('lookAt', channel).join()

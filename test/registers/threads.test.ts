@@ -12,10 +12,11 @@ import {
 } from '../../src/threads/registers/register-locks.ts'
 import { pack, type Shareable } from '../../src/threads/travel/shareable.ts'
 import { type Hammering, type Visit, word } from './fixtures/hammer-thread.ts'
+import { slow } from '../effort.ts'
 
 const rounds = 2_000
 
-describe('under load, between threads', () => {
+describe('under load, between threads', slow, () => {
   const locks: readonly (readonly [name: string, threads: number, isInOrder: boolean, make: () => Shareable])[] = [
     ['BakeryLock', 2, true, () => new BakeryLock({ customers: 2 })],
     ['BakeryLock', 4, true, () => new BakeryLock({ customers: 5 })],

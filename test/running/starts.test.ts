@@ -8,6 +8,7 @@ import process from 'node:process'
 import { after, beforeEach, describe, it } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
+import { slow } from '../effort.ts'
 
 const starter = fileURLToPath(new URL('./fixtures/starts-everything.ts', import.meta.url))
 const started = ['job', 'program', 'thread', 'pool', 'dispatcher', 'pipeline', 'process', 'command']
@@ -35,7 +36,7 @@ async function run(flags: readonly string[], args: readonly string[], env: NodeJ
   return stdout
 }
 
-describe('all that is started with a module', () => {
+describe('all that is started with a module', slow, () => {
   const elsewhere = join(folder, 'elsewhere', 'release-1')
   beforeEach(() => mkdirSync(elsewhere, { recursive: true }))
 

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import type * as Jobs from './fixtures/jobs.ts'
 import { newSystem, type RunningSystem } from './fixtures/members.ts'
+import { slow } from '../effort.ts'
 
 const jobsUrl = new URL('./fixtures/jobs.ts', import.meta.url)
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index)
@@ -34,7 +35,7 @@ describe('a member that is stopped', () => {
     assert.equal(await jobs.whichProcess.with({ on: 'stopped' })(), stopped?.pid)
   })
 
-  it('keeps the calls that must not run twice, and each has run once when it has gone on', async () => {
+  it('keeps the calls that must not run twice, and each has run once when it has gone on', slow, async () => {
     await using system = await newSystem()
     const [stopped] = await Promise.all(['stopped', 'other'].map((name) => system.addProcess(name)))
     const path = join(system.home, 'lines')

@@ -14,6 +14,7 @@ import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { root } from '../../scripts/tools.ts'
 import { scenarios } from '../../src/lab/scenarios.ts'
+import { slow } from '../effort.ts'
 
 const program = 'test/simulation/fixtures/run-every-scenario.ts'
 const seeds = 1
@@ -39,7 +40,7 @@ interface Outcome {
   readonly runs: readonly Run[]
 }
 
-describe('two runs of one seed', () => {
+describe('two runs of one seed', slow, () => {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'cardumen-one-seed-')))
   const copy = join(folder, 'a checkout at the end of a path that is longer than most paths of checkouts are')
   let here: Outcome

@@ -8,6 +8,7 @@ import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { root } from '../../scripts/tools.ts'
+import { slow } from '../effort.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'cardumen-run-again-'))
 const entryPoint = pathToFileURL(join(root, 'src', 'simulate.ts')).href
@@ -38,7 +39,7 @@ function simulate(cwd: string, ...args: readonly string[]): { status: number | n
   return spawnSync(process.execPath, [command, 'simulate', ...args], { cwd, env: environment(), encoding: 'utf8' })
 }
 
-describe('a failing run that was made smaller', () => {
+describe('a failing run that was made smaller', slow, () => {
   before(() => {
     writeFileSync(join(folder, 'program.ts'), program)
     writeFileSync(join(folder, 'scenario.ts'), scenario)

@@ -12,6 +12,7 @@ import type { State as BullyState } from '../bully/state.ts'
 import { tokenRingModel } from '../token-ring/exploration.ts'
 import type { State as RingState } from '../token-ring/state.ts'
 import { builtInModel, builtInModels } from './built-in-models.ts'
+import { slow } from '../../../test/effort.ts'
 
 type Input = Parameters<AnyModel['machine']['step']>[1]
 
@@ -30,7 +31,7 @@ const broken: ReadonlySet<string> = new Set(['bakery-without-choosing', 'peterso
 const statesMax = Number(process.env['STATES'] ?? 4_000)
 
 // Even `broken-lock` holds, because only one member wants it.
-test('no built-in model is violated with its fewest members', () => {
+test('no built-in model is violated with its fewest members', slow, () => {
   for (const { name, members, bounds, make } of builtInModels.filter((model) => !broken.has(model.name))) {
     const { verdict, states } = explored(make(members.min, { ...bounds, statesMax }))
     assert.equal(verdict, states < statesMax ? 'holds' : 'bounded', name)

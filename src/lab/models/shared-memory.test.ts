@@ -25,7 +25,7 @@ function variantOf(program: RegisterProgram, changes: Partial<RegisterProgram>, 
   return explore(sharedMemoryModel({ ...options, registers: 'atomic' }, bounds) as AnyModel, { nowMs: () => 0 })
 }
 
-test('the bakery holds for three customers in all orders of single reads and writes', () => {
+test('the bakery holds for three customers in all orders of single reads and writes', slow, () => {
   const { verdict, states } = explored('bakery', 3, { crashesMax: 0 })
   assert.deepEqual([verdict, states], ['holds', 22_818])
 })
