@@ -51,7 +51,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Time for a function', 'src/services/run/client.ts', 'jobTimeoutMsDefault'],
   ['Functions that wait at one member', 'src/services/run/job-pool.ts', 'jobsQueuedMax'],
   ['Calls of a `map` in flight', 'src/services/run/remote-map.ts', 'concurrencyMax'],
-  ['Memory of a thread, heap and buffers', 'src/services/run/server.ts', 'heapMegabytesDefault'],
+  ['Memory of a thread, heap and buffers', 'src/services/run/server.ts', 'memoryMegabytesDefault'],
   ['Unread output kept of a program', 'src/services/run/remote-program.ts', 'outputKeptBytesMax'],
   ['Ended programs that a member remembers', 'src/services/run/program-table.ts', 'programsEndedMax'],
   ['Threads of a process, and of others that use its locks', 'src/threads/memory/arena.ts', 'partiesMax', 1],

@@ -4,7 +4,7 @@
  */
 import { availableParallelism, freemem, hostname, userInfo } from 'node:os'
 import { openSqliteEngine } from '../engines/sqlite/sqlite-engine.ts'
-import { outsideRequests } from '../workers/outside-requests.ts'
+import { AsyncScope, outsideRequests } from '../workers/async-scope.ts'
 import { workerThreads } from '../workers/workers.ts'
 import type { Capability } from '../kernel/capabilities/capability.ts'
 import { Member } from '../kernel/member.ts'
@@ -13,13 +13,14 @@ import { seededRandom } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
 import { capabilitiesVariable, parseCapabilities } from '../services/environment.ts'
 import { System, type SystemEnvironment } from '../services/system.ts'
-import { hostCallScope } from './call-scope.ts'
-import { hostClock } from './clock.ts'
+import { hostClock } from '../workers/clock.ts'
 import { hostCrypto } from './crypto.ts'
 import { childProcesses } from './processes.ts'
 import { openSocketFolder } from './socket-folder.ts'
 import { UnixTcpNetwork } from './unix-tcp-network.ts'
 import { stateFolderOf, type SystemLocation } from './state-folder.ts'
+
+const hostCallScope = new AsyncScope<object>()
 
 export interface JoinOptions extends SystemLocation {
   /** This member's name, unique among live members; random by default. */

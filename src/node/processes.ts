@@ -16,7 +16,7 @@ import type { ChildProcess, Processes, ProcessEvents, ProcessSpec } from '../pla
 import { CardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
 import { programModule } from '../workers/program-module.ts'
-import { outsideRequests } from '../workers/outside-requests.ts'
+import { outsideRequests } from '../workers/async-scope.ts'
 import { siblingModule } from '../workers/sibling-module.ts'
 import { leaveRemovedFolder } from '../workers/working-folder.ts'
 import { outputsRead } from './child-outputs.ts'

@@ -16,7 +16,7 @@ import {
 } from 'node:net'
 import type { Connection, ConnectionEvents, Endpoint, Listener, Network } from '../platform/network.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
-import { outsideRequests } from '../workers/outside-requests.ts'
+import { outsideRequests } from '../workers/async-scope.ts'
 import { keepSocket, privateFolder, removeStaleSockets, socketPath } from './socket-folder.ts'
 
 const backlog = 511

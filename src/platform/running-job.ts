@@ -34,8 +34,8 @@ const bytesAheadMax = 8_388_608
 /** A burst of this many progress reports is sent whole; after that, one in each interval. */
 export const reportsInBurstMax = 128
 const reportIntervalMs = 10
-/** After this long, a generator returns to the event loop, so that other jobs run and a cancellation arrives. */
-const turnMsMax = 5
+/** After this long, a thread returns to its event loop, so that other jobs run and a cancellation arrives. */
+export const turnMsMax = 5
 
 export class RunningJob {
   /** Set if `stream` failed because an item could not be sent, and not because the generator threw. */

@@ -340,13 +340,12 @@ export class System implements AsyncDisposable {
   }
 
   async #startRun(options: OfferOptions & { readonly isPublic: boolean }): Promise<RunServer> {
-    const { memoryMegabytesMax = options.heapMegabytesMax } = options
     const server = await RunServer.start(this.#member, {
       workers: this.#machine.workers,
       processes: this.#machine.processes,
       threadsMax: options.threads ?? this.#machine.threadsDefault,
       freeMegabytes: () => this.#machine.freeMegabytes(),
-      ...(memoryMegabytesMax !== undefined && { heapMegabytesMax: memoryMegabytesMax }),
+      memoryMegabytesMax: options.memoryMegabytesMax ?? options.heapMegabytesMax,
       isPublic: options.isPublic,
     })
     this.#offers.push(server)

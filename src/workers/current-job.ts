@@ -1,23 +1,14 @@
 /**
  * Gives the code of a job access to that job, including after an `await`.
  */
-import { AsyncLocalStorage } from 'node:async_hooks'
-import type { JobOutput, RunningJob } from '../platform/running-job.ts'
+import type { RunningJob } from '../platform/running-job.ts'
+import { AsyncScope } from './async-scope.ts'
 
-export const currentJob: AsyncLocalStorage<RunningJob> = new AsyncLocalStorage()
-
-export const jobClock: JobOutput['clock'] = {
-  now: () => performance.now(),
-  soon: (run) => void setImmediate(run),
-  after(delayMs, run) {
-    const timer = setTimeout(run, delayMs)
-    return () => clearTimeout(timer)
-  },
-}
+export const currentJob: AsyncScope<RunningJob> = new AsyncScope()
 
 /** Aborts when the caller gives up the current job. Undefined outside a job. */
 export function jobSignal(): AbortSignal | undefined {
-  return currentJob.getStore()?.signal
+  return currentJob.current()?.signal
 }
 
 /**
@@ -26,5 +17,5 @@ export function jobSignal(): AbortSignal | undefined {
  * @throws CardumenError `cannot-travel`
  */
 export function reportProgress(progress: unknown): void {
-  currentJob.getStore()?.report(progress)
+  currentJob.current()?.report(progress)
 }

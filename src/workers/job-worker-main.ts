@@ -2,9 +2,7 @@
  * Main module of a worker thread: loads modules, calls their functions and sends back the results.
  *
  * Jobs start in the order in which they arrive. The results of one turn are sent together, unless jobs are slow: then
- * each result is sent before the next job starts. The thread also returns to its event loop regularly, so that
- * asynchronous jobs progress and cancellations are noticed. An endless loop in a job blocks all of this, and then only
- * the thread's owner can end it.
+ * each result is sent before the next job starts.
  *
  * A module that was edited or failed to load cannot be loaded again in the same thread. Jobs that need it are given
  * back, and the owner replaces the thread.
@@ -23,21 +21,21 @@ import type { JobRequest } from '../platform/workers.ts'
 import { assert } from '../base/assert.ts'
 import type { CardumenError } from '../base/cardumen-error.ts'
 import { toUtf8 } from '../base/text.ts'
-import { isThenable } from '../base/thenable.ts'
 import { isGeneratorFunction } from '../base/generator-call.ts'
 import { decode, encode } from '../base/codec.ts'
 import { parcel, unpackParcels } from '../base/parcels.ts'
 import type { Parcel } from '../base/parcels.ts'
-import { currentJob, jobClock } from './current-job.ts'
+import { take } from './claims.ts'
+import { hostClock } from './clock.ts'
+import { currentJob } from './current-job.ts'
 import { LoadedCode } from './loaded-code.ts'
 import { type ProgramFunction, ProgramModule } from './program-module.ts'
-import { arenaKey, begin, fromWorker, postParcels, toWorker } from './worker-messages.ts'
+import { settle, workLoop } from './work-loop.ts'
+import { arenaKey, fromWorker, postParcels, toWorker } from './worker-messages.ts'
 import type { WorkerStart } from './worker-messages.ts'
 
 /** After this long without sending, results are sent before the next job starts. */
 const resultsHeldMsMax = 1
-/** After this long in one turn, the thread returns to its event loop before it starts the next job. */
-const turnMsMax = 5
 /**
  * Groups remembered as running on the loaded code, whose jobs skip the check for edited files. The oldest is forgotten
  * first, and then checked again.
@@ -57,14 +55,22 @@ const running = new Map<number, RunningJob>()
 /** Jobs whose caller reads items. */
 const streams = new WeakSet<RunningJob>()
 const answers: Parcel[] = []
-let arrived: Parcel[] = []
-let isTurnDue = false
+const arrived: Parcel[] = []
 let isFlushDue = false
 /** Whether `isCodeOutdated` was determined in this turn. */
 let isCodeKnown = false
 let isCodeOutdated = false
 let hasFailedToLoad = false
 let flushedMs = 0
+const work = workLoop({
+  beginNext,
+  onTurn() {
+    isCodeKnown = false
+  },
+  onBegun(nowMs) {
+    if (nowMs - flushedMs > resultsHeldMsMax) flush()
+  },
+})
 
 setEnvironmentData(arenaKey, undefined)
 owner.on('message', onMessage)
@@ -76,27 +82,13 @@ function onMessage(message: Uint8Array): void {
     else if (one.label === toWorker.grant) running.get(one.id)?.grant()
     else arrived.push(one)
   }
-  if (!isTurnDue) takeTurn()
+  work()
 }
 
-function takeTurn(): void {
-  isTurnDue = false
-  isCodeKnown = false
-  const startedMs = performance.now()
-  const jobs = arrived
-  arrived = []
-  for (let index = 0; index < jobs.length; index++) {
-    onJob(jobs[index] as Parcel)
-    const nowMs = performance.now()
-    if (nowMs - flushedMs > resultsHeldMsMax) flush()
-    if (nowMs - startedMs > turnMsMax && index + 1 < jobs.length) return postpone(jobs.slice(index + 1))
-  }
-}
-
-function postpone(jobs: Parcel[]): void {
-  arrived = jobs
-  isTurnDue = true
-  setImmediate(takeTurn)
+function beginNext(): boolean {
+  const job = arrived.shift()
+  if (job !== undefined) onJob(job)
+  return job !== undefined
 }
 
 function onCancel(slot: number): void {
@@ -109,9 +101,9 @@ function onCancel(slot: number): void {
 }
 
 function onJob({ id: slot, label, content }: Parcel): void {
-  if (!begin(claims, slot)) return send(parcel(slot, fromWorker.withdrawn))
+  if (!take(claims, slot)) return send(parcel(slot, fromWorker.withdrawn))
   const job = new RunningJob(
-    label === toWorker.job ? undefined : { clock: jobClock, send: sendOutput.bind(null, slot) },
+    label === toWorker.job ? undefined : { clock: hostClock, send: sendOutput.bind(null, slot) },
   )
   if (label === toWorker.items) streams.add(job)
   running.set(slot, job)
@@ -173,16 +165,11 @@ function call(slot: number, job: RunningJob, module: ProgramModule, [, name, arg
   const isStream = streams.has(job)
   if (!isStream && isGeneratorFunction(target)) return answer(slot, job, generatorAnswer())
   if (group !== undefined && !groups.has(group)) join(group, slot)
-  try {
-    const result: unknown = currentJob.run(job, () => (isStream ? job.stream(target(...args)) : target(...args)))
-    if (!isThenable(result)) return answerResult(slot, job, result)
-    Promise.resolve(result).then(
-      (value) => answerResult(slot, job, value),
-      (error) => answer(slot, job, thrownAnswer(error, job)),
-    )
-  } catch (error) {
-    answer(slot, job, thrownAnswer(error, job))
-  }
+  void settle(
+    () => currentJob.run(job, () => (isStream ? job.stream(target(...args)) : target(...args))),
+    (result) => answerResult(slot, job, result),
+    (error) => answer(slot, job, thrownAnswer(error, job)),
+  )
 }
 
 /** Later jobs of the group run the same code as this one, even if its files are edited in between. */

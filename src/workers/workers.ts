@@ -3,7 +3,7 @@
  *
  * All jobs submitted in one turn of the event loop are sent as one message, and so are all results of one turn of a
  * worker: the cost between threads is per message, not per job. Each unfinished job has a slot. The slot number
- * identifies the job in messages, and the slot's word in shared memory says who owns the job (`worker-messages.ts`).
+ * identifies the job in messages, and the slot's word in shared memory says who owns the job (`claims.ts`).
  */
 import { jobsPerWorkerMax } from '../platform/workers.ts'
 import type { Job, JobStatus, JobWorker, WorkerEvents, WorkerOptions, Workers } from '../platform/workers.ts'
@@ -11,10 +11,11 @@ import { assert } from '../base/assert.ts'
 import { fromUtf8 } from '../base/text.ts'
 import { parcel, unpackParcels } from '../base/parcels.ts'
 import type { Parcel } from '../base/parcels.ts'
-import { outsideRequests } from './outside-requests.ts'
+import { newClaims, offer, withdraw } from './claims.ts'
+import { outsideRequests } from './async-scope.ts'
 import { ProgramWorker, type WorkerEnd } from './program-worker.ts'
 import { siblingModule } from './sibling-module.ts'
-import { fromWorker, newJobClaims, offer, postParcels, toWorker, withdraw } from './worker-messages.ts'
+import { fromWorker, postParcels, toWorker } from './worker-messages.ts'
 import type { WorkerStart } from './worker-messages.ts'
 
 export const workerThreads: Workers = {
@@ -24,7 +25,7 @@ export const workerThreads: Workers = {
 const statuses: readonly JobStatus[] = ['ok', 'failed', 'abandoned', 'withdrawn', 'outdated']
 
 class WorkerThread implements JobWorker {
-  readonly #claims = newJobClaims(jobsPerWorkerMax)
+  readonly #claims = newClaims(jobsPerWorkerMax)
   readonly #slotOfJob = new Map<number, number>()
   readonly #jobOfSlot: (number | undefined)[] = []
   readonly #freeSlots: number[] = []

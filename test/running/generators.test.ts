@@ -6,7 +6,7 @@ import { after, describe, it } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { RunningJob } from '../../src/platform/running-job.ts'
-import { jobClock } from '../../src/workers/current-job.ts'
+import { hostClock } from '../../src/workers/clock.ts'
 import { Pool, Process, Thread } from '../../src/threads.ts'
 import type * as Generators from './fixtures/generators.ts'
 import { newSystem } from './fixtures/members.ts'
@@ -216,7 +216,7 @@ it('a pool that closes finishes the loops that have begun, and starts no later o
 it('a job pauses after fewer items if they are large', async () => {
   let sent = 0
   const job: RunningJob = new RunningJob({
-    clock: jobClock,
+    clock: hostClock,
     send: () => ++sent && 5_000_000,
     onPause: () => setImmediate(() => job.cancel()),
   })

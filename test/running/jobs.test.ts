@@ -18,7 +18,7 @@ describe('a call of a function elsewhere', () => {
 
   before(async () => {
     system = await newSystem()
-    server = await system.addServer('runner', { threadsMax: 2, heapMegabytesMax: 64 })
+    server = await system.addServer('runner', { threadsMax: 2, memoryMegabytesMax: 64 })
     jobs = system.client.importModule<typeof Jobs>(jobsUrl)
   })
   after(() => system[Symbol.asyncDispose]())

@@ -8,7 +8,7 @@
 import type { Clock } from '../../platform/clock.ts'
 import type { JobReply, WantedOutput } from '../../platform/workers.ts'
 import type { CallOptions, Client } from '../../kernel/service.ts'
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { throwIfCancelled } from '../../platform/running-job.ts'
 import { decode } from '../../base/codec.ts'
 import { packParcels, parcel, unpackParcels } from '../../base/parcels.ts'
@@ -189,9 +189,7 @@ function fail(jobs: (OutgoingJob | undefined)[], error: unknown): void {
  */
 function errorForJob(error: unknown): unknown {
   if (!isCardumenError(error)) return error
-  const { code, message, cause, hint } = error
-  const executed = error.executed === 'yes' ? 'unknown' : error.executed
-  return new CardumenError(code, message, { executed, cause, ...(hint !== undefined && { hint }) })
+  return restated(error, { executed: error.executed === 'yes' ? 'unknown' : error.executed })
 }
 
 function loadOf(unfinished: number, content: Uint8Array): ReportedLoad {

@@ -29,7 +29,7 @@ export const messagesRunningMax = 4_096
 export const messagesWaitingMax = 4_096
 const loadKeptMs = 1_000
 const threadIdleMs = 10_000
-const heapMegabytesDefault = 1_024
+const memoryMegabytesDefault = 1_024
 
 export interface RunServerOptions {
   readonly workers: Workers
@@ -38,7 +38,7 @@ export interface RunServerOptions {
   /** Free memory of the machine. Called at most once a second. */
   freeMegabytes(): number
   /** Memory limit of each thread, for its heap and buffers. Default 1,024. */
-  readonly heapMegabytesMax?: number
+  readonly memoryMegabytesMax?: number | undefined
   /** If false, the service has no name and only holders of its capability can use it. Default true. */
   readonly isPublic?: boolean
   /** Time without work after which a thread ends. Default 10,000. */
@@ -64,7 +64,7 @@ export class RunServer {
     this.#pool = new JobPool(options.workers, member.clock, {
       name: `${member.id} worker`,
       threadsMax: options.threadsMax,
-      memoryMegabytesMax: options.heapMegabytesMax ?? heapMegabytesDefault,
+      memoryMegabytesMax: options.memoryMegabytesMax ?? memoryMegabytesDefault,
       idleMs: options.threadIdleMs ?? threadIdleMs,
     })
     this.#programs = new ProgramTable(options.processes, member.clock)

@@ -3,8 +3,8 @@
  *
  * If the queue is empty, the thread polls briefly, since the next task often follows soon. It then sleeps in its event
  * loop rather than in `Atomics.wait`, so that whatever a function left running there (a timer, a socket, a line of
- * output) continues. It also returns to the event loop after every few milliseconds of work. An asynchronous function
- * occupies the thread until its promise settles, unless the pool allows several at once.
+ * output) continues. An asynchronous function occupies the thread until its promise settles, unless the pool allows
+ * several at once.
  */
 import { randomUUID } from 'node:crypto'
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
@@ -14,7 +14,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { isGeneratorFunction } from '../../base/generator-call.ts'
 import { overtimeMs } from '../../platform/running-job.ts'
 import type { WantedOutput } from '../../platform/workers.ts'
-import { isThenable } from '../../base/thenable.ts'
+import { settle, workLoop } from '../../workers/work-loop.ts'
 import { becomeParty } from '../memory/parties.ts'
 import { useDirectOutput } from '../running/direct-output.ts'
 import { maySynchronouslyUnpack, setOwnPort } from '../running/own-line.ts'
@@ -28,8 +28,6 @@ import type { FromThread, ThreadStart, ToThread } from './pool-messages.ts'
 import { readFunction, readValues, writeSerialized, writeWords } from './slot-values.ts'
 import { nothing, report, TaskBoard, threadState } from './task-board.ts'
 
-/** After this long in one turn, the thread returns to its event loop. */
-const turnMsMax = 5
 /**
  * How long the thread polls for another task before it sleeps. The time is halved after each poll that finds nothing.
  */
@@ -44,9 +42,10 @@ let names: readonly string[] = []
 let running = 0
 /** Like `running`, but includes the generators that no longer occupy the thread. */
 let unanswered = 0
-let isTurnDue = false
 let isWaiterPending = false
 let searchMs = searchMsMax
+/** Call this only while the thread is `busy`. */
+const work = workLoop({ beginNext })
 
 useDirectOutput()
 becomeParty(start.party)
@@ -88,28 +87,13 @@ function checkVersion(): void {
   throw new CardumenError('module-failed', `${text} Close the pool and create another one to run the new version.`)
 }
 
-/** Runs tasks until there are none left or the event loop is due. The thread must be `busy`. */
-function work(): void {
-  if (isTurnDue) return
-  const untilMs = performance.now() + turnMsMax
-  while (running < concurrency) {
-    const slot = board.take(thread)
-    if (slot === nothing) {
-      if (search()) continue
-      return
-    }
-    if (board.waiting > 0) board.wakeOne()
-    begin(slot)
-    if (performance.now() > untilMs) return postpone()
-  }
-}
-
-function postpone(): void {
-  isTurnDue = true
-  setImmediate(() => {
-    isTurnDue = false
-    work()
-  })
+function beginNext(): boolean {
+  if (running >= concurrency) return false
+  const slot = board.take(thread)
+  if (slot === nothing) return search()
+  if (board.waiting > 0) board.wakeOne()
+  begin(slot)
+  return true
 }
 
 /** Returns true if there is work. Otherwise the thread sleeps, or a task is being sent to it. */
@@ -192,7 +176,7 @@ function beginSent(mail: ToThread): void {
   if (mail.kind === 'none') return board.report(thread, slot, report.ended)
   if (mail.wanted !== undefined) return occupyUntil(callWithOutput(slot, mail.packed, mail.wanted))
   if (isOnlyValues(mail.packed)) return call(slot, mail.packed.values)
-  occupyUntil(answerLater(slot, callWithShared(slot, mail.packed)))
+  occupyUntil(run(slot, () => callWithShared(slot, mail.packed)))
 }
 
 /** @throws CardumenError `function-unknown` */
@@ -214,7 +198,7 @@ async function callWithOutput(slot: number, packed: PackedArguments, wanted: Wan
   const writer = OutputWriter.overPort(wanted, packed.values.at(-1) as MessagePort)
   const result = writer.run(() => callWithShared(slot, { ...packed, values: packed.values.slice(0, -1) }))
   const outcome = wanted === 'items' ? unlessForgotten(result, writer.job.signal) : result
-  await Promise.race([answerLater(slot, outcome), writer.paused])
+  await Promise.race([run(slot, () => outcome), writer.paused])
 }
 
 /**
@@ -230,32 +214,28 @@ function unlessForgotten(result: Promise<unknown>, cancelled: AbortSignal): Prom
 }
 
 function call(slot: number, values: readonly unknown[]): void {
-  try {
-    const result = Reflect.apply(functionIn(slot), undefined, values)
-    if (isThenable(result)) occupyUntil(answerLater(slot, result))
-    else answer(slot, result)
-  } catch (error) {
-    fail(slot, error)
-  }
+  occupyUntil(run(slot, () => Reflect.apply(functionIn(slot), undefined, values)))
 }
 
-function occupyUntil(done: Promise<void>): void {
+/** Returns a promise only if the task has not been answered yet. */
+function run(slot: number, task: () => unknown): Promise<void> | undefined {
+  const answered = settle(
+    task,
+    (result) => answer(slot, result),
+    (error) => fail(slot, error),
+  )
+  if (answered === undefined) return undefined
+  unanswered++
+  return answered.then(() => void unanswered--)
+}
+
+function occupyUntil(done: Promise<void> | undefined): void {
+  if (done === undefined) return
   running++
   void done.then(() => {
     running--
     if (board.stateOf(thread) === threadState.busy) work()
   })
-}
-
-/** Uses `await`, because a thenable may call back twice, when the slot may already belong to another task. */
-async function answerLater(slot: number, result: PromiseLike<unknown>): Promise<void> {
-  unanswered++
-  try {
-    answer(slot, await result)
-  } catch (error) {
-    fail(slot, error)
-  }
-  unanswered--
 }
 
 function answer(slot: number, result: unknown): void {

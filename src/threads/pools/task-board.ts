@@ -3,11 +3,11 @@
  *
  * Each task that was handed out has a slot, which contains its arguments and later its result. The slot's number goes
  * into one queue from which all threads take, so that no task waits behind a long one while another thread is idle. It
- * comes back in the list of reports of the thread that took it. One word per slot records who owns the task: the first
- * to change it, either a thread that takes the task or the pool that withdraws it, becomes the owner. So the pool knows
- * which tasks a dead thread had begun. No list can overflow, since each has room for all entries that the slots can
- * cause at once. This class encodes no values, and only `waitForMail` blocks.
+ * comes back in the list of reports of the thread that took it. `workers/claims.ts` decides who owns the task.
+ * No list can overflow, since each has room for all entries that the slots can cause at once. This class encodes no
+ * values, and only `waitForMail` blocks.
  */
+import { type Claims, offer, take, takerOf, withdraw } from '../../workers/claims.ts'
 import { LoadedVersions } from './loaded-versions.ts'
 
 export interface BoardState {
@@ -32,9 +32,6 @@ export const report = { ended: 0, withdrawn: 1, asks: 2 } as const
 export const slotBytes = 512
 
 export const nothing = -1
-
-const queued = 0
-const withdrawn = -1
 
 /** Words written by different threads are in different cache lines. */
 const head = 0
@@ -63,7 +60,7 @@ export class TaskBoard {
   readonly #threads: number
   readonly #words: Int32Array<SharedArrayBuffer>
   readonly #queue: number
-  readonly #claims: number
+  readonly #claims: Claims
   readonly #reports: number
   readonly #reportsOfThread: number
 
@@ -76,15 +73,15 @@ export class TaskBoard {
     this.#threads = threads
     this.#words = new Int32Array(memory, 0, start / Int32Array.BYTES_PER_ELEMENT)
     this.#queue = threadsStart + threads * wordsPerThread
-    this.#claims = this.#queue + slots
-    this.#reports = this.#claims + slots
+    this.#reports = this.#queue + 2 * slots
+    this.#claims = this.#words.subarray(this.#queue + slots, this.#reports)
     this.#reportsOfThread = 2 * slots
   }
 
   /** Called by the pool when the slot's content is complete: any thread may now take the task. */
   publish(slot: number): void {
     const words = this.#words
-    Atomics.store(words, this.#claims + slot, queued)
+    offer(this.#claims, slot)
     const at = words[tail] as number
     words[this.#queue + (at & (this.slots - 1))] = slot
     Atomics.store(words, tail, (at + 1) | 0)
@@ -100,7 +97,8 @@ export class TaskBoard {
       const now = this.stateOf(thread)
       if (now !== threadState.searching && now !== threadState.asleep) continue
       if (!this.changeState(thread, now, threadState.assigned)) continue
-      Atomics.store(this.#words, this.#claims + slot, thread + 1)
+      offer(this.#claims, slot)
+      take(this.#claims, slot, thread)
       return thread
     }
     return nothing
@@ -111,13 +109,12 @@ export class TaskBoard {
    * reports it as withdrawn.
    */
   withdraw(slot: number): boolean {
-    return Atomics.compareExchange(this.#words, this.#claims + slot, queued, withdrawn) === queued
+    return withdraw(this.#claims, slot)
   }
 
   /** Returns the thread that took the slot, or `nothing`. */
   takerOf(slot: number): number {
-    const claim = Atomics.load(this.#words, this.#claims + slot)
-    return claim > 0 ? claim - 1 : nothing
+    return takerOf(this.#claims, slot) ?? nothing
   }
 
   get waiting(): number {
@@ -132,7 +129,7 @@ export class TaskBoard {
       if (at === Atomics.load(words, tail)) return nothing
       const slot = words[this.#queue + (at & (this.slots - 1))] as number
       if (Atomics.compareExchange(words, head, at, (at + 1) | 0) !== at) continue
-      if (Atomics.compareExchange(words, this.#claims + slot, queued, thread + 1) === queued) return slot
+      if (take(this.#claims, slot, thread)) return slot
       this.report(thread, slot, report.withdrawn)
     }
   }

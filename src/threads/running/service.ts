@@ -9,7 +9,7 @@
  */
 import { BroadcastChannel, MessageChannel, receiveMessageOnPort } from 'node:worker_threads'
 import type { MessagePort, Transferable } from 'node:worker_threads'
-import { outsideRequests } from '../../workers/outside-requests.ts'
+import { outsideRequests } from '../../workers/async-scope.ts'
 import type { ProgramWorker, WorkerEnd } from '../../workers/program-worker.ts'
 import { siblingModule } from '../../workers/sibling-module.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'

@@ -10,7 +10,8 @@ import { MessageChannel, type MessagePort, receiveMessageOnPort, type Transferab
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { type OutputKind, overtimeMs, RunningJob, throwIfCancelled } from '../../platform/running-job.ts'
 import type { WantedOutput } from '../../platform/workers.ts'
-import { currentJob, jobClock } from '../../workers/current-job.ts'
+import { hostClock } from '../../workers/clock.ts'
+import { currentJob } from '../../workers/current-job.ts'
 import { HandedOver } from '../pools/hand-over.ts'
 import { packArguments, type PackedArguments, unpackArguments, unpackNow } from './arguments.ts'
 import { unsendable } from './function-outcome.ts'
@@ -51,7 +52,7 @@ export class OutputWriter {
     const { promise, resolve } = Promise.withResolvers<void>()
     this.paused = promise
     this.wanted = wanted
-    this.job = new RunningJob({ clock: jobClock, send, onPause: resolve })
+    this.job = new RunningJob({ clock: hostClock, send, onPause: resolve })
   }
 
   static overPort(wanted: WantedOutput, port: MessagePort): OutputWriter {

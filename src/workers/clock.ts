@@ -3,7 +3,7 @@
  */
 import type { Cancel, Clock } from '../platform/clock.ts'
 import { type Instant, instant } from '../base/identifiers.ts'
-import { outsideRequests } from '../workers/outside-requests.ts'
+import { outsideRequests } from './async-scope.ts'
 
 export const hostClock: Clock = {
   now(): Instant {
