@@ -15,9 +15,9 @@ export function newClaims(slots: number): Claims {
   return new Int32Array(new SharedArrayBuffer(slots * Int32Array.BYTES_PER_ELEMENT))
 }
 
-/** Called by the sender, before any thread can see the work. */
+/** Called by the sender, before the message or atomic write that lets a thread see the work. */
 export function offer(claims: Claims, slot: number): void {
-  Atomics.store(claims, slot, waiting)
+  claims[slot] = waiting
 }
 
 /** Returns false if the work was withdrawn. */
