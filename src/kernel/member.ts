@@ -54,7 +54,7 @@ export interface MemberPlatform {
   /** Default: see `DispatchOptions.scope`. */
   readonly scope?: CallScope
   /** The operating-system process in which this member runs. */
-  readonly process: { readonly pid: number; readonly host: string; readonly user: string }
+  readonly process: Pick<MemberEntry, 'pid' | 'host' | 'site' | 'user'>
 }
 
 export interface MemberOptions {
@@ -230,11 +230,11 @@ export class Member implements AsyncDisposable {
     const onMoved = this.#membership.move.bind(this.#membership, this.address, this.#lease)
     const endpoints = await this.#links.listen(`${this.id}.${incarnationOf(this.address)}`, onMoved)
     try {
-      const { pid, host, user } = platform.process
+      const { pid, host, site, user } = platform.process
       const { publicKey } = this.#signer
       const incarnation = incarnationOf(this.address)
       await this.#membership.enter(
-        { id: this.id, incarnation, pid, host, user, endpoints, publicKey, tags },
+        { id: this.id, incarnation, pid, host, site, user, endpoints, publicKey, tags },
         this.#lease,
       )
       await Promise.all([this.#membership.start(), this.#names.start()])

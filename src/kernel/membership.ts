@@ -37,8 +37,10 @@ export interface MemberEntry {
   readonly id: MemberId
   readonly address: Address
   readonly pid: number
-  /** Host name of the machine. */
+  /** The name under which the machine is enrolled, which is unique in the system; on a single machine, its host name. */
   readonly host: string
+  /** The group of hosts that are near each other and may fail together, if the host was enrolled with one. */
+  readonly site?: string | undefined
   /** Operating-system user that owns the process. */
   readonly user: string
   /** Milliseconds since 1970. */
@@ -53,6 +55,7 @@ interface Row {
   readonly incarnation: number
   readonly pid: number
   readonly host: string
+  readonly site?: string | undefined
   /** Missing in rows written by earlier versions. */
   readonly user?: string
   readonly joinedMs: number
@@ -73,7 +76,7 @@ export interface MembershipOptions {
   onParted(entry: MemberEntry): void
 }
 
-export interface Claim extends Pick<MemberEntry, 'id' | 'pid' | 'host' | 'user' | 'publicKey' | 'tags'> {
+export interface Claim extends Pick<MemberEntry, 'id' | 'pid' | 'host' | 'site' | 'user' | 'publicKey' | 'tags'> {
   readonly incarnation: Incarnation
   readonly endpoints: readonly Endpoint[]
 }
@@ -233,12 +236,13 @@ function readRow(key: string, value: Uint8Array, leaseId: string | undefined): K
   const at = address(id, incarnation(row.incarnation))
   const { pid, host, joinedMs, tags, endpoints } = row
   const user = row.user ?? 'unknown'
+  const site = typeof row.site === 'string' && { site: row.site }
   return {
     address: at,
     endpoints,
     publicKey,
     leaseId,
-    entry: { id, address: at, pid, host, user, joinedMs, state: 'live', tags: tags ?? {}, publicKey },
+    entry: { id, address: at, pid, host, ...site, user, joinedMs, state: 'live', tags: tags ?? {}, publicKey },
   }
 }
 
