@@ -34,6 +34,10 @@ export function stateFolderOf(options: SystemLocation): string {
   return join(homeOf(options.home), system)
 }
 
+export function hostFilePath(stateFolder: string): string {
+  return join(stateFolder, 'host.json')
+}
+
 /**
  * Whether a system was ever created in this folder.
  * @throws CardumenError `state-unwritable` if the folder cannot be read, for example because it belongs to another user.

@@ -1,0 +1,83 @@
+/**
+ * `host.json` in the state folder: what makes this machine a host of a system on several machines.
+ *
+ * `cardumen init` and `cardumen join` write it. It holds the host's key and its password for the engine, but never the
+ * authority's key.
+ */
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { objectOf, optional, text, wholeNumber } from '../../kernel/schemas.ts'
+import { hostFilePath } from '../state-folder.ts'
+import { checkedJson } from './checked-json.ts'
+import { readPrivateFile, writePrivateFile } from './private-file.ts'
+
+export const hostFormat = 1
+
+/** Both ends are included. */
+export interface PortRange {
+  readonly first: number
+  readonly last: number
+}
+
+export interface HostFile {
+  readonly format: number
+  readonly systemId: string
+  /** Random, and never used again; the common name of the host's certificate. */
+  readonly id: string
+  /** Unique in the system. */
+  readonly name: string
+  readonly site?: string | undefined
+  /** The IP address or DNS name at which other hosts reach this one. */
+  readonly address: string
+  /** Where members listen. Default: any free port. */
+  readonly ports?: PortRange | undefined
+  readonly engine: {
+    readonly address: string
+    readonly ca?: string
+    readonly user?: string
+    readonly password?: string
+  }
+  /** The certificate of the system's authority. Certificates and keys are in PEM format. */
+  readonly authority: string
+  readonly certificate: string
+  readonly key: string
+}
+
+const word = text(4_096)
+const pem = text(1_048_576)
+const port = wholeNumber(65_535)
+const hostFileSchema = objectOf({
+  format: wholeNumber(),
+  systemId: word,
+  id: word,
+  name: word,
+  site: optional(word),
+  address: word,
+  ports: optional(objectOf({ first: port, last: port })),
+  engine: objectOf({ address: word, ca: optional(pem), user: optional(word), password: optional(word) }),
+  authority: pem,
+  certificate: pem,
+  key: pem,
+})
+
+/**
+ * Undefined if the state folder is not enrolled.
+ * @throws CardumenError `state-newer`, `state-damaged`, `state-unwritable`.
+ */
+export function readHostFile(stateFolder: string): HostFile | undefined {
+  const path = hostFilePath(stateFolder)
+  const json = readPrivateFile(path)
+  if (json === undefined) return undefined
+  const format = checkedJson(objectOf({ format: wholeNumber() }), json)?.format ?? hostFormat
+  if (format > hostFormat)
+    throw new CardumenError('state-newer', `${path} has format ${format}; this version reads format ${hostFormat}.`)
+  const host = checkedJson(hostFileSchema, json)
+  if (host !== undefined) return host as HostFile
+  throw new CardumenError('state-damaged', `${path} is not a valid host file.`, {
+    hint: 'Remove it, expel this host on another one with "cardumen host expel", and join with a new token.',
+  })
+}
+
+/** @throws CardumenError `state-unwritable`. */
+export function writeHostFile(stateFolder: string, host: HostFile): void {
+  writePrivateFile(hostFilePath(stateFolder), `${JSON.stringify(host, undefined, 2)}\n`)
+}
