@@ -43,6 +43,7 @@ export const errorCodes = {
   'disk-full': 'The disk of the state folder is full.',
   'disk-failed': 'A disk operation failed; data that was not synced counts as lost.',
   'engine-failed': 'An operation of the engine failed.',
+  'engine-refused': 'etcd refused the user or the password, as it does for a host that was expelled.',
   'system-absent': 'No system is running in this state folder.',
   // Engine
   compacted: 'The revision to watch from is older than what the engine keeps.',

@@ -1,0 +1,153 @@
+/**
+ * A client of etcd's gRPC API that hides passing trouble: it moves to another endpoint, logs in again when its token has
+ * become invalid, and repeats a request until it is answered or its time is up.
+ *
+ * So a request may run twice, and must be harmless if it does. Field numbers are those of etcd's `rpc.proto`; `kv.ts` has
+ * the messages for keys. A client that has connected keeps its process alive: close it.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { CardumenError, type Executed } from '../../base/cardumen-error.ts'
+import type { Signal } from '../../base/signal.ts'
+import { type EtcdAccess, type EtcdAddress, parseEtcdAddress } from './address.ts'
+import { Endpoints } from './endpoints.ts'
+import { etcdFailure, reasonOf } from './etcd-failure.ts'
+import { type GrpcConnection, GrpcError, grpcStatus, type GrpcStream, type StreamEvents } from './grpc.ts'
+import type { Fields, Message } from './protobuf.ts'
+
+/** Such as `KV/Range` or `Auth/UserAdd`. */
+export type Method = `${'KV' | 'Watch' | 'Lease' | 'Auth' | 'Maintenance' | 'Cluster'}/${string}`
+
+export interface CallOptions {
+  /** Checked between attempts; `close` ends a call at once. */
+  readonly signal?: Signal | undefined
+  /** After this long, no further attempt begins. */
+  readonly timeoutMs?: number | undefined
+  /** How long the first attempt waits for its answer before another endpoint is tried; it doubles with each silence. */
+  readonly patienceMs?: number
+  /** Called before each attempt is sent, with whether an earlier one may have run. */
+  readonly onAttempt?: (executed: Executed) => void
+}
+
+export const timeoutMsDefault = 10_000
+const patienceMsDefault = 1_500
+/** etcd hashes the password, which takes long when many processes start together. */
+const loginPatienceMsMin = 5_000
+const pauseMsMin = 10
+const pauseMsMax = 250
+
+export class EtcdClient {
+  readonly address: EtcdAddress
+  /** Empty if etcd needs none; undefined before the login. Another client of the same user may start with it. */
+  token: string | undefined
+  readonly #access: EtcdAccess
+  readonly #endpoints: Endpoints
+  #login: Promise<void> | undefined
+  #isClosed = false
+
+  /** Connects at the first call. @throws CardumenError `option-invalid`. */
+  constructor(access: EtcdAccess) {
+    this.address = parseEtcdAddress(access)
+    this.#access = access
+    this.#endpoints = new Endpoints(this.address, access.ca)
+    this.token = access.user === undefined ? '' : undefined
+  }
+
+  /**
+   * @throws CardumenError `engine-failed`, `engine-refused`, `disk-full`, `cancelled`, `closed` and others; `reasonOf`
+   * tells etcd's own reason.
+   */
+  async call(method: Method, request: Message, options: CallOptions = {}): Promise<Fields> {
+    const { signal, timeoutMs = timeoutMsDefault, onAttempt } = options
+    const endMs = performance.now() + timeoutMs
+    let { patienceMs = patienceMsDefault } = options
+    let executed: Executed = 'no'
+    let denials = 0
+    for (let attempt = 0; ; attempt++) {
+      this.#checkWanted(signal, executed)
+      let connection = this.#endpoints.current
+      /** Set when the request is sent. */
+      let token: string | undefined
+      try {
+        connection ??= await this.#endpoints.connect()
+        while (this.token === undefined) await this.#logIn(connection, patienceMs)
+        token = this.token
+        onAttempt?.(executed)
+        return await connection.call(pathOf(method), request, metadataOf(token), patienceMs)
+      } catch (error) {
+        if (!(error instanceof GrpcError)) throw error
+        const reason = reasonOf(error)
+        if (reason === 'unanswered' && token !== undefined && method !== 'KV/Range') executed = 'unknown'
+        if (reason === 'permission-denied') denials++
+        this.#checkWanted(signal, executed)
+        // A second attempt is always made: the time may have passed while this process was stopped.
+        const leftMs = attempt === 0 ? timeoutMs : endMs - performance.now()
+        if (denials > 1 || !this.#remedy(error, connection, token) || leftMs <= 0)
+          throw etcdFailure(error, this.#access, executed)
+        if (error.status === grpcStatus.deadlineExceeded)
+          patienceMs = Math.min(2 * patienceMs, Math.max(leftMs, patienceMsDefault))
+      }
+      await sleep(Math.min(pauseMsMax, pauseMsMin * 2 ** attempt))
+    }
+  }
+
+  /**
+   * Opens a stream on the connection, and with the token, of the last call; undefined if they are no longer valid. The
+   * stream is not opened again when it ends.
+   */
+  stream(method: Method, request: Message, events: StreamEvents): GrpcStream | undefined {
+    if (this.token === undefined) return undefined
+    return this.#endpoints.current?.stream(pathOf(method), request, metadataOf(this.token), events)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#endpoints.close()
+  }
+
+  [Symbol.dispose](): void {
+    this.close()
+  }
+
+  #checkWanted(signal: Signal | undefined, executed: Executed): void {
+    if (signal?.aborted === true)
+      throw new CardumenError('cancelled', 'The request to etcd was cancelled.', { executed })
+    if (this.#isClosed) throw new CardumenError('closed', 'The connection to etcd was closed.', { executed })
+  }
+
+  /** Prepares another attempt; false if that would be refused in the same way. */
+  #remedy(error: GrpcError, connection: GrpcConnection | undefined, token: string | undefined): boolean {
+    const reason = reasonOf(error)
+    if (reason === 'unanswered' || reason === 'no-leader') {
+      connection?.close()
+      return true
+    }
+    // A deleted user may be denied before its token becomes invalid; the login tells which it is.
+    if (this.#access.user === undefined || (reason !== 'token-stale' && reason !== 'permission-denied')) return false
+    if (this.token === token) this.token = undefined
+    return true
+  }
+
+  #logIn(connection: GrpcConnection, patienceMs: number): Promise<void> {
+    const request = { 1: this.#access.user, 2: this.#access.password }
+    this.#login ??= connection
+      .call(pathOf('Auth/Authenticate'), request, metadataOf(''), Math.max(patienceMs, loginPatienceMsMin))
+      .then(
+        (answer) => void (this.token = answer.text(2)),
+        (error: unknown) => {
+          if (reasonOf(error) !== 'login-needless') throw error
+          this.token = ''
+        },
+      )
+      .finally(() => (this.#login = undefined))
+    return this.#login
+  }
+}
+
+function pathOf(method: Method): string {
+  return `/etcdserverpb.${method}`
+}
+
+/** With `hasleader`, a node that has lost its leader refuses calls and ends streams instead of staying silent. */
+function metadataOf(token: string): Record<string, string> {
+  return token === '' ? { hasleader: 'true' } : { hasleader: 'true', token }
+}

@@ -1,0 +1,87 @@
+/**
+ * One connection to an etcd cluster, made again at the next endpoint when it breaks or its node is of no use.
+ *
+ * Endpoints are dialled in turn, the next one as soon as the last has failed or has been silent for a moment, and the
+ * first that answers is taken. So wrong or unreachable endpoints cost little time.
+ */
+import type { EtcdAddress } from './address.ts'
+import { GrpcConnection, GrpcError, grpcStatus } from './grpc.ts'
+
+const headStartMs = 200
+const dialMsMax = 3_000
+
+export class Endpoints {
+  /** In the order in which they are dialled. */
+  #endpoints: readonly string[]
+  readonly #tls: { readonly ca: string | undefined } | undefined
+  readonly #candidates = new Set<GrpcConnection>()
+  #current: GrpcConnection | undefined
+  #dialling: Promise<GrpcConnection> | undefined
+  #isClosed = false
+
+  constructor({ endpoints, usesTls }: EtcdAddress, ca: string | undefined) {
+    this.#endpoints = endpoints
+    this.#tls = usesTls ? { ca } : undefined
+  }
+
+  get current(): GrpcConnection | undefined {
+    return this.#current?.isOpen === true ? this.#current : undefined
+  }
+
+  /** @throws GrpcError that says what was wrong with each endpoint. */
+  async connect(): Promise<GrpcConnection> {
+    return this.current ?? (this.#dialling ??= this.#dial().finally(() => (this.#dialling = undefined)))
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const connection of [this.#current, ...this.#candidates]) connection?.close()
+  }
+
+  async #dial(): Promise<GrpcConnection> {
+    const problems = new Map(this.#endpoints.map((endpoint) => [endpoint, 'no answer']))
+    const winner = await this.#race(problems)
+    for (const candidate of this.#candidates) if (candidate !== winner) candidate.close()
+    this.#candidates.clear()
+    if (winner === undefined)
+      throw new GrpcError(grpcStatus.unavailable, Array.from(problems, (pair) => pair.join(': ')).join('; '))
+    const next = this.#endpoints.indexOf(winner.endpoint) + 1
+    this.#endpoints = [...this.#endpoints.slice(next), ...this.#endpoints.slice(0, next)]
+    this.#current = winner
+    return winner
+  }
+
+  async #race(problems: Map<string, string>): Promise<GrpcConnection | undefined> {
+    const { promise, resolve } = Promise.withResolvers<GrpcConnection | undefined>()
+    const waiting = [...this.#endpoints]
+    const dialNext = (): void => {
+      const endpoint = this.#isClosed ? undefined : waiting.shift()
+      if (endpoint === undefined) return this.#candidates.size === 0 ? resolve(undefined) : undefined
+      const candidate = new GrpcConnection(endpoint, this.#tls)
+      this.#candidates.add(candidate)
+      candidate.opened.then(
+        () => resolve(candidate),
+        (error: NodeJS.ErrnoException) => {
+          problems.set(endpoint, this.#problemOf(error))
+          if (this.#candidates.delete(candidate)) dialNext()
+        },
+      )
+    }
+    dialNext()
+    const turns = setInterval(dialNext, headStartMs)
+    const deadline = setTimeout(() => resolve(undefined), dialMsMax + waiting.length * headStartMs)
+    const winner = await promise
+    clearInterval(turns)
+    clearTimeout(deadline)
+    return winner
+  }
+
+  #problemOf({ code = '', message, syscall }: NodeJS.ErrnoException): string {
+    if (syscall === 'connect' || syscall === 'getaddrinfo' || message === '') return code
+    if (/CERT_HAS_EXPIRED|CERT_NOT_YET_VALID/.test(code)) return `${message}, or this host's clock is wrong`
+    if (/CERT|SIGNATURE/.test(code)) return `its certificate is not trusted: ${message.split(';')[0]}`
+    const advice =
+      this.#tls === undefined ? 'if it uses TLS, give its authority' : 'if it has no TLS, use etcd+plain://'
+    return `${code || message}, ${advice}`
+  }
+}

@@ -1,0 +1,109 @@
+/** The messages of etcd's KV service, by the field numbers of its `rpc.proto`. Keys and revisions here are etcd's own. */
+import type { Fields, Message } from './protobuf.ts'
+
+type Bytes = string | Uint8Array
+
+export interface KeyValue {
+  readonly key: string
+  readonly value: Buffer
+  readonly createdRevision: number
+  readonly revision: number
+  /** 0 without a lease. */
+  readonly lease: bigint
+}
+
+export interface RangeOptions {
+  /** Exclusive; without it, the range is the one key. */
+  readonly end?: Bytes
+  readonly limit?: number | undefined
+  /** Reads the state after this revision instead of the latest. */
+  readonly revision?: number | undefined
+  /** Lets the node answer from its own copy, which may be stale. */
+  readonly isLocal?: boolean
+}
+
+/** The smallest key after all keys with this prefix, which is not empty. UTF-8 has no byte 255, so nothing carries over. */
+export function prefixEnd(prefix: string): Buffer {
+  const end = Buffer.from(prefix)
+  end.writeUInt8(end.readUInt8(end.length - 1) + 1, end.length - 1)
+  return end
+}
+
+/** The request of `KV/Range`. */
+export function range(key: Bytes, { end, limit, revision, isLocal }: RangeOptions = {}): Message {
+  return { 1: key, 2: end, 3: limit, 4: revision, 7: isLocal }
+}
+
+/** The request of `KV/Txn`: conditions from `compare`, and operations from `operation`. */
+export function txn(conditions: readonly Message[], then: readonly Message[], otherwise?: readonly Message[]): Message {
+  return { 1: conditions, 2: then, 3: otherwise }
+}
+
+export const compare = {
+  /** A key that is absent has revision 0. */
+  revision: (key: string, equals: number): Message => ({ 2: 2, 3: key, 6: equals }),
+  present: (key: string): Message => ({ 1: 1, 2: 2, 3: key, 6: 0 }),
+  value: (key: string, equals: Bytes): Message => ({ 2: 3, 3: key, 7: equals }),
+}
+
+export const operation = {
+  get: (key: string, options?: RangeOptions): Message => ({ 1: range(key, options) }),
+  put: (key: string, value: Bytes, lease?: bigint): Message => ({ 2: { 1: key, 2: value, 3: lease } }),
+  delete: (key: string, end?: Bytes): Message => ({ 3: { 1: key, 2: end } }),
+  txn: (nested: Message): Message => ({ 4: nested }),
+}
+
+/** The revision of the whole cluster when it gave this answer, to any request. */
+export function revisionOf(answer: Fields): number {
+  return answer.message(1).number(3)
+}
+
+export function keyValueOf(fields: Fields): KeyValue {
+  return {
+    key: fields.text(1),
+    createdRevision: fields.number(2),
+    revision: fields.number(3),
+    value: fields.bytes(5),
+    lease: fields.bigint(6),
+  }
+}
+
+export function rangeAnswer(answer: Fields): { readonly found: KeyValue[]; readonly more: boolean } {
+  return { found: answer.messages(2).map(keyValueOf), more: answer.boolean(3) }
+}
+
+/** The answer of `KV/Txn`. An index counts the operations of the branch that ran. */
+export class TxnAnswer {
+  readonly succeeded: boolean
+  readonly #answer: Fields
+  #results: readonly Fields[] | undefined
+
+  constructor(answer: Fields) {
+    this.#answer = answer
+    this.succeeded = answer.boolean(2)
+  }
+
+  /** Only the outermost transaction has one. */
+  get revision(): number {
+    return revisionOf(this.#answer)
+  }
+
+  found(index: number): KeyValue[] {
+    return rangeAnswer(this.#result(index).message(1)).found
+  }
+
+  deletedCount(index: number): number {
+    return this.#result(index).message(3).number(2)
+  }
+
+  nested(index: number): TxnAnswer {
+    return new TxnAnswer(this.#result(index).message(4))
+  }
+
+  #result(index: number): Fields {
+    this.#results ??= this.#answer.messages(3)
+    const result = this.#results[index]
+    if (result === undefined) throw new RangeError(`etcd's answer has no result for operation ${index}`)
+    return result
+  }
+}
