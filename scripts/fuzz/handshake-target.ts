@@ -11,7 +11,7 @@ import {
   encodeHello,
   encodeRefusal,
   proofMessage,
-  protocolVersion,
+  protocolVersions,
   refusalOf,
   type Hello,
 } from '../../src/kernel/links/handshake.ts'
@@ -127,7 +127,7 @@ function textFlaw(bytes: Uint8Array): Verdict {
   if (code.length + reason.length > bytes.length) return 'a decoded refusal is longer than its bytes'
   const hello = decodeHello(bytes)
   if (hello === undefined) return undefined
-  const refusal = refusalOf(hello, { systemId, self, peer: undefined })
+  const refusal = refusalOf(hello, { versions: protocolVersions, systemId, self, peer: undefined })
   return refusal === undefined || refusal.length < 1_000
     ? undefined
     : 'the reason for a refusal is over 1,000 characters long'
@@ -136,7 +136,7 @@ function textFlaw(bytes: Uint8Array): Verdict {
 function seeds(): readonly Uint8Array[] {
   const nonce = plainCrypto().randomBytes(32)
   const ours: Hello = {
-    version: protocolVersion,
+    versions: protocolVersions,
     systemId,
     from: self,
     to: peer,
@@ -166,7 +166,7 @@ function seeds(): readonly Uint8Array[] {
     said(toDialler, hello, proofTo('dialler')),
     said(toDialler, hello, proofTo('dialler'), ...messages),
     said(toDialler, refusal),
-    said(toAcceptor, framed(linkKind.hello, encodeHello({ ...theirs, version: 9 }))),
+    said(toAcceptor, framed(linkKind.hello, encodeHello({ ...theirs, versions: { oldest: 9, newest: 9 } }))),
     said(toAcceptor, encodeHello(theirs)),
     said(toAcceptor, encodeRefusal('frame-refused', 'a reason')),
   ]

@@ -50,6 +50,8 @@ export interface MemberPlatform {
   readonly network: Network
   readonly clock: Clock
   readonly crypto: Crypto
+  /** The member's key, if the network shows it in certificates. Default: a new one. */
+  readonly signer?: Signer
   readonly random: Random
   /** Default: see `DispatchOptions.scope`. */
   readonly scope?: CallScope
@@ -155,7 +157,7 @@ export class Member implements AsyncDisposable {
     this.clock = clock
     this.random = random
     this.engine = engine
-    this.#signer = crypto.newSigner()
+    this.#signer = platform.signer ?? crypto.newSigner()
     this.#lease = lease
     this.parted = new Listeners(clock)
     this.joined = new Listeners(clock)

@@ -36,14 +36,14 @@ export const hostCrypto: Crypto = {
   },
 }
 
-function signerWith(privateKey: nodeCrypto.KeyObject): Signer {
+export function signerWith(privateKey: nodeCrypto.KeyObject): Signer {
   return {
     publicKey: rawKey(nodeCrypto.createPublicKey(privateKey)),
     sign: (message) => plain(nodeCrypto.sign(undefined, message, privateKey)),
   }
 }
 
-function rawKey(key: nodeCrypto.KeyObject): Uint8Array {
+export function rawKey(key: nodeCrypto.KeyObject): Uint8Array {
   return plain(Buffer.from(key.export({ format: 'jwk' }).x ?? '', 'base64url'))
 }
 

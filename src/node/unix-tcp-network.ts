@@ -5,27 +5,14 @@
  * not depend on the transport. Every user of the machine can connect to it, so only the handshake protects it.
  */
 import { unlink } from 'node:fs/promises'
-import {
-  type AddressInfo,
-  connect,
-  createServer,
-  type ListenOptions,
-  type NetConnectOpts,
-  type Server,
-  type Socket,
-} from 'node:net'
-import type { Connection, ConnectionEvents, Endpoint, Listener, Network } from '../platform/network.ts'
+import { type AddressInfo, createServer, type ListenOptions, type NetConnectOpts, type Server } from 'node:net'
+import type { Connection, Endpoint, Listener, Network } from '../platform/network.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
-import { outsideRequests } from '../workers/async-scope.ts'
+import { dialSocket, Reads, SocketConnection } from './socket-connection.ts'
 import { keepSocket, privateFolder, removeStaleSockets, socketPath } from './socket-folder.ts'
 
 const backlog = 511
 const loopback = '127.0.0.1'
-const readBytes = 65_536
-/** Up to this size, data is copied out at once; a larger chunk is lent, and its receiver copies each part where it belongs. */
-const ownedBytesMax = 16_384
-/** Shared by all sockets: the data is processed before the read callback returns. Only Windows reads ahead into it. */
-const sharedBuffer = new Uint8Array(readBytes)
 
 /** `folder` comes from `openSocketFolder`. `reopen` creates it again after it was removed, perhaps in another place. */
 export type NetworkKind =
@@ -49,27 +36,11 @@ export class UnixTcpNetwork implements Network {
     return this.#kind.kind === 'tcp' ? listenTcp(makeServer()) : listenUnix(makeServer, this.#kind, name, onMoved)
   }
 
-  dial(endpoint: Endpoint, options: { readonly timeoutMs: number }): Promise<Connection> {
-    return new Promise((settle, fail) => {
-      const target = targetOf(endpoint)
-      if (target === undefined)
-        return fail(new CardumenError('unreachable', `${JSON.stringify(endpoint)} is not an endpoint.`))
-      const reads = new Reads()
-      const socket = outsideRequests(() => connect({ ...target, onread: reads }))
-      socket.pause()
-      const abandon = (cause: unknown): void => {
-        clearTimeout(timer)
-        socket.destroy()
-        fail(new CardumenError('unreachable', `No answer at ${endpoint}.`, { cause }))
-      }
-      const timer = setTimeout(() => abandon(undefined), options.timeoutMs)
-      socket.once('error', abandon)
-      socket.once('connect', () => {
-        clearTimeout(timer)
-        socket.off('error', abandon)
-        settle(new SocketConnection(socket, reads))
-      })
-    })
+  async dial(endpoint: Endpoint, options: { readonly timeoutMs: number }): Promise<Connection> {
+    const target = targetOf(endpoint)
+    if (target === undefined) throw new CardumenError('unreachable', `${JSON.stringify(endpoint)} is not an endpoint.`)
+    const reads = new Reads()
+    return new SocketConnection(await dialSocket({ ...target, onread: reads }, endpoint, options.timeoutMs), reads)
   }
 }
 
@@ -142,79 +113,4 @@ function listening(server: Server, where: ListenOptions): Promise<void> {
 function closed(server: Server): Promise<void> {
   server.close()
   return Promise.resolve()
-}
-
-/** The buffer that a dialled socket reads into, instead of a new one each time. Node supports this only for clients. */
-class Reads {
-  readonly buffer = process.platform === 'win32' ? new Uint8Array(readBytes) : sharedBuffer
-  onData: ((chunk: Uint8Array, isLent: boolean) => void) | undefined
-
-  readonly callback = (count: number): boolean => {
-    if (count <= ownedBytesMax) this.onData?.(this.buffer.slice(0, count), false)
-    else this.onData?.(this.buffer.subarray(0, count), true)
-    return true
-  }
-}
-
-class SocketConnection implements Connection {
-  readonly #socket: Socket
-  readonly #reads: Reads | undefined
-  #events: ConnectionEvents | undefined
-  #error: unknown
-  #isClosed = false
-
-  constructor(socket: Socket, reads?: Reads) {
-    this.#socket = socket
-    this.#reads = reads
-    socket.on('error', (error) => {
-      this.#error ??= error
-    })
-    socket.once('close', () => this.#onClose())
-  }
-
-  handle(events: ConnectionEvents): void {
-    this.#events = events
-    if (this.#isClosed) return events.onClose(this.#error)
-    if (this.#reads === undefined) this.#socket.on('data', (chunk: Buffer) => events.onData(chunk))
-    else this.#reads.onData = (chunk, isLent) => events.onData(chunk, isLent)
-    this.#socket.on('drain', () => events.onDrain())
-    this.#socket.resume()
-  }
-
-  write(chunks: readonly Uint8Array[]): boolean {
-    const socket = this.#socket
-    if (!socket.writable) return false
-    const [first] = chunks
-    if (chunks.length === 1 && first !== undefined) return socket.write(first)
-    let hasRoom = true
-    socket.cork()
-    for (const chunk of chunks) hasRoom = socket.write(chunk)
-    socket.uncork()
-    return hasRoom
-  }
-
-  get bufferedBytes(): number {
-    return this.#socket.writableLength
-  }
-
-  pause(): void {
-    this.#socket.pause()
-  }
-
-  resume(): void {
-    this.#socket.resume()
-  }
-
-  end(): void {
-    this.#socket.end()
-  }
-
-  destroy(): void {
-    this.#socket.destroy()
-  }
-
-  #onClose(): void {
-    this.#isClosed = true
-    this.#events?.onClose(this.#error)
-  }
 }

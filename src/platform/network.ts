@@ -1,5 +1,5 @@
 /**
- * Streams of bytes between members: what Unix sockets and TCP have in common.
+ * Streams of bytes between members: what Unix sockets, TCP and TLS have in common.
  *
  * A connection delivers bytes in order or breaks; it never loses a byte in the middle. The receiver owns the chunks that
  * arrive, and they are not written to again, except for lent chunks, which save memory when much data arrives. Chunks
@@ -18,9 +18,14 @@ export interface Network {
   ): Promise<Listener>
   /** @throws CardumenError `unreachable` if nothing listens there, or there is no answer within `timeoutMs`. */
   dial(endpoint: Endpoint, options: { readonly timeoutMs: number }): Promise<Connection>
+  /**
+   * Whether the member with these endpoints runs on another host, so that links to it need heartbeats. Both members must
+   * get the same answer. Default: false.
+   */
+  isRemote?(endpoints: readonly Endpoint[]): boolean
 }
 
-/** `unix:/path/of/socket` or `tcp:host:port`. */
+/** Only the network reads it: `unix:/path/of/socket`, `tcp:host:port`, `tls:host:port`, …. */
 export type Endpoint = string
 
 export interface Listener {
@@ -29,6 +34,10 @@ export interface Listener {
 }
 
 export interface Connection {
+  /** If true, write nothing before `onEncrypted`. */
+  readonly isEncrypted?: boolean
+  /** Bytes that have arrived so far, if some can arrive long before `onData` delivers them. */
+  readonly arrivedBytes?: number
   /** The owner must call this immediately after it gets the connection; earlier events are kept for it. */
   handle(events: ConnectionEvents): void
   /** Sends the chunks in order as one batch. False if the buffer is full: wait for `onDrain` before writing more. */
@@ -44,7 +53,20 @@ export interface Connection {
   destroy(): void
 }
 
+/** What an encrypted connection has learnt from its peer's certificate. */
+export type Certification =
+  | {
+      readonly kind: 'certified'
+      /** The key in the certificate, 32 raw bytes. */
+      readonly publicKey: Uint8Array
+      /** The same at both ends of this connection, and different for every other. */
+      readonly binding: Uint8Array
+    }
+  | { readonly kind: 'refused'; readonly reason: string }
+
 export interface ConnectionEvents {
+  /** Comes before the first data of an encrypted connection. The owner must close one that is `refused`. */
+  onEncrypted?(peer: Certification): void
   /** The bytes of a lent chunk are valid only until this method returns. */
   onData(chunk: Uint8Array, isLent?: boolean): void
   onDrain(): void

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
-import { encodeHello, type Hello, protocolVersion } from '../../src/kernel/links/handshake.ts'
+import { encodeHello, type Hello } from '../../src/kernel/links/handshake.ts'
 import type { Address } from '../../src/base/identifiers.ts'
 import { cellHeadBytes, linkKind, writeU32 } from '../../src/base/frame.ts'
 import { messageKind } from './link-member.ts'
@@ -62,7 +62,7 @@ for (const [what, bytes, reason] of strangers) {
 const hellos: readonly (readonly [string, Partial<Hello>, RegExp])[] = [
   [
     'another protocol version',
-    { version: protocolVersion + 1 },
+    { versions: { oldest: 2, newest: 2 } },
     /^handshake-refused: protocol version 2, but this member speaks 1/,
   ],
   ['another system', { systemId: 'elsewhere' }, /^handshake-refused: a member of another system/],

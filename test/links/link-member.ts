@@ -11,6 +11,7 @@ import type { Signer } from '../../src/platform/crypto.ts'
 import type { Network } from '../../src/platform/network.ts'
 import { hostClock } from '../../src/workers/clock.ts'
 import { hostCrypto } from '../../src/node/crypto.ts'
+import type { Versions } from '../../src/kernel/links/handshake.ts'
 import type { PeerRecord } from '../../src/kernel/links/link-opening.ts'
 import type { LinkStatus } from '../../src/kernel/links/link-peer.ts'
 import type { Priority } from '../../src/kernel/links/link-queue.ts'
@@ -30,6 +31,7 @@ export class Site {
   readonly members: LinkMember[] = []
   readonly network: Network
   readonly clock: Clock
+  defaultsOf = (_name: string): Partial<MemberOptions> => ({})
 
   constructor(network: Network, clock: Clock = hostClock) {
     this.network = network
@@ -38,7 +40,7 @@ export class Site {
 
   /** A member that listens, known to all. */
   async member(name: string, options: Partial<MemberOptions> = {}): Promise<LinkMember> {
-    const member = new LinkMember(this, name as Address, options)
+    const member = new LinkMember(this, name as Address, { ...this.defaultsOf(name), ...options })
     this.members.push(member)
     const endpoints = await member.links.listen(name)
     this.records.set(member.address, {
@@ -56,6 +58,9 @@ export class Site {
 
 export interface MemberOptions {
   readonly systemId: string
+  readonly network: Network
+  readonly signer: Signer
+  readonly versions: Versions
   readonly idleMs: number
   readonly isThrottled: (peer: Address) => boolean
   /** Published in place of its own. */
@@ -71,7 +76,7 @@ export interface Received {
 
 export class LinkMember {
   readonly address: Address
-  readonly signer: Signer = hostCrypto.newSigner()
+  readonly signer: Signer
   readonly lamport = new LamportClock()
   readonly links: Links
   readonly received: Received[] = []
@@ -81,6 +86,7 @@ export class LinkMember {
 
   constructor(site: Site, address: Address, options: Partial<MemberOptions>) {
     this.address = address
+    this.signer = options.signer ?? hostCrypto.newSigner()
     const note = (event: string): void => {
       this.events.push(event)
       this.#changes.emit('change')
@@ -89,7 +95,8 @@ export class LinkMember {
       systemId: options.systemId ?? 'system-under-test',
       self: address,
       signer: this.signer,
-      network: site.network,
+      network: options.network ?? site.network,
+      ...(options.versions && { versions: options.versions }),
       clock: site.clock,
       crypto: hostCrypto,
       random: seededRandom(1),

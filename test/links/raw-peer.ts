@@ -14,7 +14,7 @@ import {
   encodeHello,
   type Hello,
   proofMessage,
-  protocolVersion,
+  protocolVersions,
 } from '../../src/kernel/links/handshake.ts'
 import type { Address } from '../../src/base/identifiers.ts'
 import { linkKind } from '../../src/base/frame.ts'
@@ -87,7 +87,7 @@ export class RawPeer {
     const nonce = hostCrypto.randomBytes(32)
     const { publicKey } = this.signer
     return {
-      version: protocolVersion,
+      versions: protocolVersions,
       systemId: 'system-under-test',
       from: this.address,
       to: to.address,

@@ -52,10 +52,10 @@ export class Arrivals {
     this.#turnSoon()
   }
 
-  /** Call this when an admitted connection does not speak the protocol. */
-  onStrange(): void {
+  /** Call this when an admitted connection does not speak the protocol. It counts as `cost` connections. */
+  onStrange(cost = 1): void {
     const now = this.#options.clock.now()
-    this.#strangersLeft = this.#strangersLeftThen(now) - 1
+    this.#strangersLeft = this.#strangersLeftThen(now) - cost
     this.#strangersLeftAt = now
   }
 

@@ -12,14 +12,14 @@ import {
   handshakeBytesMax,
   type Hello,
   proofMessage,
-  protocolVersion,
+  protocolVersions,
   refusalOf,
 } from './handshake.ts'
 
 const ana = 'ana#3' as Address
 const bruno = 'bruno#4' as Address
 const hello: Hello = {
-  version: protocolVersion,
+  versions: protocolVersions,
   systemId: 'sys',
   from: ana,
   to: bruno,
@@ -29,7 +29,8 @@ const hello: Hello = {
 
 test('a HELLO arrives as it was sent, and later versions may add to its end', () => {
   assert.deepEqual(decodeHello(encodeHello(hello)), hello)
-  assert.deepEqual(decodeHello(Uint8Array.of(...encodeHello(hello), 1, 2, 3)), hello)
+  const later = { ...hello, versions: { oldest: 1, newest: 300 } }
+  assert.deepEqual(decodeHello(Uint8Array.of(...encodeHello(later), 1, 2, 3)), later)
 })
 
 test('a HELLO that is truncated or has another magic number is invalid', () => {
@@ -43,16 +44,16 @@ test('a HELLO that is truncated or has another magic number is invalid', () => {
 test('bytes of any kind behind the magic are a HELLO or none', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
-      decodeHello(Uint8Array.of(...toUtf8('cardumen'), 0, protocolVersion, ...bytes))
+      decodeHello(Uint8Array.of(...toUtf8('cardumen'), 0, protocolVersions.oldest, ...bytes))
       decodeRefusal(bytes)
     }),
   )
 })
 
-const expected = { systemId: 'sys', self: bruno, peer: ana }
+const expected = { versions: protocolVersions, systemId: 'sys', self: bruno, peer: ana }
 const cases: readonly (readonly [string, Hello, RegExp | undefined])[] = [
   ['one that fits', hello, undefined],
-  ['another version', { ...hello, version: 9 }, /protocol version 9/],
+  ['another version', { ...hello, versions: { oldest: 9, newest: 9 } }, /protocol version 9/],
   ['another system', { ...hello, systemId: 'other' }, /another system/],
   [
     'one for an earlier life of this member',
@@ -77,7 +78,7 @@ for (const [what, said, refusal] of cases) {
 test('only the version is read from a HELLO of another version', () => {
   const bytes = encodeHello(hello)
   bytes[9] = 77
-  assert.equal(decodeHello(bytes.subarray(0, 12))?.version, 77)
+  assert.equal(decodeHello(bytes.subarray(0, 12))?.versions.oldest, 77)
 })
 
 test('a proof cannot serve for the other role, other nonces or another peer', () => {

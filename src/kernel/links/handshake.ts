@@ -6,15 +6,22 @@
  *     | <------------ HELLO + PROOF of acceptor  |
  *     | PROOF of dialler, then messages -------> |   established
  *
- * A proof signs both nonces, both addresses and the role, so neither half can be replayed elsewhere or mirrored. A side
- * that refuses sends a REFUSAL with the reason before it closes. The handshake does not encrypt the link, which runs
- * over sockets of one user on one host. This file is pure; `link-opening.ts` drives it.
+ * A proof signs both nonces, both addresses and the role, so neither half can be replayed elsewhere or mirrored. Between
+ * hosts the handshake runs inside TLS, and a proof also signs that connection's binding, so it cannot be relayed. A side
+ * that refuses sends a REFUSAL with the reason before it closes. This file is pure; `link-opening.ts` drives it.
  */
 import { equalBytes } from '../../base/bytes.ts'
 import type { Address } from '../../base/identifiers.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
 
-export const protocolVersion = 1
+/** The protocol versions that a member speaks. A link uses the newest that both of its members do. */
+export interface Versions {
+  readonly oldest: number
+  readonly newest: number
+}
+
+/** `oldest` must not exceed the previous release's `newest`: see "Releases" in `docs/protocols/link.md`. */
+export const protocolVersions: Versions = { oldest: 1, newest: 1 }
 export const handshakeTimeoutMs = 5_000
 /** Maximum size of a HELLO, a PROOF or a REFUSAL. */
 export const handshakeBytesMax = 1_024
@@ -25,7 +32,7 @@ const textBytesMax = 255
 const magic = toUtf8('cardumen')
 
 export interface Hello {
-  readonly version: number
+  readonly versions: Versions
   readonly systemId: string
   readonly from: Address
   readonly to: Address
@@ -33,8 +40,12 @@ export interface Hello {
   readonly nonce: Uint8Array
 }
 
-/** `| "cardumen" | version u16 | key | nonce | system | from | to | room for later versions |`, texts with a length byte. */
+/**
+ * `| "cardumen" | oldest version u16 | key | nonce | system | from | to | newest version u16 | room for later versions |`.
+ * Texts have a length byte. The newest version is left out if it is also the oldest.
+ */
 export function encodeHello(hello: Hello): Uint8Array {
+  const { oldest, newest } = hello.versions
   const texts = [hello.systemId, hello.from, hello.to].map(toUtf8)
   const bytes = new Uint8Array(handshakeBytesMax)
   let at = 0
@@ -43,42 +54,48 @@ export function encodeHello(hello: Hello): Uint8Array {
     at += part.length
   }
   put(magic)
-  put(Uint8Array.of(hello.version >>> 8, hello.version & 0xff))
+  put(Uint8Array.of(oldest >>> 8, oldest & 0xff))
   put(hello.publicKey)
   put(hello.nonce)
   for (const text of texts) {
     put(Uint8Array.of(text.length))
     put(text)
   }
+  if (newest > oldest) put(Uint8Array.of(newest >>> 8, newest & 0xff))
   return bytes.slice(0, at)
 }
 
 /**
- * Undefined if the bytes are not a valid HELLO. Other protocol versions may have a different layout after the version
- * number, so all other fields are empty for them.
+ * Undefined if the bytes are not a valid HELLO. Versions newer than `ours` may have a different layout after the
+ * version number, so all other fields are empty for them.
  */
-export function decodeHello(bytes: Uint8Array): Hello | undefined {
+export function decodeHello(bytes: Uint8Array, ours = protocolVersions): Hello | undefined {
   if (bytes.length > handshakeBytesMax || !equalBytes(bytes.subarray(0, magic.length), magic)) return undefined
   let at = magic.length
   const take = (count: number): Uint8Array => bytes.slice(at, (at += count))
-  const [high, low] = take(2)
-  if (high === undefined || low === undefined) return undefined
-  const version = high * 0x100 + low
-  if (version !== protocolVersion) return unknownHello(version)
+  const takeVersion = (): number | undefined => {
+    const [high, low] = take(2)
+    return high === undefined || low === undefined ? undefined : high * 0x100 + low
+  }
+  const oldest = takeVersion()
+  if (oldest === undefined) return undefined
+  if (oldest > ours.newest) return unknownHello({ oldest, newest: oldest })
   const publicKey = take(keyBytes)
   const nonce = take(nonceBytes)
   const texts = [0, 1, 2].map(() => fromUtf8(take(take(1)[0] ?? textBytesMax + 1)))
   const [systemId, from, to] = texts
   if (at > bytes.length || systemId === undefined || from === undefined || to === undefined) return undefined
-  return { version, systemId, from: from as Address, to: to as Address, publicKey, nonce }
+  const versions = { oldest, newest: Math.max(oldest, takeVersion() ?? oldest) }
+  return { versions, systemId, from: from as Address, to: to as Address, publicKey, nonce }
 }
 
-function unknownHello(version: number): Hello {
+function unknownHello(versions: Versions): Hello {
   const unknown = '' as Address
-  return { version, systemId: '', from: unknown, to: unknown, publicKey: new Uint8Array(0), nonce: new Uint8Array(0) }
+  return { versions, systemId: '', from: unknown, to: unknown, publicKey: new Uint8Array(0), nonce: new Uint8Array(0) }
 }
 
 export interface Expected {
+  readonly versions: Versions
   readonly systemId: string
   readonly self: Address
   /** The member that was dialled; undefined for the acceptor. */
@@ -87,13 +104,18 @@ export interface Expected {
 
 /** The reason to refuse the peer, judged by its HELLO alone; undefined if there is none. */
 export function refusalOf(hello: Hello, expected: Expected): string | undefined {
-  if (hello.version !== protocolVersion)
-    return `protocol version ${hello.version}, but this member speaks ${protocolVersion}`
+  const [theirs, ours] = [hello.versions, expected.versions]
+  if (theirs.oldest > ours.newest || theirs.newest < ours.oldest)
+    return `protocol version ${rangeOf(theirs)}, but this member speaks ${rangeOf(ours)}; upgrade one release at a time`
   if (hello.systemId !== expected.systemId) return 'a member of another system'
   if (hello.to !== expected.self) return `looking for ${shown(hello.to)}, but this is ${expected.self}`
   if (expected.peer !== undefined && hello.from !== expected.peer)
     return `${shown(hello.from)} answered, but ${expected.peer} was expected`
   return undefined
+}
+
+function rangeOf({ oldest, newest }: Versions): string {
+  return oldest === newest ? `${oldest}` : `${oldest} to ${newest}`
 }
 
 function shown(address: Address): string {
@@ -102,18 +124,19 @@ function shown(address: Address): string {
 
 export type Role = 'dialler' | 'acceptor'
 
-/** The message that the member in `role` signs. */
-export function proofMessage(role: Role, diallers: Hello, acceptors: Hello): Uint8Array {
+/** The message that the member in `role` signs. @param binding - of an encrypted connection. */
+export function proofMessage(role: Role, diallers: Hello, acceptors: Hello, binding?: Uint8Array): Uint8Array {
   return toUtf8(
     JSON.stringify([
       'cardumen link',
-      protocolVersion,
+      Math.min(diallers.versions.newest, acceptors.versions.newest),
       role,
       diallers.systemId,
       diallers.from,
       acceptors.from,
       [...diallers.nonce],
       [...acceptors.nonce],
+      ...(binding ?? []),
     ]),
   )
 }

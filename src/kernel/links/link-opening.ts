@@ -8,7 +8,7 @@
  */
 import type { Cancel, Clock } from '../../platform/clock.ts'
 import type { Crypto, Signer } from '../../platform/crypto.ts'
-import type { Connection, Endpoint } from '../../platform/network.ts'
+import type { Certification, Connection, Endpoint } from '../../platform/network.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
@@ -27,9 +27,10 @@ import {
   isProof,
   nonceBytes,
   proofMessage,
-  protocolVersion,
+  protocolVersions,
   refusalOf,
   type Role,
+  type Versions,
 } from './handshake.ts'
 import { closingMsMax, type Link } from './link.ts'
 
@@ -51,6 +52,8 @@ export interface OpeningContext {
   readonly clock: Clock
   readonly crypto: Crypto
   readonly lamport: LamportClock
+  /** Default: those of this release. */
+  readonly versions?: Versions
   identify(address: Address): Promise<PeerRecord | undefined>
 }
 
@@ -88,7 +91,7 @@ const pieceBytesMax = 16_384
 /** Write buffer for a HELLO and a PROOF, or a REFUSAL: an unauthenticated peer must not cost more memory than that. */
 const handshakeSlabBytes = 1_024
 
-type Phase = 'hello' | 'identifying' | 'proof' | 'proven' | 'failed'
+type Phase = 'encrypting' | 'hello' | 'identifying' | 'proof' | 'proven' | 'failed'
 
 export class Opening implements FrameSink {
   readonly #connection: Connection
@@ -97,13 +100,15 @@ export class Opening implements FrameSink {
   readonly #events: OpeningEvents
   readonly #reader: FrameReader
   readonly #writer = new FrameWriter(handshakeSlabBytes)
+  readonly #versions: Versions
   readonly #nonce: Uint8Array
   readonly #cancelTimeout: Cancel
   #cancelEnding: Cancel = () => {}
   #record: PeerRecord | undefined
   #ours: Hello | undefined
   #theirs: Hello | undefined
-  #phase: Phase = 'hello'
+  #certified: Extract<Certification, { kind: 'certified' }> | undefined
+  #phase: Phase
   #link: Link | undefined
   /**
    * Data that was read but must wait for a later turn: the rest of a chunk, and whatever arrived before reading was
@@ -118,16 +123,19 @@ export class Opening implements FrameSink {
     this.#record = record
     this.#context = context
     this.#events = events
+    this.#versions = context.versions ?? protocolVersions
+    this.#phase = connection.isEncrypted === true ? 'encrypting' : 'hello'
     this.#reader = new FrameReader(this)
     this.#reader.lengthMax = frameLengthMin + handshakeBytesMax
     this.#nonce = context.crypto.randomBytes(nonceBytes)
     this.#cancelTimeout = context.clock.after(handshakeTimeoutMs, () => this.#onTimeout(), { background: true })
     connection.handle({
+      onEncrypted: (peer) => this.#onEncrypted(peer),
       onData: (chunk, isLent) => this.#onData(chunk, isLent),
       onDrain: () => this.#link?.onDrain(),
       onClose: (error) => this.#onClose(error),
     })
-    if (record !== undefined) this.#sendHello(record.address)
+    if (record !== undefined && connection.isEncrypted !== true) this.#sendHello(record.address)
   }
 
   /**
@@ -172,6 +180,14 @@ export class Opening implements FrameSink {
 
   onCellPart(): string {
     return 'a cell in the handshake'
+  }
+
+  #onEncrypted(peer: Certification): void {
+    if (this.#phase !== 'encrypting') return
+    if (peer.kind === 'refused') return this.#refuse('handshake-refused', peer.reason)
+    this.#certified = peer
+    this.#phase = 'hello'
+    if (this.#record !== undefined) this.#sendHello(this.#record.address)
   }
 
   #onData(chunk: Uint8Array, isLent: boolean | undefined): void {
@@ -227,10 +243,11 @@ export class Opening implements FrameSink {
   }
 
   #onHello(payload: Uint8Array): string | undefined {
-    const hello = decodeHello(payload)
+    const hello = decodeHello(payload, this.#versions)
     if (hello === undefined) return 'something other than a HELLO'
     this.#theirs = hello
     const refusal = refusalOf(hello, {
+      versions: this.#versions,
       systemId: this.#context.systemId,
       self: this.#context.self,
       peer: this.#record?.address,
@@ -260,6 +277,8 @@ export class Opening implements FrameSink {
     if (theirs === undefined) return
     if (!equalBytes(theirs.publicKey, record.publicKey))
       return this.#refuse('handshake-refused', `${record.address} has a different key`)
+    if (this.#certified !== undefined && !equalBytes(this.#certified.publicKey, record.publicKey))
+      return this.#refuse('handshake-refused', `the certificate does not contain the key of ${record.address}`)
     this.#record = record
     this.#phase = 'proof'
     if (this.#role === 'dialler') return
@@ -272,7 +291,7 @@ export class Opening implements FrameSink {
     if (theirs === undefined || ours === undefined || record === undefined || !isProof(signature))
       return 'something other than a PROOF'
     const isDialler = this.#role === 'dialler'
-    const message = isDialler ? proofMessage('acceptor', ours, theirs) : proofMessage('dialler', theirs, ours)
+    const message = this.#proofMessage(isDialler ? 'acceptor' : 'dialler', ours, theirs)
     if (!this.#context.crypto.verify(record.publicKey, message, signature)) {
       this.#refuse('handshake-refused', `${record.address} could not prove its key`)
       return undefined
@@ -315,7 +334,9 @@ export class Opening implements FrameSink {
     this.#cancelTimeout()
     for (const chunk of this.#held.splice(0)) this.#read(chunk, false)
     if (this.#link !== undefined) return this.#link.onClose(cause)
-    this.#fail(new CardumenError('unreachable', 'The connection broke during the handshake.', { cause }))
+    if (this.#phase === 'encrypting' && this.#role === 'acceptor')
+      this.#fail(new CardumenError('handshake-refused', 'The peer did not complete the TLS handshake.', { cause }))
+    else this.#fail(new CardumenError('unreachable', 'The connection broke during the handshake.', { cause }))
     this.#cancelEnding()
     this.#events.onEnded()
   }
@@ -329,17 +350,18 @@ export class Opening implements FrameSink {
 
   #sendHello(to: Address): void {
     const { systemId, self, signer } = this.#context
-    this.#ours = { version: protocolVersion, systemId, from: self, to, publicKey: signer.publicKey, nonce: this.#nonce }
+    this.#ours = { versions: this.#versions, systemId, from: self, to, publicKey: signer.publicKey, nonce: this.#nonce }
     this.#write(linkKind.hello, encodeHello(this.#ours))
   }
 
   #sendProof(theirs: Hello): void {
     if (this.#ours === undefined) return
-    const message =
-      this.#role === 'dialler'
-        ? proofMessage('dialler', this.#ours, theirs)
-        : proofMessage('acceptor', theirs, this.#ours)
-    this.#write(linkKind.proof, this.#context.signer.sign(message))
+    this.#write(linkKind.proof, this.#context.signer.sign(this.#proofMessage(this.#role, this.#ours, theirs)))
+  }
+
+  #proofMessage(signer: Role, ours: Hello, theirs: Hello): Uint8Array {
+    const [diallers, acceptors] = this.#role === 'dialler' ? [ours, theirs] : [theirs, ours]
+    return proofMessage(signer, diallers, acceptors, this.#certified?.binding)
   }
 
   #write(kind: number, payload: Uint8Array): void {

@@ -27,6 +27,8 @@ const backoffMsMin = 10
 const backoffMsMax = 400
 /** Accepted connections that may be in their handshake; beyond that, the oldest is closed. */
 export const openingsMax = 256
+/** A failed TLS handshake takes about as much time as refusing this many plain connections. */
+const encryptedStrangerCost = 4
 /** Links to one peer: members that dial each other get two, and a broken one may not have been noticed yet. */
 export const linksPerPeerMax = 4
 /** Peers whose state is kept; beyond that, the oldest inactive ones are dropped. */
@@ -264,7 +266,8 @@ export class Links {
       onEnded: isOver,
       onFailed: (error) => {
         this.#countRefusal(error.code, undefined)
-        if (record === undefined && error.code === 'frame-refused') this.#arrivals.onStrange()
+        if (record === undefined && connection.isEncrypted === true) this.#arrivals.onStrange(encryptedStrangerCost)
+        else if (record === undefined && error.code === 'frame-refused') this.#arrivals.onStrange()
         const peer = record === undefined ? undefined : this.#peers.get(record.address)
         if (peer !== undefined) this.#onDialFailed(peer, error)
       },

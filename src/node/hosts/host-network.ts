@@ -1,0 +1,93 @@
+/**
+ * The network of one member on an enrolled host: the machine's own network to members of the same host, TLS to all others.
+ *
+ * A member publishes both kinds of endpoint: `local:<host id>:unix:/path` and `tls:<address>:<port>`. The same path may
+ * exist on every host, so only members of the host that it names dial a local endpoint.
+ */
+import { createServer } from 'node:net'
+import type { Clock } from '../../platform/clock.ts'
+import type { Signer } from '../../platform/crypto.ts'
+import type { Connection, Endpoint, Listener, Network } from '../../platform/network.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { hostClock } from '../../workers/clock.ts'
+import { dialSocket } from '../socket-connection.ts'
+import type { HostFile, PortRange } from './host-file.ts'
+import { listenOnHost } from './listen-on-host.ts'
+import { type CertifiedHost, MemberCertificates } from './member-certificates.ts'
+import { TlsConnection } from './tls-connection.ts'
+
+export type NetworkHost = CertifiedHost & Pick<HostFile, 'id' | 'address' | 'ports'>
+
+/**
+ * The network's certificates contain the key of `signer`, so one member must use both.
+ * @param local - connects the members of this host.
+ * @throws CardumenError `state-damaged`
+ */
+export function openHostNetwork(
+  host: NetworkHost,
+  local: Network,
+  clock: Pick<Clock, 'wallMs'> = hostClock,
+): { readonly network: Network; readonly signer: Signer } {
+  const certificates = new MemberCertificates(host, clock)
+  return { network: new HostNetwork(host, local, certificates), signer: certificates.signer }
+}
+
+class HostNetwork implements Network {
+  readonly #host: NetworkHost
+  readonly #local: Network
+  readonly #localPrefix: string
+  readonly #certificates: MemberCertificates
+
+  constructor(host: NetworkHost, local: Network, certificates: MemberCertificates) {
+    this.#host = host
+    this.#local = local
+    this.#localPrefix = `local:${host.id}:`
+    this.#certificates = certificates
+  }
+
+  async listen(
+    name: string,
+    onConnection: (connection: Connection) => void,
+    onMoved?: (endpoints: readonly Endpoint[]) => Promise<void>,
+  ): Promise<Listener> {
+    const { address, ports } = this.#host
+    const server = createServer({ pauseOnConnect: true, noDelay: true }, (socket) =>
+      onConnection(new TlsConnection(socket, 'acceptor', this.#certificates)),
+    )
+    const port = await listenOnHost(server, address, ports && portsOfMembers(ports))
+    const published = (locals: readonly Endpoint[]): Endpoint[] => [
+      ...locals.map((endpoint) => this.#localPrefix + endpoint),
+      `tls:${address}:${port}`,
+    ]
+    try {
+      const local = await this.#local.listen(name, onConnection, onMoved && ((moved) => onMoved(published(moved))))
+      const close = (): Promise<void> => {
+        server.close()
+        return local.close()
+      }
+      return { endpoints: published(local.endpoints), close }
+    } catch (error) {
+      server.close()
+      throw error
+    }
+  }
+
+  async dial(endpoint: Endpoint, options: { readonly timeoutMs: number }): Promise<Connection> {
+    if (endpoint.startsWith(this.#localPrefix))
+      return await this.#local.dial(endpoint.slice(this.#localPrefix.length), options)
+    const [, host, port] = /^tls:(.+):(\d{1,5})$/.exec(endpoint) ?? []
+    if (host === undefined || Number(port) > 65_535)
+      throw new CardumenError('unreachable', `The host "${this.#host.name}" cannot dial ${JSON.stringify(endpoint)}.`)
+    const socket = await dialSocket({ host, port: Number(port), noDelay: true }, endpoint, options.timeoutMs)
+    return new TlsConnection(socket, 'dialler', this.#certificates)
+  }
+
+  isRemote(endpoints: readonly Endpoint[]): boolean {
+    return !endpoints.some((endpoint) => endpoint.startsWith(this.#localPrefix))
+  }
+}
+
+/** The first port of a host belongs to its agent, even while that is not running. */
+function portsOfMembers({ first, last }: PortRange): PortRange {
+  return { first: Math.min(first + 1, last), last }
+}
