@@ -63,6 +63,7 @@ export const errorCodes = {
   'root-absent': 'This process was given no root directory.',
   // Running
   'module-failed': 'The module could not be loaded by the thread or process that should run it.',
+  'module-differs': 'The host that should run the module has another version of it than the caller, or none.',
   'function-unknown': 'The module exports no function with this name.',
   'worker-exited': 'The worker that ran the job exited or ran out of memory; it was replaced.',
   'process-failed': 'A process could not be started, or its priority could not be changed.',

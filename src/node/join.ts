@@ -5,6 +5,7 @@
 import { availableParallelism, freemem, hostname, userInfo } from 'node:os'
 import { openSqliteEngine } from '../engines/sqlite/sqlite-engine.ts'
 import { AsyncScope, outsideRequests } from '../workers/async-scope.ts'
+import { ProjectFiles } from '../workers/project-files.ts'
 import { workerThreads } from '../workers/workers.ts'
 import type { Capability } from '../kernel/capabilities/capability.ts'
 import { Member } from '../kernel/member.ts'
@@ -18,7 +19,7 @@ import { hostCrypto } from './crypto.ts'
 import { childProcesses } from './processes.ts'
 import { openSocketFolder } from './socket-folder.ts'
 import { UnixTcpNetwork } from './unix-tcp-network.ts'
-import { stateFolderOf, type SystemLocation } from './state-folder.ts'
+import { projectFolderOf, stateFolderOf, type SystemLocation } from './state-folder.ts'
 
 const hostCallScope = new AsyncScope<object>()
 
@@ -88,11 +89,13 @@ function userName(): string {
   }
 }
 
-function hostEnvironment(stateFolder: string): SystemEnvironment {
+/** @param host - the name of this host, if it is enrolled. */
+function hostEnvironment(stateFolder: string, host?: string): SystemEnvironment {
   return {
     stateFolder,
     workers: workerThreads,
     processes: childProcesses,
+    project: new ProjectFiles(projectFolderOf(stateFolder), host),
     threadsDefault: availableParallelism(),
     freeMegabytes: () => Math.floor(freemem() / 1_048_576),
     processStatus,

@@ -5,10 +5,11 @@
  * folder or above it (in the working folder itself if there is none). Each system has its own folder inside.
  */
 import { existsSync, statSync } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
 import { checkName } from '../base/name.ts'
+import { currentFolder } from '../workers/working-folder.ts'
 
 export const defaultSystem = 'main'
 
@@ -69,6 +70,13 @@ function homeOf(home: string | undefined): string {
   const given = home ?? process.env['CARDUMEN_HOME']
   if (given !== undefined && given !== '') return resolve(given)
   return join(projectFolder(process.cwd()), '.cardumen')
+}
+
+/** The project whose modules a member runs: the one that contains its state folder, or else its working folder. */
+export function projectFolderOf(stateFolder: string): string {
+  const home = dirname(stateFolder)
+  const isInProject = basename(home) === '.cardumen' && existsSync(join(dirname(home), 'package.json'))
+  return isInProject ? dirname(home) : projectFolder(currentFolder() ?? '/')
 }
 
 function projectFolder(from: string): string {

@@ -7,6 +7,7 @@ import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { asError, messageOf } from '../base/thrown.ts'
 import { isErrorCode } from '../base/error-codes.ts'
 import { encode } from '../base/codec.ts'
+import type { FoundCode } from './project.ts'
 import type { RunningJob } from './running-job.ts'
 import type { JobFailure, JobReply } from './workers.ts'
 
@@ -16,9 +17,9 @@ export interface Answer {
   readonly reply: Uint8Array
 }
 
-export function okAnswer(value: unknown, code?: Readonly<Record<string, string>>): Answer {
+export function okAnswer(value: unknown, found?: FoundCode): Answer {
   try {
-    const reply: JobReply = code === undefined ? [0, value] : [0, value, code]
+    const reply: JobReply = found === undefined ? [0, value] : [0, value, found]
     return { status: 'ok', reply: encode(reply) }
   } catch (error) {
     const message = isCardumenError(error) ? `The result: ${error.message.replace('$[1]', '$')}` : messageOf(error)
@@ -28,6 +29,10 @@ export function okAnswer(value: unknown, code?: Readonly<Record<string, string>>
 
 export function generatorAnswer(): Answer {
   return { status: 'ok', reply: encode([2] satisfies JobReply) }
+}
+
+export function unexpectedAnswer(found: FoundCode): Answer {
+  return { status: 'failed', reply: encode([3, undefined, found] satisfies JobReply) }
 }
 
 export function thrownAnswer(thrown: unknown, job: RunningJob): Answer {

@@ -7,6 +7,7 @@
  */
 import type { Executed } from '../base/cardumen-error.ts'
 import type { ErrorCode } from '../base/error-codes.ts'
+import type { FoundCode, Project } from './project.ts'
 import type { OutputKind } from './running-job.ts'
 
 /** Limit for the unfinished jobs of one worker. */
@@ -21,6 +22,7 @@ export interface WorkerOptions {
   readonly name: string
   /** Limit for heap and buffers together; above it, the worker ends with the reason `out-of-memory`. */
   readonly memoryMegabytesMax: number
+  readonly project?: Project | undefined
 }
 
 /** What a caller wants to receive before the result: progress reports, or those and the items of a generator. */
@@ -35,24 +37,25 @@ export interface Job {
 }
 
 /**
- * Without a function name, the module is only loaded, and the reply is a list of its functions. `group` identifies calls
- * that must all run the same version of the module; after the first of them, the thread need not look for a newer one.
+ * Without a function name, the module is only loaded, and the reply is a list of its functions. `terms` say which
+ * version of the module must run (`project.ts`).
  */
 export type JobRequest = readonly [
   moduleUrl: string,
   functionName: string | undefined,
   args: readonly unknown[],
-  group?: string,
+  terms?: string,
 ]
 
 /**
- * `code` comes with the first result of a group from each thread: the digest of each file that the thread has loaded, by
- * path. The last form says that the function is a generator: it runs only when its items are wanted.
+ * Kind 2 says that the function is a generator: it runs only when its items are wanted. Kind 3 says that the function did
+ * not run, because the thread's code is not what the terms expect.
  */
 export type JobReply =
-  | readonly [kind: 0, result: unknown, code?: Readonly<Record<string, string>>]
+  | readonly [kind: 0, result: unknown, found?: FoundCode]
   | readonly [kind: 1, failure: JobFailure]
-  | readonly [kind: 2, result?: never, code?: never]
+  | readonly [kind: 2, result?: never, found?: never]
+  | readonly [kind: 3, result: undefined, found: FoundCode]
 
 export interface JobFailure {
   readonly code: ErrorCode

@@ -8,6 +8,7 @@
  */
 import type { Clock } from '../platform/clock.ts'
 import type { Processes } from '../platform/processes.ts'
+import type { Project } from '../platform/project.ts'
 import type { Workers } from '../platform/workers.ts'
 import type { AuditRecord } from '../kernel/standard/audit.ts'
 import type { Capability } from '../kernel/capabilities/capability.ts'
@@ -39,6 +40,8 @@ export interface SystemEnvironment {
   readonly stateFolder: string
   readonly workers: Workers
   readonly processes: Processes
+  /** Left out in a simulation, where modules are not files. */
+  readonly project?: Project
   /** Worker threads of a member that offers to run jobs without giving a number. */
   readonly threadsDefault: number
   /** Free memory of the machine. Called at most once a second. */
@@ -117,7 +120,10 @@ export class System implements AsyncDisposable {
     this.environment = capabilities
     this.#machine = machine
     this.#directories = new DirectoryHost(member)
-    this.#runs = new RunClient(member, { startLocal: () => this.#startRun({ isPublic: false }) })
+    this.#runs = new RunClient(member, {
+      project: machine.project,
+      startLocal: () => this.#startRun({ isPublic: false }),
+    })
     void member.ended.then(() => this.close().catch(() => undefined))
     member.late.add((operations) => machine.warn(lateText(operations)))
   }
@@ -343,6 +349,7 @@ export class System implements AsyncDisposable {
     const server = await RunServer.start(this.#member, {
       workers: this.#machine.workers,
       processes: this.#machine.processes,
+      project: this.#machine.project,
       threadsMax: options.threads ?? this.#machine.threadsDefault,
       freeMegabytes: () => this.#machine.freeMegabytes(),
       memoryMegabytesMax: options.memoryMegabytesMax ?? options.heapMegabytesMax,

@@ -15,6 +15,7 @@ import {
   okAnswer,
   refusedAnswer,
   thrownAnswer,
+  unexpectedAnswer,
 } from '../platform/job-replies.ts'
 import { type OutputKind, overtimeMs, RunningJob } from '../platform/running-job.ts'
 import type { JobRequest } from '../platform/workers.ts'
@@ -28,29 +29,24 @@ import type { Parcel } from '../base/parcels.ts'
 import { take } from './claims.ts'
 import { hostClock } from './clock.ts'
 import { currentJob } from './current-job.ts'
+import { type JobTerms, termsReader } from './job-terms.ts'
 import { LoadedCode } from './loaded-code.ts'
 import { type ProgramFunction, ProgramModule } from './program-module.ts'
+import { ProjectFiles } from './project-files.ts'
 import { settle, workLoop } from './work-loop.ts'
 import { arenaKey, fromWorker, postParcels, toWorker } from './worker-messages.ts'
 import type { WorkerStart } from './worker-messages.ts'
 
 /** After this long without sending, results are sent before the next job starts. */
 const resultsHeldMsMax = 1
-/**
- * Groups remembered as running on the loaded code, whose jobs skip the check for edited files. The oldest is forgotten
- * first, and then checked again.
- */
-const groupsMax = 1_024
 
 assert(parentPort !== null, 'this module is the main module of a worker thread')
 const owner = parentPort
-const { claims } = workerData as WorkerStart
+const { claims, projectFolder, host } = workerData as WorkerStart
 const loaded = new Map<string, ProgramModule>()
 const loading = new Map<string, Promise<ProgramModule>>()
 const code = new LoadedCode()
-const groups = new Set<string>()
-/** Slots of jobs whose results must include the digests of the code that ran. */
-const firstOfGroup = new Set<number>()
+const termsOf = termsReader(new ProjectFiles(projectFolder, host), code)
 const running = new Map<number, RunningJob>()
 /** Jobs whose caller reads items. */
 const streams = new WeakSet<RunningJob>()
@@ -109,31 +105,32 @@ function onJob({ id: slot, label, content }: Parcel): void {
   running.set(slot, job)
   try {
     const request = decode(content) as JobRequest
-    const module = loaded.get(request[0])
-    if (isOutdatedFor(request[3])) giveBack(slot, job)
-    else if (module !== undefined) call(slot, job, module, request)
+    const terms = request[3] === undefined ? undefined : termsOf(request[0], request[3])
+    if (terms?.isPinned !== true && isOutdated()) return giveBack(slot, job)
+    const found = terms?.beforeLoad()
+    const module = loaded.get(terms?.url ?? request[0])
+    if (found !== undefined) answer(slot, job, unexpectedAnswer(found))
+    else if (module !== undefined) call(slot, job, module, request, terms)
     else if (hasFailedToLoad) giveBack(slot, job)
-    else void loadThenCall(slot, job, request)
+    else void loadThenCall(slot, job, request, terms)
   } catch (error) {
     answer(slot, job, malformedAnswer(error))
   }
 }
 
-function isOutdatedFor(group: string | undefined): boolean {
-  if (group !== undefined && groups.has(group)) return false
+function isOutdated(): boolean {
   if (!isCodeKnown) isCodeOutdated = code.isOutdated()
   isCodeKnown = true
   return isCodeOutdated
 }
 
-async function loadThenCall(slot: number, job: RunningJob, request: JobRequest): Promise<void> {
-  const [url] = request
+async function loadThenCall(slot: number, job: RunningJob, request: JobRequest, terms?: JobTerms): Promise<void> {
   try {
-    const module = await load(url)
+    const module = await load(terms?.url ?? request[0])
     if (running.get(slot) !== job) return
     // The module may have been edited while it was loading.
     if (code.isOutdated()) giveBack(slot, job)
-    else call(slot, job, module, request)
+    else call(slot, job, module, request, terms)
   } catch (error) {
     // Node remembers a failed import, so neither this module nor one that it imports can load in this thread again.
     hasFailedToLoad = true
@@ -154,7 +151,15 @@ function load(url: string): Promise<ProgramModule> {
   return promise
 }
 
-function call(slot: number, job: RunningJob, module: ProgramModule, [, name, args, group]: JobRequest): void {
+function call(
+  slot: number,
+  job: RunningJob,
+  module: ProgramModule,
+  [, name, args]: JobRequest,
+  terms?: JobTerms,
+): void {
+  const found = terms?.beforeCall()
+  if (found !== undefined) return answer(slot, job, unexpectedAnswer(found))
   if (name === undefined) return answer(slot, job, okAnswer(module.functionNames()))
   let target: ProgramFunction
   try {
@@ -164,23 +169,11 @@ function call(slot: number, job: RunningJob, module: ProgramModule, [, name, arg
   }
   const isStream = streams.has(job)
   if (!isStream && isGeneratorFunction(target)) return answer(slot, job, generatorAnswer())
-  if (group !== undefined && !groups.has(group)) join(group, slot)
   void settle(
     () => currentJob.run(job, () => (isStream ? job.stream(target(...args)) : target(...args))),
-    (result) => answerResult(slot, job, result),
+    (result) => answer(slot, job, okAnswer(result, terms?.afterCall())),
     (error) => answer(slot, job, thrownAnswer(error, job)),
   )
-}
-
-/** Later jobs of the group run the same code as this one, even if its files are edited in between. */
-function join(group: string, slot: number): void {
-  for (const oldest of groups) if (groups.size >= groupsMax) groups.delete(oldest)
-  groups.add(group)
-  firstOfGroup.add(slot)
-}
-
-function answerResult(slot: number, job: RunningJob, result: unknown): void {
-  answer(slot, job, okAnswer(result, firstOfGroup.delete(slot) ? code.digests : undefined))
 }
 
 function answer(slot: number, job: RunningJob, { status, reply }: Answer): void {

@@ -38,4 +38,6 @@ export const arenaKey = 'cardumen.threads.arena'
 
 export interface WorkerStart {
   readonly claims: Claims
+  readonly projectFolder: string
+  readonly host: string | undefined
 }

@@ -37,8 +37,8 @@ class WorkerThread implements JobWorker {
   constructor(options: WorkerOptions, events: WorkerEvents) {
     this.#events = events
     for (let slot = jobsPerWorkerMax - 1; slot >= 0; slot--) this.#freeSlots.push(slot)
-    const workerData: WorkerStart = { claims: this.#claims }
-    const { name, memoryMegabytesMax } = options
+    const { name, memoryMegabytesMax, project } = options
+    const workerData: WorkerStart = { claims: this.#claims, projectFolder: project?.folder ?? '/', host: project?.host }
     this.#name = name
     const main = siblingModule(import.meta.url, 'job-worker-main')
     this.#worker = new ProgramWorker(main, { name, workerData }, memoryMegabytesMax, (end) => this.#onEnd(end))

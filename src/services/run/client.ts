@@ -5,20 +5,22 @@
  * the same member are sent together (`job-channel.ts`). If no member offers to run anything, this member starts threads
  * of its own at the first call, for its own use only, and ends them when it closes.
  */
+import type { Project } from '../../platform/project.ts'
 import type { JobRequest } from '../../platform/workers.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { farewells, refusalAfter } from '../../kernel/ending.ts'
 import type { Member } from '../../kernel/member.ts'
 import type { CallOptions } from '../../kernel/service.ts'
 import { answerOf } from '../../base/call-site.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
 import { encode } from '../../base/codec.ts'
 import { capabilitySet } from '../environment.ts'
+import { ExpectedVersion } from './expected-version.ts'
 import { Process } from './interface.ts'
-import { CallGroup, RemoteCall } from './remote-call.ts'
-import type { CallPlan, CallSites, Interruptions } from './remote-call.ts'
+import { RemoteCall } from './remote-call.ts'
+import type { CallPlan, CallSites, Interruptions, Refusals } from './remote-call.ts'
 import { FunctionMap } from './remote-map.ts'
 import type { MapOptions, RemoteMap } from './remote-map.ts'
 import { remoteModule } from './remote-module.ts'
@@ -29,6 +31,8 @@ import { doubt, loadTimeoutMs, Worksite, Worksites } from './worksites.ts'
 /** Jobs often take long, so their default timeout is longer than that of other calls. */
 export const jobTimeoutMsDefault = 300_000
 const programStartTimeoutMs = 30_000
+/** A member that refuses a module looks idle and would attract every job, so for this long it comes last. */
+const refusalKeptMs = 1_000
 
 /** The member's own threads and processes, used if no member offers any. */
 export interface LocalRun {
@@ -42,6 +46,8 @@ export interface RunClientOptions {
    * Left out: calls then fail.
    */
   readonly startLocal?: () => Promise<LocalRun>
+  /** Left out: versions of modules are not compared. */
+  readonly project?: Project | undefined
 }
 
 export class RunClient implements CallSites {
@@ -53,6 +59,8 @@ export class RunClient implements CallSites {
   readonly #sites: Worksites
   #local: { readonly started: Promise<LocalRun>; readonly site: Promise<Worksite> } | undefined
   readonly #closing = signalSource()
+  /** The members that have refused a module lately. */
+  readonly #refusing = new Map<string, Set<Address>>()
   #groups = 0
 
   constructor(member: Member, options: RunClientOptions = {}) {
@@ -64,7 +72,7 @@ export class RunClient implements CallSites {
 
   /**
    * Returns a module as a remote object.
-   * @param module - the URL or absolute path of a file that every member can read.
+   * @param module - the URL or absolute path of a file; on other hosts, it is at the same place in the project.
    */
   importModule<Module>(module: string | { readonly href: string }, options: ImportOptions = {}): RemoteModule<Module> {
     const url = typeof module === 'string' ? module : module.href
@@ -73,22 +81,43 @@ export class RunClient implements CallSites {
         hint: "Use new URL('./job.ts', import.meta.url).",
       })
     }
-    return remoteModule(new ModuleCaller(this, url, options), url)
+    return remoteModule(new ModuleCaller(this, url, this.#versionForCalls(url), options), url)
   }
 
   /**
-   * @throws CardumenError `process-failed`, `name-unknown` (no member offers to run programs, or not the one asked
-   * for).
+   * @throws CardumenError `process-failed`, `module-differs`, `name-unknown` (no member offers to run programs, or not
+   * the one asked for).
    */
   async runProgram(module: string | { readonly href: string }, options: ProgramOptions = {}): Promise<RemoteProgram> {
     const url = typeof module === 'string' ? module : module.href
-    const site = await this.#siteFor(url, options.on, undefined)
+    for (let refusals: Refusals | undefined; ; ) {
+      const site = await this.choose({ module: url, on: options.on }, undefined, refusals)
+      try {
+        return await this.#startProgram(site, url, options)
+      } catch (error) {
+        if (!isCardumenError(error, 'module-differs')) throw error
+        this.onRefusal(site, url)
+        refusals = { by: new Set(refusals?.by).add(site.address), error }
+      }
+    }
+  }
+
+  async #startProgram(site: Worksite, url: string, options: ProgramOptions): Promise<RemoteProgram> {
     const { args = [], env = {}, workingFolder, detached = false } = options
     const capabilities = capabilitySet(options.capabilities ?? {})
+    const { project } = this.#options
+    const abroad = project?.host !== undefined &&
+      project.host !== this.hostOf(site) && {
+        expected: {
+          module: project.placeOf(url),
+          workingFolder: workingFolder && project.placeOf(workingFolder),
+          files: project.versionOf(url).files,
+        },
+      }
     site.inFlight++
     try {
       const started = await site.run.start(
-        { module: url, args, env, capabilities: { ...capabilities }, workingFolder, detached },
+        { module: url, args, env, capabilities: { ...capabilities }, workingFolder, detached, ...abroad },
         { timeoutMs: programStartTimeoutMs },
       )
       const of = { capability: started.process, memberId: site.memberId }
@@ -99,8 +128,27 @@ export class RunClient implements CallSites {
     }
   }
 
-  choose(plan: CallPlan, avoided: ReadonlySet<Address> | undefined): Worksite | Promise<Worksite> {
-    return this.#siteFor(plan.module, plan.on, avoided)
+  choose(
+    { module, on }: Pick<CallPlan, 'module' | 'on'>,
+    avoided: ReadonlySet<Address> | undefined,
+    refusals?: Refusals,
+  ): Worksite | Promise<Worksite> {
+    if (refusals === undefined || this.closed.aborted) return this.#siteFor(module, on, avoided)
+    const site =
+      this.#sites.choose(module, new Set([...refusals.by, ...(avoided ?? [])])) ??
+      this.#sites.choose(module, refusals.by)
+    if (site === undefined || on !== undefined) throw refusals.error
+    return site
+  }
+
+  onRefusal(site: Worksite, module: string): void {
+    const refusing = this.#refusing.get(module) ?? new Set()
+    if (refusing.size === 0) this.clock.after(refusalKeptMs, () => this.#refusing.delete(module), { background: true })
+    this.#refusing.set(module, refusing.add(site.address))
+  }
+
+  hostOf(site: Worksite): string | undefined {
+    return this.#member.members().find(({ address }) => address === site.address)?.host
   }
 
   /**
@@ -119,8 +167,13 @@ export class RunClient implements CallSites {
     return 2 * sites.reduce((sum, site) => sum + site.threads, 0)
   }
 
-  newGroup(): CallGroup {
-    return new CallGroup(`${this.#member.address} ${++this.#groups}`)
+  #versionForCalls(module: string): ExpectedVersion | undefined {
+    const { project } = this.#options
+    return project?.host === undefined ? undefined : new ExpectedVersion(project, module)
+  }
+
+  versionForMap(module: string): ExpectedVersion {
+    return new ExpectedVersion(this.#options.project, module, `${this.#member.address} ${++this.#groups}`)
   }
 
   /** Aborts when this member leaves. The reason is the error that its calls then fail with. */
@@ -149,7 +202,8 @@ export class RunClient implements CallSites {
   ): Worksite | Promise<Worksite> {
     if (this.closed.aborted) throw refusalAfter(this.#member.farewell ?? farewells.left, module)
     if (on !== undefined) return this.#siteOn(on)
-    return this.#sites.choose(module, avoided) ?? this.#sites.choose(module) ?? this.#localSite()
+    const shunned = avoided ?? this.#refusing.get(module)
+    return this.#sites.choose(module, shunned) ?? this.#sites.choose(module) ?? this.#localSite()
   }
 
   #siteOn(id: string): Worksite | Promise<Worksite> {
@@ -190,14 +244,22 @@ export class RunClient implements CallSites {
 class ModuleCaller implements FunctionCaller {
   readonly #client: RunClient
   readonly #module: string
+  readonly #version: ExpectedVersion | undefined
   readonly #imported: ImportOptions
   readonly #own: RemoteCallOptions
   readonly #plans = new Map<string, CallPlan>()
   readonly #callOptions: CallOptions
 
-  constructor(client: RunClient, module: string, imported: ImportOptions, own: RemoteCallOptions = {}) {
+  constructor(
+    client: RunClient,
+    module: string,
+    version: ExpectedVersion | undefined,
+    imported: ImportOptions,
+    own: RemoteCallOptions = {},
+  ) {
     this.#client = client
     this.#module = module
+    this.#version = version
     this.#imported = imported
     this.#own = own
     this.#callOptions = callOptionsOf(this.#timeoutMs, own.signal)
@@ -221,7 +283,7 @@ class ModuleCaller implements FunctionCaller {
       call: (item, signal, counts) => {
         plan ??= {
           ...this.#planFor(name, callOptionsOf(this.#timeoutMs, signal), [this.#client.interruptions, counts]),
-          group: this.#client.newGroup(),
+          version: this.#client.versionForMap(this.#module),
         }
         return this.#start(plan, [item])
       },
@@ -229,7 +291,7 @@ class ModuleCaller implements FunctionCaller {
   }
 
   with(options: RemoteCallOptions): FunctionCaller {
-    return new ModuleCaller(this.#client, this.#module, this.#imported, { ...this.#own, ...options })
+    return new ModuleCaller(this.#client, this.#module, this.#version, this.#imported, { ...this.#own, ...options })
   }
 
   #start(plan: CallPlan, args: readonly unknown[]): Promise<unknown> {
@@ -249,6 +311,7 @@ class ModuleCaller implements FunctionCaller {
       timeoutMs: this.#timeoutMs,
       options,
       counts,
+      version: this.#version,
       wanted: this.#own.onProgress && 'progress',
       onProgress: this.#own.onProgress,
     }
@@ -264,9 +327,9 @@ function callOptionsOf(timeoutMs: number, signal: CallOptions['signal']): CallOp
 }
 
 /** @throws CardumenError `cannot-travel`, with the path to the value in the arguments that cannot be sent. */
-function encodeRequest({ module, functionName, group }: CallPlan, args: readonly unknown[]): Uint8Array {
+function encodeRequest({ module, functionName, version }: CallPlan, args: readonly unknown[]): Uint8Array {
   const request: JobRequest =
-    group === undefined ? [module, functionName, args] : [module, functionName, args, group.id]
+    version === undefined ? [module, functionName, args] : [module, functionName, args, version.terms()]
   try {
     return encode(request)
   } catch (error) {

@@ -88,6 +88,10 @@ const program = objectOf({
   workingFolder: optional(text(4_096)),
   /** If true, the program keeps running when the member that started it is gone. */
   detached: truth(),
+  /** Sent to other hosts: the places of module and working folder in the project, and the digests of the module's files. */
+  expected: optional(
+    objectOf({ module: optional(moduleUrl), workingFolder: optional(moduleUrl), files: listOf(text(64), 65_536) }),
+  ),
 })
 
 export const Run = defineService('run', {

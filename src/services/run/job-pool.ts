@@ -8,6 +8,7 @@
  * had begun fail, as `unknown`. The pool does not know the callers and never repeats a job that has begun.
  */
 import type { Cancel, Clock } from '../../platform/clock.ts'
+import type { Project } from '../../platform/project.ts'
 import { type OutputKind, overtimeMs } from '../../platform/running-job.ts'
 import type { JobStatus, WantedOutput, WorkerExit, Workers } from '../../platform/workers.ts'
 import { encodeFailure } from '../../platform/job-replies.ts'
@@ -32,6 +33,7 @@ export interface PoolOptions {
   readonly name: string
   readonly threadsMax: number
   readonly memoryMegabytesMax: number
+  readonly project?: Project | undefined
   /** Time without work after which a thread ends. */
   readonly idleMs: number
 }
@@ -181,8 +183,9 @@ export class JobPool {
 
   #startThread(): PoolThread {
     const name = `${this.#options.name} ${++this.#threadCount}`
+    const { memoryMegabytesMax, project } = this.#options
     const thread: PoolThread = new PoolThread(
-      (events) => this.#workers.start({ name, memoryMegabytesMax: this.#options.memoryMegabytesMax }, events),
+      (events) => this.#workers.start({ name, memoryMegabytesMax, project }, events),
       {
         onResult: (job, status, reply) => this.#onResult(thread, job, status, reply),
         onRoom: () => this.#fill(thread),

@@ -31,7 +31,7 @@ class Stage {
     new RemoteCall(
       given,
       new Uint8Array(1),
-      { clock: this.clock, choose },
+      { clock: this.clock, choose, onRefusal: () => undefined, hostOf: () => undefined },
       (value) => (this.told = `done ${String(value)}`),
       (error) => (this.told = isCardumenError(error) ? `${error.code} ${error.executed}` : String(error)),
     ).start()

@@ -5,16 +5,21 @@
  * happens when it may have run. Interrupted calls are counted. The call remembers what earlier attempts may have done,
  * so that the error of the last one does not claim that nothing ran. All other errors are left to the caller.
  *
+ * A member that has another version of the module refuses the call. It then goes to each of the others in turn.
+ *
  * The call of a generator function resolves to a generator, which makes a second call when it is first read. That call
  * ends with the first item, so a stream is never repeated after its reader has seen a part of it.
  */
 import type { Clock } from '../../platform/clock.ts'
-import type { JobFailure, JobReply, WantedOutput } from '../../platform/workers.ts'
+import type { FoundCode } from '../../platform/project.ts'
+import type { JobFailure, JobReply, JobRequest, WantedOutput } from '../../platform/workers.ts'
 import { afterEarlierTries, eitherExecuted, mayCallAgain } from '../../kernel/calls/call-failure.ts'
 import type { CallOptions } from '../../kernel/service.ts'
 import { answerOf, showCallSite } from '../../base/call-site.ts'
 import { CardumenError, type Executed, restated } from '../../base/cardumen-error.ts'
 import type { Address, Instant } from '../../base/identifiers.ts'
+import { decode, encode } from '../../base/codec.ts'
+import { type ExpectedVersion, moduleDiffers } from './expected-version.ts'
 import type { JobItems, OutgoingJob } from './job-channel.ts'
 import { errorOfFailure } from '../../platform/job-replies.ts'
 import type { Worksite } from './worksites.ts'
@@ -22,6 +27,7 @@ import type { Worksite } from './worksites.ts'
 /** The most members that one call is sent to, not counting those that had no room. */
 export const sitesPerCallMax = 8
 const carrier = /^run\.call(Many)?/
+const tooLate = 'The call did not finish before its deadline.'
 const waitMsMin = 10
 const waitMsMax = 1_000
 
@@ -42,15 +48,24 @@ export interface CallPlan {
   /** Calls with the same options object can share a message. */
   readonly options: CallOptions
   readonly counts: readonly Interruptions[]
-  readonly group?: CallGroup
+  readonly version?: ExpectedVersion | undefined
   readonly wanted?: WantedOutput | undefined
   readonly onProgress?: ((progress: unknown) => void) | undefined
+}
+
+/** The members that have refused a call for their version of its module, and the error of the last one. */
+export interface Refusals {
+  readonly by: ReadonlySet<Address>
+  readonly error: CardumenError
 }
 
 export interface CallSites {
   readonly clock: Clock
   /** @throws CardumenError if there is no suitable member. */
-  choose(plan: CallPlan, avoided: ReadonlySet<Address> | undefined): Worksite | Promise<Worksite>
+  choose(plan: CallPlan, avoided: ReadonlySet<Address> | undefined, refusals?: Refusals): Worksite | Promise<Worksite>
+  /** The member has another version of the module. */
+  onRefusal(site: Worksite, module: string): void
+  hostOf(site: Worksite): string | undefined
 }
 
 /** The result of a call whose items are wanted. The second form is for a generator that yielded nothing. */
@@ -59,7 +74,7 @@ type StreamStart =
   | { readonly returned: unknown }
 
 export class RemoteCall implements OutgoingJob {
-  readonly request: Uint8Array
+  request: Uint8Array
   options: CallOptions
   readonly #plan: CallPlan
   readonly #sites: CallSites
@@ -68,6 +83,7 @@ export class RemoteCall implements OutgoingJob {
   readonly #reject: (error: unknown) => void
   #site: Worksite | undefined
   #avoided: Set<Address> | undefined
+  #refusals: Refusals | undefined
   #tries = 0
   #waits = 0
   /** Whether earlier attempts ran. */
@@ -91,7 +107,7 @@ export class RemoteCall implements OutgoingJob {
 
   start(): void {
     try {
-      const site = this.#sites.choose(this.#plan, this.#avoided)
+      const site = this.#sites.choose(this.#plan, this.#avoided, this.#refusals)
       if (!(site instanceof Promise)) return this.#send(site)
       const goOn = this.#unlessGivenUp((next: () => void) => next())
       site.then(
@@ -113,10 +129,12 @@ export class RemoteCall implements OutgoingJob {
 
   onReply(reply: JobReply): void {
     const site = this.#leave()
+    if (reply[0] === 3) return this.#onUnexpected(site, reply[2])
     const error = this.#errorOf(reply, site)
     if (error !== undefined) return this.#onFailure(site, error)
     site.noteModule(this.#plan.module)
-    if (reply[0] === 2) this.#resolve(this.#plan.group === undefined ? this.#generator() : collected(this.#generator()))
+    if (reply[0] === 2)
+      this.#resolve(this.#plan.version?.isGroup === true ? collected(this.#generator()) : this.#generator())
     else this.#resolve(this.wanted === 'items' ? { returned: reply[1] } : reply[1])
   }
 
@@ -145,8 +163,36 @@ export class RemoteCall implements OutgoingJob {
 
   #errorOf(reply: JobReply, site: Worksite): CardumenError | undefined {
     if (reply[0] === 1) return errorOfFailure(this.#asSeenHere(reply[1]), this.#subject, site.memberId)
-    const edited = reply[2] && this.#plan.group?.conflictWith(reply[2])
-    return edited === undefined ? undefined : this.#editedMeanwhile(edited)
+    return reply[2] && this.#versionError(site, reply[2], 'yes')
+  }
+
+  /** If no file differs, the terms were only out of date or incomplete, and the member may get the call again. */
+  #onUnexpected(site: Worksite, found: FoundCode): void {
+    const error = this.#versionError(site, found, 'no')
+    if (error !== undefined) {
+      this.#tries--
+      this.#refusals = { by: new Set(this.#refusals?.by).add(site.address), error }
+    }
+    const remainingMs = this.#remainingMs
+    if (remainingMs <= 0) return this.#fail(error ?? new CardumenError('timed-out', `${this.#subject}: ${tooLate}`))
+    if (this.#tries >= sitesPerCallMax)
+      return this.#fail(new CardumenError('module-failed', `${this.#subject}: its files kept changing.`))
+    const [module, name, args] = decode(this.request) as JobRequest
+    this.request = encode([module, name, args, this.#plan.version?.terms()])
+    this.#shortenTo(remainingMs)
+    this.start()
+  }
+
+  #versionError(site: Worksite, found: FoundCode, executed: Executed): CardumenError | undefined {
+    const { version, module } = this.#plan
+    const difference = version?.compare(found, executed)
+    if (difference === undefined) return undefined
+    this.#sites.onRefusal(site, module)
+    const host = this.#sites.hostOf(site) ?? `of ${site.memberId}`
+    if (version?.wasEdited !== true)
+      return moduleDiffers(`${this.#subject} at ${site.memberId}`, difference, host, executed)
+    const message = `${this.#subject}: ${difference.file} was edited while the map ran, and results of both versions would be mixed.`
+    return new CardumenError('module-failed', message, { executed, hint: 'Run the map again.' })
   }
 
   onError(error: unknown): void {
@@ -182,7 +228,7 @@ export class RemoteCall implements OutgoingJob {
    */
   #asSeenHere(failure: JobFailure): JobFailure {
     if (failure.code !== 'cancelled' || this.#plan.options.signal?.aborted === true) return failure
-    return { ...failure, code: 'timed-out', message: 'The call did not finish before its deadline.' }
+    return { ...failure, code: 'timed-out', message: tooLate }
   }
 
   #send(site: Worksite): void {
@@ -271,11 +317,6 @@ export class RemoteCall implements OutgoingJob {
     this.#reject(error instanceof CardumenError ? afterEarlierTries(error, this.#ran) : error)
   }
 
-  #editedMeanwhile(path: string): CardumenError {
-    const message = `${this.#subject}: ${path} was edited while the map ran, and results of both versions would be mixed.`
-    return new CardumenError('module-failed', message, { executed: 'yes', hint: 'Run the map again.' })
-  }
-
   get #subject(): string {
     return `${this.#plan.functionName} of ${this.#plan.module}`
   }
@@ -288,29 +329,3 @@ async function collected(items: AsyncIterable<unknown>): Promise<unknown[]> {
 }
 
 const interruptions: ReadonlySet<string> = new Set(['member-died', 'worker-exited', 'unreachable'])
-
-/**
- * Calls that must all run the same version of their module, such as those of one `map`.
- *
- * Each thread reports with its first result which files it has loaded, with a digest of each. The digests differ if a
- * file was edited between two threads' loading it.
- */
-export class CallGroup {
-  readonly id: string
-  readonly #digests = new Map<string, string>()
-
-  /** @param id - unique among all callers. */
-  constructor(id: string) {
-    this.id = id
-  }
-
-  /** Returns the path of a file that an earlier thread had loaded in another version, if any. */
-  conflictWith(code: Readonly<Record<string, string>>): string | undefined {
-    for (const [path, digest] of Object.entries(code)) {
-      const known = this.#digests.get(path)
-      if (known !== undefined && known !== digest) return path
-      this.#digests.set(path, digest)
-    }
-    return undefined
-  }
-}

@@ -6,6 +6,7 @@
  * server costs nothing. It has no state that must survive: if it dies, callers use another member.
  */
 import type { Processes } from '../../platform/processes.ts'
+import type { Project } from '../../platform/project.ts'
 import type { Workers } from '../../platform/workers.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Member } from '../../kernel/member.ts'
@@ -17,6 +18,7 @@ import { decode, encode } from '../../base/codec.ts'
 import { type Parcel, parcel } from '../../base/parcels.ts'
 import type { JobReply, JobRequest } from '../../platform/workers.ts'
 import { capabilitiesText, capabilitiesVariable, capabilitySet } from '../environment.ts'
+import { differenceOf, moduleDiffers } from './expected-version.ts'
 import { jobLabel, Process, processesListedMax, Run, runName } from './interface.ts'
 import { JobBatch, runOne } from './job-messages.ts'
 import { JobPool } from './job-pool.ts'
@@ -34,6 +36,7 @@ const memoryMegabytesDefault = 1_024
 export interface RunServerOptions {
   readonly workers: Workers
   readonly processes: Processes
+  readonly project?: Project | undefined
   readonly threadsMax: number
   /** Free memory of the machine. Called at most once a second. */
   freeMegabytes(): number
@@ -65,6 +68,7 @@ export class RunServer {
       name: `${member.id} worker`,
       threadsMax: options.threadsMax,
       memoryMegabytesMax: options.memoryMegabytesMax ?? memoryMegabytesDefault,
+      project: options.project,
       idleMs: options.threadIdleMs ?? threadIdleMs,
     })
     this.#programs = new ProgramTable(options.processes, member.clock)
@@ -226,11 +230,25 @@ export class RunServer {
   }
 
   async #startProgram(spec: ProgramInput, context: CallContext): Promise<ListedProcess> {
-    const { capabilities, ...rest } = spec
+    const { capabilities, ...rest } = this.#onThisHost(spec)
     // Always set, even if empty: otherwise the program would inherit this member's capabilities.
     const env = { ...spec.env, [capabilitiesVariable]: capabilitiesText(capabilitySet(capabilities)) }
     const { number, program } = await this.#programs.start({ ...rest, env, owner: context.caller }, context.signal)
     return this.#listed(number, program)
+  }
+
+  /** Finds a program from another host in this host's project. @throws CardumenError `module-differs` */
+  #onThisHost({ expected, ...spec }: ProgramInput): Omit<ProgramInput, 'expected'> {
+    const { project } = this.#options
+    if (expected === undefined || project?.host === undefined) return spec
+    const module = expected.module === undefined ? spec.module : project.pathOf(expected.module)
+    const version = project.versionOf(module)
+    const difference = differenceOf(version, expected.files, version.files)
+    if (difference !== undefined)
+      throw moduleDiffers(`${spec.module} at ${this.#member.id}`, difference, project.host, 'no')
+    const workingFolder =
+      expected.workingFolder === undefined ? spec.workingFolder : project.pathOf(expected.workingFolder)
+    return { ...spec, module, workingFolder }
   }
 
   #listed(number: number, program: RunningProgram): ListedProcess {

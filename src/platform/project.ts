@@ -1,0 +1,63 @@
+/**
+ * The files of the user's project, as far as members compare them before they run a module for each other.
+ *
+ * Hosts do not share a disk, and the project may lie in another folder on each. So a module is named by its place in
+ * the project, and a version by the contents of its files, never by their paths. The caller's copy is the reference.
+ */
+
+export interface Project {
+  readonly folder: string
+  /** The name of this host. Undefined if the system runs on one machine. */
+  readonly host: string | undefined
+  /** A path or URL as a URL relative to the project. Undefined if it lies outside. */
+  placeOf(pathOrUrl: string): string | undefined
+  pathOf(place: string): string
+  /** The version that is on this host's disk now. It is the same object for as long as no file changes. */
+  versionOf(module: string): ModuleVersion
+}
+
+export interface ModuleVersion {
+  /** The digests of the module and of all files that it imports by a literal name, in the order of the imports. */
+  readonly files: readonly string[]
+  /** One digest of all `files`. */
+  readonly digest: string
+  /** The name of one of `files`, for people. */
+  nameOf(index: number): string
+  /** This host's copy of a file in `FoundCode.computed`. Undefined if it has none, or the file is not the project's. */
+  computedFile(path: string): { readonly name: string; readonly digest: string } | undefined
+}
+
+/** The digest of a file that does not exist or cannot be read. */
+export const noDigest = 'unreadable'
+/** Stands for any version of a file. */
+export const anyDigest = '*'
+
+/** What a caller expects of the code that runs its job. */
+export interface ExpectedCode {
+  /** The caller's host. On every other host, the module is at `place`, if that is given. */
+  readonly host?: string | undefined
+  readonly place?: string | undefined
+  readonly digest: string
+  readonly computed?: Readonly<Record<string, string>> | undefined
+}
+
+/** What a thread found that its caller did not expect. */
+export interface FoundCode {
+  /** As in `ModuleVersion`. */
+  readonly files?: readonly string[]
+  /** The digests of files that were imported by a computed name, by their path from the module's folder. */
+  readonly computed?: Readonly<Record<string, string>>
+}
+
+/**
+ * The terms on which a job runs. They travel as one text, so that a thread parses them once for many jobs.
+ * @param group - names calls that stay with one version even if its files are edited; empty for a single call.
+ */
+export function termsText(group: string, expected: ExpectedCode | undefined): string {
+  return expected === undefined ? group : `${group}\n${JSON.stringify(expected)}`
+}
+
+export function parseTerms(text: string): { readonly isGroup: boolean; readonly expected: ExpectedCode | undefined } {
+  const [group, json] = text.split('\n')
+  return { isGroup: group !== '', expected: json === undefined ? undefined : (JSON.parse(json) as ExpectedCode) }
+}
