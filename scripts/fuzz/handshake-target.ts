@@ -80,7 +80,7 @@ function opened(isDialler: boolean): Stage {
   }
   const context = contextOf(stage)
   new Opening(stage.connection, isDialler ? recordOf(peer) : undefined, context, {
-    onProven: (address, connection) => {
+    onProven: ({ address }, connection) => {
       stage.proven.push(address)
       return new Link(address, connection, emptyQueue(address), context, {
         isSender: () => true,
@@ -159,7 +159,11 @@ function seeds(): readonly Uint8Array[] {
       ),
     )
   const refusal = framed(linkKind.refusal, encodeRefusal('handshake-refused', 'no such member'))
-  const messages = [framed(16, new Uint8Array(20)), framed(linkKind.leave, new Uint8Array(0))]
+  const messages = [
+    framed(16, new Uint8Array(20)),
+    framed(linkKind.beat, Uint8Array.of(1)),
+    framed(linkKind.leave, new Uint8Array(0)),
+  ]
   return [
     said(toAcceptor, hello, proofTo('acceptor')),
     said(toAcceptor, hello, proofTo('acceptor'), ...messages),

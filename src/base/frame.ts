@@ -18,7 +18,7 @@ export const cellBytesMax = 65_536
 export const cellHeadBytes = 10
 export const frameLengthMax = frameLengthMin + cellHeadBytes + cellBytesMax
 
-export const linkKind = { hello: 1, proof: 2, refusal: 3, cell: 4, credit: 5, leave: 6 } as const
+export const linkKind = { hello: 1, proof: 2, refusal: 3, cell: 4, credit: 5, leave: 6, beat: 7 } as const
 /** The lowest kind that a link's user may send. */
 export const userKindMin = 16
 

@@ -199,7 +199,9 @@ export class Member implements AsyncDisposable {
         onMessage: (from, kind, time, bytes, start, end) => this.#onMessage(from, kind, time, bytes, start, end),
         onUp: (peer) => this.#driver.call({ kind: 'relinked', peer }),
         onDown: (peer) => this.#onDown(peer),
-        onUnreachable: (peer, _error, everUp) => void this.#onUnreachable(peer, everUp),
+        onUnreachable: (peer, error, everUp) => void this.#onUnreachable(peer, error, everUp),
+        onSilent: (peer, reason) => this.#onSilent(peer, reason),
+        onHeard: (peer) => this.#onHeard(peer),
         onRefused: (peer, reason) => this.#refusals.onRefused(peer, reason),
         isThrottled: (peer) => !this.#refusals.mayVerify(peer),
       },
@@ -429,9 +431,25 @@ export class Member implements AsyncDisposable {
         return this.#onDeparted()
       case 'silent':
       case 'heard':
-        this.#membership.setSilent(outcome.peer, outcome.kind === 'silent')
-        return this.silence.tell(outcome.peer)
+        // Between hosts the heartbeats decide. They are quicker, and do not wait behind a large message.
+        if (!this.#links.isRemote(outcome.peer)) this.#setSilent(outcome.peer, outcome.kind === 'silent')
+        else if (outcome.kind === 'heard' && !this.#calls.holdsFor(outcome.peer)) this.#onHeard(outcome.peer)
     }
+  }
+
+  #onSilent(peer: Address, reason: CardumenError): void {
+    if (!this.#membership.isSilent(peer)) this.#setSilent(peer, true)
+    this.#calls.onSilent(peer, reason)
+  }
+
+  #onHeard(peer: Address): void {
+    if (this.#membership.isSilent(peer)) this.#setSilent(peer, false)
+    this.#calls.onSilenceEnded(peer)
+  }
+
+  #setSilent(peer: Address, isSilent: boolean): void {
+    this.#membership.setSilent(peer, isSilent)
+    this.silence.tell(peer)
   }
 
   #onJoined(entry: MemberEntry): void {
@@ -455,6 +473,7 @@ export class Member implements AsyncDisposable {
     this.#links.forget(peer)
     this.#refusals.forget(peer)
     this.#membership.setSilent(peer, false)
+    this.#calls.onSilenceEnded(peer)
   }
 
   /** A broken link does not prove death, but the engine checks at once. Calls in flight ask again over a new link. */
@@ -468,10 +487,13 @@ export class Member implements AsyncDisposable {
     if (lease !== undefined) this.engine.suspect(lease)
   }
 
-  async #onUnreachable(peer: Address, everUp: boolean): Promise<void> {
+  async #onUnreachable(peer: Address, error: CardumenError, everUp: boolean): Promise<void> {
     if (!(await this.#isMember(peer))) return this.#dropPeer(peer)
     this.#suspect(peer)
-    if (!everUp) this.#driver.call({ kind: 'unreachable', peer })
+    // Calls wait for a peer that was reached before, unless the link is refused: that lasts until someone acts.
+    if (everUp && (error.code === 'unreachable' || !this.#links.isRemote(peer))) return
+    this.#calls.onUnreachable(peer)
+    this.#driver.call({ kind: 'unreachable', peer })
   }
 
   /** Also asks the engine, since a recent member may not be in memory yet. If the engine fails, assumes membership. */

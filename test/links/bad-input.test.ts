@@ -131,6 +131,7 @@ const peers: readonly (readonly [string, Uint8Array, RegExp])[] = [
   ['an oversized frame', Uint8Array.of(0, 2, 0, 0, messageKind), /^frame-refused: a frame with length 131072/],
   ['a second HELLO', frame(linkKind.hello, noBytes), /^frame-refused: a frame of the kind 1 on an open link/],
   ['a kind of the link that is none', frame(15, noBytes), /^frame-refused: a frame of the kind 15/],
+  ['an empty BEAT', frame(linkKind.beat, noBytes), /^frame-refused: an empty BEAT/],
   [
     'a credit beyond the window',
     frame(linkKind.credit, Uint8Array.of(0, 0, 0, 1)),

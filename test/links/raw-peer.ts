@@ -56,7 +56,7 @@ export class RawPeer {
 
   /** A socket to the member, over which nothing was said yet. */
   static async connect(site: Site, to: LinkMember, name = 'raw#9'): Promise<RawPeer> {
-    const endpoint: Endpoint = site.records.get(to.address)?.endpoints[0] ?? ''
+    const endpoint: Endpoint = site.records.get(to.address)?.endpoints.at(-1) ?? ''
     const socket = endpoint.startsWith('unix:')
       ? connect(endpoint.slice(5))
       : connect(Number(endpoint.split(':').at(-1)), '127.0.0.1')

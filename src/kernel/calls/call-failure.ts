@@ -28,6 +28,12 @@ export function errorOfFailure(failure: Failure, subject: string, cause?: unknow
   return new CardumenError(code, message, { executed, cause })
 }
 
+/** Adds why the server has no link that works. */
+export function withSilence(error: CardumenError, silence: CardumenError | undefined): CardumenError {
+  if (silence === undefined || error.code === 'cancelled') return error
+  return restated(error, { message: `${error.message} ${silence.message}`, cause: silence })
+}
+
 /**
  * @param name - the name that was called; undefined if a capability was used.
  * @param isLeaving - this member is leaving, so its own services no longer count.

@@ -68,7 +68,7 @@ class Stage {
         if (call.kind === 'call') this.sent.push(call)
         if (call.kind === 'cancel') this.cancelled.push(call.token)
       },
-      ports: { forget: () => undefined },
+      ports: { forget: () => undefined, recheck: () => Promise.resolve() },
       hosting: { isLeaving: false, isClosing: ({ address }) => this.closing.has(address) },
     })
   }

@@ -29,6 +29,7 @@ import {
   isServerGone,
   mayCallAgain,
   noServerFor,
+  withSilence,
 } from './call-failure.ts'
 import { decodeError } from './errors-on-the-wire.ts'
 import { ItemStream } from './item-stream.ts'
@@ -46,6 +47,8 @@ const loadOfFullLink = 1_000_000
 const loadOfSilence = 1_000_000_000
 const retryMinMs = 20
 const retryMaxMs = 1_000
+/** How often a call is taken from a silent server. The call itself may be what keeps each of them busy. */
+const movesMax = 2
 const noOptions: CallOptions = {}
 
 /** A call that waits for its answer: its request, its current server and the outcome of its tries. */
@@ -61,6 +64,11 @@ interface PendingCall {
   onAbort: (() => void) | undefined
   /** The server that currently has the call. */
   server: ServerEntry | undefined
+  /** The silent server for which the call waits here, so that it can still go to any other. */
+  heldFor: ServerEntry | undefined
+  /** The call is being cancelled at a silent server, in order to go to another. */
+  isMoving: boolean
+  moves: number
   tries: number
   waits: number
   cancelWait: Cancel | undefined
@@ -72,7 +80,7 @@ interface PendingCall {
 }
 
 export interface CallsOptions {
-  readonly ports: Pick<Ports, 'forget'>
+  readonly ports: Pick<Ports, 'forget' | 'recheck'>
   /** Services of this member, which stops calling them when it leaves. */
   readonly hosting: Pick<Hosting, 'isLeaving' | 'isClosing'>
   readonly clock: Clock
@@ -86,6 +94,8 @@ export interface CallsOptions {
 
 export class Calls {
   readonly #options: CallsOptions
+  /** Members on other hosts that have no link that works, with the reason. */
+  readonly #silences = new Map<Address, CardumenError>()
   readonly #pending = new Map<number, PendingCall>()
   readonly #inFlight = new Map<Port, number>()
   #tokens = 0
@@ -128,10 +138,52 @@ export class Calls {
       case 'completed':
         return this.#onCompleted(pending, outcome.status, outcome.body)
       case 'failed':
-        return this.#onFailed(pending, outcome)
+        return pending.isMoving ? this.#onMoved(pending, outcome.executed) : this.#onFailed(pending, outcome)
       case 'item':
         pending.hasItems = true
         return pending.stream?.push(outcome.body)
+    }
+  }
+
+  /**
+   * A member on another host is silent. New calls are not sent to it, and those in flight that may run twice go to another
+   * server if there is one. Call this repeatedly while the silence lasts, since another may appear.
+   */
+  onSilent(member: Address, reason: CardumenError): void {
+    this.#silences.set(member, reason)
+    const ports = new Set<Port>()
+    for (const pending of [...this.#pending.values()]) {
+      const server = pending.server ?? pending.heldFor
+      if (server?.address !== member) continue
+      ports.add(server.port)
+      if (!this.#mayMove(pending)) continue
+      pending.isMoving = true
+      pending.moves++
+      this.#options.submit({ kind: 'cancel', token: pending.token, to: member })
+    }
+    for (const port of ports) void this.#options.ports.recheck(port)
+  }
+
+  /** Whether calls to the member wait here, because `onSilent` has reported it. */
+  holdsFor(member: Address): boolean {
+    return this.#silences.has(member)
+  }
+
+  /** The member was heard again, or is gone. */
+  onSilenceEnded(member: Address): void {
+    if (!this.#silences.delete(member)) return
+    for (const pending of this.#heldFor(member)) {
+      pending.cancelWait?.()
+      this.#dispatch(pending, this.#options.clock.now())
+    }
+  }
+
+  /** An attempt to link has failed, which counts as a try of each call that is held for the member. */
+  onUnreachable(member: Address): void {
+    const failure = { code: 'unreachable', executed: 'no' } as const
+    for (const pending of this.#heldFor(member)) {
+      pending.tries++
+      if (!this.#mayRetry(pending, failure)) this.#fail(pending, failure)
     }
   }
 
@@ -196,6 +248,9 @@ export class Calls {
       stream,
       onAbort: undefined,
       server: undefined,
+      heldFor: undefined,
+      isMoving: false,
+      moves: 0,
       tries: 0,
       waits: 0,
       cancelWait: undefined,
@@ -218,6 +273,7 @@ export class Calls {
   }
 
   #dispatch(pending: PendingCall, now: number): void {
+    pending.heldFor = undefined
     const server = this.#pick(pending.binding.route)
     if (server !== undefined) this.#submit(pending, server, now)
     else void this.#search(pending)
@@ -281,6 +337,7 @@ export class Calls {
   #submit(pending: PendingCall, server: ServerEntry, now: number): void {
     const { token, binding, body, options, stream } = pending
     const timeoutMs = pending.deadline - now
+    if (this.#silences.size > 0 && this.#silences.has(server.address)) return this.#hold(pending, server)
     if (timeoutMs <= 0) return this.#fail(pending, { code: 'timed-out', executed: 'no' })
     if (!this.#options.hasRoom(server.address)) return this.#retryLater(pending)
     pending.server = server
@@ -298,6 +355,31 @@ export class Calls {
       selector: selectorOf(binding, server.capability),
       body,
     })
+  }
+
+  #hold(pending: PendingCall, server: ServerEntry): void {
+    pending.heldFor = server
+    pending.tries ||= 1
+    this.#retryLater(pending)
+  }
+
+  #heldFor(member: Address): PendingCall[] {
+    return [...this.#pending.values()].filter(({ heldFor }) => heldFor?.address === member)
+  }
+
+  #mayMove(pending: PendingCall): boolean {
+    if (pending.server === undefined || pending.isMoving || pending.moves >= movesMax) return false
+    if (!this.#mayRetry(pending, { code: 'unreachable', executed: 'unknown' })) return false
+    const { hosting } = this.#options
+    return pending.binding.route
+      .servers()
+      .some((each) => !this.#options.isSilent(each.address) && !hosting.isClosing(each))
+  }
+
+  #onMoved(pending: PendingCall, executed: Executed): void {
+    pending.ran = eitherExecuted(executed, pending.ran)
+    this.#releaseServer(pending)
+    this.#dispatch(pending, this.#options.clock.now())
   }
 
   #onCompleted(pending: PendingCall, status: 'ok' | 'failed', body: Uint8Array): void {
@@ -343,7 +425,10 @@ export class Calls {
   #onFailed(pending: PendingCall, failure: Failure): void {
     const { binding, server } = pending
     this.#releaseServer(pending)
-    if (isServerGone(failure) && server !== undefined) {
+    // A silent server stays known: it ranks last anyway, and finding it again would need the engine.
+    if (server !== undefined && failure.code === 'unreachable' && this.holdsFor(server.address))
+      pending.heldFor = server
+    else if (isServerGone(failure) && server !== undefined) {
       this.#options.ports.forget(server.port, server.address)
       binding.route.forget(server)
     }
@@ -375,17 +460,20 @@ export class Calls {
   #cancel(token: number): void {
     const pending = this.#pending.get(token)
     if (pending === undefined) return
+    pending.isMoving = false
+    pending.moves = movesMax
     if (pending.server === undefined) this.#fail(pending, { code: 'cancelled', executed: 'no' })
     else this.#options.submit({ kind: 'cancel', token, to: pending.server.address })
   }
 
   /** @param failure - of the last try; the outcome of earlier tries is added. */
-  #fail(pending: PendingCall, failure: Failure, server?: ServerEntry): void {
+  #fail(pending: PendingCall, failure: Failure, server = pending.heldFor): void {
     const { subject } = pending.binding
     const where = server === undefined ? subject : `${subject} at ${server.address}`
     const cause = failure.code === 'cancelled' ? pending.options.signal?.reason : undefined
     const executed = eitherExecuted(pending.ran, failure.executed)
-    this.#settle(pending, errorOfFailure({ code: failure.code, executed }, where, cause))
+    const error = errorOfFailure({ code: failure.code, executed }, where, cause)
+    this.#settle(pending, withSilence(error, server && this.#silences.get(server.address)))
   }
 
   #settle(pending: PendingCall, error: CardumenError | undefined, value?: unknown): void {
@@ -408,6 +496,7 @@ export class Calls {
     if (load > 0) this.#inFlight.set(port, load)
     else this.#inFlight.delete(port)
     pending.server = undefined
+    pending.isMoving = false
   }
 }
 

@@ -66,7 +66,7 @@ export interface OpeningEvents {
   /** Whether to read the link slowly, with a pause after each turn. */
   isThrottled(link: Link): boolean
   /** The peer has proved its identity. Returns the link that takes over the connection. */
-  onProven(peer: Address, connection: Connection): Link
+  onProven(peer: PeerRecord, connection: Connection): Link
   /**
    * Called once, unless `onProven` was: `handshake-refused`, `frame-refused`, or `unreachable` if the connection broke
    * or took too long.
@@ -144,6 +144,11 @@ export class Opening implements FrameSink {
    */
   get isIdentifying(): boolean {
     return this.#phase === 'identifying'
+  }
+
+  /** The member that is expected to prove its identity, once it is known. */
+  get record(): PeerRecord | undefined {
+    return this.#record
   }
 
   /** Gives up this handshake to make room for another. A genuine peer finishes within milliseconds, or dials again. */
@@ -236,6 +241,7 @@ export class Opening implements FrameSink {
 
   #read(chunk: Uint8Array, isLent: boolean | undefined): void {
     if (this.#phase === 'failed') return
+    if (this.#link !== undefined) this.#link.readBytes += chunk.length
     const refusal = this.#reader.push(chunk, isLent)
     if (refusal === undefined) return
     if (this.#link !== undefined) this.#link.refuse(refusal)
@@ -299,7 +305,7 @@ export class Opening implements FrameSink {
     if (isDialler) this.#sendProof(theirs)
     this.#phase = 'proven'
     this.#cancelTimeout()
-    const link = this.#events.onProven(record.address, this.#connection)
+    const link = this.#events.onProven(record, this.#connection)
     this.#link = link
     this.#reader.sink = link
     this.#reader.lengthMax = frameLengthMax

@@ -6,7 +6,9 @@
  * over all its links, so that opening more links gains it nothing.
  */
 import type { Cancel } from '../../platform/clock.ts'
+import type { CardumenError } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
+import { silentBeats } from './heartbeat.ts'
 import type { Link } from './link.ts'
 import { emptyQueue, type LinkQueue } from './link-queue.ts'
 
@@ -46,7 +48,14 @@ export class Peer {
   /** Dial attempts since the last link, and the time at which dialling is given up. */
   attempts = 0
   patienceEnds = 0
+  dialledAt = Number.NEGATIVE_INFINITY
   everUp = false
+  /** It runs on another host, so its links have heartbeats. */
+  isRemote = false
+  /** Why a remote peer counts as silent; undefined if it does not. */
+  silence: CardumenError | undefined
+  /** Beats for which it has been dialled without getting a link. */
+  #unlinkedBeats = 0
   breaks = 0
   /** Totals of closed links. */
   readonly past = { sentMessages: 0, receivedMessages: 0, framesRefused: 0 }
@@ -59,6 +68,22 @@ export class Peer {
   /** Whether it is being dialled, or will be after a pause. */
   get isDialling(): boolean {
     return this.isConnecting || this.cancelRetry !== undefined
+  }
+
+  /** Whether a link is silent, or making one takes as long. A silent peer stays so until it has a link that works. */
+  get seemsSilent(): boolean {
+    for (const link of this.links) if (link.isSilent) return true
+    return this.sender?.isOpen !== true && (this.silence !== undefined || this.#unlinkedBeats > silentBeats)
+  }
+
+  /** Whether `beat` has anything to do or to find out. */
+  get needsBeats(): boolean {
+    return this.isRemote && (this.links.size > 0 || this.isDialling || this.silence !== undefined)
+  }
+
+  beat(): void {
+    for (const link of this.links) link.beat()
+    this.#unlinkedBeats = this.sender === undefined && this.isDialling ? this.#unlinkedBeats + 1 : 0
   }
 
   status(): LinkStatus {

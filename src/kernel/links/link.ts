@@ -25,6 +25,7 @@ import {
 import type { FrameSink } from '../../base/frame-reader.ts'
 import { FrameWriter } from '../../base/frame-writer.ts'
 import { decodeRefusal, encodeRefusal } from './handshake.ts'
+import { Heartbeat } from './heartbeat.ts'
 import {
   dropBegun,
   enqueue,
@@ -106,6 +107,9 @@ export class Link implements FrameSink {
   #narrowLeft = 0
   #arrivedBytes = 0
   #cancelClosing = (): void => {}
+  #heartbeat: Heartbeat | undefined
+  /** Counted by the owner of the frame reader. */
+  readBytes = 0
   sentMessages = 0
   receivedMessages = 0
   framesRefused = 0
@@ -122,6 +126,23 @@ export class Link implements FrameSink {
   /** Whether the link accepts messages. */
   get isOpen(): boolean {
     return this.#phase === 'open'
+  }
+
+  get isSilent(): boolean {
+    return this.#heartbeat?.isSilent === true
+  }
+
+  /** For a link between hosts. From now on, call `beat` every `beatMs`. */
+  startHeartbeat(): void {
+    this.#heartbeat = new Heartbeat(() => this.#connection.arrivedBytes ?? this.readBytes)
+  }
+
+  /** A BEAT does not count as use of the link. */
+  beat(): void {
+    if (this.#phase !== 'open' || this.#heartbeat === undefined) return
+    const missed = this.#heartbeat.beat(this.#clock.now())
+    if (this.#writer.pendingBytes < smallBatchBytes) this.#append(linkKind.beat, Uint8Array.of(missed))
+    if (this.#isWritable) this.#write()
   }
 
   /**
@@ -279,6 +300,8 @@ export class Link implements FrameSink {
     switch (kind) {
       case linkKind.credit:
         return this.#onCredit(bytes, start, end)
+      case linkKind.beat:
+        return this.#onBeat(bytes, start, end)
       case linkKind.leave:
         return this.#onLeave()
       case linkKind.refusal:
@@ -293,6 +316,12 @@ export class Link implements FrameSink {
     if (end - start !== 4 || credit > windowBytes) return 'a credit beyond the window'
     this.#credit = credit
     if (this.#isWritable && !isEmpty(this.#queue)) this.flush()
+    return undefined
+  }
+
+  #onBeat(bytes: Uint8Array, start: number, end: number): string | undefined {
+    if (end === start) return 'an empty BEAT'
+    this.#heartbeat?.onPeerBeat(bytes[start] ?? 0)
     return undefined
   }
 

@@ -5,13 +5,17 @@
  * on its first one and both listen on both. Messages that were in the socket when it broke may or may not have arrived:
  * `onDown` reports this, and the kernel asks about its calls. Other messages wait in the peer's queue. A broken link
  * does not mean that the peer is dead; the kernel calls `forget` when it is.
+ *
+ * A peer on another host can also be silent (`heartbeat.ts`). Its link is kept, since the peer may only be busy, and it is
+ * dialled again and again, since TCP may take minutes to notice that a cut has healed. Whichever link works first is used.
  */
 import type { Cancel } from '../../platform/clock.ts'
 import type { Connection, Endpoint, Listener, Network } from '../../platform/network.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
 import type { Random } from '../../base/random.ts'
 import { Arrivals } from './arrivals.ts'
+import { beatMs, silentBeats } from './heartbeat.ts'
 import { Link, type LinkEvents } from './link.ts'
 import { Opening, type OpeningContext, type PeerRecord } from './link-opening.ts'
 import { type LinksStatus, Peer, turnShareOf } from './link-peer.ts'
@@ -23,6 +27,8 @@ const idleChecks = 4
 /** How long a peer is dialled before the messages for it are dropped. */
 const dialPatienceMs = 1_500
 const dialTimeoutMs = 1_000
+/** Least time between the starts of two attempts to dial a silent peer. */
+const redialMs = 700
 const backoffMsMin = 10
 const backoffMsMax = 400
 /** Accepted connections that may be in their handshake; beyond that, the oldest is closed. */
@@ -50,6 +56,10 @@ export interface LinksEvents {
   onDown(peer: Address, error: unknown): void
   /** The peer could not be dialled. The messages that waited for it were dropped and will not be sent. */
   onUnreachable(peer: Address, error: CardumenError, everUp: boolean): void
+  /** A peer on another host is silent or cannot be dialled. Repeated after each attempt to dial it that fails. */
+  onSilent?(peer: Address, reason: CardumenError): void
+  /** A silent peer has a link that works again. */
+  onHeard?(peer: Address): void
   /** Counts a refusal: a connection in its handshake, whose peer is unknown, or a frame of a known peer. */
   onRefused?(peer: Address | undefined, reason: 'handshake' | 'frame'): void
   /** Whether to read the peer slowly, because too much from it was refused. Called for each of its turns. */
@@ -67,6 +77,7 @@ export class Links {
   readonly #linkEvents: LinkEvents
   #listener: Listener | undefined
   #cancelIdle: Cancel | undefined
+  #cancelBeat: Cancel | undefined
   #isClosed = false
   #onAllClosed: (() => void) | undefined
   #handshakesRefused = 0
@@ -130,6 +141,11 @@ export class Links {
     return peer !== undefined && isBackedUp(peer.queue)
   }
 
+  /** Whether the peer is known to run on another host, so that `onSilent` and `onHeard` report on it. */
+  isRemote(address: Address): boolean {
+    return this.#peers.get(address)?.isRemote === true
+  }
+
   /** Dials the peer if there is no link. `onUp` or `onUnreachable` follows. */
   connect(to: Address): void {
     this.#dialIfNeeded(this.#peers.get(to) ?? this.#newPeer(to))
@@ -137,6 +153,13 @@ export class Links {
 
   /** Call this when the peer has died: closes its links without `onDown` and drops the messages that waited for it. */
   forget(address: Address): void {
+    this.#forgetPeer(address)
+    // A member of an expelled host may still run, and must not complete a handshake that it has begun.
+    for (const opening of this.#openings)
+      if (opening.record?.address === address && this.#isElsewhere(opening.record)) opening.destroy()
+  }
+
+  #forgetPeer(address: Address): void {
     const peer = this.#peers.get(address)
     if (peer === undefined) return
     this.#peers.delete(address)
@@ -160,6 +183,7 @@ export class Links {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#cancelIdle?.()
+    this.#cancelBeat?.()
     this.#arrivals.close()
     for (const opening of this.#openings) opening.destroy()
     const closing = new Promise<void>((resolve) => {
@@ -189,31 +213,37 @@ export class Links {
 
   #dropResting(): void {
     for (const [address, peer] of this.#peers) {
-      if (peer.links.size === 0 && !peer.isDialling) this.#peers.delete(address)
+      if (peer.links.size === 0 && !peer.isDialling && !peer.needsBeats) this.#peers.delete(address)
       if (this.#peers.size < peersMax) return
     }
   }
 
   #dialIfNeeded(peer: Peer): void {
     if (this.#isClosed || peer.isForgotten || peer.isDialling || peer.sender !== undefined) return
-    void this.#dial(peer)
+    if (peer.silence === undefined) void this.#dial(peer)
   }
 
   async #dial(peer: Peer): Promise<void> {
     peer.isConnecting = true
     peer.cancelRetry = undefined
-    if (peer.attempts === 0) peer.patienceEnds = this.#options.clock.now() + dialPatienceMs
+    peer.dialledAt = this.#options.clock.now()
+    if (peer.attempts === 0) peer.patienceEnds = peer.dialledAt + dialPatienceMs
     peer.attempts++
     try {
       const record = await this.#options.identify(peer.address)
       if (record === undefined)
         return this.#giveUp(peer, new CardumenError('unreachable', `${peer.address} is not a member.`))
+      this.#noteHost(peer, record)
       const connection = await this.#connect(record)
       if (this.#isClosed || peer.isForgotten) return connection.destroy()
       // Use our own string for the address; the record's may be a copy.
       this.#open(connection, { ...record, address: peer.address })
     } catch (cause) {
-      this.#onDialFailed(peer, new CardumenError('unreachable', `${peer.address} could not be dialled.`, { cause }))
+      const why = isCardumenError(cause) ? ` ${cause.message}` : ''
+      this.#onDialFailed(
+        peer,
+        new CardumenError('unreachable', `${peer.address} could not be dialled.${why}`, { cause }),
+      )
     }
   }
 
@@ -259,9 +289,9 @@ export class Links {
     const opening: Opening = new Opening(connection, record, this.#options, {
       messagesPerTurn: ({ peer }) => turnShareOf(this.#peers.get(peer), this.#linksOpen),
       isThrottled: ({ peer }) => this.#options.events.isThrottled?.(peer) === true,
-      onProven: (address, proven) => {
+      onProven: (theirs, proven) => {
         isOver()
-        return this.#onProven(address, proven, record !== undefined)
+        return this.#onProven(theirs, proven, record !== undefined)
       },
       onEnded: isOver,
       onFailed: (error) => {
@@ -283,11 +313,14 @@ export class Links {
     this.#options.events.onRefused?.(peer, code === 'handshake-refused' ? 'handshake' : 'frame')
   }
 
-  #onProven(address: Address, connection: Connection, isDialler: boolean): Link {
-    const peer = this.#peers.get(address) ?? this.#newPeer(address)
+  #onProven(record: PeerRecord, connection: Connection, isDialler: boolean): Link {
+    const peer = this.#peers.get(record.address) ?? this.#newPeer(record.address)
+    this.#noteHost(peer, record)
+    for (const old of peer.links) if (old.isSilent) old.destroy()
     if (peer.links.size >= linksPerPeerMax) peer.dropOldest()
     this.#linksOpen++
     const link = new Link(peer.address, connection, peer.queue, this.#options, this.#linkEvents)
+    if (peer.isRemote) link.startHeartbeat()
     peer.links.add(link)
     if (isDialler) peer.isConnecting = false
     peer.attempts = 0
@@ -297,6 +330,10 @@ export class Links {
       peer.cancelRetry = undefined
       this.#sendOn(peer, link)
       this.#options.events.onUp(peer.address)
+      this.#judge(peer)
+    } else if (peer.isRemote && isDialler && peer.sender.isOpen) {
+      // Otherwise a peer that is often busy would gain a link each time.
+      link.leave()
     }
     return link
   }
@@ -309,6 +346,7 @@ export class Links {
 
   #onDialFailed(peer: Peer, error: CardumenError): void {
     peer.isConnecting = false
+    if (peer.silence !== undefined) return this.#giveUp(peer, error)
     if (this.#isClosed || peer.isForgotten || peer.sender !== undefined) return
     if (error.code !== 'unreachable') return this.#giveUp(peer, error)
     if (this.#options.clock.now() >= peer.patienceEnds) return this.#giveUp(peer, error)
@@ -322,8 +360,13 @@ export class Links {
 
   #giveUp(peer: Peer, error: CardumenError): void {
     peer.isConnecting = false
-    if (this.#isClosed || peer.isForgotten || peer.sender !== undefined) return
+    if (this.#isClosed || peer.isForgotten) return
     peer.attempts = 0
+    if (peer.isRemote && (peer.sender === undefined || peer.silence !== undefined)) this.#reportSilent(peer, error)
+    if (peer.sender === undefined) this.#reportUnreachable(peer, error)
+  }
+
+  #reportUnreachable(peer: Peer, error: CardumenError): void {
     clear(peer.queue)
     this.#options.events.onUnreachable(peer.address, error, peer.everUp)
   }
@@ -361,12 +404,58 @@ export class Links {
     if (peer.sender === link) this.#replaceSender(peer)
     this.#options.events.onDown(peer.address, error)
     if (peer.sender !== undefined) this.#options.events.onUp(peer.address)
+    this.#judge(peer)
   }
 
   #resolveIfAllClosed(): void {
     if (this.#onAllClosed === undefined) return
     for (const peer of this.#peers.values()) if (peer.links.size > 0) return
     this.#onAllClosed()
+  }
+
+  #isElsewhere({ endpoints }: PeerRecord): boolean {
+    return this.#options.network.isRemote?.(endpoints) === true
+  }
+
+  #noteHost(peer: Peer, record: PeerRecord): void {
+    peer.isRemote = this.#isElsewhere(record)
+    if (peer.isRemote) this.#beatLater()
+  }
+
+  #beatLater(): void {
+    if (this.#isClosed) return
+    this.#cancelBeat ??= this.#options.clock.after(beatMs, () => this.#onBeat(), { background: true })
+  }
+
+  #onBeat(): void {
+    this.#cancelBeat = undefined
+    for (const peer of this.#peers.values()) {
+      if (!peer.needsBeats) continue
+      this.#beatLater()
+      peer.beat()
+      this.#judge(peer)
+      if (peer.silence === undefined || peer.isDialling) continue
+      if (this.#options.clock.now() - peer.dialledAt >= redialMs) void this.#dial(peer)
+    }
+  }
+
+  /** Reports a peer that has fallen silent, or is heard again. */
+  #judge(peer: Peer): void {
+    if (peer.seemsSilent === (peer.silence !== undefined)) return
+    if (peer.silence !== undefined) {
+      peer.silence = undefined
+      return this.#options.events.onHeard?.(peer.address)
+    }
+    const reason = new CardumenError('unreachable', `${peer.address} has been silent for ${silentBeats * beatMs} ms.`)
+    this.#reportSilent(peer, reason)
+    // Nothing has ever left for this peer, so all that waits for it can go elsewhere.
+    if (!peer.everUp) this.#reportUnreachable(peer, reason)
+  }
+
+  #reportSilent(peer: Peer, reason: CardumenError): void {
+    peer.silence = reason
+    this.#beatLater()
+    this.#options.events.onSilent?.(peer.address, reason)
   }
 
   #watchIdle(): void {

@@ -65,6 +65,15 @@ export class Ports {
     if (known.isKept) this.#vanished.note(port, at)
   }
 
+  /** Looks whether a remembered port has moved, since its member is silent and cannot say so. */
+  async recheck(port: Port): Promise<void> {
+    try {
+      if (this.#known.get(port)?.isKept === true) await this.#shared(port)
+    } catch (error) {
+      if (!isCardumenError(error)) throw error
+    }
+  }
+
   forgetMember(parted: Address): void {
     for (const [port, { address }] of this.#known) if (address === parted) this.forget(port, parted)
   }

@@ -42,6 +42,7 @@ class Site {
         return `m${digit}#1` as Address
       },
       forget: (of: Port) => void this.#located.delete(of),
+      recheck: () => Promise.resolve(),
       isAwaited: () => false,
     }
     this.#calls = new Calls({
