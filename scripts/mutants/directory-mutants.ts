@@ -135,8 +135,8 @@ const ofWatches: readonly Mutant[] = [
     name: 'directory-feed-begins-too-late',
     breaks: 'The watch that watchers share begins one change too late.',
     file: feed,
-    find: 'from: revision(this.#last + 1)',
-    replace: 'from: revision(this.#last + 2)',
+    find: 'this.#asOf) + 1)',
+    replace: 'this.#asOf) + 2)',
     scenarios: ['directory-watch'],
   },
   {

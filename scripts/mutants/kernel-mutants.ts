@@ -132,7 +132,7 @@ const ofPorts: readonly Mutant[] = [
     name: 'hosting-lease-unchecked',
     breaks: 'A server that was stopped past its lease still accepts calls for an identity that another has taken over.',
     file: hosting,
-    find: 'serving.takesCalls && lease.isLive()',
+    find: 'serving.takesCalls && (tenure?.isHeld() ?? lease.isLive())',
     replace: 'serving.takesCalls',
     scenarios: ['moving'],
   },

@@ -22,7 +22,11 @@ export class HeldLease implements Lease {
   }
 
   isLive(): boolean {
-    return !this.#isEnded && monotonicMs() * 1_000 < Number(Atomics.load(this.#deadline, 0))
+    return this.leftMs() > 0
+  }
+
+  leftMs(): number {
+    return this.#isEnded ? 0 : Number(Atomics.load(this.#deadline, 0)) / 1_000 - monotonicMs()
   }
 
   /** Also resolves if the lease has already ended. */

@@ -2,8 +2,8 @@
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 
 /**
- * `expelled`: the member's lease ended while it could not run. `engine-failed`: the engine of its process failed;
- * `engine.failure` has the reason. `broken`: an internal invariant did not hold, and the member stopped.
+ * `expelled`: the member's lease ended while it could not run or reach the engine. `engine-failed`: the engine of its
+ * process failed; `engine.failure` has the reason. `broken`: an internal invariant did not hold, and the member stopped.
  */
 export type Ending = 'left' | 'expelled' | 'engine-failed' | 'broken'
 
@@ -11,7 +11,7 @@ export const farewells: Readonly<Record<Ending, CardumenError>> = {
   left: new CardumenError('closed', 'this member has left its system.'),
   expelled: new CardumenError(
     'lease-lost',
-    'this member lost its lease: it could not run for too long and was taken for dead.',
+    'this member lost its lease: it could not run or reach the engine for too long and was taken for dead.',
   ),
   'engine-failed': new CardumenError('engine-failed', 'this member ended because the engine of its process failed.'),
   broken: new CardumenError('closed', 'this member stopped because an internal invariant did not hold.'),

@@ -38,6 +38,7 @@ import { RpcDriver } from './calls/rpc-driver.ts'
 import { type RefusalCounts, Refusals } from './capabilities/refusals.ts'
 import type { KernelServeOptions, Served } from './serving.ts'
 import type { Client, Handlers, Operations, Service } from './service.ts'
+import { Tenure } from './tenure.ts'
 import { Traces } from './traces.ts'
 
 const leaseTtlMsDefault = 10_000
@@ -109,6 +110,8 @@ export class Member implements AsyncDisposable {
   /** Resolves when this member is no longer part of the system, with the reason. */
   readonly ended: Promise<Ending>
   readonly #lease: Lease
+  /** Only with a remote engine: a member that runs cannot lose touch with an embedded one. */
+  readonly #tenure: Tenure | undefined
   readonly #links: Links
   readonly #membership: Membership
   readonly #names: Names
@@ -139,9 +142,10 @@ export class Member implements AsyncDisposable {
   static async join(platform: MemberPlatform, options: MemberOptions = {}): Promise<Member> {
     const id = memberId(options.name ?? `member-${toHex(platform.crypto.randomBytes(4))}`)
     checkName(id)
-    const lease = await platform.engine.grantLease({ ttlMs: options.leaseTtlMs ?? leaseTtlMsDefault })
+    const ttlMs = options.leaseTtlMs ?? leaseTtlMsDefault
+    const lease = await platform.engine.grantLease({ ttlMs })
     try {
-      const member = new Member(platform, address(id, await drawIncarnation(platform.engine)), lease)
+      const member = new Member(platform, address(id, await drawIncarnation(platform.engine)), lease, ttlMs)
       await member.#start(platform, options.tags ?? {})
       return member
     } catch (error) {
@@ -150,7 +154,7 @@ export class Member implements AsyncDisposable {
     }
   }
 
-  private constructor(platform: MemberPlatform, self: Address, lease: Lease) {
+  private constructor(platform: MemberPlatform, self: Address, lease: Lease, leaseTtlMs: number) {
     const { engine, network, clock, crypto, random } = platform
     this.address = self
     this.id = memberOf(self)
@@ -159,6 +163,8 @@ export class Member implements AsyncDisposable {
     this.engine = engine
     this.#signer = platform.signer ?? crypto.newSigner()
     this.#lease = lease
+    const isRemote = engine.isRemote === true
+    this.#tenure = isRemote ? new Tenure(clock, lease, leaseTtlMs, () => this.#dispatch.disown()) : undefined
     this.parted = new Listeners(clock)
     this.joined = new Listeners(clock)
     this.silence = new Listeners(clock)
@@ -212,19 +218,20 @@ export class Member implements AsyncDisposable {
     })
     this.traces = new Traces(clock, (hook) => this.#setTraceHook(hook))
     this.#dispatch = new Dispatch({
-      ...{ clock, refusals: this.#refusals, publicKeyOf, scope: platform.scope, submit },
+      ...{ clock, refusals: this.#refusals, publicKeyOf, scope: platform.scope, tenure: this.#tenure, submit },
       onLate: (operations) => this.late.tell(operations),
       isBackedUp: (caller) => this.#links.isBackedUp(caller),
       onBroken: (error) => this.#onBroken(error),
     })
     this.audit = new Audit({ engine, clock, self, userOf: (member) => this.#membership.userOf(member) })
     this.#hosting = new Hosting({
-      ...{ engine, clock, crypto, self, lease },
+      ...{ engine, clock, crypto, self, lease, tenure: this.#tenure },
       ...{ names: this.#names, entries: this.#entries, locate: this.#locate, dispatch: this.#dispatch },
       ...{ audit: this.audit, refusals: this.#refusals, publicKeyOf },
     })
     this.#calls = new Calls({
       ...{ ports: this.#ports, hosting: this.#hosting, clock, random, submit },
+      ...(isRemote && { distanceTo: (to: Address) => this.#membership.distance(platform.process, to) }),
       hasRoom: (to) => this.#links.hasRoom(to),
       isSilent: (member) => this.#membership.isSilent(member),
     })
@@ -307,6 +314,10 @@ export class Member implements AsyncDisposable {
     return this.#membership.members()
   }
 
+  isSilent(member: Address): boolean {
+    return this.#membership.isLive(member) && this.#membership.isSilent(member)
+  }
+
   /** Operation and server of each call that waits for an answer, as text for people. */
   callsWaiting(): readonly string[] {
     return this.#calls.waits()
@@ -372,6 +383,7 @@ export class Member implements AsyncDisposable {
     const time = this.#closingTime
     if (how === 'left') await this.#sayFarewell()
     else time?.shorten({ timeoutMs: 0 })
+    this.#tenure?.end()
     // If revoking takes too long, the engine ends the lease once the process has exited.
     const revoked = this.#lease.revoke()
     if (time === undefined) await revoked.catch(() => undefined)
@@ -458,9 +470,14 @@ export class Member implements AsyncDisposable {
   }
 
   #onParted(entry: MemberEntry): void {
-    if (entry.address === this.address) return
+    if (entry.address === this.address) return this.#onOwnRowGone()
     this.#dropPeer(entry.address)
     this.parted.tell(entry)
+  }
+
+  /** A remote engine may report a lease that another process has revoked only at the next renewal. */
+  #onOwnRowGone(): void {
+    if (this.engine.isRemote === true) void this.#leave('expelled')
   }
 
   /** Drops all state of a dead peer: calls to it fail, and its own requests are discarded. */

@@ -33,6 +33,9 @@ const identifiedMax = 1_024
 
 export type Tags = Readonly<Record<string, string | number>>
 
+/** What two members share. Hosts without a site count as one site. */
+export type Distance = 'host' | 'site' | 'far'
+
 export interface MemberEntry {
   readonly id: MemberId
   readonly address: Address
@@ -89,6 +92,7 @@ export async function drawIncarnation(engine: Engine): Promise<Incarnation> {
 export class Membership {
   readonly #options: MembershipOptions
   readonly #known = new Map<Address, Known>()
+  readonly #addresses = new Map<MemberId, Address>()
   /** Public keys of members that were identified before the watch reported them. */
   readonly #identified = new Map<Address, Uint8Array>()
   readonly #silent = new Set<Address>()
@@ -165,6 +169,14 @@ export class Membership {
     return this.#known.get(of)?.entry.user
   }
 
+  /** A member that is not known yet counts as far. */
+  distance(from: Pick<MemberEntry, 'host' | 'site'>, to: Address): Distance {
+    const entry = this.#known.get(to)?.entry
+    if (entry === undefined) return 'far'
+    if (entry.host === from.host) return 'host'
+    return entry.site === from.site ? 'site' : 'far'
+  }
+
   get engineTroubles(): number {
     return this.#following?.troubles() ?? 0
   }
@@ -197,7 +209,8 @@ export class Membership {
 
   #onChange(change: Change): void {
     const id = change.key.slice(prefix.length) as MemberId
-    const before = [...this.#known.values()].find((known) => known.entry.id === id)
+    const at = this.#addresses.get(id)
+    const before = at && this.#known.get(at)
     const read = change.kind === 'put' ? readRow(change.key, change.value, change.lease) : undefined
     if (before !== undefined && before.address !== read?.address) this.#part(before.address)
     if (read !== undefined) this.#learn(read)
@@ -214,6 +227,7 @@ export class Membership {
     const isNew = !this.#known.has(read.address)
     if (this.#silent.has(read.address)) read.entry = { ...read.entry, state: 'unresponsive' }
     this.#known.set(read.address, read)
+    this.#addresses.set(read.entry.id, read.address)
     this.#identified.delete(read.address)
     if (isNew) this.#options.onJoined(read.entry)
   }
@@ -222,6 +236,7 @@ export class Membership {
     const known = this.#known.get(of)
     if (known === undefined) return
     this.#known.delete(of)
+    if (this.#addresses.get(known.entry.id) === of) this.#addresses.delete(known.entry.id)
     this.#silent.delete(of)
     this.#options.onParted(known.entry)
   }

@@ -36,6 +36,23 @@ export async function sleep(
   })
 }
 
+/** Resolves to true when the work has succeeded or failed, and to false if the time is up or the signal aborts first. */
+export function settlesWithin(clock: Clock, ms: number, work: Promise<unknown>, signal?: Signal): Promise<boolean> {
+  return new Promise((resolve) => {
+    const end = (hasSettled: boolean): void => {
+      cancel?.()
+      signal?.removeEventListener('abort', onLate)
+      resolve(hasSettled)
+    }
+    const onLate = (): void => end(false)
+    const onSettled = (): void => end(true)
+    const cancel = ms > timerMsMax ? undefined : clock.after(Math.max(0, ms), onLate)
+    signal?.addEventListener('abort', onLate)
+    work.then(onSettled, onSettled)
+    if (signal?.aborted === true) onLate()
+  })
+}
+
 function givenUp(signal: Signal | undefined): CardumenError {
   return new CardumenError('cancelled', 'The sleep was cancelled.', { cause: signal?.reason })
 }

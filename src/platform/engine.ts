@@ -24,6 +24,11 @@ export interface Engine {
    * died, or its state was removed (`state-damaged`). Undefined while it works, and after `close`.
    */
   readonly failure: CardumenError | undefined
+  /**
+   * True if the engine is reached over a network. Its members may then be on several hosts, and may keep running while
+   * it does not answer.
+   */
+  readonly isRemote?: boolean
   /** Reads the last committed entry, whichever process wrote it. */
   get(key: string): Promise<Entry | undefined>
   /** Returns entries in the order of their keys' UTF-8 bytes. All are from the same moment, `revision`. */
@@ -136,6 +141,8 @@ export interface Lease {
    * or whose end is decided, is never renewed.
    */
   isLive(): boolean
+  /** Time until `isLive` becomes false unless a renewal succeeds; 0 or less if it is. A remote engine must have it. */
+  leftMs?(): number
   /**
    * Ends the lease and deletes the keys put under it; also resolves if it has ended already. Can fail like a write. After a
    * failure, the lease may still exist and continues to be renewed, and `isLive` stays accurate. Call `revoke` again until

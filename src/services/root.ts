@@ -6,7 +6,7 @@
  * makes it, before any member serves the directory. Anyone who can open the engine's file can read the row, as
  * `docs/security.md` says.
  */
-import type { Engine } from '../platform/engine.ts'
+import type { Operation } from '../platform/engine.ts'
 import { Capability } from '../kernel/capabilities/capability.ts'
 import type { Member } from '../kernel/member.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
@@ -21,8 +21,8 @@ export async function readRoot(member: Pick<Member, 'engine' | 'keptCapability'>
 }
 
 /** For the directory's server, after all earlier capabilities of the root were revoked. */
-export async function writeRoot(engine: Engine, root: Capability): Promise<void> {
-  await engine.put(rootKey, Capability.toBytes(root))
+export function rootWrite(root: Capability): Operation {
+  return { kind: 'put', key: rootKey, value: Capability.toBytes(root) }
 }
 
 /** If two processes make the row at once, the first one wins and both use its capability. */
@@ -31,7 +31,7 @@ async function makeRoot(member: Pick<Member, 'engine' | 'keptCapability'>): Prom
   const root = await member.keptCapability(directoryIdentity, rootObject)
   const { succeeded, reads } = await engine.transact({
     conditions: [{ kind: 'absent', key: rootKey }],
-    then: [{ kind: 'put', key: rootKey, value: Capability.toBytes(root) }],
+    then: [rootWrite(root)],
     otherwise: [{ kind: 'get', key: rootKey }],
   })
   return succeeded ? root : rootIn(reads[0]?.value)

@@ -45,6 +45,12 @@ export function noServerFor(subject: string, name: string | undefined, isLeaving
   return new CardumenError(code, `${subject}: ${why}; it did not run.`, { executed: 'no' })
 }
 
+export function notFoundInTime(subject: string): CardumenError {
+  return new CardumenError('timed-out', `${subject}: no server was found in time; it did not run.`, {
+    hint: 'The engine, which knows where servers are, may be slow, out of reach or without a quorum.',
+  })
+}
+
 /** Combines two tries of one call: it ran if either ran, and may have run if either may have. */
 export function eitherExecuted(left: Executed, right: Executed): Executed {
   return certainty[Math.max(certainty.indexOf(left), certainty.indexOf(right))] ?? 'unknown'

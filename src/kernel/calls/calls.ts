@@ -5,6 +5,9 @@
  * (`ports/route.ts`), each call picks the one that has the fewest of our calls in flight. A call that certainly did not
  * run is sent to another server automatically; one that may have run, only if `at-least-once` allows it. `ran` records
  * what earlier tries may have done, so that the last try's error does not deny it.
+ *
+ * On several hosts, distance counts as load: calls stay near until the near servers are busier than the others by that
+ * much, or have no room.
  */
 import type { Cancel, Clock } from '../../platform/clock.ts'
 import { answerOf } from '../../base/call-site.ts'
@@ -14,12 +17,14 @@ import { unlessPrinted } from '../../base/logged.ts'
 import type { Random } from '../../base/random.ts'
 import type { Call, Outcome } from '../../protocols/rpc/messages.ts'
 import type { Capability } from '../capabilities/capability.ts'
+import type { Distance } from '../membership.ts'
 import type { ServerEntry } from '../ports/names.ts'
 import type { Hosting } from '../ports/hosting.ts'
 import type { Ports } from '../ports/ports.ts'
 import type { Route } from '../ports/route.ts'
 import { checked } from '../schema-check.ts'
 import { type CallOptions, type Client, clientOf, type Operations, type Semantics, type Service } from '../service.ts'
+import { settlesWithin } from '../sleep.ts'
 import { type Binding, bindingOf, checkOptions, decodeOutput, encodeInput, selectorOf } from './call-binding.ts'
 import {
   afterEarlierTries,
@@ -29,6 +34,7 @@ import {
   isServerGone,
   mayCallAgain,
   noServerFor,
+  notFoundInTime,
   withSilence,
 } from './call-failure.ts'
 import { decodeError } from './errors-on-the-wire.ts'
@@ -45,6 +51,12 @@ const searchAgainMsMax = 200
 const loadOfFullLink = 1_000_000
 /** Added to the load of an unresponsive member, which is called only if no other member serves the name. */
 const loadOfSilence = 1_000_000_000
+/** Calls leave the host when each server there has 4 more of them, and the site at 16. The half breaks ties. */
+const loadOfDistance: Readonly<Record<Distance, number>> = { host: 0, site: 3.5, far: 15.5 }
+/** How long a server that had no room for a call counts like one whose link is full. */
+const crowdedMs = 250
+/** Tries after which a call stays with a server that has no room, and waits there. */
+const spillsMax = 4
 const retryMinMs = 20
 const retryMaxMs = 1_000
 /** How often a call is taken from a silent server. The call itself may be what keeps each of them busy. */
@@ -90,6 +102,8 @@ export interface CallsOptions {
   /** Whether the link to a member accepts another message. */
   hasRoom(to: Address): boolean
   isSilent(member: Address): boolean
+  /** Left out on a single machine, where all servers are equally near and the engine answers at once. */
+  readonly distanceTo?: (member: Address) => Distance
 }
 
 export class Calls {
@@ -98,11 +112,15 @@ export class Calls {
   readonly #silences = new Map<Address, CardumenError>()
   readonly #pending = new Map<number, PendingCall>()
   readonly #inFlight = new Map<Port, number>()
+  /** Servers that had no room for a call a moment ago. */
+  readonly #crowded = new Set<Port>()
+  readonly #spansHosts: boolean
   #tokens = 0
   #closed: CardumenError | undefined
 
   constructor(options: CallsOptions) {
     this.#options = options
+    this.#spansHosts = options.distanceTo !== undefined
   }
 
   client<Ops extends Operations>(service: Service<Ops>, route: Route): Client<Ops> {
@@ -308,7 +326,19 @@ export class Calls {
   #weightedLoadOf(server: ServerEntry): number {
     const silence = this.#options.isSilent(server.address) ? loadOfSilence : 0
     const fullLink = this.#options.hasRoom(server.address) ? 0 : loadOfFullLink
-    return this.#loadOf(server) + silence + fullLink
+    return this.#loadOf(server) + silence + fullLink + this.#loadOfPlace(server)
+  }
+
+  #loadOfPlace({ address, port }: ServerEntry): number {
+    const { distanceTo } = this.#options
+    if (distanceTo === undefined) return 0
+    return this.#crowded.has(port) ? loadOfFullLink : loadOfDistance[distanceTo(address)]
+  }
+
+  #noteCrowded({ port }: ServerEntry): void {
+    if (this.#crowded.has(port)) return
+    this.#crowded.add(port)
+    this.#options.clock.after(crowdedMs, () => this.#crowded.delete(port), { background: true })
   }
 
   #loadOf(server: ServerEntry): number {
@@ -321,7 +351,11 @@ export class Calls {
     const { route, subject } = binding
     const { clock, hosting } = this.#options
     try {
-      await route.search({ ...options, timeoutMs: Math.max(0, deadline - clock.now()) })
+      const timeoutMs = Math.max(0, deadline - clock.now())
+      const search = route.search({ ...options, timeoutMs })
+      if (this.#spansHosts && !(await settlesWithin(clock, timeoutMs, search, options.signal)))
+        return this.#settle(pending, notFoundInTime(subject))
+      await search
     } catch (error) {
       if (!isCardumenError(error)) throw error
       if (error.code !== 'address-unknown') return this.#settle(pending, restated(error, { executed: 'no' }))
@@ -349,6 +383,7 @@ export class Calls {
       to: server.address,
       port: server.port,
       semantics: semanticsOf(pending),
+      hasAlternative: this.#spansHosts ? pending.tries <= spillsMax && binding.route.servers().length > 1 : undefined,
       priority: options.priority ?? 1,
       timeoutMs,
       window: stream === undefined ? 0 : streamWindow,
@@ -405,6 +440,10 @@ export class Calls {
     const { code, executed } = error
     const { server, refused } = pending
     const { route } = pending.binding
+    // The server lost its identity while the handler ran; a call that may run twice goes to the next one.
+    const lost = { code: 'address-unknown', executed } as const
+    if (code === 'lease-lost' && executed === 'unknown' && this.#spansHosts && this.#mayRetry(pending, lost))
+      return this.#onFailed(pending, lost)
     if (server === undefined || executed !== 'no' || pending.hasItems) return this.#settle(pending, error)
     if (code === 'address-unknown') return this.#onFailed(pending, { code, executed })
     const isSame = refused?.equals(server.capability) === true
@@ -432,6 +471,7 @@ export class Calls {
       this.#options.ports.forget(server.port, server.address)
       binding.route.forget(server)
     }
+    if (failure.code === 'try-again' && server !== undefined && this.#spansHosts) this.#noteCrowded(server)
     if (!this.#mayRetry(pending, failure)) return this.#fail(pending, failure, server)
     pending.ran = eitherExecuted(pending.ran, failure.executed)
     if (pending.tries === 1) this.#dispatch(pending, this.#options.clock.now())

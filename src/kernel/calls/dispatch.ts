@@ -21,6 +21,7 @@ import { checked, type Refusal, refused } from '../schema-check.ts'
 import type { ClosingTime } from '../closing-time.ts'
 import type { OperationDefinition } from '../service.ts'
 import { UnknownObject } from '../standard/standard-objects.ts'
+import type { Tenure } from '../tenure.ts'
 import { bodyBytesMax } from './call-binding.ts'
 import { ServedCall } from './call-context.ts'
 import { encodeError, encodeThrown } from './errors-on-the-wire.ts'
@@ -49,6 +50,8 @@ export interface DispatchOptions {
    * its first `await`.
    */
   readonly scope?: CallScope | undefined
+  /** Without it, a handler that has begun may always answer. */
+  readonly tenure?: Pick<Tenure, 'isHeld'> | undefined
   submit(call: Call): void
   /** Stops the member after a broken invariant that no caller can catch. */
   onBroken(error: BrokenInvariant): void
@@ -67,6 +70,8 @@ class Running {
   isExcused = false
   /** The handler was called, so any failure from now on counts as executed. */
   hasBegun = false
+  /** For a program's handler of a kept identity: whether this member has owned it since the handler began. */
+  ownership: 'held' | 'lapsed' | undefined
   pump: StreamPump | undefined
 
   constructor(context: ServedCall, port: Port) {
@@ -144,6 +149,25 @@ export class Dispatch {
     for (const slots of this.#running.values()) for (const running of slots) if (running) this.#interrupt(running)
   }
 
+  /**
+   * Another member may soon serve the kept identities: aborts their handlers, whose results then no longer count.
+   * Cardumen's own handlers continue, because the engine refuses the writes of a former owner.
+   */
+  disown(): void {
+    for (const running of [...this.#running.values()].flat()) {
+      if (running?.ownership !== 'held') continue
+      running.ownership = 'lapsed'
+      running.context.abort()
+      running.pump?.stop()
+    }
+  }
+
+  /** Also asks the clock, because after a pause a handler can continue before any timer fires. */
+  #isDisowned(running: Running): boolean {
+    if (running.ownership === 'held' && this.#options.tenure?.isHeld() === false) this.disown()
+    return running.ownership === 'lapsed'
+  }
+
   /** Reports each late handler only once. */
   #tellLate(late: readonly Running[]): void {
     for (const running of late) running.isExcused = true
@@ -190,6 +214,7 @@ export class Dispatch {
     running.context.admitted(target, service)
     const { definition, handler, refusal } = target.operation
     running.operation = target.operation
+    if (service.identity.keptAs !== undefined && !target.operation.speaksForItself) running.ownership = 'held'
     const input = definition.raw === true ? request.body : readInput(request.body, refusal)
     const result = checked(definition.raw === true ? undefined : definition.input, input, refusal, (accepted) => {
       running.hasBegun = true
@@ -240,6 +265,7 @@ export class Dispatch {
 
   /** Returns the size of the item in bytes. */
   #send(running: Running, definition: OperationDefinition, value: unknown): number {
+    if (this.#isDisowned(running)) throw disowned()
     const { caller, slot, sequence } = running.context
     const body = encodeResult(definition, value)
     this.#options.submit({ kind: 'item', caller, slot, sequence, body })
@@ -299,6 +325,10 @@ export class Dispatch {
 
   #reply(running: Running, status: 'ok' | 'failed' | 'interrupted', body: Uint8Array): void {
     if (running.isAnswered) return
+    if (this.#isDisowned(running)) {
+      running.ownership = undefined
+      return this.#refuse(running, disowned())
+    }
     running.isAnswered = true
     running.onSettled?.()
     running.context.end()
@@ -362,6 +392,12 @@ function encodeResult(definition: OperationDefinition, value: unknown): Uint8Arr
 function rawResult(value: unknown): Uint8Array {
   if (value instanceof Uint8Array) return value
   throw new CardumenError('cannot-travel', 'The handler of a raw operation must return a Uint8Array.')
+}
+
+function disowned(): CardumenError {
+  const message =
+    'The server could not renew its lease during the call and may have been replaced; the call may have run.'
+  return new CardumenError('lease-lost', message, { executed: 'unknown' })
 }
 
 function notAStream(): CardumenError {

@@ -22,6 +22,8 @@ export const branchesOfHoldersMax = 512
 const generationMax = 0xffff_ffff
 /** How long a revoked branch is remembered after its own expiry, in case the clock is set back a little. */
 const forgottenAfterMs = 3_600_000
+/** The same where the next server may run on another host, whose clock can be a day behind this one. */
+const forgottenOnHostsAfterMs = 25 * forgottenAfterMs
 const deletesMax = 100
 const noBranches: ReadonlyMap<string, number> = new Map()
 
@@ -121,7 +123,8 @@ export class Revocations {
   /** Returns the forgotten branches, so that their rows can be deleted. */
   #forgetExpired(branches: Map<string, number>): readonly string[] {
     const now = this.#wallMs()
-    const expired = [...branches].filter(([, endMs]) => endMs !== 0 && endMs + forgottenAfterMs < now)
+    const afterMs = this.#keeping?.engine.isRemote === true ? forgottenOnHostsAfterMs : forgottenAfterMs
+    const expired = [...branches].filter(([, endMs]) => endMs !== 0 && endMs + afterMs < now)
     const names = expired.slice(0, deletesMax).map(([branch]) => branch)
     for (const branch of names) branches.delete(branch)
     return names

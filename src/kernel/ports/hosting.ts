@@ -4,7 +4,7 @@
  * A service with a drawn identity takes calls first and is registered afterwards. A kept identity is claimed first,
  * through the row of its port, since at most one live member may serve it. Then the server reads the revocations of
  * earlier ones, which can no longer change, and only then takes calls. Each of its calls checks the lease: a member
- * that was stopped for longer than its lease may have been replaced, and must not answer until it has joined again.
+ * that was stopped or cut off for too long may have been replaced, and must not answer until its lease is renewed.
  *
  * When a service closes, running handlers may finish. A drawn identity is unregistered first and refuses calls
  * afterwards, so that few calls are refused. A kept identity must not be served elsewhere while a handler still runs
@@ -30,6 +30,8 @@ import { ServedService } from '../calls/served-service.ts'
 import type { Handlers, Operations, Service } from '../service.ts'
 import type { KernelServeOptions, Served } from '../serving.ts'
 import { addStandardOperations } from '../standard/standard-operations.ts'
+import { enginePatienceMs } from '../engine-rows.ts'
+import type { Tenure } from '../tenure.ts'
 import type { LocateDriver } from './locate-driver.ts'
 import type { Names, ServerEntry } from './names.ts'
 import type { ServerEntries, ServerRows } from './server-entries.ts'
@@ -46,6 +48,8 @@ export interface HostingOptions {
   readonly crypto: Crypto
   readonly self: Address
   readonly lease: Lease
+  /** Default: the member owns as long as its lease is live. */
+  readonly tenure: Tenure | undefined
   readonly names: Names
   readonly entries: ServerEntries
   readonly locate: LocateDriver
@@ -149,7 +153,7 @@ export class Hosting {
   }
 
   #servingOf(of: Service, handlers: Handlers<Operations>, identity: Identity, options: KernelServeOptions): Serving {
-    const { engine, clock, lease, audit, publicKeyOf, refusals } = this.#options
+    const { engine, clock, lease, tenure, audit, publicKeyOf, refusals } = this.#options
     const isKept = identity.keptAs !== undefined
     const service: ServedService = new ServedService(of, handlers, {
       identity,
@@ -160,7 +164,7 @@ export class Hosting {
       // Cardumen's own servers check that the object exists in the step that uses it.
       ...(options.speaksForItself !== true &&
         options.objects?.has && { has: options.objects.has.bind(options.objects) }),
-      ...(isKept && { isOurs: () => serving.takesCalls && lease.isLive() }),
+      ...(isKept && { isOurs: () => serving.takesCalls && (tenure?.isHeld() ?? lease.isLive()) }),
       onServiceRevoked: () => this.#rename(serving),
     })
     addStandardOperations(service, options.objects ?? {}, { audit, publicKeyOf, refusals })
@@ -200,6 +204,7 @@ export class Hosting {
         await entries.remove(rows)
         continue
       }
+      this.#options.tenure?.watch()
       serving.takesCalls = true
       this.#listen(serving)
       return rows
@@ -348,7 +353,7 @@ export class Hosting {
    */
   async #withdraw(serving: Serving, time: ClosingTime): Promise<void> {
     const { service, options, rows } = serving
-    const { names, entries, locate } = this.#options
+    const { engine, names, entries, locate } = this.#options
     const isKept = service.identity.keptAs !== undefined
     // These services have no other server to be found instead, and the lease is released in a moment.
     const goesWithLease = this.isLeaving && options.closesLast === true && !isKept
@@ -356,7 +361,9 @@ export class Hosting {
     if (options.name !== undefined && this.#isLatest(serving)) names.drop(options.name, service.port)
     try {
       const removing = rows === undefined || goesWithLease ? Promise.resolve() : entries.remove(rows)
-      if (await time.allows(removing)) await removing
+      // The rows of a leaving member also go with its lease, so an engine that is away need not hold it up.
+      if (this.isLeaving && engine.isRemote === true) await time.allowsAfterwards(removing, enginePatienceMs)
+      else if (await time.allows(removing)) await removing
     } finally {
       if (this.#isLatest(serving)) {
         locate.withdraw(service.port)

@@ -58,7 +58,10 @@ export interface OwnServer extends Pick<ServerEntry, 'capability' | 'address' | 
 export class Names {
   readonly #options: NamesOptions
   readonly #byKey = new Map<string, Known>()
-  readonly #byName = new Map<string, readonly ServerEntry[]>()
+  readonly #byName = new Map<string, Set<ServerEntry>>()
+  readonly #keysByMember = new Map<Address, Set<string>>()
+  /** What `servers` has returned for each name since it last changed. */
+  readonly #lists = new Map<string, readonly ServerEntry[]>()
   readonly #listeners = new Map<string, Listeners<void>>()
   /** Timers for names with a server that was set aside: they are then looked up again. */
   readonly #lookups = new Map<string, Cancel>()
@@ -91,7 +94,11 @@ export class Names {
 
   /** The live servers of a name, as last seen. Does not read the engine. */
   servers(name: string): readonly ServerEntry[] {
-    return this.#byName.get(name) ?? []
+    const known = this.#lists.get(name)
+    if (known !== undefined) return known
+    const list = [...(this.#byName.get(name) ?? [])]
+    if (list.length > 0) this.#lists.set(name, list)
+    return list
   }
 
   get engineTroubles(): number {
@@ -156,7 +163,7 @@ export class Names {
   }
 
   forgetMember(parted: Address): void {
-    for (const [key, { entry }] of this.#byKey) if (entry.address === parted) this.#unset(key)
+    for (const key of this.#keysByMember.get(parted) ?? []) this.#unset(key)
   }
 
   async close(): Promise<void> {
@@ -234,7 +241,9 @@ export class Names {
     const { name, entry } = known
     if (before !== undefined && isSame(before, known)) return
     this.#byKey.set(key, known)
-    this.#byName.set(name, [...this.servers(name).filter((each) => each !== before?.entry), entry])
+    if (before !== undefined) this.#unindex(key, before)
+    addTo(this.#byName, name, entry)
+    addTo(this.#keysByMember, entry.address, key)
     this.#vanished.found(name, entry.address)
     this.#announce(name)
   }
@@ -244,16 +253,29 @@ export class Names {
     if (known === undefined) return
     const { name, entry, isKept } = known
     this.#byKey.delete(key)
-    const rest = this.servers(name).filter((each) => each !== entry)
-    if (rest.length > 0) this.#byName.set(name, rest)
-    else this.#byName.delete(name)
+    this.#unindex(key, known)
     if (isKept && entry.isProven) this.#vanished.note(name, entry.address)
     this.#announce(name)
   }
 
+  #unindex(key: string, { name, entry }: Known): void {
+    removeFrom(this.#byName, name, entry)
+    removeFrom(this.#keysByMember, entry.address, key)
+  }
+
   #announce(name: string): void {
+    this.#lists.delete(name)
     this.#listeners.get(name)?.tell()
   }
+}
+
+function addTo<Key, Item>(sets: Map<Key, Set<Item>>, key: Key, item: Item): void {
+  sets.set(key, (sets.get(key) ?? new Set<Item>()).add(item))
+}
+
+function removeFrom<Key, Item>(sets: Map<Key, Set<Item>>, key: Key, item: Item): void {
+  const set = sets.get(key)
+  if (set?.delete(item) === true && set.size === 0) sets.delete(key)
 }
 
 function isSame(left: Known, right: Known): boolean {

@@ -12,6 +12,8 @@ import type { Crypto } from '../../platform/crypto.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Address, Port } from '../../base/identifiers.ts'
+import { enginePatienceMs } from '../engine-rows.ts'
+import { settlesWithin } from '../sleep.ts'
 import type { LocatedPort, LocateDriver } from './locate-driver.ts'
 import { isPortProof } from './port-proof.ts'
 import { decodePortRow, portKeyOf } from './server-rows.ts'
@@ -99,7 +101,8 @@ export class Ports {
 
   async #search(port: Port): Promise<LocatedPort | undefined> {
     try {
-      const found = await this.#readRow(port)
+      const reading = this.#readRow(port)
+      const found = await (this.#options.engine.isRemote === true ? this.#askMeanwhile(port, reading) : reading)
       if (found !== undefined) return found
     } catch (error) {
       if (!isCardumenError(error) || error.code === 'closed') throw error
@@ -108,6 +111,16 @@ export class Ports {
       throw error
     }
     return await this.#options.driver.locate(port)
+  }
+
+  /** A remote engine that is away fails only after seconds, so the other members are asked while it is silent. */
+  async #askMeanwhile(port: Port, reading: Promise<LocatedPort | undefined>): Promise<LocatedPort | undefined> {
+    const { clock, driver } = this.#options
+    for (let waitMs = enginePatienceMs; !(await settlesWithin(clock, waitMs, reading)); waitMs *= 2) {
+      const found = await driver.locate(port)
+      if (found !== undefined) return found
+    }
+    return reading
   }
 
   async #readRow(port: Port): Promise<LocatedPort | undefined> {

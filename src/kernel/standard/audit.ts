@@ -6,11 +6,11 @@
  * The server that carries out an act writes the row, because only it knows that it was asked. A change of a directory
  * includes the row in its transaction (`operation`); for a revocation or destruction, the row is written before the act
  * is acknowledged (`record`). Rows contain no secrets: a branch identifies a capability but grants no access. Writers
- * delete the oldest rows from time to time. Rows are ordered by the writers' wall clocks. The audit is no evidence
- * against a user who can write to the engine's file.
+ * delete the oldest rows from time to time. Rows are ordered by their revisions, since the clocks of hosts may disagree.
+ * The audit is no evidence against a user who can write to the engine's file.
  */
 import type { Clock } from '../../platform/clock.ts'
-import { type Engine, type Operation, operationsPerTransactionMax } from '../../platform/engine.ts'
+import { type Engine, type Entry, type Operation, operationsPerTransactionMax } from '../../platform/engine.ts'
 import { isCardumenError, restated } from '../../base/cardumen-error.ts'
 import type { Address, Port } from '../../base/identifiers.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
@@ -107,17 +107,20 @@ export class Audit {
   /** Yields the records, newest first. Reads all rows before the first one: a few megabytes. */
   async *read(options: { readonly entriesMax?: number } = {}): AsyncGenerator<AuditRecord> {
     const { entriesMax = auditRowsMax } = options
-    let newest: AuditRecord[] = []
-    for await (const { entries } of pagesOf(this.#options.engine, prefix)) {
-      for (const { value } of entries) newest.push(...recordsIn(value))
-      if (newest.length > entriesMax) newest = entriesMax === 0 ? [] : newest.slice(-entriesMax)
-    }
-    yield* newest.toReversed()
+    const records = (await this.#rows()).flatMap(({ value }) => recordsIn(value))
+    yield* records.toReversed().slice(0, entriesMax)
   }
 
   /** Resolves when no trimming is in progress, so that the bound holds. */
   async settled(): Promise<void> {
     while (this.#trimming !== undefined) await this.#trimming
+  }
+
+  /** All rows, the oldest first. */
+  async #rows(): Promise<readonly Entry[]> {
+    const rows: Entry[] = []
+    for await (const { entries } of pagesOf(this.#options.engine, prefix)) rows.push(...entries)
+    return rows.sort((left, right) => left.createdRevision - right.createdRevision)
   }
 
   #nextKey(): string {
@@ -162,8 +165,7 @@ export class Audit {
 
   /** Two members can trim at once: both delete the same oldest rows. */
   async #trim(): Promise<void> {
-    const keys: string[] = []
-    for await (const { entries } of pagesOf(this.#options.engine, prefix)) keys.push(...entries.map(({ key }) => key))
+    const keys = (await this.#rows()).map(({ key }) => key)
     const old = keys.slice(0, Math.max(0, keys.length - auditRowsMax))
     for (let at = 0; at < old.length; at += operationsPerTransactionMax) {
       const some = old.slice(at, at + operationsPerTransactionMax)

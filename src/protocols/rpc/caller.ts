@@ -158,7 +158,7 @@ export function onTa(state: State, from: Address, message: MessageOf<'TA'>, cont
   const callee = state.callees.get(from)
   const call = callee && callOf(callee, message)
   if (callee === undefined || call === undefined || call.phase === 'backing-off') return
-  if (call.phase === 'cancelling' || call.semantics === 'maybe') {
+  if (call.phase === 'cancelling' || call.semantics === 'maybe' || call.hasAlternative) {
     release(state, callee, call, context, effects)
     return fail(effects, call, 'try-again', 'no')
   }
@@ -226,6 +226,7 @@ function newCall(request: CallOf<'call'>, context: Context): OutgoingCall {
     token: request.token,
     port: request.port,
     semantics: request.semantics,
+    hasAlternative: request.hasAlternative === true,
     priority: request.priority,
     deadline,
     window: request.window,

@@ -97,6 +97,8 @@ export type Call =
       readonly to: Address
       readonly port: Port
       readonly semantics: Semantics
+      /** True: if the callee has no room, the call fails with `try-again` instead of waiting there. */
+      readonly hasAlternative?: boolean | undefined
       readonly priority: number
       readonly timeoutMs: number
       /** Credit for stream items; 0 if the result is not a stream. */

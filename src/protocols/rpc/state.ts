@@ -133,6 +133,7 @@ export interface OutgoingCall {
   readonly token: number
   readonly port: Port
   readonly semantics: Semantics
+  readonly hasAlternative: boolean
   readonly priority: number
   readonly deadline: number
   readonly window: number

@@ -9,6 +9,7 @@ import { isServerGone, mayCallAgain } from '../../kernel/calls/call-failure.ts'
 import { withCauseOf } from '../../kernel/ending.ts'
 import type { Member } from '../../kernel/member.ts'
 import type { CallOptions, Client } from '../../kernel/service.ts'
+import { settlesWithin } from '../../kernel/sleep.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import { untilAnswered } from '../until-answered.ts'
@@ -31,12 +32,12 @@ export interface AskOptions {
 type Calling<Answer> = (client: DirectoryClient, options: CallOptions) => Promise<Answer>
 
 export class DirectoryConnection {
-  readonly member: Pick<Member, 'open' | 'clock' | 'farewell'>
+  readonly member: Pick<Member, 'open' | 'clock' | 'engine' | 'farewell'>
   readonly #ensure: Ensure | undefined
   readonly #clients = new WeakMap<Capability, DirectoryClient>()
 
   /** @param ensure - left out: calls only wait until a member serves the directory. */
-  constructor(member: Pick<Member, 'open' | 'clock' | 'farewell'>, ensure?: Ensure) {
+  constructor(member: Pick<Member, 'open' | 'clock' | 'engine' | 'farewell'>, ensure?: Ensure) {
     this.member = member
     this.#ensure = ensure
   }
@@ -76,9 +77,17 @@ export class DirectoryConnection {
     call: Calling<Answer>,
     mayRunTwice: boolean,
   ): Promise<Answer> {
-    const asker = { clock: this.member.clock, hasLeft: () => this.member.farewell !== undefined }
+    const { clock, engine } = this.member
+    const deadline = clock.now() + timeoutMs
+    const ensureInTime = async (): Promise<boolean> => {
+      const ensuring = this.ensure(capability)
+      const isLate = engine.isRemote === true && !(await settlesWithin(clock, deadline - clock.now(), ensuring, signal))
+      // The next attempt then fails as timed out or cancelled.
+      return isLate || ensuring
+    }
+    const asker = { clock, hasLeft: () => this.member.farewell !== undefined }
     const isWorthAnother = async (error: CardumenError): Promise<boolean> =>
-      mayCallAgain(error, mayRunTwice) && (!isServerGone(error) || (await this.ensure(capability)))
+      mayCallAgain(error, mayRunTwice) && (!isServerGone(error) || (await ensureInTime()))
     const client = this.client(capability)
     return untilAnswered(asker, { mayRunTwice, timeoutMs, signal, isWorthAnother }, (given) =>
       asDirectory(call(client, given)),

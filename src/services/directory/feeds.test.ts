@@ -47,6 +47,16 @@ describe('a thousand watchers of one directory', () => {
 })
 
 describe('a watcher', () => {
+  it('of a directory that has not changed for longer than the log reaches misses nothing', async () => {
+    const all = parts()
+    all.engine.enter(directory, 10)
+    all.engine.compact(100)
+    const seen = sequences(all, 10, 10, 1)
+    await turns()
+    all.engine.enter(directory, 101)
+    assert.deepEqual(await seen, [101])
+  })
+
   it('that asks for changes before the feed began is told them first, each once', async () => {
     const all = parts()
     for (const sequence of [2, 3, 5, 8]) all.engine.enter(directory, sequence)

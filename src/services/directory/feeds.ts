@@ -12,7 +12,7 @@ import { revision } from '../../base/identifiers.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
 import { sleep } from '../../kernel/sleep.ts'
 import { decodeHead, type HeadChange, headKeyOf } from './rows.ts'
-import { unknownDirectory } from './store.ts'
+import { sequenceOf, unknownDirectory } from './store.ts'
 
 export const changesKeptMax = 1_024
 const againMs = 200
@@ -28,6 +28,8 @@ interface FeedOptions {
   readonly directory: number
   /** The directory's sequence number when the feed starts. */
   readonly from: number
+  /** The revision up to which the directory is known not to have changed since. */
+  readonly asOf: number
 }
 
 class Feed {
@@ -38,6 +40,7 @@ class Feed {
   /** `#events` contains all changes after this sequence number. */
   #complete: number
   #last: number
+  #asOf: number
   #ending: CardumenError | undefined
   readonly #waiting = new Set<() => void>()
   watchers = 0
@@ -47,6 +50,7 @@ class Feed {
     this.#key = headKeyOf(options.directory)
     this.#complete = options.from
     this.#last = options.from
+    this.#asOf = options.asOf
     void this.#run()
   }
 
@@ -102,18 +106,29 @@ class Feed {
   async #run(): Promise<void> {
     const { engine, clock } = this.#options
     const { signal } = this.#stopper
+    let gap: CardumenError | undefined
     while (!signal.aborted && this.#ending === undefined) {
       try {
-        for await (const batch of engine.watch(this.#key, { from: revision(this.#last + 1), signal })) this.#take(batch)
+        if (gap !== undefined) await this.#skipGap(gap)
+        gap = undefined
+        const from = revision(Math.max(this.#last, this.#asOf) + 1)
+        for await (const batch of engine.watch(this.#key, { from, signal })) this.#take(batch)
         // The watch only ends without an error when the engine closes.
         return this.#end(notServed())
       } catch (error) {
         if (!isCardumenError(error)) throw error
-        if (error.code === 'closed' || error.code === 'object-unknown' || error.code === 'compacted')
-          return this.#end(error)
-        await sleep(clock, againMs, signal).catch(() => undefined)
+        if (error.code === 'closed' || error.code === 'object-unknown' || error === gap) return this.#end(error)
+        if (error.code === 'compacted') gap = error
+        else await sleep(clock, againMs, signal).catch(() => undefined)
       }
     }
+  }
+
+  /** A gap in the engine's log only matters if the directory has changed. @throws `compacted` if it has. */
+  async #skipGap(compacted: CardumenError): Promise<void> {
+    const { version, asOf } = await sequenceOf(this.#options.engine, this.#options.directory)
+    if (version !== this.#last || asOf <= this.#asOf) throw compacted
+    this.#asOf = asOf
   }
 
   #take(batch: WatchBatch): void {
@@ -181,11 +196,18 @@ export class Feeds {
   /**
    * Yields each change of the directory after `from`.
    * @param present - the directory's sequence number now or a moment ago: a new feed starts there.
+   * @param asOf - the engine's revision at that moment.
    */
-  async *events(directory: number, from: number, present: number, signal: Signal): AsyncGenerator<FeedEvent> {
+  async *events(
+    directory: number,
+    from: number,
+    present: number,
+    signal: Signal,
+    asOf = present,
+  ): AsyncGenerator<FeedEvent> {
     let feed = this.#feeds.get(directory)
     if (feed === undefined || feed.isOver) {
-      feed = new Feed({ engine: this.#engine, clock: this.#clock, directory, from: present })
+      feed = new Feed({ engine: this.#engine, clock: this.#clock, directory, from: present, asOf })
       this.#feeds.set(directory, feed)
     }
     feed.watchers++

@@ -85,7 +85,8 @@ export class DirectoryHost implements AsyncDisposable {
     this.#isClosed = true
     this.#cancelOffer?.()
     for (const stop of this.#stopListening.splice(0)) stop()
-    await this.#starting?.catch(() => undefined)
+    // A server that is still starting closes itself, which can take as long as a remote engine is away.
+    if (this.#member.engine.isRemote !== true) await this.#starting?.catch(() => undefined)
     await this.#server?.close()
     this.#server = undefined
   }

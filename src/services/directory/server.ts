@@ -13,9 +13,9 @@ import type { CallContext, Handlers } from '../../kernel/service.ts'
 import type { Served } from '../../kernel/serving.ts'
 import type { AuditNote } from '../../kernel/standard/audit.ts'
 import type { ObjectHooks } from '../../kernel/standard/standard-objects.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { columnNames, hasColumn, isOwner, mayKnowOf, needColumn, needRight } from './access.ts'
-import { writeRoot } from '../root.ts'
+import { rootWrite } from '../root.ts'
 import { type Asking, type Edit, planEdit, planMove } from './edits.ts'
 import { Feeds } from './feeds.ts'
 import { directoryIdentity, type DirectoryOperations, DirectoryService, rootObject } from './interface.ts'
@@ -25,13 +25,14 @@ import type { PlannedChange } from './edits.ts'
 import { Positions } from './positions.ts'
 import { Reads } from './reads.ts'
 import { encodeHead, type HeadChange, headKeyOf } from './rows.ts'
-import { DirectoryStore } from './store.ts'
+import { DirectoryStore, sequenceOf } from './store.ts'
 import { type Onward, type Start, Walks } from './walk.ts'
 import { type Decide, Writes } from './writes.ts'
 
 /** Calls that run at once. A watch counts as one call as long as it lasts. */
 export const directoryCallsRunningMax = 16_384
 export const directoryCallsWaitingMax = 4_096
+const storeAgainMs = 500
 
 /** What a server has once its port is claimed. */
 interface Parts {
@@ -65,6 +66,8 @@ export class DirectoryServer {
       const parts = partsOf(member, served)
       server.#started = parts
       await makeRoot(parts.store)
+      // The last server may have been cut off between revoking the root and storing its new capability.
+      if (member.engine.isRemote === true) await server.#storeRoot()
       return server
     } catch (error) {
       await served.close().catch(() => undefined)
@@ -86,6 +89,19 @@ export class DirectoryServer {
   get #parts(): Parts {
     if (this.#started !== undefined) return this.#started
     throw new CardumenError('try-again', 'The directory server is still starting; the call did not run.')
+  }
+
+  /** Stores the root's current capability, for processes that start from now on. Tries again if the engine is away. */
+  async #storeRoot(): Promise<void> {
+    const { store, served } = this.#parts
+    try {
+      await store.write([], [rootWrite(served.capabilityFor(rootObject))])
+    } catch (error) {
+      const again = (): void => void this.#storeRoot().catch(() => undefined)
+      if (isCardumenError(error, 'engine-failed') && this.#member.farewell === undefined)
+        this.#member.clock.after(storeAgainMs, again, { background: true })
+      throw error
+    }
   }
 
   #handlers(): Handlers<DirectoryOperations> {
@@ -183,9 +199,8 @@ export class DirectoryServer {
         if ((await store.write([condition], [{ kind: 'delete', key }])) === undefined)
           throw new CardumenError('try-again', 'The directory changed meanwhile and was not destroyed.')
       },
-      /** Stores the new capability of the root, for processes that start from now on. */
-      revoked: async (object, fresh) => {
-        if (object === rootObject) await writeRoot(this.#member.engine, fresh)
+      revoked: async (object) => {
+        if (object === rootObject) await this.#storeRoot()
       },
       parameters: {
         columns: {
@@ -199,13 +214,13 @@ export class DirectoryServer {
   }
 
   async *#watch(from: number | undefined, context: CallContext): ReturnType<Handlers<DirectoryOperations>['watch']> {
-    const { served, store, feeds } = this.#parts
+    const { served, feeds } = this.#parts
     const { object, rights: held, signal, capability, caller } = context
     needColumn(held)
-    const { version } = await store.knownHead(object)
+    const { version, asOf } = await sequenceOf(this.#member.engine, object)
     const begin = from ?? version
     yield { sequence: begin, changes: [] }
-    for await (const { sequence, changes } of feeds.events(object, begin, version, signal)) {
+    for await (const { sequence, changes } of feeds.events(object, begin, version, signal, asOf)) {
       if (!served.isOurs()) throw new CardumenError('address-unknown', 'Another member has taken over the directory.')
       if (served.opens(capability, { operation: 'watch', caller }) === undefined)
         throw new CardumenError('capability-revoked', 'The capability was revoked or expired during the watch.')

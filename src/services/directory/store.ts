@@ -105,6 +105,20 @@ export class DirectoryStore {
   }
 }
 
+/**
+ * A directory's sequence number, and the engine's revision up to which it has not changed. A watch starts there, because
+ * the engine's log may no longer reach back to the last change.
+ * @throws CardumenError `object-unknown`
+ */
+export async function sequenceOf(
+  engine: Engine,
+  directory: number,
+): Promise<{ readonly version: number; readonly asOf: number }> {
+  const { entries, revision } = await engine.list(headKeyOf(directory), { entriesMax: 1 })
+  if (entries[0] === undefined) throw unknownDirectory()
+  return { version: entries[0].revision, asOf: revision }
+}
+
 export function unknownDirectory(): CardumenError {
   return new CardumenError('object-unknown', 'The directory no longer exists.')
 }

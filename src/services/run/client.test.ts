@@ -67,7 +67,7 @@ describe('a map over a member that does not say how much it can do', () => {
     id: 'caller',
     clock,
     servers: () => [{ capability, address: 'mute#1' as Address, port: its }],
-    members: () => [],
+    isSilent: () => false,
     onServersChanged: () => () => undefined,
     silence: { add: () => () => undefined },
     open: () => ({ load: () => new Promise(() => undefined) }),

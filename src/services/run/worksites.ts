@@ -5,7 +5,7 @@
  * The choice follows Amoeba's rule: suitability is free memory, doubled if the module is already loaded, divided by the
  * load. Among members close to the best, one is drawn at random, so that many callers do not all choose the same. A
  * member to which a message is about to be sent in this turn anyway is preferred, since a second message costs more
- * than a small job.
+ * than a small job. Distance does not count: jobs are there to use the cores of all hosts.
  *
  * Knowing a member's load takes no extra messages: every answer reports it, and the caller adds what it has sent since.
  * A member that has not yet reported its capacity ranks after those that have, and a silent one ranks last. Idempotent
@@ -57,7 +57,7 @@ export class Worksite {
     this.address = address
     this.memberId = memberOf(address)
     this.run = member.open(Run, capability)
-    this.#isSilent = isSilent(member, address)
+    this.#isSilent = member.isSilent(address)
     this.channel = new JobChannel(this.run, member.clock, (load) => this.#onLoad(load))
     this.known = new Promise((resolve) => {
       const stop = member.clock.after(loadTimeoutMs, resolve, { background: true })
@@ -164,12 +164,13 @@ export class Worksites {
     this.#sites = this.#member
       .servers(runName)
       .map(({ capability, address }) => known.get(address) ?? new Worksite(this.#member, capability, address))
-    for (const site of before) if (!this.#sites.includes(site)) site.close()
+    const remaining = new Set(this.#sites)
+    for (const site of before) if (!remaining.has(site)) site.close()
     this.#relieveSilent()
   }
 
   #onSilenceChanged(of: Address): void {
-    this.#sites.find((site) => site.address === of)?.onSilenceChanged(isSilent(this.#member, of))
+    this.#sites.find((site) => site.address === of)?.onSilenceChanged(this.#member.isSilent(of))
     this.#relieveSilent()
   }
 
@@ -182,10 +183,6 @@ export class Worksites {
     if (silent.length === this.#sites.length) return
     for (const site of silent) site.channel.onSilence()
   }
-}
-
-function isSilent(member: Member, of: Address): boolean {
-  return member.members().some(({ address, state }) => address === of && state === 'unresponsive')
 }
 
 /**

@@ -1,0 +1,59 @@
+/**
+ * Whether this member may act as the owner of what it has claimed under its lease.
+ *
+ * A member can keep running while it is cut off from a remote engine. It then stops owning a little before the lease can
+ * end: the margin covers a clock that runs slow, and gives running handlers time to notice their signal. If a late
+ * renewal succeeds, no other member has owned anything meanwhile, and the tenure continues.
+ */
+import type { Cancel, Clock } from '../platform/clock.ts'
+import type { Lease } from '../platform/engine.ts'
+
+/** The share of the lease's time by which the tenure ends earlier. */
+const tenureMargin = 0.05
+/** Timers stand still while a machine is suspended, so none is trusted for longer than this. */
+const lookMsMax = 1_000
+
+export class Tenure {
+  readonly #clock: Clock
+  readonly #lease: Lease
+  readonly #marginMs: number
+  readonly #onLapsed: () => void
+  #cancelLook: Cancel | undefined
+  #isOver = false
+
+  /** @param onLapsed - called when the tenure has ended, and again from time to time until it continues. */
+  constructor(clock: Clock, lease: Lease, leaseTtlMs: number, onLapsed: () => void) {
+    this.#clock = clock
+    this.#lease = lease
+    this.#marginMs = leaseTtlMs * tenureMargin
+    this.#onLapsed = onLapsed
+  }
+
+  isHeld(): boolean {
+    return this.#leftMs() > 0
+  }
+
+  /** Call this when the member owns something. Until then it needs no timer. */
+  watch(): void {
+    if (this.#cancelLook === undefined) this.#look()
+  }
+
+  /** Ends the tenure for good. */
+  end(): void {
+    this.#isOver = true
+    this.#cancelLook?.()
+    this.#onLapsed()
+  }
+
+  #leftMs(): number {
+    return this.#isOver ? 0 : (this.#lease.leftMs?.() ?? 0) - this.#marginMs
+  }
+
+  #look(): void {
+    const leftMs = this.#leftMs()
+    if (leftMs <= 0) this.#onLapsed()
+    if (this.#isOver) return
+    const delayMs = Math.min(lookMsMax, Math.ceil(leftMs > 0 ? leftMs : this.#marginMs / 2))
+    this.#cancelLook = this.#clock.after(delayMs, () => this.#look(), { background: true })
+  }
+}
