@@ -3,6 +3,7 @@
  */
 import { capabilityMutants } from './capability-mutants.ts'
 import { directoryMutants } from './directory-mutants.ts'
+import { hostMutants } from './host-mutants.ts'
 import { kernelMutants } from './kernel-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { protocolMutants } from './protocol-mutants.ts'
@@ -14,4 +15,5 @@ export const mutants: readonly Mutant[] = [
   ...capabilityMutants,
   ...serverMutants,
   ...directoryMutants,
+  ...hostMutants,
 ]

@@ -34,6 +34,8 @@ export async function runScenario(word: string, options: SimulateCommandOptions)
   const surroundings = nodeSurroundings(guards)
   const planned: PlanOptions = {
     ...(options.members !== undefined && { members: options.members }),
+    ...(options.hosts !== undefined && { hosts: options.hosts }),
+    ...(options.sites !== undefined && { sites: options.sites }),
     ...(options.duration !== undefined && { durationMs: options.duration }),
     faults: await faultsOf(options.faults),
   }
@@ -117,7 +119,8 @@ async function reportFailure(
 /** The same command, without options that have their default value. */
 function seedCommand(word: string, seed: number, options: SimulateCommandOptions): string {
   const parts = [`${commandWord} simulate`, shellWord(word), `--seed ${seed}`]
-  if (options.members !== undefined) parts.push(`--members ${options.members}`)
+  for (const count of ['members', 'hosts', 'sites'] as const)
+    if (options[count] !== undefined) parts.push(`--${count} ${options[count]}`)
   if (options.duration !== undefined) parts.push(`--duration ${options.duration}ms`)
   if (options.faults !== 'swarm') parts.push(`--faults ${shellWord(options.faults)}`)
   return parts.join(' ')

@@ -7,6 +7,7 @@
  */
 import type { TraceHook } from '../platform/trace.ts'
 import type { Fault, FaultKind } from './faults/fault.ts'
+import { Layout, type LayoutOptions } from './faults/layout.ts'
 
 export interface Scenario {
   /** In kebab-case; the name on the command line. */
@@ -16,6 +17,8 @@ export interface Scenario {
   readonly members: { readonly min: number; readonly usual: number; readonly max: number }
   /** The members' names. Default m1, m2…; a plan with fewer members uses the first ones. */
   readonly names?: readonly string[]
+  /** Its usual hosts and sites, if any. Omitted by scenarios that cannot run on hosts. */
+  readonly layout?: LayoutOptions
   /** Virtual duration of the work, without the quiet time after it in which progress is checked. */
   readonly durationMs: number
   /** The supported kinds of fault, from which a swarm draws. */
@@ -30,6 +33,9 @@ export interface Scenario {
 export interface Plan {
   readonly seed: number
   readonly members: number
+  /** The numbers of hosts and of sites, where they replace those of the scenario. */
+  readonly hosts?: number
+  readonly sites?: number
   readonly durationMs: number
   readonly faults: readonly Fault[]
 }
@@ -92,6 +98,14 @@ export interface Violation {
   readonly claim: string
   /** Describes what happened, possibly in several lines. */
   readonly text: string
+}
+
+/** @throws CardumenError `option-invalid`. */
+export function layoutOf(
+  { names, layout }: Pick<Scenario, 'names' | 'layout'>,
+  { members, hosts, sites }: Pick<Plan, 'members' | 'hosts' | 'sites'>,
+): Layout {
+  return new Layout(memberNames(members, names), { hosts: hosts ?? layout?.hosts, sites: sites ?? layout?.sites })
 }
 
 /** Returns the names of a plan's members. */

@@ -21,6 +21,8 @@ export interface SimulateCommandOptions extends StandardOptions {
   readonly seed: number
   readonly seeds: number
   readonly members?: number
+  readonly hosts?: number
+  readonly sites?: number
   readonly duration?: number
   readonly faults: string
   readonly shrink: boolean
@@ -45,6 +47,8 @@ export const simulateCommand: CommandDefinition = {
     option('--seed <number>', 'the first seed', wholeNumber(0, seedMax), 1),
     option('--seeds <number>', 'number of consecutive seeds', wholeNumber(1, seedsMax), 1),
     option('--members <number>', 'number of members', wholeNumber(1, membersMax)),
+    option('--hosts <number>', 'spread the members over hosts, which fail as a whole', wholeNumber(1, membersMax)),
+    option('--sites <number>', 'spread the hosts over sites, which do too', wholeNumber(1, membersMax)),
     timeOption('--duration <time>', 'virtual time of work and faults (default: set by the scenario)'),
     option('--faults <what>', 'swarm (drawn from the seed), none, or a file with a JSON list of faults').default(
       'swarm',
@@ -64,6 +68,7 @@ export const simulateCommand: CommandDefinition = {
   examples: [
     ['cardumen simulate', 'list the scenarios'],
     ['cardumen simulate calls --seeds 100', 'run one with a hundred seeds'],
+    ['cardumen simulate directory --hosts 3 --sites 2', 'run one on hosts and sites that fail'],
     ['cardumen simulate my-lock.ts --seeds 1000', 'run a scenario of your own'],
     ['cardumen simulate --replay run.trace.jsonl', 'repeat a saved run'],
     ['cardumen simulate --replay run.trace.jsonl --step', 'show it one event at a time'],

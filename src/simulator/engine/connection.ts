@@ -37,6 +37,8 @@ interface Answer {
 
 export class Connection {
   readonly client: EngineClient
+  /** Requests sent, without renewals, and rows received in listings and watches. */
+  readonly traffic = { requests: 0, rows: 0 }
   /** The leases that the client's thread renews. */
   readonly held = new Set<LeaseRecord>()
   /**
@@ -76,6 +78,7 @@ export class Connection {
       const hint = 'Wait for earlier ones.'
       return Promise.reject(new CardumenError('try-again', 'too many requests are waiting for the engine', { hint }))
     }
+    this.traffic.requests++
     return new Promise((resolve, reject) => {
       const settle = (result: () => Result): void => {
         if (!this.#forget(request)) return

@@ -41,6 +41,11 @@ export class LeaseRecord {
     return this.#isSteady || this.#client.monotonicNow() - this.#renewedMonotonicMs < this.ttlMs
   }
 
+  leftMs(nowMs: number): number {
+    const ageMs = this.#isSteady ? this.sinceRenewalMs(nowMs) : this.#client.monotonicNow() - this.#renewedMonotonicMs
+    return this.ttlMs - ageMs
+  }
+
   /** Records that a renewal sent at this time, by the holder's clock, succeeded. */
   onRenewed(sentMonotonicMs: number): void {
     this.#renewedMonotonicMs = Math.max(this.#renewedMonotonicMs, sentMonotonicMs)

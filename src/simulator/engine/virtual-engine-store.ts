@@ -44,6 +44,8 @@ export type EngineEvents = (type: string, detail: object, client: string) => voi
 export interface EngineOptions {
   readonly time: EngineTime
   readonly seed: number
+  /** See `Engine.isRemote`. */
+  readonly isRemote?: boolean
   readonly onEvent?: EngineEvents | undefined
 }
 
@@ -51,6 +53,7 @@ export class VirtualEngineStore {
   readonly time: EngineTime
   readonly random: Random
   readonly systemId: string
+  readonly isRemote: boolean
   readonly state = new CommittedState()
   readonly leases = new LeaseTable(this)
   readonly commits: CommitQueue
@@ -63,7 +66,8 @@ export class VirtualEngineStore {
   /** The engine clients of lives that have not ended. */
   readonly #engines = new Set<VirtualEngine>()
 
-  constructor({ time, seed, onEvent }: EngineOptions) {
+  constructor({ time, seed, isRemote = false, onEvent }: EngineOptions) {
+    this.isRemote = isRemote
     this.time = time
     this.random = randomStream(seed, 'engine fates')
     this.#delays = randomStream(seed, 'engine delays')

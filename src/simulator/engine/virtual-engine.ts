@@ -35,6 +35,7 @@ import { VirtualWatch } from './virtual-watch.ts'
 
 export class VirtualEngine implements Engine {
   readonly systemId: string
+  readonly isRemote: boolean
   /** Always undefined: the virtual engine recovers from every failure. */
   readonly failure = undefined
   readonly connection: Connection
@@ -48,6 +49,7 @@ export class VirtualEngine implements Engine {
 
   constructor(client: EngineClient, store: VirtualEngineStore, onClosed: () => void) {
     this.systemId = store.systemId
+    this.isRemote = store.isRemote
     this.#store = store
     this.#onClosed = onClosed
     this.connection = new Connection(client, store, (error) => this.watches.forEach((watch) => watch.end(error)))
@@ -66,6 +68,7 @@ export class VirtualEngine implements Engine {
     this.#checkOpen()
     return this.connection.ask(false, prefix.length, (reply) => {
       const listing = this.#store.state.list(prefix, options)
+      this.connection.traffic.rows += listing.entries.length
       reply(() => ({ ...listing, entries: listing.entries.map(copyOf) }))
     })
   }
@@ -120,7 +123,8 @@ export class VirtualEngine implements Engine {
     await connection.ask<void>(true, 0, (reply) => this.#store.grantLease(record, connection, reply, onGranted))
     onGranted()
     const revoke = (): Promise<void> => (isEnded ? Promise.resolve() : this.#revoke(record))
-    return { id: record.id, ended, revoke, isLive: () => !isEnded && record.isLive() }
+    const leftMs = (): number => (isEnded ? 0 : record.leftMs(this.#store.time.nowMs))
+    return { id: record.id, ended, revoke, leftMs, isLive: () => !isEnded && record.isLive() }
   }
 
   suspect(lease: LeaseId): void {

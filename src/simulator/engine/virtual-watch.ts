@@ -52,6 +52,7 @@ export class VirtualWatch implements AsyncIterator<WatchBatch, undefined> {
       }
       const pulled = log.pull(prefix, next, this.#engine.heardRevision)
       next = pulled.next
+      this.#engine.connection.traffic.rows += pulled.batch?.changes.length ?? 0
       if (pulled.batch !== undefined) yield pulled.batch
       else if (next > this.#engine.heardRevision) await new Promise<void>((resolve) => (this.wake = resolve))
     }

@@ -9,7 +9,8 @@ import { faultsMax } from './fault.ts'
 import { swarmFaults } from './swarm.ts'
 
 const names = ['m1', 'm2', 'm3']
-const bounds = { names, kinds: allFaultKinds }
+const places = ['h1', 'h2', 's1']
+const bounds = { names, places, kinds: allFaultKinds }
 
 describe('a fault script', () => {
   const wrong: readonly (readonly [unknown, RegExp])[] = [
@@ -79,7 +80,7 @@ describe('a fault script', () => {
 
 describe('a swarm', () => {
   const scripts = Array.from({ length: 300 }, (_, seed) =>
-    swarmFaults({ seed, names, durationMs: 5_000, kinds: allFaultKinds }),
+    swarmFaults({ seed, names, places, durationMs: 5_000, kinds: allFaultKinds }),
   )
 
   it('draws only valid scripts that end within the duration', () => {
@@ -98,7 +99,7 @@ describe('a swarm', () => {
   })
 
   it('draws the same from the same seed, and leaves the rest as it was if a kind is taken out', () => {
-    const options = { seed: 7, names, durationMs: 5_000 }
+    const options = { places, seed: 7, names, durationMs: 5_000 }
     assert.deepEqual(
       swarmFaults({ ...options, kinds: allFaultKinds }),
       swarmFaults({ ...options, kinds: allFaultKinds }),

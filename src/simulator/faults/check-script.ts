@@ -5,10 +5,12 @@
  * times, the range of each field, whether its members exist, and whether this world supports each kind.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { type Distribution, type Fault, type FaultKind, faultsMax } from './fault.ts'
+import { type Distribution, type Fault, type FaultKind, faultsMax, hostCuts, hostFaultKinds } from './fault.ts'
 
 export interface ScriptBounds {
   readonly names: readonly string[]
+  /** The hosts and sites, if the world has any. */
+  readonly places?: readonly string[]
   /** The kinds of fault that the world supports. */
   readonly kinds: readonly FaultKind[]
 }
@@ -36,6 +38,10 @@ const fieldsOf: Readonly<Record<FaultKind, Readonly<Record<string, Check>>>> = {
   'lease-expiry': { member: mustBeMember },
   'engine-slow': { delay: mustBeDistribution },
   'engine-crash': {},
+  'host-off': { place: mustBePlace },
+  'host-pause': { place: mustBePlace },
+  'host-cut': { place: mustBePlace, cuts: mustBeOneOf(...hostCuts) },
+  'engine-no-quorum': {},
 }
 
 const hint = 'docs/simulate.md lists the faults and their fields.'
@@ -46,8 +52,14 @@ export function isFaultKind(text: string): text is FaultKind {
 
 export const allFaultKinds = Object.keys(fieldsOf) as FaultKind[]
 
-/** Whole members communicate over streams, which never duplicate data, so `duplicate` would do nothing. */
-export const memberFaultKinds: readonly FaultKind[] = allFaultKinds.filter((kind) => kind !== 'duplicate')
+export function needsHosts(kind: FaultKind): boolean {
+  return hostFaultKinds.some((each) => each === kind)
+}
+
+/** For worlds without hosts. Whole members communicate over streams, where `duplicate` would do nothing. */
+export const memberFaultKinds: readonly FaultKind[] = allFaultKinds.filter(
+  (kind) => kind !== 'duplicate' && !needsHosts(kind),
+)
 
 /** Returns undefined for a valid value; otherwise what the value must be. */
 type Check = (value: unknown, bounds: ScriptBounds) => string | undefined
@@ -80,6 +92,7 @@ function wrongWith(given: unknown, bounds: ScriptBounds): string | undefined {
   const kind = fault.get('kind')
   if (kind === undefined) return 'its kind is missing'
   if (typeof kind !== 'string' || !isFaultKind(kind)) return `there is no kind ${shown(kind)}`
+  if (needsHosts(kind) && (bounds.places ?? []).length === 0) return `"${kind}" needs a world with hosts`
   if (!bounds.kinds.includes(kind)) return `this scenario does not support "${kind}"`
   for (const [field, check] of Object.entries(fieldsOf[kind])) {
     const wrong = check(fault.get(field), bounds)
@@ -131,6 +144,10 @@ function mustBeDrift(value: unknown): string | undefined {
 
 function mustBeMember(value: unknown, bounds: ScriptBounds): string | undefined {
   return typeof value === 'string' && bounds.names.includes(value) ? undefined : 'a member'
+}
+
+function mustBePlace(value: unknown, { places = [] }: ScriptBounds): string | undefined {
+  return places.includes(value as string) ? undefined : `a host or a site: ${places.join(', ')}`
 }
 
 function mustBeOneOf(...choices: readonly string[]): Check {

@@ -112,7 +112,20 @@ export type EngineFault = Window &
     | { readonly kind: 'engine-crash' }
   )
 
-export type Fault = LinkFault | PartitionFault | MemberFault | EngineFault
+/** What a cut separates a place from: the other hosts (both ways, or one), the engine, or all of them. */
+export const hostCuts = ['links', 'outgoing', 'incoming', 'engine', 'all'] as const
+
+/** Faults of a world with hosts. `place` is the name of a host or of a site. */
+export type HostFault = Window &
+  (
+    | { readonly kind: 'host-off'; readonly place: string }
+    | { readonly kind: 'host-pause'; readonly place: string }
+    | { readonly kind: 'host-cut'; readonly place: string; readonly cuts: (typeof hostCuts)[number] }
+    /** The engine answers no member. It ends no lease either, and afterwards each has its full time again. */
+    | { readonly kind: 'engine-no-quorum' }
+  )
+
+export type Fault = LinkFault | PartitionFault | MemberFault | EngineFault | HostFault
 export type FaultKind = Fault['kind']
 export type FaultOf<Kind extends FaultKind> = Extract<Fault, { kind: Kind }>
 export type FaultCounts = Partial<Record<FaultKind, number>>
@@ -121,6 +134,7 @@ export const networkFaultKinds = ['loss', 'duplicate', 'reorder', 'delay', 'band
 export type NetworkFault = FaultOf<(typeof networkFaultKinds)[number]>
 export const diskFaultKinds = ['disk-full', 'torn-write', 'bit-flip', 'sync-failure'] as const
 export type DiskFault = FaultOf<(typeof diskFaultKinds)[number]>
+export const hostFaultKinds = ['host-off', 'host-pause', 'host-cut', 'engine-no-quorum'] as const
 
 export function isOfKind<Kind extends FaultKind>(fault: Fault, kinds: readonly Kind[]): fault is FaultOf<Kind> {
   return kinds.some((kind) => kind === fault.kind)

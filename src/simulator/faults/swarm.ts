@@ -7,12 +7,14 @@
  * restart, so that a run can require progress afterwards.
  */
 import type { Random } from '../../base/random.ts'
-import { randomStream } from '../random-streams.ts'
-import type { Distribution, Fault, FaultKind, PartitionFault } from './fault.ts'
+import { pick, randomStream } from '../random-streams.ts'
+import { type Distribution, type Fault, type FaultKind, hostCuts, type PartitionFault } from './fault.ts'
 
 export interface SwarmOptions {
   readonly seed: number
   readonly names: readonly string[]
+  /** The hosts and sites, if the world has any. */
+  readonly places?: readonly string[]
   readonly durationMs: number
   readonly kinds: readonly FaultKind[]
 }
@@ -35,7 +37,7 @@ export function swarmFaults(options: SwarmOptions): readonly Fault[] {
 }
 
 function draw(kind: FaultKind, options: SwarmOptions, random: Random): Fault {
-  const { durationMs, names } = options
+  const { durationMs, names, places = [] } = options
   const atMs = round(random.next() * durationMs * 0.9)
   // The cube makes most windows short and a few long; different bugs need one or the other.
   const untilMs = round(atMs + 1 + random.next() ** 3 * (durationMs - atMs - 1))
@@ -78,7 +80,13 @@ function draw(kind: FaultKind, options: SwarmOptions, random: Random): Fault {
     case 'engine-slow':
       return { kind, ...window, delay: drawDelay(random) }
     case 'engine-crash':
+    case 'engine-no-quorum':
       return { kind, ...window }
+    case 'host-off':
+    case 'host-pause':
+      return { kind, ...window, place: pick(random, places) }
+    case 'host-cut':
+      return { kind, ...window, place: pick(random, places), cuts: pick(random, hostCuts) }
   }
 }
 

@@ -19,6 +19,7 @@ import {
   drawMs,
   type Fault,
   type FaultCounts,
+  hostFaultKinds,
   isOfKind,
   networkFaultKinds,
 } from '../faults/fault.ts'
@@ -49,7 +50,13 @@ interface Way<State, Message, Timer, Call, Outcome, Persisted> {
 const eventsPerMsMax = 1_000_000
 const usualSync: Distribution = { kind: 'uniform', minMs: 0.2, maxMs: 2 }
 const usualSizeBytes = 64
-const unsupportedKinds = ['engine-slow', 'engine-crash', 'engine-unreachable', 'lease-expiry'] as const
+const unsupportedKinds = [
+  'engine-slow',
+  'engine-crash',
+  'engine-unreachable',
+  'lease-expiry',
+  ...hostFaultKinds,
+] as const
 const worldAddress = address(memberId('world'), incarnation(0))
 const firstInOrder: Random = { next: () => 0, below: () => 0 }
 

@@ -9,7 +9,8 @@ import type { Random } from '../../base/random.ts'
 import type { System } from '../../services/system.ts'
 import { HistoryRecorder } from '../checkers/history-recorder.ts'
 import { checkScript, memberFaultKinds } from '../faults/check-script.ts'
-import type { Fault } from '../faults/fault.ts'
+import { type Fault, hostFaultKinds, isOfKind } from '../faults/fault.ts'
+import { withHostKinds } from '../faults/layout.ts'
 import { randomStream } from '../random-streams.ts'
 import type { Plan, Violation } from '../scenario.ts'
 import type { MemberLife } from './member-life.ts'
@@ -60,7 +61,9 @@ export class DirectedWorld implements World {
     this.seed = plan.seed
     this.names = world.names
     this.durationMs = plan.durationMs
-    this.faults = plan.faults
+    this.faults = plan.faults.flatMap((fault) =>
+      isOfKind(fault, hostFaultKinds) ? [fault, ...world.options.layout.partsOf(fault)] : [fault],
+    )
     this.random = randomStream(plan.seed, 'director')
     this.#world = world
     this.#startedMs = world.timeline.nowMs
@@ -138,8 +141,9 @@ export class DirectedWorld implements World {
   }
 
   inject(fault: Fault): () => void {
+    const { places } = this.#world.options.layout
     // Copied, because the same object injected twice must count as two faults.
-    const [checked] = checkScript([{ ...fault }], { names: this.names, kinds: memberFaultKinds })
+    const [checked] = checkScript([{ ...fault }], { names: this.names, places, kinds: withHostKinds(memberFaultKinds) })
     if (checked === undefined) return () => undefined
     const { timeline, faults } = this.#world
     let state: 'waiting' | 'on' | 'lifted' = 'waiting'

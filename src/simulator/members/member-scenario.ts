@@ -10,19 +10,20 @@
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { keepStacksAside } from '../../base/error-stacks.ts'
 import { isName } from '../../base/name.ts'
-import { allFaultKinds, memberFaultKinds } from '../faults/check-script.ts'
+import { allFaultKinds, memberFaultKinds, needsHosts } from '../faults/check-script.ts'
 import type { FaultKind } from '../faults/fault.ts'
+import { type Layout, type LayoutOptions, withHostKinds } from '../faults/layout.ts'
 import { checkedNetwork, type NetworkOptions } from '../faults/network-conditions.ts'
 import type { Programs } from '../running/virtual-processes.ts'
 import type { Modules } from '../running/virtual-workers.ts'
-import { memberNames, type Plan, type Report, type Scenario, type Surroundings } from '../scenario.ts'
+import { layoutOf, memberNames, type Plan, type Report, type Scenario, type Surroundings } from '../scenario.ts'
 import type { Ending } from '../time/timeline.ts'
 import { DirectedWorld, DirectorLog } from './directed-world.ts'
 import { textOf } from './member-life.ts'
 import { MemberWorld } from './member-world.ts'
 import type { Director, MemberProgram } from './world.ts'
 
-export interface MemberScenarioOptions {
+export interface MemberScenarioOptions extends LayoutOptions {
   /** In kebab-case. */
   readonly name: string
   readonly about?: string
@@ -47,7 +48,7 @@ export interface MemberScenarioOptions {
 }
 
 const membersDefault = 3
-const membersMax = 64
+const membersMax = 500
 const durationMsDefault = 10_000
 /** Virtual time for all members to join and become ready, without faults. */
 const bootMsMax = 60_000
@@ -74,15 +75,21 @@ export function memberScenario(options: MemberScenarioOptions, director: Directo
   if (!Number.isInteger(membersMin) || membersMin < 1)
     throw refused(`membersMin must be a whole number from 1, not ${membersMin}.`)
   checkedNetwork(options.network)
+  const placed = { ...(names !== undefined && { names }), layout: { hosts: options.hosts, sites: options.sites } }
+  const { hasHosts } = layoutOf(placed, { members: usual })
+  const ofHosts = options.faultKinds?.find(needsHosts)
+  if (ofHosts !== undefined && !hasHosts) throw refused(`The fault "${ofHosts}" needs the option hosts.`)
   return {
     name,
     about: options.about ?? `the simulation "${name}"`,
     members: { min: Math.min(membersMin, usual), usual, max: names === undefined ? membersMax : usual },
-    ...(names !== undefined && { names }),
+    ...placed,
     durationMs: options.durationMs ?? durationMsDefault,
-    faultKinds: options.faultKinds ?? memberFaultKinds,
+    faultKinds: options.faultKinds ?? (hasHosts ? withHostKinds(memberFaultKinds) : memberFaultKinds),
     run: (plan, surroundings) =>
-      new MemberRun(options, memberNames(plan.members, names), plan, surroundings).run(director),
+      new MemberRun(options, memberNames(plan.members, names), layoutOf(placed, plan), plan, surroundings).run(
+        director,
+      ),
   }
 }
 
@@ -106,11 +113,17 @@ class MemberRun {
   readonly #log = new DirectorLog()
   #isDirected = false
 
-  constructor(options: MemberScenarioOptions, names: readonly string[], plan: Plan, surroundings: Surroundings) {
+  constructor(
+    options: MemberScenarioOptions,
+    names: readonly string[],
+    layout: Layout,
+    plan: Plan,
+    surroundings: Surroundings,
+  ) {
     this.#plan = plan
     this.#surroundings = surroundings
     const network = checkedNetwork(options.network)
-    this.#world = new MemberWorld({ ...options, seed: plan.seed, names, network, surroundings })
+    this.#world = new MemberWorld({ ...options, seed: plan.seed, names, layout, network, surroundings })
   }
 
   async run(director: Director): Promise<Report> {

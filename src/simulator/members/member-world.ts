@@ -10,13 +10,21 @@ import type { Address } from '../../base/identifiers.ts'
 import { VirtualDisk } from '../disk/virtual-disk.ts'
 import { VirtualEngineStore } from '../engine/virtual-engine-store.ts'
 import { ActiveFaults } from '../faults/active-faults.ts'
-import { diskFaultKinds, type Fault, isOfKind, networkFaultKinds } from '../faults/fault.ts'
+import {
+  diskFaultKinds,
+  type Fault,
+  type HostFault,
+  hostFaultKinds,
+  isOfKind,
+  networkFaultKinds,
+} from '../faults/fault.ts'
+import type { Layout } from '../faults/layout.ts'
 import { NetworkConditions, type NetworkOptions } from '../faults/network-conditions.ts'
 import { worldEvent } from '../machines/life-trace.ts'
 import { randomStream } from '../random-streams.ts'
 import { type Surroundings, type Violation, violationsMax } from '../scenario.ts'
 import { Timeline } from '../time/timeline.ts'
-import { MemberLife } from './member-life.ts'
+import { type LifeState, MemberLife } from './member-life.ts'
 import type { MemberScenarioOptions } from './member-scenario.ts'
 import { VirtualKeys } from './virtual-crypto.ts'
 import { VirtualNetwork } from './virtual-network.ts'
@@ -24,6 +32,7 @@ import { VirtualNetwork } from './virtual-network.ts'
 export interface MemberWorldOptions extends Pick<MemberScenarioOptions, 'program' | 'modules' | 'programs'> {
   readonly seed: number
   readonly names: readonly string[]
+  readonly layout: Layout
   readonly network: NetworkOptions
   readonly surroundings: Surroundings
 }
@@ -43,17 +52,20 @@ export class MemberWorld {
   readonly keys = new VirtualKeys()
   readonly #disks = new Map<string, VirtualDisk>()
   readonly #lives = new Map<string, MemberLife>()
+  /** What each fault of hosts that is in force consists of. */
+  readonly #parts = new Map<HostFault, readonly Fault[]>()
   #pids = 100
   #traced = 0
 
   constructor(options: MemberWorldOptions) {
-    const { seed, names, surroundings } = options
+    const { seed, names, layout, surroundings } = options
     this.options = options
     this.timeline = new Timeline(randomStream(seed, 'ties'), surroundings.macrotask)
     this.#network = new NetworkConditions(options.network, names)
     const onEvent = surroundings.onTrace && this.trace.bind(this)
-    this.links = new VirtualNetwork({ seed, timeline: this.timeline, conditions: this.#network, onEvent })
-    this.engine = new VirtualEngineStore({ seed, time: this.timeline, onEvent })
+    const hostOf = layout.hasHosts ? (member: string) => layout.placeOf(member).host : undefined
+    this.links = new VirtualNetwork({ seed, timeline: this.timeline, conditions: this.#network, hostOf, onEvent })
+    this.engine = new VirtualEngineStore({ seed, time: this.timeline, isRemote: layout.hasHosts, onEvent })
     for (const name of names) this.#disks.set(name, new VirtualDisk(randomStream(seed, `disk of ${name}`)))
   }
 
@@ -68,10 +80,10 @@ export class MemberWorld {
 
   /** Whether every member either is ready and holds its lease in the engine, or has left for good. */
   get isWhole(): boolean {
-    return this.names.every((name) => {
-      const state = this.#lives.get(name)?.state
-      return state === 'left' || (state === 'ready' && this.engine.holdsLease(name))
-    })
+    const stateOf = (name: string): LifeState | undefined => this.#lives.get(name)?.state
+    // This runs after each event while members join, so the cheaper condition comes first.
+    if (!this.names.every((name) => stateOf(name) === 'left' || stateOf(name) === 'ready')) return false
+    return this.names.every((name) => stateOf(name) === 'left' || this.engine.holdsLease(name))
   }
 
   startAll(): void {
@@ -110,6 +122,7 @@ export class MemberWorld {
   }
 
   #carryOut(fault: Fault, isOn: boolean): void {
+    if (isOfKind(fault, hostFaultKinds)) return this.#carryOutParts(fault, isOn)
     if (isOfKind(fault, networkFaultKinds)) return this.#network.setFault(fault, isOn)
     if (isOfKind(fault, diskFaultKinds)) return this.#disks.get(fault.member)?.setFault(fault, isOn)
     const name = 'member' in fault ? fault.member : ''
@@ -148,6 +161,18 @@ export class MemberWorld {
         return isOn ? this.engine.expireLease(name) : undefined
       default:
         return unreachable(fault)
+    }
+  }
+
+  /** The parts are in force like other faults, so that they can overlap with those, but they are not counted. */
+  #carryOutParts(fault: HostFault, isOn: boolean): void {
+    const parts = this.#parts.get(fault) ?? this.options.layout.partsOf(fault)
+    if (isOn) this.#parts.set(fault, parts)
+    else this.#parts.delete(fault)
+    for (const part of isOn ? parts : parts.toReversed()) {
+      if (isOn) this.faults.inForce.add(part)
+      else this.faults.inForce.delete(part)
+      this.#onFault(part, isOn)
     }
   }
 

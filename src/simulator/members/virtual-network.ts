@@ -4,8 +4,8 @@
  *
  * It also does what the operating systems below the members would do. Connections are accepted while the program is
  * paused. The connections of a dead process are reset; those of a dead machine stay silent until the member's next life
- * refuses what still arrives. Idle connections, idle listeners and cuts without traffic cost no events. Each member has
- * its own machine, so a member's name also identifies its machine.
+ * refuses what still arrives. Idle connections, idle listeners and cuts without traffic cost no events. A host that is
+ * switched off is a dead machine for each of its members.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Connection, Endpoint, Listener, Network } from '../../platform/network.ts'
@@ -20,6 +20,8 @@ export interface VirtualNetworkOptions {
   readonly timeline: ProcessTimeline
   readonly conditions: NetworkConditions
   readonly seed: number
+  /** Given in a world with hosts, where links between them have heartbeats. */
+  readonly hostOf?: ((member: string) => string) | undefined
   /** Receives the events of connections, for a trace. Costs nothing if omitted. */
   readonly onEvent?: NetworkEventHook | undefined
 }
@@ -63,7 +65,9 @@ export class VirtualNetwork {
     this.#connections.set(process, new Set())
     process.onEnded((how) => this.#onProcessEnded(process, how))
     this.#retryStalled()
+    const { hostOf } = this.#options
     return {
+      isRemote: ([endpoint = '']) => hostOf?.(memberAt(endpoint)) !== hostOf?.(process.name),
       listen: (_name, onConnection) => Promise.resolve(this.#listen({ process, onConnection })),
       dial: (endpoint, { timeoutMs }) => this.#dial(process, endpoint, timeoutMs),
     }
@@ -125,7 +129,7 @@ export class VirtualNetwork {
    * cut does not stop it.
    */
   #dial(process: VirtualProcess, endpoint: Endpoint, timeoutMs: number): Promise<Connection> {
-    const [, peer = ''] = /^sim:(.+)\.\d+$/.exec(endpoint) ?? []
+    const peer = memberAt(endpoint)
     if (!this.#lives.has(peer))
       return Promise.reject(new CardumenError('unreachable', `${JSON.stringify(endpoint)} is not an endpoint.`))
     const { timeline } = this
@@ -178,4 +182,8 @@ export class VirtualNetwork {
   #retryStalled(): void {
     for (const flow of this.stalled) flow.retry()
   }
+}
+
+function memberAt(endpoint: Endpoint): string {
+  return /^sim:(.+)\.\d+$/.exec(endpoint)?.[1] ?? ''
 }

@@ -16,7 +16,10 @@ export interface World {
   readonly seed: number
   /** The names of all members, running or not. */
   readonly names: readonly string[]
-  /** This run's fault script, for claims that depend on which faults were possible. */
+  /**
+   * This run's fault script, for claims that depend on which faults were possible. A fault of hosts is followed by what
+   * it means for the members.
+   */
   readonly faults: readonly Fault[]
   /** How long scripted faults can last, in virtual milliseconds. Client work should last as long. */
   readonly durationMs: number

@@ -10,6 +10,7 @@ import { directoryScenario } from './directory.ts'
 import { engineScenario } from './engine.ts'
 import { firstCallsScenario } from './first-calls.ts'
 import { forgeriesScenario } from './forgeries.ts'
+import { hostsScenario } from './hosts.ts'
 import { leaseLockScenario } from './lease-lock.ts'
 import { locateScenario } from './locate.ts'
 import { movingScenario } from './moving.ts'
@@ -34,6 +35,7 @@ export const productScenarios: readonly Scenario[] = [
   directoryWatchScenario(),
   revokingScenario(),
   deathsScenario(),
+  hostsScenario(),
   leaseLockScenario(),
   runScenario(),
   engineScenario(),

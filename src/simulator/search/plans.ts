@@ -5,10 +5,11 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { checkScript } from '../faults/check-script.ts'
 import type { Fault } from '../faults/fault.ts'
+import { withHostKinds } from '../faults/layout.ts'
 import { swarmFaults } from '../faults/swarm.ts'
-import { memberNames, type Plan, type Scenario } from '../scenario.ts'
+import { layoutOf, memberNames, type Plan, type Scenario } from '../scenario.ts'
 
-export interface PlanOptions {
+export interface PlanOptions extends Pick<Plan, 'hosts' | 'sites'> {
   /** The number of members. Default: the scenario's usual number. */
   readonly members?: number
   readonly durationMs?: number
@@ -32,14 +33,21 @@ export function planOf(scenario: Scenario, seed: number, options: PlanOptions = 
       `The duration of a run must be above 0 and at most ${durationMsMax} ms, not ${durationMs} ms.`,
     )
   const names = memberNames(members, scenario.names)
-  const bounds = { names, kinds: scenario.faultKinds }
+  const { hosts, sites } = options
+  if (scenario.layout === undefined && (hosts ?? sites) !== undefined)
+    throw new CardumenError('option-invalid', `"${scenario.name}" runs a protocol alone, so it has no hosts or sites.`)
+  const sizes = { members, ...(hosts !== undefined && { hosts }), ...(sites !== undefined && { sites }) }
+  // A scenario with hosts of its own has chosen among their faults.
+  const gainsHosts = hosts !== undefined && scenario.layout?.hosts === undefined
+  const kinds = gainsHosts ? withHostKinds(scenario.faultKinds) : scenario.faultKinds
+  const bounds = { names, places: layoutOf(scenario, sizes).places, kinds }
   checkSeed(seed)
-  return { seed, members, durationMs, faults: checkScript(script(), bounds) }
+  return { seed, ...sizes, durationMs, faults: checkScript(script(), bounds) }
 
   function script(): Iterable<Fault> {
     const faults = options.faults ?? 'swarm'
     if (faults === 'none') return []
-    return faults === 'swarm' ? swarmFaults({ seed, names, durationMs, kinds: scenario.faultKinds }) : faults
+    return faults === 'swarm' ? swarmFaults({ seed, durationMs, ...bounds }) : faults
   }
 }
 

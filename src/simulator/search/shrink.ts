@@ -8,7 +8,7 @@
  * original seed's script.
  */
 import type { Fault } from '../faults/fault.ts'
-import { memberNames, type Plan, type Report, type Scenario, type Surroundings } from '../scenario.ts'
+import { layoutOf, memberNames, type Plan, type Report, type Scenario, type Surroundings } from '../scenario.ts'
 
 export interface Shrunk {
   readonly plan: Plan
@@ -63,6 +63,7 @@ class Shrinking {
       await this.#fewerMembers()
       await this.#shorter()
       await this.#fewerFaults()
+      await this.#smallerPlaces()
       await this.#shorterWindows()
     }
     return { plan: this.#plan, report: this.#report, trials: this.#trials }
@@ -75,7 +76,8 @@ class Shrinking {
   async #fewerMembers(): Promise<void> {
     for (let members = this.#scenario.members.min; members < this.#plan.members; members++) {
       const names = memberNames(members, this.#scenario.names)
-      const faults = this.#plan.faults.flatMap((fault) => among(names, fault))
+      const { places } = layoutOf(this.#scenario, { ...this.#plan, members })
+      const faults = this.#plan.faults.flatMap((fault) => among(names, places, fault))
       if (await this.#still({ ...this.#plan, members, faults })) return
     }
   }
@@ -98,6 +100,16 @@ class Shrinking {
         const faults = this.#plan.faults.toSpliced(at, size)
         if (!(await this.#still({ ...this.#plan, faults }))) at += size
       }
+    }
+  }
+
+  /** Tries each fault of a site on only one of its hosts. */
+  async #smallerPlaces(): Promise<void> {
+    const layout = layoutOf(this.#scenario, this.#plan)
+    for (const [index, fault] of this.#plan.faults.entries()) {
+      if (!('place' in fault)) continue
+      for (const place of layout.hostsOf(fault.place))
+        if (await this.#still({ ...this.#plan, faults: this.#plan.faults.with(index, { ...fault, place }) })) break
     }
   }
 
@@ -126,7 +138,8 @@ class Shrinking {
 }
 
 /** Restricts a fault to these members; returns no fault if it only concerned others. */
-function among(names: readonly string[], fault: Fault): readonly Fault[] {
+function among(names: readonly string[], places: readonly string[], fault: Fault): readonly Fault[] {
+  if ('place' in fault) return places.includes(fault.place) ? [fault] : []
   if ('member' in fault) return names.includes(fault.member) ? [fault] : []
   if (fault.kind === 'partition') {
     const [first, second] = fault.sides.map((side) => side.filter((name) => names.includes(name)))

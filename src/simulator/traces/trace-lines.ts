@@ -86,7 +86,9 @@ function planOf(plan: unknown): Plan {
   if (members > membersMax) throw wrong('members', `at most ${membersMax}`)
   const durationMs = numberOf(plan, 'durationMs')
   if (durationMs < 0) throw wrong('durationMs', 'a time of 0 or more')
-  return { seed, members, durationMs, faults: listOf(plan, 'faults', faultsMax).map(faultOf) }
+  const hosts = field(plan, 'hosts') !== undefined && { hosts: countOf(plan, 'hosts', 1) }
+  const sites = field(plan, 'sites') !== undefined && { sites: countOf(plan, 'sites', 1) }
+  return { seed, members, ...hosts, ...sites, durationMs, faults: listOf(plan, 'faults', faultsMax).map(faultOf) }
 }
 
 function faultOf(fault: unknown): Fault {
