@@ -26,7 +26,7 @@ export type Request = RequestedTask | { readonly kind: 'suspect'; readonly id: L
 
 export type RequestedTask =
   | { readonly kind: 'transact'; readonly transaction: Transaction; readonly sizeBytes: number }
-  /** `deadline` is one BigInt64: the monotonic microsecond until which the lease is held; 0 after it has ended. */
+  /** The thread writes to `deadline` until when the lease is held (`held-lease.ts`). */
   | { readonly kind: 'grant-lease'; readonly id: LeaseId; readonly ttlMs: number; readonly deadline: SharedArrayBuffer }
   | { readonly kind: 'revoke-lease'; readonly id: LeaseId }
 
@@ -51,6 +51,14 @@ export interface Failure {
 
 export function errorOf({ code, message, executed, hint }: Failure): CardumenError {
   return new CardumenError(code, message, { executed, hint })
+}
+
+/** The error for one more request, if too many are unanswered. */
+export function overloadOf(requests: number, sizeBytes: number): CardumenError | undefined {
+  if (requests < outstandingRequestsMax && sizeBytes <= outstandingBytesMax) return undefined
+  return new CardumenError('try-again', 'too many writes are waiting for the engine', {
+    hint: 'Wait for earlier ones.',
+  })
 }
 
 export interface EngineThreadEvents {
@@ -102,13 +110,8 @@ export class EngineThread {
   /** The bytes in the task must not be changed afterwards. */
   ask<Result>(task: RequestedTask, sizeBytes: number, resultOf: (done: Done) => Result): Promise<Result> {
     if (this.#failure !== undefined) return Promise.reject(restated(this.#failure, { executed: 'no' }))
-    if (
-      this.#outstanding.length >= outstandingRequestsMax ||
-      this.#outstandingBytes + sizeBytes > outstandingBytesMax
-    ) {
-      const hint = 'Wait for earlier ones.'
-      return Promise.reject(new CardumenError('try-again', 'too many writes are waiting for the engine', { hint }))
-    }
+    const refusal = overloadOf(this.#outstanding.length, this.#outstandingBytes + sizeBytes)
+    if (refusal !== undefined) return Promise.reject(refusal)
     this.#outstandingBytes += sizeBytes
     return new Promise((resolve, reject) => {
       this.#outstanding.push({ sizeBytes, onDone: (done) => resolve(resultOf(done)), reject })
@@ -132,8 +135,9 @@ export class EngineThread {
     clearTimeout(timer)
   }
 
-  /** Terminates the thread without waiting for pending requests. */
-  async abandon(): Promise<void> {
+  /** Terminates the thread without waiting for pending requests, which fail with `reason`. */
+  async abandon(reason?: CardumenError): Promise<void> {
+    if (reason !== undefined) this.#fail(reason)
     await this.#worker.terminate()
   }
 

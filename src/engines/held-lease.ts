@@ -7,6 +7,13 @@
 import type { Lease, LeaseId } from '../platform/engine.ts'
 import { monotonicMs } from './monotonic.ts'
 
+/**
+ * A deadline is two BigInt64. The first is a microsecond of the monotonic clock, 0 once the lease has ended. That clock
+ * stands still while the machine is suspended, but an engine on other machines does not. Such an engine also sets the
+ * second, a millisecond of the wall clock, and the earlier of the two counts.
+ */
+export const deadlineBytes = 16
+
 export class HeldLease implements Lease {
   readonly id: LeaseId
   readonly #ending = Promise.withResolvers<void>()
@@ -26,7 +33,10 @@ export class HeldLease implements Lease {
   }
 
   leftMs(): number {
-    return this.#isEnded ? 0 : Number(Atomics.load(this.#deadline, 0)) / 1_000 - monotonicMs()
+    if (this.#isEnded) return 0
+    const leftMs = Number(Atomics.load(this.#deadline, 0)) / 1_000 - monotonicMs()
+    const wallMs = Number(Atomics.load(this.#deadline, 1))
+    return wallMs === 0 ? leftMs : Math.min(leftMs, wallMs - Date.now())
   }
 
   /** Also resolves if the lease has already ended. */

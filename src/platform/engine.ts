@@ -1,10 +1,14 @@
 /**
  * The engine: the one place where the members of a system agree. SQLite on one machine, etcd on several.
  *
- * Keys are strings, values are bytes. Every committed transaction gets the next revision; revisions only grow and are
- * never reused, whatever crashes. Everything acknowledged is on disk. Each engine passes the same conformance suite
- * (`test/conformance/engine.ts`). Every method can fail with the CardumenErrors `closed`, `engine-failed` and
- * `disk-full`, besides those listed below. `executed` of a failed write is 'unknown' if it may have been committed.
+ * Keys are strings, values are bytes. Every write has a revision; revisions only grow, whatever crashes, but may have
+ * gaps. Transactions of one engine object that wait together may share a revision (`shared-revision.ts`). Two writes of
+ * one key never do, nor writes of two engine objects: only there is a revision a unique number.
+ *
+ * Everything acknowledged is on disk. Each engine passes the same conformance suite (`test/conformance/engine.ts`). Every
+ * method can fail with the CardumenErrors `closed`, `engine-failed`, `engine-refused` and `disk-full`, besides those
+ * listed below. `executed` of a failed write is 'unknown' if it may have been committed; it is never committed after a
+ * later write of the same engine object.
  */
 import type { CardumenError } from '../base/cardumen-error.ts'
 import type { Revision } from '../base/identifiers.ts'
@@ -20,8 +24,9 @@ export interface Engine {
   /** Unguessable, generated when the system was created; the same for every process that opens it. */
   readonly systemId: string
   /**
-   * Why this engine object can no longer be used; its leases have ended and its watches have failed. Either its thread
-   * died, or its state was removed (`state-damaged`). Undefined while it works, and after `close`.
+   * Why this engine object can no longer be used; its leases have ended and its watches have failed. Its thread died, its
+   * state was removed or replaced (`state-damaged`), or the host was expelled (`engine-refused`).
+   * Undefined while it works, and after `close`.
    */
   readonly failure: CardumenError | undefined
   /**
@@ -44,15 +49,16 @@ export interface Engine {
   /** Resolves to the revision of the deletion, or to undefined if the key was absent. */
   delete(key: string): Promise<Revision | undefined>
   /**
-   * Yields every change of keys under `prefix` with a revision >= `from` (default: changes after the call). Changes arrive
-   * in order, one batch per transaction, without loss or repetition. Ends when `signal` aborts or the engine closes.
+   * Yields every change of keys under `prefix` with a revision >= `from`. Changes arrive in order, one batch per revision,
+   * without loss or repetition. Ends when `signal` aborts or the engine closes. Say where it starts: without `from`, it
+   * starts before this object's next write, but may miss what others write just after the call.
    * @throws CardumenError `compacted` if `from` is older than what the engine keeps: list again and watch from there.
    */
   watch(prefix: string, options?: WatchOptions): AsyncIterable<WatchBatch>
   /**
-   * Grants a lease that ends when this process dies (immediately on the embedded engine), when it is revoked, or when it
+   * Grants a lease that ends when this process dies (at once if its host notices), when it is revoked, or when it
    * was not renewed for `ttlMs`. The engine renews it automatically, off the main thread. Keys put under it are deleted
-   * with it.
+   * with it. etcd rounds `ttlMs` up to whole seconds, by default to at least 2.
    */
   grantLease(options: { readonly ttlMs: number }): Promise<Lease>
   /** Hints that the lease's holder may have died: the engine checks immediately instead of at its next interval. */
@@ -106,7 +112,7 @@ export interface Transaction {
 export interface TransactionResult {
   /** Whether the conditions held. */
   readonly succeeded: boolean
-  /** The revision of this transaction if it wrote, otherwise of the last one that did. */
+  /** The revision of this transaction if it wrote, otherwise one that includes all earlier writes. */
   readonly revision: Revision
   /** One entry per `get` of the branch that was carried out, in order. */
   readonly reads: readonly (Entry | undefined)[]
@@ -135,7 +141,7 @@ export interface Lease {
   /** Resolves when the lease has ended, for any reason; never rejects. */
   readonly ended: Promise<void>
   /**
-   * False from the moment when other processes may have ended the lease, judged by the monotonic clock; permanently false
+   * False from the moment when other processes may have ended the lease, judged by this host's clocks; permanently false
    * once it has ended. If no process has ended it by then, a late renewal may still succeed, and this becomes true again:
    * the engine has then confirmed that the lease, and the keys put under it, existed all the time. A lease that has ended,
    * or whose end is decided, is never renewed.

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../seeded-properties.ts'
-import type { Condition, Engine, Operation, Transaction } from '../../src/platform/engine.ts'
+import type { Condition, Engine, Operation, Transaction, WatchBatch } from '../../src/platform/engine.ts'
 import { revision } from '../../src/base/identifiers.ts'
 import { bytes, WatchReader } from './engine-assertions.ts'
 import { EngineModel } from './engine-model.ts'
@@ -50,20 +50,26 @@ export function describeModel(makeEngines: MakeEngines): void {
           const model = new EngineModel(await clear(openers))
           const start = revision((await openerAt(openers, 0).list('')).revision + 1)
           for (const { opener, transaction: one } of steps) {
-            const expected = model.transact(one)
-            assert.deepEqual(await openerAt(openers, opener).transact(one), expected)
+            const result = await openerAt(openers, opener).transact(one)
+            assert.deepEqual(result, model.transact(one, engines.isConsecutive ? undefined : result.revision))
           }
           for (const engine of openers) assert.deepEqual((await engine.list('')).entries, model.list(''))
           const from = model.history[resumeAt]?.revision ?? start
-          for (const prefix of prefixes) {
+          const check = async (prefix: string): Promise<void> => {
             const expected = model.historyOf(prefix, from)
             const watch = new WatchReader(openerAt(openers, resumeAt % openersCount).watch(prefix, { from }))
             assert.deepEqual(await watch.take(expected.length), expected)
             await watch.stop()
           }
+          await Promise.all(prefixes.map(check))
         }),
         { numRuns: isThorough ? 60 : 20 },
       )
+    })
+
+    it('transactions that wait together give the results that they would give one by one', async () => {
+      await using engines = await makeEngines()
+      await assertLikeModel(await engines.open(), isThorough ? 40 : 5)
     })
 
     it('openers that write at once agree on one order, which every watch gives', async () => {
@@ -72,11 +78,12 @@ export function describeModel(makeEngines: MakeEngines): void {
       await fc.assert(
         fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 60 }), async (steps) => {
           const base = await clear(openers)
-          const watches = openers.map((engine) => new WatchReader(engine.watch('')))
+          const watches = openers.map((engine) => new WatchReader(engine.watch('', { from: revision(base + 1) })))
           const results = await Promise.all(
             steps.map(({ opener, transaction: one }) => openerAt(openers, opener).transact(one)),
           )
-          const seen = await takeUntil(watches, (await openerAt(openers, 0).list('')).revision, base)
+          const last = await openerAt(openers, 0).put('a', bytes('last'))
+          const seen = await Promise.all(watches.map((watch) => takeUntil(watch, last)))
           for (const history of seen) assert.deepEqual(history, seen[0])
           for (const { opener } of steps)
             assertGrowing(
@@ -97,22 +104,32 @@ export function describeModel(makeEngines: MakeEngines): void {
   })
 }
 
+/** Sends random transactions without waiting between them, and compares results and changes with the model's. */
+export async function assertLikeModel(engine: Engine, numRuns: number): Promise<void> {
+  const property = fc.asyncProperty(fc.array(transaction, { minLength: 15, maxLength: 30 }), async (transactions) => {
+    const base = await clear([engine])
+    const model = new EngineModel(base)
+    const results = await Promise.all(transactions.map((one) => engine.transact(one)))
+    assert.deepEqual(
+      results,
+      transactions.map((one, index) => model.transact(one, results[index]?.revision)),
+    )
+    const last = await engine.put('a', bytes('last'))
+    const seen = await takeUntil(new WatchReader(engine.watch('', { from: revision(base + 1) })), last)
+    assert.deepEqual(seen.slice(0, -1), model.history)
+  })
+  await fc.assert(property, { numRuns })
+}
+
 async function clear(openers: readonly Engine[]): Promise<ReturnType<typeof revision>> {
   return (await openerAt(openers, 0).transact({ then: keys.map((one) => ({ kind: 'delete', key: one })) })).revision
 }
 
-async function takeUntil(
-  watches: readonly WatchReader[],
-  last: number,
-  base: number,
-): ReturnType<typeof Promise.all<Awaited<ReturnType<WatchReader['take']>>[]>> {
-  return Promise.all(
-    watches.map(async (watch) => {
-      const history = await watch.take(last - base)
-      await watch.stop()
-      return history
-    }),
-  )
+async function takeUntil(watch: WatchReader, last: number): Promise<readonly WatchBatch[]> {
+  const history: WatchBatch[] = []
+  while (history.at(-1)?.revision !== last) history.push(...(await watch.take(1)))
+  await watch.stop()
+  return history
 }
 
 function assertGrowing(revisions: readonly number[]): void {

@@ -30,6 +30,16 @@ export async function failsWith(work: Promise<unknown>, code: ErrorCode, execute
   })
 }
 
+/** Asserts that a revision is the expected one, or a later one if the engine leaves gaps. */
+export function assertRevision(
+  { isConsecutive }: { readonly isConsecutive: boolean },
+  actual: number | undefined,
+  expected: number,
+): void {
+  if (isConsecutive) assert.equal(actual, expected)
+  else assert(actual !== undefined && actual >= expected, `revision ${actual} is before ${expected}`)
+}
+
 export async function within<Result>(work: Promise<Result>, what: string, timeoutMs = deadlineMs): Promise<Result> {
   const { promise: late, reject } = Promise.withResolvers<never>()
   const timer = setTimeout(() => reject(new Error(`${what}: not within ${timeoutMs} ms`)), timeoutMs)
@@ -77,6 +87,14 @@ export class WatchReader {
       batches.push(result.value)
     }
     return batches
+  }
+
+  /** The keys of the next changes, however they are spread over revisions. */
+  async takeKeys(count: number): Promise<string[]> {
+    const keys: string[] = []
+    while (keys.length < count)
+      for (const { changes } of await this.take(1)) keys.push(...changes.map((change) => change.key))
+    return keys
   }
 
   /** True when the watch has ended. */

@@ -5,7 +5,18 @@
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { bytes, described, failsWith, keysUnder, textOf, until, WatchReader, within } from './engine-assertions.ts'
+import { revision } from '../../src/base/identifiers.ts'
+import {
+  assertRevision,
+  bytes,
+  described,
+  failsWith,
+  keysUnder,
+  textOf,
+  until,
+  WatchReader,
+  within,
+} from './engine-assertions.ts'
 import type { MakeEngines } from './engine.ts'
 
 const ttlMs = 5_000
@@ -28,7 +39,7 @@ export function describeLeases(makeEngines: MakeEngines): void {
       await engine.put('l/1', bytes('x'), { lease: lease.id })
       await engine.transact({ then: [{ kind: 'put', key: 'l/2', value: bytes('x'), lease: lease.id }] })
       const last = await engine.put('l/3', bytes('x'))
-      const watch = new WatchReader(other.watch('l/'))
+      const watch = new WatchReader(other.watch('l/', { from: revision(last + 1) }))
       await lease.revoke()
       assert.deepEqual(await keysUnder(other, 'l/'), ['l/3'])
       const batches = await watch.take(1)
@@ -36,7 +47,7 @@ export function describeLeases(makeEngines: MakeEngines): void {
         described(batches).map((changes) => [...changes].sort()),
         [['delete l/1', 'delete l/2']],
       )
-      assert.equal(batches[0]?.revision, last + 1)
+      assertRevision(engines, batches[0]?.revision, last + 1)
       await watch.stop()
     })
 
@@ -64,6 +75,17 @@ export function describeLeases(makeEngines: MakeEngines): void {
       await failsWith(transaction, 'lease-lost')
       await failsWith(engine.put('key', bytes('x'), { lease: 'never granted' }), 'lease-lost')
       assert.deepEqual(await keysUnder(engine, ''), [])
+    })
+
+    it('a put under an ended lease does not fail the writes that wait with it', async () => {
+      await using engines = await makeEngines()
+      const engine = await engines.open()
+      await Promise.all([
+        engine.put('a', bytes('x')),
+        failsWith(engine.put('b', bytes('x'), { lease: 'never granted' }), 'lease-lost'),
+        engine.put('c', bytes('x')),
+      ])
+      assert.deepEqual(await keysUnder(engine, ''), ['a', 'c'])
     })
 
     it('only the branch that is taken needs its leases', async () => {

@@ -22,17 +22,19 @@ export class EngineModel {
     this.#revision = start
   }
 
-  transact(transaction: Transaction): TransactionResult {
+  /** @param at - the revision that the real engine chose, if it leaves gaps or shares revisions. */
+  transact(transaction: Transaction, at?: Revision): TransactionResult {
     const succeeded = (transaction.conditions ?? []).every((condition) => this.#holds(condition))
     const operations = succeeded ? transaction.then : (transaction.otherwise ?? [])
-    const next = revision(this.#revision + 1)
+    const next = at ?? revision(this.#revision + 1)
     const reads: (Entry | undefined)[] = []
     const changes = operations.flatMap((operation) => this.#operate(operation, next, reads))
     if (changes.length > 0) {
       this.#revision = next
-      this.history.push({ revision: next, changes })
+      const shared = this.history.at(-1)?.revision === next ? this.history.pop() : undefined
+      this.history.push({ revision: next, changes: [...(shared?.changes ?? []), ...changes] })
     }
-    return { succeeded, revision: revision(this.#revision), reads }
+    return { succeeded, revision: at ?? revision(this.#revision), reads }
   }
 
   list(prefix: string): readonly Entry[] {

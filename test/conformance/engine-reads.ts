@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../seeded-properties.ts'
 import { fromUtf8 } from '../../src/base/text.ts'
-import { bytes, failsWith, keysUnder, textOf } from './engine-assertions.ts'
+import { assertRevision, bytes, failsWith, keysUnder, textOf } from './engine-assertions.ts'
 import type { MakeEngines } from './engine.ts'
 
 export function describeReads(makeEngines: MakeEngines): void {
@@ -113,11 +113,11 @@ export function describeReads(makeEngines: MakeEngines): void {
       assert.equal((await engine.list('m/', { after: 'z' })).entries.length, 0)
     })
 
-    it('a listing names the revision of the last transaction that wrote', async () => {
+    it('a listing names a revision that includes the last write', async () => {
       await using engines = await makeEngines()
       const engine = await engines.open()
       const written = await engine.put('key', bytes('x'))
-      assert.equal((await engine.list('nothing/')).revision, written)
+      assertRevision(engines, (await engine.list('nothing/')).revision, written)
     })
 
     it('all entries of a listing are of one moment', async () => {

@@ -15,7 +15,7 @@ import {
 } from '../../src/platform/engine.ts'
 import { revision } from '../../src/base/identifiers.ts'
 import { fromUtf8 } from '../../src/base/text.ts'
-import { bytes, failsWith, keysUnder, textOf } from './engine-assertions.ts'
+import { assertRevision, bytes, failsWith, keysUnder, textOf } from './engine-assertions.ts'
 import type { MakeEngines } from './engine.ts'
 
 export function describeTransactions(makeEngines: MakeEngines): void {
@@ -32,6 +32,7 @@ export function describeTransactions(makeEngines: MakeEngines): void {
         [{ kind: 'revision', key: 'here', equals: written }, true],
         [{ kind: 'revision', key: 'here', equals: revision(written + 1) }, false],
         [{ kind: 'revision', key: 'nowhere', equals: written }, false],
+        [{ kind: 'revision', key: 'nowhere', equals: revision(0) }, false],
         [{ kind: 'value', key: 'here', equals: bytes('1') }, true],
         [{ kind: 'value', key: 'here', equals: bytes('2') }, false],
         [{ kind: 'value', key: 'nowhere', equals: new Uint8Array(0) }, false],
@@ -60,27 +61,29 @@ export function describeTransactions(makeEngines: MakeEngines): void {
       const first = await engine.transact({ then: [put('a')] })
       assert.equal(first.succeeded, true)
       const second = await engine.transact({ conditions: [{ kind: 'absent', key: 'a' }], then: [put('b')] })
-      assert.deepEqual(second, { succeeded: false, revision: first.revision, reads: [] })
+      assert.deepEqual([second.succeeded, second.reads], [false, []])
+      assertRevision(engines, second.revision, first.revision)
       assert.equal(await engine.get('b'), undefined)
     })
 
-    it('all writes of a transaction have one revision, the next one', async () => {
+    it('all writes of a transaction have one revision, a later one', async () => {
       await using engines = await makeEngines()
       const engine = await engines.open()
       const before = await engine.put('before', bytes('x'))
       const result = await engine.transact({ then: [put('a'), put('b'), { kind: 'delete', key: 'before' }] })
-      assert.equal(result.revision, before + 1)
+      assertRevision(engines, result.revision, before + 1)
       assert.deepEqual(
         (await engine.list('')).entries.map((entry) => entry.revision),
         [result.revision, result.revision],
       )
     })
 
-    it('what writes nothing takes no revision and tells the one of the last that wrote', async () => {
+    it('what writes nothing tells a revision that includes the last write', async () => {
       await using engines = await makeEngines()
       const engine = await engines.open()
       const last = await engine.put('a', bytes('x'))
-      assert.equal(
+      assertRevision(
+        engines,
         (
           await engine.transact({
             then: [
@@ -91,7 +94,7 @@ export function describeTransactions(makeEngines: MakeEngines): void {
         ).revision,
         last,
       )
-      assert.equal(await engine.put('b', bytes('x')), last + 1)
+      assertRevision(engines, await engine.put('b', bytes('x')), last + 1)
     })
 
     it('reads come in order, one per get of the branch that was taken, and see the writes before them', async () => {
@@ -113,7 +116,7 @@ export function describeTransactions(makeEngines: MakeEngines): void {
       await using engines = await makeEngines()
       const engine = await engines.open()
       const written = await engine.put('a', bytes('x'))
-      assert.equal(await engine.delete('a'), written + 1)
+      assertRevision(engines, await engine.delete('a'), written + 1)
       assert.equal(await engine.delete('a'), undefined)
     })
 
@@ -146,13 +149,46 @@ export function describeTransactions(makeEngines: MakeEngines): void {
       assert.equal(await textOf(openers[0] as Engine, 'counter'), '120')
     })
 
-    it('no revision is given twice, whichever engine asks', async () => {
+    it('no revision is given to two openers, nor to two writes of one key', async () => {
       await using engines = await makeEngines()
       const openers = await Promise.all([engines.open(), engines.open(), engines.open()])
-      const writes = openers.flatMap((engine, opener) =>
-        Array.from({ length: 100 }, (_, index) => engine.put(`key/${opener}/${index}`, bytes('x'))),
+      const writes = await Promise.all(
+        openers.flatMap((engine, opener) =>
+          Array.from({ length: 100 }, async (_, index) => {
+            const key = `key/${index % 7}`
+            return { opener, key, at: await engine.put(key, bytes('x')) }
+          }),
+        ),
       )
-      assert.equal(new Set(await Promise.all(writes)).size, 300)
+      for (const sharing of Map.groupBy(writes, ({ at }) => at).values()) {
+        assert.equal(new Set(sharing.map(({ opener }) => opener)).size, 1)
+        assert.equal(new Set(sharing.map(({ key }) => key)).size, sharing.length)
+        if (engines.isConsecutive) assert.equal(sharing.length, 1)
+      }
+    })
+
+    it('of several writes of one key in a transaction, the last counts', async () => {
+      await using engines = await makeEngines()
+      const engine = await engines.open()
+      const remove = (key: string): Operation => ({ kind: 'delete', key })
+      await engine.transact({ then: [put('a', '1'), remove('a'), put('a', '2'), put('b'), remove('b')] })
+      assert.deepEqual([await textOf(engine, 'a'), await textOf(engine, 'b')], ['2', undefined])
+    })
+
+    it('hundreds of wide transactions that wait together each get their own result', async () => {
+      await using engines = await makeEngines()
+      const engine = await engines.open()
+      const ask = async (_: unknown, index: number): Promise<void> => {
+        const keys = Array.from({ length: index % 50 === 0 ? 64 : 1 }, (_, at) => `${index}/${at}`)
+        const { succeeded, reads } = await engine.transact({
+          conditions: keys
+            .slice(0, index === 0 ? 64 : 32)
+            .map((key) => ({ kind: index % 7 === 1 ? 'present' : 'absent', key })),
+          then: keys.flatMap((key) => [put(key), { kind: 'get', key }]),
+        })
+        assert.deepEqual([succeeded, reads.map((entry) => entry?.key)], index % 7 === 1 ? [false, []] : [true, keys])
+      }
+      await Promise.all(Array.from({ length: 573 }, ask))
     })
 
     it('a caller may change its bytes after the call', async () => {

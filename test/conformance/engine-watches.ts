@@ -11,7 +11,7 @@ import type { MakeEngines } from './engine.ts'
 
 export function describeWatches(makeEngines: MakeEngines): void {
   describe('watches', () => {
-    it('without a revision a watch gives what is written after the call', async () => {
+    it('without a revision a watch gives what its opener writes after the call', async () => {
       await using engines = await makeEngines()
       const engine = await engines.open()
       await engine.put('w/before', bytes('x'))
@@ -24,7 +24,7 @@ export function describeWatches(makeEngines: MakeEngines): void {
     it('it gives the changes under its prefix only, also those of another opener', async () => {
       await using engines = await makeEngines()
       const [watcher, writer] = [await engines.open(), await engines.open()]
-      const watch = new WatchReader(watcher.watch('w/'))
+      const watch = new WatchReader(watcher.watch('w/', { from: revision(0) }))
       await writer.put('v', bytes('no'))
       await writer.put('w/1', bytes('yes'))
       await writer.put('w0', bytes('no'))
@@ -77,8 +77,10 @@ export function describeWatches(makeEngines: MakeEngines): void {
       const engine = await engines.open()
       const now = await engine.put('w/0', bytes('0'))
       const watch = new WatchReader(engine.watch('w/', { from: revision(now + 3) }))
-      for (const text of ['1', '2', '3']) await engine.put(`w/${text}`, bytes(text))
-      assert.deepEqual(described(await watch.take(1)), [['put w/3=3']])
+      const first = watch.takeKeys(1)
+      let count = 1
+      while ((await engine.put(`w/${count}`, bytes('x'))) < now + 3) count++
+      assert.deepEqual(await first, [`w/${count}`])
       await watch.stop()
     })
 
@@ -89,12 +91,9 @@ export function describeWatches(makeEngines: MakeEngines): void {
       await writer.get('w/0')
       const { entries, revision: listed } = await reader.list('w/')
       const watch = new WatchReader(reader.watch('w/', { from: revision(listed + 1) }))
-      const rest = await watch.take(300 - entries.length)
+      const rest = await watch.takeKeys(300 - entries.length)
       await writing
-      const keys = [
-        ...entries.map((entry) => entry.key),
-        ...rest.flatMap((batch) => batch.changes.map((change) => change.key)),
-      ]
+      const keys = [...entries.map((entry) => entry.key), ...rest]
       assert.equal(new Set(keys).size, 300)
       assert.equal(keys.length, 300)
       await watch.stop()
@@ -110,7 +109,7 @@ export function describeWatches(makeEngines: MakeEngines): void {
           engine.put(index % 3 === 0 ? `w/${index}` : `v/${index}`, bytes('x')),
         ),
       )
-      const keys = (await watch.take(count / 3)).flatMap((batch) => batch.changes.map((change) => change.key))
+      const keys = await watch.takeKeys(count / 3)
       assert.deepEqual(
         keys,
         Array.from({ length: count / 3 }, (_, index) => `w/${index * 3}`),
@@ -151,7 +150,7 @@ export function describeWatches(makeEngines: MakeEngines): void {
       await using engines = await makeEngines()
       const [engine, writer] = [await engines.open(), await engines.open()]
       const old = await writer.put('w/old', bytes('x'))
-      const slow = new WatchReader(engine.watch('w/'))
+      const slow = new WatchReader(engine.watch('w/', { from: revision(old + 1) }))
       await writer.put('w/missed', bytes('x'))
       await engines.compact(writer)
       await failsWith(new WatchReader(engine.watch('w/', { from: old })).next(), 'compacted')

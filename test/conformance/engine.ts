@@ -2,7 +2,7 @@
  * The conformance suite of engines: every sentence of `src/platform/engine.ts` as a test.
  *
  * An engine passes by calling `engineConformance` with a way to make fresh systems. What only whole processes can show
- * (death, a full disk, a stopped process) is tested beside each engine, for SQLite in `test/engine/`.
+ * (death, a full disk, a stopped process) is tested for each engine in `test/engine/`.
  */
 import { describe } from 'node:test'
 import type { Engine } from '../../src/platform/engine.ts'
@@ -15,6 +15,8 @@ import { describeWatches } from './engine-watches.ts'
 
 /** One fresh system, which several engine objects can open. */
 export interface Engines {
+  /** Whether each transaction that writes gets the next revision, which is more than the interface promises. */
+  readonly isConsecutive: boolean
   open(): Promise<Engine>
   /** Makes the engine give up the changes that were made until now. */
   compact(engine: Engine): Promise<void>

@@ -13,6 +13,7 @@ async function makeEngines(): Promise<Engines> {
   const folder = await mkdtemp(join(tmpdir(), 'cardumen-engine-'))
   const opened: Engine[] = []
   return {
+    isConsecutive: true,
     async open() {
       const engine = await openSqliteEngine({ folder })
       opened.push(engine)

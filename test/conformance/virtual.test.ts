@@ -12,6 +12,7 @@ async function makeEngines(): Promise<Engines> {
   const store = new VirtualEngineStore({ time, seed })
   const opened: Engine[] = []
   return {
+    isConsecutive: true,
     async open() {
       const engine = store.connect(new TestClient(`m${opened.length + 1}`, time))
       opened.push(engine)

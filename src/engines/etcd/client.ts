@@ -6,7 +6,7 @@
  * the messages for keys. A client that has connected keeps its process alive: close it.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { CardumenError, type Executed } from '../../base/cardumen-error.ts'
+import { CardumenError, type Executed, restated } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import { type EtcdAccess, type EtcdAddress, parseEtcdAddress } from './address.ts'
 import { Endpoints } from './endpoints.ts'
@@ -32,6 +32,7 @@ export const timeoutMsDefault = 10_000
 const patienceMsDefault = 1_500
 /** etcd hashes the password, which takes long when many processes start together. */
 const loginPatienceMsMin = 5_000
+const closingTroubleMsMax = 1_000
 const pauseMsMin = 10
 const pauseMsMax = 250
 
@@ -42,7 +43,9 @@ export class EtcdClient {
   readonly #access: EtcdAccess
   readonly #endpoints: Endpoints
   #login: Promise<void> | undefined
-  #isClosed = false
+  /** When the first attempt after the last answer failed. */
+  #troubledSinceMs: number | undefined
+  #closed: CardumenError | undefined
 
   /** Connects at the first call. @throws CardumenError `option-invalid`. */
   constructor(access: EtcdAccess) {
@@ -72,7 +75,9 @@ export class EtcdClient {
         while (this.token === undefined) await this.#logIn(connection, patienceMs)
         token = this.token
         onAttempt?.(executed)
-        return await connection.call(pathOf(method), request, metadataOf(token), patienceMs)
+        const answer = await connection.call(pathOf(method), request, metadataOf(token), patienceMs)
+        this.#troubledSinceMs = undefined
+        return answer
       } catch (error) {
         if (!(error instanceof GrpcError)) throw error
         const reason = reasonOf(error)
@@ -81,6 +86,9 @@ export class EtcdClient {
         this.#checkWanted(signal, executed)
         // A second attempt is always made: the time may have passed while this process was stopped.
         const leftMs = attempt === 0 ? timeoutMs : endMs - performance.now()
+        // An etcd that was set up again does not refuse a token of its predecessor: it stays silent.
+        if (leftMs <= 0 && error.status === grpcStatus.deadlineExceeded && timeoutMs >= timeoutMsDefault && token)
+          this.token = undefined
         if (denials > 1 || !this.#remedy(error, connection, token) || leftMs <= 0)
           throw etcdFailure(error, this.#access, executed)
         if (error.status === grpcStatus.deadlineExceeded)
@@ -99,8 +107,21 @@ export class EtcdClient {
     return this.#endpoints.current?.stream(pathOf(method), request, metadataOf(this.token), events)
   }
 
-  close(): void {
-    this.#isClosed = true
+  /** Closes when `work` is over, or sooner if etcd stops answering. Resolves to whether it kept answering. */
+  async closeAfter(work: Promise<unknown>): Promise<boolean> {
+    const timer = setInterval(() => {
+      if (performance.now() - (this.#troubledSinceMs ?? Infinity) > closingTroubleMsMax) this.close()
+    }, pauseMsMax)
+    await Promise.allSettled([work])
+    clearInterval(timer)
+    const keptAnswering = this.#closed === undefined
+    this.close()
+    return keptAnswering
+  }
+
+  /** Calls fail with `reason` from now on. */
+  close(reason = new CardumenError('closed', 'The connection to etcd was closed.')): void {
+    this.#closed ??= reason
     this.#endpoints.close()
   }
 
@@ -111,14 +132,15 @@ export class EtcdClient {
   #checkWanted(signal: Signal | undefined, executed: Executed): void {
     if (signal?.aborted === true)
       throw new CardumenError('cancelled', 'The request to etcd was cancelled.', { executed })
-    if (this.#isClosed) throw new CardumenError('closed', 'The connection to etcd was closed.', { executed })
+    if (this.#closed !== undefined) throw restated(this.#closed, { executed })
   }
 
   /** Prepares another attempt; false if that would be refused in the same way. */
   #remedy(error: GrpcError, connection: GrpcConnection | undefined, token: string | undefined): boolean {
     const reason = reasonOf(error)
     if (reason === 'unanswered' || reason === 'no-leader') {
-      connection?.close()
+      this.#troubledSinceMs ??= performance.now()
+      connection?.retire()
       return true
     }
     // A deleted user may be denied before its token becomes invalid; the login tells which it is.

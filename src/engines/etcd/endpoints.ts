@@ -15,7 +15,8 @@ export class Endpoints {
   #endpoints: readonly string[]
   readonly #tls: { readonly ca: string | undefined } | undefined
   readonly #candidates = new Set<GrpcConnection>()
-  #current: GrpcConnection | undefined
+  /** The current connection, then retired ones that still have calls. */
+  #connections: readonly GrpcConnection[] = []
   #dialling: Promise<GrpcConnection> | undefined
   #isClosed = false
 
@@ -25,7 +26,7 @@ export class Endpoints {
   }
 
   get current(): GrpcConnection | undefined {
-    return this.#current?.isOpen === true ? this.#current : undefined
+    return this.#connections.find((connection) => connection.isOpen)
   }
 
   /** @throws GrpcError that says what was wrong with each endpoint. */
@@ -35,7 +36,7 @@ export class Endpoints {
 
   close(): void {
     this.#isClosed = true
-    for (const connection of [this.#current, ...this.#candidates]) connection?.close()
+    for (const connection of [...this.#connections, ...this.#candidates]) connection.close()
   }
 
   async #dial(): Promise<GrpcConnection> {
@@ -47,7 +48,7 @@ export class Endpoints {
       throw new GrpcError(grpcStatus.unavailable, Array.from(problems, (pair) => pair.join(': ')).join('; '))
     const next = this.#endpoints.indexOf(winner.endpoint) + 1
     this.#endpoints = [...this.#endpoints.slice(next), ...this.#endpoints.slice(0, next)]
-    this.#current = winner
+    this.#connections = [winner, ...this.#connections.filter((connection) => !connection.isClosed)]
     return winner
   }
 

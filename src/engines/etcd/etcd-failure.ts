@@ -60,7 +60,8 @@ export function etcdFailure(cause: GrpcError, { address, user }: EtcdAccess, exe
   if (reason === 'permission-denied')
     return failure('engine-refused', `does not permit this to the user "${user}"`, 'Check the prefix in the address.')
   if (reason === 'no-space') {
-    const hint = 'Run `etcdctl compact REVISION`, `etcdctl defrag --cluster` and `etcdctl alarm disarm`.'
+    const hint =
+      'Run `etcdctl compact REVISION` and `etcdctl defrag --cluster`, or raise --quota-backend-bytes; then run `etcdctl alarm disarm`.'
     return failure('disk-full', 'is out of space', hint)
   }
   if (reason === 'too-large') {
@@ -74,4 +75,9 @@ export function etcdFailure(cause: GrpcError, { address, user }: EtcdAccess, exe
   if (reason === 'compacted') return failure('compacted', 'no longer keeps the revision that was asked for')
   if (reason === 'lease-absent') return failure('lease-lost', 'does not know the lease: it has ended')
   return failure('engine-failed', `refused a request (${cause.message})`)
+}
+
+/** For work that is tried again later. Any other error than a CardumenError is a bug. */
+export function ignoreFailure(error: unknown): undefined {
+  if (!(error instanceof CardumenError)) throw error
 }

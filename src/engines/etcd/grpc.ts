@@ -1,5 +1,5 @@
 /**
- * gRPC on one HTTP/2 connection: calls with one answer, and streams in both directions.
+ * gRPC on one HTTP/2 connection: calls with one answer, and streams of answers.
  *
  * It sends no pings: with its default flags, etcd closes a connection that pings more often than every 5 s. Silence is
  * noticed by the deadlines of calls instead.
@@ -19,7 +19,6 @@ export const grpcStatus = {
 /** One byte that says "not compressed", and the length. */
 const headBytes = 5
 const messageBytesMax = 2 ** 31 - 1
-/** How much a server may send on a stream that is paused. */
 const streamWindowBytes = 1_048_576
 const connectionWindowBytes = 2 ** 30
 
@@ -40,8 +39,6 @@ export interface StreamEvents {
 }
 
 export interface GrpcStream {
-  pause(): void
-  resume(): void
   close(): void
 }
 
@@ -52,6 +49,10 @@ export class GrpcConnection {
   /** Resolves when the server has shown that it speaks HTTP/2. */
   readonly opened: Promise<void>
   readonly #session: ClientHttp2Session
+  /** For each open stream, the function that ends it. */
+  readonly #streams = new Set<(reason: string) => void>()
+  #calls = 0
+  #isRetired = false
 
   constructor(endpoint: string, tls: { readonly ca: string | undefined } | undefined) {
     this.endpoint = endpoint
@@ -71,16 +72,21 @@ export class GrpcConnection {
       })
     })
     // A server that shuts down waits for its streams, and a watch never ends by itself.
-    session.once('goaway', () => setImmediate(() => this.close()))
+    session.once('goaway', () => setImmediate(() => this.retire()))
   }
 
   get isOpen(): boolean {
-    return !this.#session.closed && !this.#session.destroyed
+    return !this.#isRetired && !this.#session.closed && !this.isClosed
+  }
+
+  get isClosed(): boolean {
+    return this.#session.destroyed
   }
 
   /** Resolves to the first answer. Fails when the server has sent nothing for `silenceMsMax`. */
   call(path: string, request: Message, metadata: Metadata, silenceMsMax: number): Promise<Fields> {
     let timer: NodeJS.Timeout | undefined
+    this.#calls++
     return new Promise<Fields>((resolve, reject) => {
       let isSilent = false
       const onData = (): void => {
@@ -97,12 +103,22 @@ export class GrpcConnection {
           reject(new GrpcError(grpcStatus.deadlineExceeded, `no answer within ${Math.round(silenceMsMax)} ms`))
         })
       }, silenceMsMax)
-    }).finally(() => clearTimeout(timer))
+    }).finally(() => {
+      clearTimeout(timer)
+      if (--this.#calls === 0 && this.#isRetired) this.close()
+    })
   }
 
   /** Sends one request, and reports any number of answers. */
   stream(path: string, request: Message, metadata: Metadata, events: StreamEvents): GrpcStream {
     return this.#send(path, request, metadata, events)
+  }
+
+  /** Ends the streams, and closes after the last call: a slow server may still answer a call that is more patient. */
+  retire(): void {
+    this.#isRetired = true
+    for (const end of this.#streams) end('the connection was given up')
+    if (this.#calls === 0) this.close()
   }
 
   close(): void {
@@ -118,14 +134,16 @@ export class GrpcConnection {
     let status: GrpcError | undefined
     const close = (): void => {
       isOver = true
+      this.#streams.delete(end)
       stream.close(constants.NGHTTP2_CANCEL)
-      stream.resume()
     }
     const end = (reason: string): void => {
       if (isOver) return
       close()
       events.onEnd(status ?? new GrpcError(grpcStatus.unavailable, reason))
     }
+    const isCall = events.onData !== undefined
+    if (!isCall) this.#streams.add(end)
     stream.on('response', (received) => {
       status = errorIn(received)
       if (received['content-type']?.startsWith('application/grpc') !== true) end('the server does not speak gRPC')
@@ -136,8 +154,7 @@ export class GrpcConnection {
       try {
         for (const message of messages.read(chunk)) {
           if (!isOver) events.onMessage(message)
-          // A call is complete with its answer.
-          isOver ||= events.onData !== undefined
+          isOver ||= isCall
         }
       } catch (error) {
         if (!(error instanceof MalformedMessage)) throw error
@@ -150,7 +167,7 @@ export class GrpcConnection {
     bytes.writeUInt8(0)
     bytes.writeUInt32BE(bytes.length - headBytes, 1)
     stream.end(bytes)
-    return { pause: () => void stream.pause(), resume: () => void stream.resume(), close }
+    return { close }
   }
 }
 

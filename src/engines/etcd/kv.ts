@@ -43,6 +43,7 @@ export const compare = {
   /** A key that is absent has revision 0. */
   revision: (key: string, equals: number): Message => ({ 2: 2, 3: key, 6: equals }),
   present: (key: string): Message => ({ 1: 1, 2: 2, 3: key, 6: 0 }),
+  noneUnder: (prefix: string): Message => ({ 2: 2, 3: prefix, 6: 0, 64: prefixEnd(prefix) }),
   value: (key: string, equals: Bytes): Message => ({ 2: 3, 3: key, 7: equals }),
 }
 
@@ -56,6 +57,11 @@ export const operation = {
 /** The revision of the whole cluster when it gave this answer, to any request. */
 export function revisionOf(answer: Fields): number {
   return answer.message(1).number(3)
+}
+
+/** The term of office of the leader, as the answering node knew it. */
+export function termOf(answer: Fields): number {
+  return answer.message(1).number(4)
 }
 
 export function keyValueOf(fields: Fields): KeyValue {

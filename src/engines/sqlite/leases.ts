@@ -10,7 +10,7 @@ import type { DatabaseSync, StatementSync } from 'node:sqlite'
 import type { LeaseId } from '../../platform/engine.ts'
 import { isSameProcess } from '../../workers/process-life.ts'
 import { expiryHoldMs, leasesMax } from './bounds.ts'
-import type { WatchedHolder } from './death-watch.ts'
+import type { WatchedHolder } from '../death-watch.ts'
 import type { Store } from './store.ts'
 
 export interface LeaseRow extends WatchedHolder {

@@ -1,0 +1,157 @@
+/**
+ * Carries out the transactions of one engine object in the order of the calls.
+ *
+ * etcd does not keep the order of requests, so only one is on its way at a time, and the transactions that wait meanwhile
+ * travel together in the next. If etcd refuses a group, its transactions are sent singly, so that each gets its own error.
+ */
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import type { Revision } from '../../base/identifiers.ts'
+import type { Done } from '../../platform/carried-out.ts'
+import type { CheckedTransaction } from '../../platform/checked-transaction.ts'
+import type { Transaction } from '../../platform/engine.ts'
+import { SharedRevision } from '../../platform/shared-revision.ts'
+import { overloadOf } from '../engine-thread.ts'
+import { reasonOf } from './etcd-failure.ts'
+import { FencedWrites } from './fenced-writes.ts'
+import { range, revisionOf, txn, TxnAnswer } from './kv.ts'
+import type { StoredSystem } from './stored-system.ts'
+import {
+  groupedConditionsMax,
+  groupLengthMax,
+  groupRequest,
+  groupResults,
+  replayed,
+  requestOf,
+  resultOf,
+  withoutOverwritten,
+} from './transaction-group.ts'
+
+/** A third of what etcd accepts by default, since sizes leave out prefixes and count characters. */
+const groupBytesMax = 524_288
+
+interface Waiting extends CheckedTransaction {
+  isAlone: boolean
+  readonly onDone: (done: Done) => void
+  readonly reject: (error: unknown) => void
+}
+
+export class WriteQueue {
+  readonly #system: StoredSystem
+  readonly #fenced: FencedWrites
+  /** Includes the group that is on its way. */
+  readonly #waiting: Waiting[] = []
+  #waitingBytes = 0
+  #isRunning = false
+  #last: Promise<unknown> | undefined
+
+  constructor(system: StoredSystem) {
+    this.#system = system
+    this.#fenced = new FencedWrites(system)
+  }
+
+  add<Result>(checked: CheckedTransaction, resultOf: (done: Done) => Result, mustBeAlone = false): Promise<Result> {
+    const { sizeBytes } = checked
+    const refusal = overloadOf(this.#waiting.length, this.#waitingBytes + sizeBytes)
+    if (refusal !== undefined) return Promise.reject(refusal)
+    const transaction = withoutOverwritten(checked.transaction)
+    const isAlone = mustBeAlone || (transaction.conditions?.length ?? 0) > groupedConditionsMax
+    const result = new Promise<Result>((resolve, reject) => {
+      this.#waiting.push({ transaction, sizeBytes, isAlone, onDone: (done) => resolve(resultOf(done)), reject })
+    })
+    this.#waitingBytes += sizeBytes
+    this.#last = result
+    if (!this.#isRunning) void this.#run()
+    return result
+  }
+
+  /** Resolves to a revision that includes all earlier transactions, and no later one. */
+  position(): Promise<Revision> {
+    return this.add({ transaction: { then: [] }, sizeBytes: 0 }, (done) => done.revision, true)
+  }
+
+  /** Resolves when the transactions that were added so far are over. */
+  async settled(): Promise<void> {
+    await Promise.allSettled([this.#last])
+  }
+
+  async close(): Promise<void> {
+    await this.settled()
+    await this.#fenced.close()
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true
+    while (this.#waiting.length > 0) {
+      // Callers that were just answered get the chance to join the next group.
+      await new Promise((resolve) => process.nextTick(resolve))
+      const shared = new SharedRevision()
+      const group = this.#nextGroup(shared)
+      try {
+        const results = await (shared.mayWrite ? this.#write(group) : this.#read(group))
+        for (const [index, { onDone }] of this.#take(group.length).entries()) onDone(results[index] as Done)
+      } catch (error) {
+        this.#onFailed(group.length, error)
+      }
+    }
+    this.#isRunning = false
+  }
+
+  #nextGroup(shared: SharedRevision): readonly Transaction[] {
+    const group: Transaction[] = []
+    let groupBytes = 0
+    for (const { transaction, sizeBytes, isAlone } of this.#waiting) {
+      groupBytes += sizeBytes
+      if ((group.length > 0 && (isAlone || groupBytes > groupBytesMax)) || !shared.admit(transaction)) break
+      if (group.push(transaction) === groupLengthMax || isAlone) break
+    }
+    return group
+  }
+
+  async #write(group: readonly Transaction[]): Promise<readonly Done[]> {
+    const system = this.#system
+    const { revision, answer } = await this.#fenced.write(groupRequest(system, group))
+    if (answer !== undefined) return groupResults(system, group, answer)
+    try {
+      return await Promise.all(group.map((transaction) => replayed(system, transaction, revision - 1, revision)))
+    } catch (cause) {
+      const message = "etcd's answer to a transaction was lost, and the history that tells its result cannot be read."
+      throw new CardumenError('engine-failed', message, { executed: 'unknown', cause })
+    }
+  }
+
+  async #read(group: readonly Transaction[]): Promise<readonly Done[]> {
+    const system = this.#system
+    // Without nesting, etcd answers without writing to its log.
+    const only = group.length === 1 ? group[0] : undefined
+    try {
+      const request = only ? requestOf(system, only) : txn([], groupRequest(system, group))
+      const answer = new TxnAnswer(await system.call('KV/Txn', request))
+      return only ? [resultOf(system, only, answer, answer.revision)] : groupResults(system, group, answer)
+    } catch (error) {
+      if (reasonOf(error) !== 'no-space') throw isCardumenError(error) ? restated(error, { executed: 'no' }) : error
+      // A full etcd 3.4 refuses even transactions that only read.
+      const now = revisionOf(await system.call('KV/Range', range(system.layout.system)))
+      return Promise.all(group.map((transaction) => replayed(system, transaction, now, now)))
+    }
+  }
+
+  #onFailed(count: number, error: unknown): void {
+    const reason = reasonOf(error)
+    const isAway = reason === 'unanswered' || reason === 'no-leader'
+    if (count > 1 && !isAway && isCardumenError(error) && error.executed === 'no') {
+      for (const waiting of this.#waiting.slice(0, count)) waiting.isAlone = true
+      return
+    }
+    for (const { reject } of this.#take(count)) reject(error)
+    if (!isAway || !isCardumenError(error)) return
+    // Otherwise each group would wait for its own timeout, one after another.
+    const unsent = restated(error, { executed: 'no' })
+    for (const { reject } of this.#take(this.#waiting.length)) reject(unsent)
+  }
+
+  #take(count: number): readonly Waiting[] {
+    const taken = this.#waiting.splice(0, count)
+    for (const { sizeBytes } of taken) this.#waitingBytes -= sizeBytes
+    return taken
+  }
+}

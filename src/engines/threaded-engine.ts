@@ -1,0 +1,148 @@
+/**
+ * What the real engines have in common on the main thread: they check writes, hold leases that a thread renews
+ * (`engine-thread.ts`), and end once, by `close` or by a failure. Each adds how it reads, commits and watches.
+ */
+import { CardumenError, restated } from '../base/cardumen-error.ts'
+import type { Revision } from '../base/identifiers.ts'
+import type { Done } from '../platform/carried-out.ts'
+import {
+  type CheckedTransaction,
+  checkLeaseTtl,
+  checkOperation,
+  checkTransaction,
+} from '../platform/checked-transaction.ts'
+import type { Lease, LeaseId, Transaction, TransactionResult } from '../platform/engine.ts'
+import type { EngineThread } from './engine-thread.ts'
+import { deadlineBytes, HeldLease } from './held-lease.ts'
+
+export abstract class ThreadedEngine {
+  readonly systemId: string
+  protected readonly thread: EngineThread
+  readonly #leases = new Map<LeaseId, HeldLease>()
+  #failure: CardumenError | undefined
+  #isClosed = false
+  #closing: Promise<void> | undefined
+
+  constructor(systemId: string, thread: EngineThread) {
+    this.systemId = systemId
+    this.thread = thread
+    thread.handle({
+      onCommitted: () => this.onCommitted?.(),
+      onLeaseEnded: (id) => this.#onLeaseEnded(id),
+      onFailed: (error) => this.fail(error),
+    })
+  }
+
+  get failure(): CardumenError | undefined {
+    return this.#failure
+  }
+
+  transact(transaction: Transaction): Promise<TransactionResult> {
+    return this.#write(() => checkTransaction(transaction), resultOf)
+  }
+
+  put(key: string, value: Uint8Array, options: { readonly lease?: LeaseId } = {}): Promise<Revision> {
+    const { lease } = options
+    return this.#write(
+      () => checkOperation(lease === undefined ? { kind: 'put', key, value } : { kind: 'put', key, value, lease }),
+      revisionOf,
+    )
+  }
+
+  delete(key: string): Promise<Revision | undefined> {
+    return this.#write(() => checkOperation({ kind: 'delete', key }), revisionIfWritten)
+  }
+
+  async grantLease({ ttlMs }: { readonly ttlMs: number }): Promise<Lease> {
+    this.checkOpen()
+    checkLeaseTtl(ttlMs)
+    const id = this.drawLeaseId()
+    const deadline = new SharedArrayBuffer(deadlineBytes)
+    const lease = new HeldLease(id, deadline, () => this.revoke(id))
+    // Registered first: the lease may end before this call's answer is read.
+    this.#leases.set(id, lease)
+    try {
+      await this.thread.ask({ kind: 'grant-lease', id, ttlMs, deadline }, 0, revisionOf)
+    } catch (error) {
+      this.#leases.delete(id)
+      throw error
+    }
+    return lease
+  }
+
+  /**
+   * Checks immediately whether the process that holds this lease is alive, and ends its leases if not. For callers that
+   * notice a sign of death, such as a broken link, before the engine does. A wrong suspicion is harmless.
+   */
+  suspect(lease: LeaseId): void {
+    if (!this.#isClosed) this.thread.tell({ kind: 'suspect', id: lease })
+  }
+
+  /** Completes all requested writes, revokes the leases that this engine holds, and ends the watches. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  protected abstract commit<Result>(checked: CheckedTransaction, resultOf: (done: Done) => Result): Promise<Result>
+  protected abstract drawLeaseId(): LeaseId
+  /** Does the work of `close`, which includes closing the thread. */
+  protected abstract finish(): Promise<void>
+  /** Fails the watches and frees what the engine holds. */
+  protected abstract onFailed(error: CardumenError): void
+  protected onCommitted?(): void
+
+  protected revoke(id: LeaseId): Promise<void> {
+    return this.thread.ask({ kind: 'revoke-lease', id }, 0, () => undefined)
+  }
+
+  protected checkOpen(): void {
+    if (this.#failure !== undefined) throw restated(this.#failure, { executed: 'no' })
+    if (this.#isClosed) throw new CardumenError('closed', 'the engine was closed')
+  }
+
+  /** The leases are no longer renewed, so they count as ended. */
+  protected fail(error: CardumenError): void {
+    if (this.#failure !== undefined) return
+    if (!this.#isClosed) this.#failure = error
+    for (const id of [...this.#leases.keys()]) this.#onLeaseEnded(id)
+    if (!this.#isClosed) this.onFailed(error)
+  }
+
+  async #close(): Promise<void> {
+    this.#isClosed = true
+    await this.finish()
+    for (const id of [...this.#leases.keys()]) this.#onLeaseEnded(id)
+  }
+
+  /** Creates one promise per write and no more: at tens of thousands a second, the garbage would cause pauses. */
+  #write<Result>(check: () => CheckedTransaction, resultOf: (done: Done) => Result): Promise<Result> {
+    try {
+      this.checkOpen()
+      return this.commit(check(), resultOf)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  #onLeaseEnded(id: LeaseId): void {
+    this.#leases.get(id)?.end()
+    this.#leases.delete(id)
+  }
+}
+
+function resultOf({ succeeded, revision, reads = [] }: Done): TransactionResult {
+  return { succeeded, revision, reads }
+}
+
+function revisionOf({ revision }: Done): Revision {
+  return revision
+}
+
+function revisionIfWritten({ wrote, revision }: Done): Revision | undefined {
+  return wrote ? revision : undefined
+}

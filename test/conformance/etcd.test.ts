@@ -1,0 +1,21 @@
+/** The etcd engine passes the conformance suite, with etcd's default limits. Every other system has a revision offset. */
+import { randomBytes } from 'node:crypto'
+import { after, before, describe } from 'node:test'
+import { etcdFormat } from '../../src/engines/etcd/layout.ts'
+import { EtcdSystem } from '../engine/fixtures/etcd-system.ts'
+import { type Etcd, slowWithEtcd, startEtcd } from '../engine/fixtures/etcd.ts'
+import { engineConformance } from './engine.ts'
+
+describe('on one node', slowWithEtcd, () => {
+  let etcd: Etcd
+  let systems = 0
+  before(async () => (etcd = await startEtcd()))
+  after(() => etcd.close())
+
+  engineConformance('etcd', async () => {
+    const system = new EtcdSystem(etcd)
+    const record = { format: etcdFormat, systemId: randomBytes(16).toString('hex'), revisionOffset: 1_000_000 }
+    if (++systems % 2 === 0) await system.rawPut(system.layout.system, JSON.stringify(record))
+    return system
+  })
+})
