@@ -18,6 +18,7 @@ import { LamportClock } from '../base/lamport-clock.ts'
 import { checkName } from '../base/name.ts'
 import type { Random } from '../base/random.ts'
 import type { Call, Outcome } from '../protocols/rpc/messages.ts'
+import { limitsBetweenHosts } from '../protocols/rpc/state.ts'
 import { Audit } from './standard/audit.ts'
 import { Calls } from './calls/calls.ts'
 import { Capability } from './capabilities/capability.ts'
@@ -214,6 +215,7 @@ export class Member implements AsyncDisposable {
     })
     this.#driver = new RpcDriver({
       ...{ self, incarnation: incarnationOf(self), clock, random, lamport, send, onBroken },
+      limits: isRemote ? limitsBetweenHosts : undefined,
       onOutcome: (outcome) => this.#onOutcome(outcome),
     })
     this.traces = new Traces(clock, (hook) => this.#setTraceHook(hook))

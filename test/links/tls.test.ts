@@ -1,7 +1,7 @@
 /** What the network of a host shows, accepts and refuses, on real sockets. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { type AddressInfo, createServer } from 'node:net'
+import { type AddressInfo, createConnection, createServer } from 'node:net'
 import { test, type TestContext } from 'node:test'
 import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls'
 import { linkKind } from '../../src/base/frame.ts'
@@ -12,6 +12,7 @@ import { createAuthority, type Credentials, issueIntermediate, issueLeaf } from 
 import { openHostNetwork } from '../../src/node/hosts/host-network.ts'
 import { listenOnHost } from '../../src/node/hosts/listen-on-host.ts'
 import type { Certification, Connection, Network } from '../../src/platform/network.ts'
+import { until } from '../calls/fixtures/test-system.ts'
 import type { LinkMember, Site } from './link-member.ts'
 import { RawPeer } from './raw-peer.ts'
 import { realSite } from './real-sockets.ts'
@@ -182,6 +183,19 @@ test('strangers that never start TLS hold a bounded number of sockets, and keep 
   bruno.send(ana, 'hello')
   await ana.gets(1)
   assert.deepEqual(ana.texts, ['hello'])
+})
+
+test('part of a TLS record counts as arrived, so a slow link is not silent', async (context) => {
+  const site = await realSite(context, 'tls')
+  const accepted = Promise.withResolvers<Connection>()
+  const listener = await openHostNetwork(host, site.network).network.listen('ana', accepted.resolve)
+  const socket = createConnection(Number(listener.endpoints.at(-1)?.split(':').at(-1)), '127.0.0.1')
+  context.after(() => socket.destroy())
+  context.after(() => listener.close())
+  const connection = await accepted.promise
+  connection.handle({ onData: () => assert.fail('data'), onDrain: () => {}, onClose: () => {} })
+  socket.write(Uint8Array.of(22, 3, 1, 16, 0, 1))
+  await until(() => connection.arrivedBytes === 6, 'the first bytes of the record')
 })
 
 test('a member listens within the ports of its host, and says so if none is free', async (context) => {

@@ -6,8 +6,10 @@ import { type Address, incarnation, port } from '../../base/identifiers.ts'
 import { LamportClock } from '../../base/lamport-clock.ts'
 import { seededRandom } from '../../base/random.ts'
 import type { Call, Outcome } from '../../protocols/rpc/messages.ts'
+import { limitsBetweenHosts } from '../../protocols/rpc/state.ts'
+import { encodeMessage } from './rpc-frames.ts'
 import { HandClock } from '../fixtures/hand-clock.ts'
-import { RpcDriver } from './rpc-driver.ts'
+import { RpcDriver, type RpcDriverOptions } from './rpc-driver.ts'
 
 const self = 'self#1' as Address
 const bytes = new Uint8Array(0)
@@ -35,7 +37,7 @@ class Stage {
   onOutcome = (outcome: Outcome): void => void this.outcomes.push(outcome)
   readonly driver: RpcDriver
 
-  constructor() {
+  constructor(options: Partial<RpcDriverOptions> = {}) {
     const clock = Object.assign(Object.create(this.clock) as HandClock, {
       now: () => this.clock.now(),
       wallMs: () => this.clock.wallMs(),
@@ -54,6 +56,7 @@ class Stage {
       send: () => true,
       onOutcome: (outcome) => this.onOutcome(outcome),
       onBroken: () => void this.broken++,
+      ...options,
     })
   }
 }
@@ -92,4 +95,26 @@ describe('the driver of the rpc machine', () => {
     await stage.clock.advance(1)
     assert.deepEqual(order, ['begin deliver', 'end deliver', 'begin completed', 'end completed'])
   })
+})
+
+describe('a large request between hosts that the callee has not seen', () => {
+  for (const hasRoom of [true, false]) {
+    it(
+      hasRoom ? 'is not sent again while its link holds' : 'is sent again if the link had no room for it',
+      async () => {
+        const [peer, large] = ['peer#2' as Address, new Uint8Array(1_000_000)]
+        let copies = 0
+        const { driver, clock } = new Stage({
+          limits: limitsBetweenHosts,
+          send: (...message) => message[5] !== large || ++copies > 1 || hasRoom,
+        })
+        driver.call({ kind: 'relinked', peer })
+        driver.call({ ...callTo(peer, 1, 60_000), body: large } as Call)
+        await clock.advance(10_000)
+        const { kind, header, headerBytes } = encodeMessage({ kind: 'AU', slot: 0, sequence: 1, what: 'call' })
+        driver.onMessage(peer, kind, header.slice(), 0, headerBytes, 1)
+        assert.equal(copies, hasRoom ? 1 : 2)
+      },
+    )
+  }
 })

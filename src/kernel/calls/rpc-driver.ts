@@ -6,7 +6,7 @@
 import type { Address, Incarnation } from '../../base/identifiers.ts'
 import type { Call, Message, Outcome, Timer } from '../../protocols/rpc/messages.ts'
 import { rpc } from '../../protocols/rpc/rpc.ts'
-import { initialState, type State } from '../../protocols/rpc/state.ts'
+import { initialState, type Limits, type State } from '../../protocols/rpc/state.ts'
 import { MachineDriver, type MachineDriverOptions } from '../machine-driver.ts'
 import { decodeMessage, encodeMessage } from './rpc-frames.ts'
 import type { Priority } from '../service.ts'
@@ -14,6 +14,7 @@ import type { Links } from '../links/links.ts'
 
 export interface RpcDriverOptions extends MachineDriverOptions {
   readonly incarnation: Incarnation
+  readonly limits?: Limits | undefined
   /** False: the link had no room and did not take the message. The protocol recovers later by an enquiry. */
   readonly send: Links['send']
   onOutcome(outcome: Outcome): void
@@ -22,13 +23,17 @@ export interface RpcDriverOptions extends MachineDriverOptions {
 /** Replies and control messages overtake requests of the usual priority. */
 const controlPriority: Priority = 0
 const usualPriority: Priority = 1
+/** Time for a full queue to drain, or for a first link to be made, before dropped messages are asked for again. */
+const droppedReportMs = 2_000
 
 export class RpcDriver extends MachineDriver<State, Message, Timer, Call, Outcome> {
   readonly #options: RpcDriverOptions
   readonly #toSelf: { readonly message: Message; readonly lamportTime: number }[] = []
+  /** Peers for which a message was dropped, and the machine has not been told yet. */
+  readonly #dropped = new Set<Address>()
 
   constructor(options: RpcDriverOptions) {
-    super(rpc, initialState(options.self, options.incarnation), options)
+    super(rpc, initialState(options.self, options.incarnation, options.limits), options)
     this.#options = options
   }
 
@@ -43,8 +48,7 @@ export class RpcDriver extends MachineDriver<State, Message, Timer, Call, Outcom
   protected override transmit(to: Address, message: Message): void {
     if (to === this.#options.self) return this.#sendToSelf(message)
     const { kind, header, headerBytes, body } = encodeMessage(message)
-    // Even a dropped message needs its own Lamport time.
-    if (!this.#options.send(to, kind, priorityOf(message), header, headerBytes, body)) this.#options.lamport.tick()
+    if (!this.#options.send(to, kind, priorityOf(message), header, headerBytes, body)) this.#onDropped(to)
   }
 
   protected override onOutcome(outcome: Outcome): void {
@@ -57,6 +61,20 @@ export class RpcDriver extends MachineDriver<State, Message, Timer, Call, Outcom
 
   protected override isBackground({ kind }: Timer): boolean {
     return kind === 'acknowledge'
+  }
+
+  #onDropped(peer: Address): void {
+    const { clock, lamport } = this.#options
+    const { limits, linked } = this.state
+    // Even a dropped message needs its own Lamport time.
+    lamport.tick()
+    if (limits.areLossesReported !== true || this.#dropped.has(peer)) return
+    this.#dropped.add(peer)
+    const report = (): void => {
+      this.#dropped.delete(peer)
+      if (linked.has(peer)) this.call({ kind: 'relinked', peer })
+    }
+    clock.after(droppedReportMs, report, { background: true })
   }
 
   #sendToSelf(message: Message): void {

@@ -14,6 +14,8 @@ import { emptyQueue, type LinkQueue } from './link-queue.ts'
 
 /** Messages of one peer delivered before others get their turn; counted after every piece that is read. */
 const messagesPerTurn = 8
+/** Beats that a silent link has to recover while another works. A peer that was busy may answer on the new one first. */
+const graceBeats = 2
 
 export interface LinkStatus {
   readonly peer: Address
@@ -56,6 +58,10 @@ export class Peer {
   silence: CardumenError | undefined
   /** Beats for which it has been dialled without getting a link. */
   #unlinkedBeats = 0
+  /** Beats for which it has had both a silent link and a working one. */
+  #mixedBeats = 0
+  /** A link that this member dialled although it had one. It is closed unless it replaces a silent link. */
+  spare: Link | undefined
   breaks = 0
   /** Totals of closed links. */
   readonly past = { sentMessages: 0, receivedMessages: 0, framesRefused: 0 }
@@ -72,8 +78,16 @@ export class Peer {
 
   /** Whether a link is silent, or making one takes as long. A silent peer stays so until it has a link that works. */
   get seemsSilent(): boolean {
-    for (const link of this.links) if (link.isSilent) return true
+    if (this.#hasSilentLink) return true
     return this.sender?.isOpen !== true && (this.silence !== undefined || this.#unlinkedBeats > silentBeats)
+  }
+
+  get hasWorkingLink(): boolean {
+    return [...this.links].some((link) => link.isOpen && !link.isSilent)
+  }
+
+  get #hasSilentLink(): boolean {
+    return [...this.links].some((link) => link.isSilent)
   }
 
   /** Whether `beat` has anything to do or to find out. */
@@ -84,6 +98,12 @@ export class Peer {
   beat(): void {
     for (const link of this.links) link.beat()
     this.#unlinkedBeats = this.sender === undefined && this.isDialling ? this.#unlinkedBeats + 1 : 0
+    const hasSilentLink = this.#hasSilentLink
+    this.#mixedBeats = hasSilentLink && this.hasWorkingLink ? this.#mixedBeats + 1 : 0
+    if (this.#mixedBeats >= graceBeats) for (const link of this.links) if (link.isSilent) link.destroy()
+    if (hasSilentLink) return
+    if (this.spare !== this.sender) this.spare?.leave()
+    this.spare = undefined
   }
 
   status(): LinkStatus {

@@ -73,6 +73,8 @@ export interface LinkEvents {
   /** Whether this link sends the queue. Only one link of a peer does, so that a message's cells stay on one link. */
   isSender(link: Link): boolean
   onMessage(from: Address, kind: number, lamport: number, bytes: Uint8Array, start: number, end: number): void
+  /** Comes before that message's `onMessage`. */
+  onFirstMessage?(link: Link): void
   /** The link accepts no more messages, but may still deliver some. Those not yet started stay in the queue. */
   onLeaving(link: Link): void
   /** The last event, called once. The error is undefined if both sides agreed to close, so that nothing was lost. */
@@ -291,7 +293,7 @@ export class Link implements FrameSink {
     const payload = flags === 0 ? start : payloadStart(flags, bytes, start, end)
     if (payload < 0) return 'an extension that must be understood and is not'
     this.#wasUsed = true
-    this.receivedMessages++
+    if (this.receivedMessages++ === 0) this.#events.onFirstMessage?.(this)
     this.#events.onMessage(this.peer, kind, lamport, bytes, payload, end)
     return undefined
   }

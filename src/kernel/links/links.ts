@@ -94,6 +94,7 @@ export class Links {
     this.#linkEvents = {
       isSender: (link) => this.#peers.get(link.peer)?.sender === link,
       onMessage: (from, kind, lamport, bytes, start, end) => events.onMessage(from, kind, lamport, bytes, start, end),
+      onFirstMessage: (link) => this.#onFirstMessage(link),
       onLeaving: (link) => this.#onLeaving(link),
       onClosed: (link, error) => this.#onLinkClosed(link, error),
     }
@@ -316,7 +317,6 @@ export class Links {
   #onProven(record: PeerRecord, connection: Connection, isDialler: boolean): Link {
     const peer = this.#peers.get(record.address) ?? this.#newPeer(record.address)
     this.#noteHost(peer, record)
-    for (const old of peer.links) if (old.isSilent) old.destroy()
     if (peer.links.size >= linksPerPeerMax) peer.dropOldest()
     this.#linksOpen++
     const link = new Link(peer.address, connection, peer.queue, this.#options, this.#linkEvents)
@@ -331,10 +331,7 @@ export class Links {
       this.#sendOn(peer, link)
       this.#options.events.onUp(peer.address)
       this.#judge(peer)
-    } else if (peer.isRemote && isDialler && peer.sender.isOpen) {
-      // Otherwise a peer that is often busy would gain a link each time.
-      link.leave()
-    }
+    } else if (peer.isRemote && isDialler) peer.spare = link
     return link
   }
 
@@ -369,6 +366,14 @@ export class Links {
   #reportUnreachable(peer: Peer, error: CardumenError): void {
     clear(peer.queue)
     this.#options.events.onUnreachable(peer.address, error, peer.everUp)
+  }
+
+  /** If our link is silent and the peer starts to use another, it has given ours up, and answers there would be lost. */
+  #onFirstMessage(link: Link): void {
+    const peer = this.#peers.get(link.peer)
+    if (peer?.sender?.isSilent !== true || peer.sender === link) return
+    peer.sender.destroy()
+    this.#replaceSender(peer)
   }
 
   #onLeaving(link: Link): void {
@@ -434,7 +439,7 @@ export class Links {
       this.#beatLater()
       peer.beat()
       this.#judge(peer)
-      if (peer.silence === undefined || peer.isDialling) continue
+      if (peer.silence === undefined || peer.isDialling || peer.hasWorkingLink) continue
       if (this.#options.clock.now() - peer.dialledAt >= redialMs) void this.#dial(peer)
     }
   }

@@ -138,7 +138,7 @@ export function onItem(state: State, call: CallOf<'item'>, context: Context, eff
   if (stream === undefined) return
   assert(stream.sent < stream.granted, 'a stream sends no item that it was not asked for')
   const index = stream.sent
-  keepItem(caller, stream, call.body, context)
+  keepItem(state, caller, stream, call.body, context)
   effects.send(slot.caller, { kind: 'ITM', slot: slot.slot, sequence: slot.sequence, index, body: call.body })
 }
 

@@ -49,10 +49,17 @@ export function forget(caller: Caller, slot: CalleeSlot): void {
   slot.stream = undefined
 }
 
-export function keepItem(caller: Caller, stream: OutgoingStream, body: Uint8Array, context: Context): void {
+export function keepItem(
+  state: State,
+  caller: Caller,
+  stream: OutgoingStream,
+  body: Uint8Array,
+  context: Context,
+): void {
   stream.kept.push(body)
   stream.keptBytes += body.length
-  stream.sentAt = context.now
+  const mayHaveGap = stream.sentAt === Number.NEGATIVE_INFINITY && stream.kept.length > 1
+  if (!mayHaveGap || state.limits.areLossesReported !== true) stream.sentAt = context.now
   stream.sent++
   caller.retainedBytes += body.length
 }

@@ -47,6 +47,8 @@ export interface Limits {
   readonly largeBytes: number
   /** Assumed speed of the slowest link for large messages; on slower links, some are sent twice. */
   readonly slowestBytesPerMs: number
+  /** The driver follows every loss with `relinked`, so new items of a stream must not hide that earlier ones may be lost. */
+  readonly areLossesReported?: boolean
 }
 
 export const defaultLimits: Limits = {
@@ -69,6 +71,15 @@ export const defaultLimits: Limits = {
   wakeGrainMs: 5,
   largeBytes: 65_536,
   slowestBytesPerMs: 4_000,
+}
+
+/** Links between hosts can be slow, and each needless copy of a message would make them slower still. */
+export const limitsBetweenHosts: Limits = {
+  ...defaultLimits,
+  enquireMsMax: 2_000,
+  largeBytes: 4_096,
+  slowestBytesPerMs: 1,
+  areLossesReported: true,
 }
 
 export interface State {
