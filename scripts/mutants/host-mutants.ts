@@ -15,10 +15,10 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   },
   {
     name: 'hosts-tenure-outlasts-lease',
-    breaks: 'A member owns for half of a lease time after its lease has ended.',
+    breaks: 'A member owns for a fifth of a lease time after its lease has ended.',
     file: tenure,
-    find: 'leaseTtlMs * tenureMargin',
-    replace: 'leaseTtlMs * -0.5',
+    find: '?? 0) - this.#marginMs',
+    replace: '?? 0) + 4 * this.#marginMs',
   },
   {
     name: 'hosts-handlers-not-aborted',

@@ -9,7 +9,13 @@ import { productScenarios } from './registry.ts'
 
 it('nothing forks when hosts, sites and the quorum fail', async () => {
   const counts = new Map<string, number>()
-  await assertHolds(hostsScenario(counts), 3, counts, ['worked', 'entered', 'taken over', 'switched off'])
+  await assertHolds(hostsScenario(counts), 3, counts, [
+    'worked',
+    'entered',
+    'taken over',
+    'switched off',
+    'owner cut off',
+  ])
 })
 
 for (const scenario of productScenarios.filter(({ layout }) => layout !== undefined))

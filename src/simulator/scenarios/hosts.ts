@@ -76,7 +76,7 @@ class HostsRun extends SystemRun {
     await world.calm()
     await this.#checkNearness()
     await this.#loseQuorum()
-    await this.#switchOff()
+    await (world.random.next() < 0.5 ? this.#switchOff() : this.#cutOffOwner())
     await this.#checkRecovery()
     world.check(checkOwnership(this.#terms))
   }
@@ -103,8 +103,7 @@ class HostsRun extends SystemRun {
     return this.#shifts.push({ term, endedMs: world.nowMs }) - 1
   }
 
-  async #visit(member: string): Promise<void> {
-    const ms = this.pick([0, 0, 500, 4_000])
+  async #visit(member: string, ms: number = this.pick([0, 0, 500, 4_000])): Promise<void> {
     const number = await this.world.on(member, (system) => system.open(Office).work(ms, { timeoutMs: 20_000 }))
     const shift = this.#shifts[number]
     if (shift !== undefined) shift.term.untilMs = Math.max(shift.term.untilMs, shift.endedMs)
@@ -179,6 +178,24 @@ class HostsRun extends SystemRun {
       world.expect(!isListed, 'death-noticed', `${system.name} still lists members of ${place}`)
     }
     this.count('switched off')
+  }
+
+  /** The owner calls itself, since all members that still have the engine stop listening to it. */
+  async #cutOffOwner(): Promise<void> {
+    const { world } = this
+    await world.sleep(timeoutMs)
+    const owner = this.systems().find(({ member }) => member.address === this.#terms.at(-1)?.owner)
+    if (owner === undefined) return
+    const heal = world.inject({ kind: 'host-cut', place: hostOf(owner), cuts: this.pick(['engine', 'all']), atMs: 0 })
+    const visit = async (): Promise<void> => {
+      await world.sleep(world.random.below(1.2 * leaseTtlMs))
+      await this.#visit(owner.name, world.random.below(leaseTtlMs)).catch(tolerate)
+    }
+    await Promise.all(Array.from({ length: 10 }, visit))
+    heal()
+    await world.sleep(timeoutMs)
+    await world.calm()
+    this.count('owner cut off')
   }
 
   async #checkRecovery(): Promise<void> {
