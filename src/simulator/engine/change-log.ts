@@ -2,7 +2,7 @@
  * The log of committed changes. Each watch reads it from its own position. Its size is limited by number of changes and
  * by bytes.
  *
- * Each transaction that wrote something has one row. Revisions are consecutive, so a revision is also a position in the
+ * Each revision has one row. Revisions are consecutive, so a revision is also a position in the
  * log.
  */
 import type { Revision } from '../../base/identifiers.ts'
@@ -11,7 +11,8 @@ import { Fifo } from '../fifo.ts'
 import { changeBytesKeptMax, changesKeptMax } from './bounds.ts'
 
 interface Row extends WatchBatch {
-  readonly sizeBytes: number
+  changes: readonly Change[]
+  sizeBytes: number
 }
 
 export interface Pull {
@@ -29,7 +30,11 @@ export class ChangeLog {
 
   append(revision: Revision, changes: readonly Change[]): void {
     const sizeBytes = changes.reduce((sum, change) => sum + sizeOf(change), 0)
-    this.#rows.push({ revision, changes, sizeBytes })
+    const last = this.#rows.size === 0 ? undefined : this.#rows.at(this.#rows.size - 1)
+    if (last?.revision === revision) {
+      last.changes = [...last.changes, ...changes]
+      last.sizeBytes += sizeBytes
+    } else this.#rows.push({ revision, changes, sizeBytes })
     this.#changes += changes.length
     this.#bytes += sizeBytes
     while (this.#changes > changesKeptMax || this.#bytes > changeBytesKeptMax) this.#forgetFirst()

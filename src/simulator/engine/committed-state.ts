@@ -16,6 +16,8 @@ export class CommittedState implements TransactionTable {
   readonly #keys = new OrderedKeys()
   readonly #keysOfLease = new Map<LeaseId, Set<string>>()
   #revision = 0
+  /** What a transaction that writes adds to the revision. */
+  #step = 1
   /** The changes of the transaction being applied. */
   #changes: Change[] = []
 
@@ -35,7 +37,7 @@ export class CommittedState implements TransactionTable {
 
   put(key: string, value: Uint8Array, lease: LeaseId | undefined): void {
     const old = this.#entries.get(key)
-    const revision = revisionOf(this.#revision + 1)
+    const revision = revisionOf(this.#revision + this.#step)
     if (old === undefined) this.#keys.add(key)
     else this.#unbind(old)
     this.#entries.set(key, { key, value, revision, createdRevision: old?.createdRevision ?? revision, lease })
@@ -60,8 +62,16 @@ export class CommittedState implements TransactionTable {
     if (keys.length > 0) this.advance()
   }
 
+  /** Applies a transaction as part of the last revision, which no client may have seen yet. */
+  withinLastRevision<Result>(apply: () => Result): Result {
+    this.#step = 0
+    const result = apply()
+    this.#step = 1
+    return result
+  }
+
   advance(): Revision {
-    this.#revision++
+    this.#revision += this.#step
     this.log.append(this.revision, this.#changes)
     this.#changes = []
     return this.revision

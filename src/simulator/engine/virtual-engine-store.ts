@@ -9,6 +9,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
 import { carryOut, type Done, type LeaseLost } from '../../platform/carried-out.ts'
 import type { Transaction } from '../../platform/engine.ts'
+import { SharedRevision } from '../../platform/shared-revision.ts'
 import { type Distribution, drawMs } from '../faults/fault.ts'
 import { randomStream } from '../random-streams.ts'
 import type { Timeline } from '../time/timeline.ts'
@@ -63,6 +64,8 @@ export class VirtualEngineStore {
   readonly #identifiers: Random
   #extraDelay: Distribution | undefined
   #isUp = true
+  /** The revision that further transactions of the current commit may share. */
+  #open: { readonly connection: Connection; readonly revision: number; readonly shared: SharedRevision } | undefined
   /** The engine clients of lives that have not ended. */
   readonly #engines = new Set<VirtualEngine>()
 
@@ -104,7 +107,7 @@ export class VirtualEngineStore {
     let outcome: Done | LeaseLost | undefined
     this.commits.add({
       commit: () => {
-        outcome = carryOut(transaction, this.state, (id) => this.leases.has(id))
+        outcome = this.#carryOut(transaction, connection)
         this.onEvent?.('transact', tracedOf(transaction, outcome), connection.client.name)
       },
       answer: () => reply(() => resultOf(doneOf(outcome))),
@@ -249,7 +252,22 @@ export class VirtualEngineStore {
     return [...this.#engines].filter((engine) => engine.connection.client.name === name)
   }
 
+  /** In a remote engine, as in etcd, transactions of one client that are committed together share a revision. */
+  #carryOut(transaction: Transaction, connection: Connection): Done | LeaseLost {
+    const apply = (): Done | LeaseLost => carryOut(transaction, this.state, (id) => this.leases.has(id))
+    if (!this.isRemote) return apply()
+    const open = this.#open
+    if (open?.connection === connection && open.revision === this.state.revision && open.shared.admit(transaction))
+      return this.state.withinLastRevision(apply)
+    const outcome = apply()
+    const wrote = outcome.kind === 'done' && outcome.wrote
+    this.#open = wrote ? { connection, revision: outcome.revision, shared: new SharedRevision() } : undefined
+    this.#open?.shared.admit(transaction)
+    return outcome
+  }
+
   #tellNews(): void {
+    this.#open = undefined
     for (const engine of this.#engines) if (engine.watches.size > 0) engine.tellNews()
   }
 }
