@@ -37,8 +37,9 @@ export class EngineProcess {
   /** The greatest number that the process has said to be acknowledged. */
   acknowledged = 0
 
-  constructor(folder: string) {
-    this.#child = fork(new URL('./fixtures/engine-holder.ts', import.meta.url), [folder], { execArgv: [] })
+  /** @param address - of a system in etcd; by default, the embedded engine is opened. */
+  constructor(folder: string, address = '') {
+    this.#child = fork(new URL('./fixtures/engine-holder.ts', import.meta.url), [folder, address], { execArgv: [] })
     this.#exited = new Promise((resolve) => this.#child.once('exit', () => resolve()))
     this.#opened = new Promise((resolve) => {
       this.#child.on('message', (message: Message) => {
@@ -48,8 +49,8 @@ export class EngineProcess {
     })
   }
 
-  static async start(folder: string): Promise<EngineProcess> {
-    const started = new EngineProcess(folder)
+  static async start(folder: string, address?: string): Promise<EngineProcess> {
+    const started = new EngineProcess(folder, address)
     await within(started.#opened, 'a process that opens the engine')
     return started
   }

@@ -71,7 +71,8 @@ export class EtcdClient {
       /** Set when the request is sent. */
       let token: string | undefined
       try {
-        connection ??= await this.#endpoints.connect()
+        // In a long outage, many waiting calls must not cause one TLS handshake after another.
+        connection ??= await this.#endpoints.connect(Math.min(pauseMsMax, this.#troubleMs() / 20))
         while (this.token === undefined) await this.#logIn(connection, patienceMs)
         token = this.token
         onAttempt?.(executed)
@@ -110,7 +111,7 @@ export class EtcdClient {
   /** Closes when `work` is over, or sooner if etcd stops answering. Resolves to whether it kept answering. */
   async closeAfter(work: Promise<unknown>): Promise<boolean> {
     const timer = setInterval(() => {
-      if (performance.now() - (this.#troubledSinceMs ?? Infinity) > closingTroubleMsMax) this.close()
+      if (this.#troubleMs() > closingTroubleMsMax) this.close()
     }, pauseMsMax)
     await Promise.allSettled([work])
     clearInterval(timer)
@@ -129,6 +130,10 @@ export class EtcdClient {
     this.close()
   }
 
+  #troubleMs(): number {
+    return this.#troubledSinceMs === undefined ? 0 : performance.now() - this.#troubledSinceMs
+  }
+
   #checkWanted(signal: Signal | undefined, executed: Executed): void {
     if (signal?.aborted === true)
       throw new CardumenError('cancelled', 'The request to etcd was cancelled.', { executed })
@@ -143,6 +148,7 @@ export class EtcdClient {
       connection?.retire()
       return true
     }
+    this.#troubledSinceMs = undefined
     // A deleted user may be denied before its token becomes invalid; the login tells which it is.
     if (this.#access.user === undefined || (reason !== 'token-stale' && reason !== 'permission-denied')) return false
     if (this.token === token) this.token = undefined

@@ -4,6 +4,7 @@
  * Endpoints are dialled in turn, the next one as soon as the last has failed or has been silent for a moment, and the
  * first that answers is taken. So wrong or unreachable endpoints cost little time.
  */
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { EtcdAddress } from './address.ts'
 import { GrpcConnection, GrpcError, grpcStatus } from './grpc.ts'
 
@@ -29,9 +30,12 @@ export class Endpoints {
     return this.#connections.find((connection) => connection.isOpen)
   }
 
-  /** @throws GrpcError that says what was wrong with each endpoint. */
-  async connect(): Promise<GrpcConnection> {
-    return this.current ?? (this.#dialling ??= this.#dial().finally(() => (this.#dialling = undefined)))
+  /**
+   * @param delayMs - how long to wait before dialling.
+   * @throws GrpcError that says what was wrong with each endpoint.
+   */
+  async connect(delayMs: number): Promise<GrpcConnection> {
+    return this.current ?? (this.#dialling ??= this.#dial(delayMs).finally(() => (this.#dialling = undefined)))
   }
 
   close(): void {
@@ -39,7 +43,8 @@ export class Endpoints {
     for (const connection of [...this.#connections, ...this.#candidates]) connection.close()
   }
 
-  async #dial(): Promise<GrpcConnection> {
+  async #dial(delayMs: number): Promise<GrpcConnection> {
+    if (delayMs >= 1) await sleep(delayMs)
     const problems = new Map(this.#endpoints.map((endpoint) => [endpoint, 'no answer']))
     const winner = await this.#race(problems)
     for (const candidate of this.#candidates) if (candidate !== winner) candidate.close()

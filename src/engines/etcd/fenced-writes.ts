@@ -49,7 +49,7 @@ export class FencedWrites {
       if (!isCardumenError(error)) throw error
       const revision = await this.#lookUp(name, error)
       if (revision !== undefined) return { revision }
-      if (this.#lease === undefined && !this.#isInDoubt) return this.write(work)
+      if (this.#lease === undefined) return this.#isInDoubt ? markExpired() : this.write(work)
       throw restated(error, { executed: this.#isInDoubt ? 'unknown' : 'no' })
     }
   }
@@ -85,8 +85,7 @@ export class FencedWrites {
       const [mark] = answer.found(1)
       if (this.#learn(mark) === name) return { revision: this.#markRevision }
       system.checkRecord(answer.found(0)[0])
-      if (mark === undefined && this.#isInDoubt)
-        throw new CardumenError('engine-failed', "etcd's answer to a write was lost too long ago to be looked up.")
+      if (mark === undefined && this.#isInDoubt) markExpired()
       // The mark has expired, or an earlier write that was given up has run after all.
       this.#isInDoubt = false
     }
@@ -117,4 +116,9 @@ export class FencedWrites {
     this.#markRevision = mark?.revision ?? 0
     return mark?.value.toString()
   }
+}
+
+function markExpired(): never {
+  const message = "etcd's answer to a write was lost too long ago to be looked up."
+  throw new CardumenError('engine-failed', message, { executed: 'unknown' })
 }

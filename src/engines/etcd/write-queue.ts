@@ -88,7 +88,11 @@ export class WriteQueue {
       const group = this.#nextGroup(shared)
       try {
         const results = await (shared.mayWrite ? this.#write(group) : this.#read(group))
-        for (const [index, { onDone }] of this.#take(group.length).entries()) onDone(results[index] as Done)
+        this.#take(group.length).forEach(({ onDone, reject }, index) => {
+          const result = results[index]
+          if (result instanceof CardumenError) reject(result)
+          else onDone(result as Done)
+        })
       } catch (error) {
         this.#onFailed(group.length, error)
       }
@@ -107,16 +111,14 @@ export class WriteQueue {
     return group
   }
 
-  async #write(group: readonly Transaction[]): Promise<readonly Done[]> {
+  async #write(group: readonly Transaction[]): Promise<readonly (Done | CardumenError)[]> {
     const system = this.#system
     const { revision, answer } = await this.#fenced.write(groupRequest(system, group))
     if (answer !== undefined) return groupResults(system, group, answer)
-    try {
-      return await Promise.all(group.map((transaction) => replayed(system, transaction, revision - 1, revision)))
-    } catch (cause) {
-      const message = "etcd's answer to a transaction was lost, and the history that tells its result cannot be read."
-      throw new CardumenError('engine-failed', message, { executed: 'unknown', cause })
-    }
+    const message = "etcd's answer to a transaction was lost, and the history that tells its result cannot be read."
+    const unknown = (cause: unknown): CardumenError =>
+      new CardumenError('engine-failed', message, { executed: 'unknown', cause })
+    return Promise.all(group.map((transaction) => replayed(system, transaction, revision - 1, revision).catch(unknown)))
   }
 
   async #read(group: readonly Transaction[]): Promise<readonly Done[]> {
