@@ -18,6 +18,8 @@ import {
   X509Certificate,
 } from 'node:crypto'
 import { isIP, isIPv4 } from 'node:net'
+// If `toLegacyObject` is the first to load Node's TLS code, a cycle there leaves `tls.createSecureContext` undefined.
+import 'node:tls'
 import { CardumenError } from '../../base/cardumen-error.ts'
 
 /** One certificate and its private key, both as PEM. */
