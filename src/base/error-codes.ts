@@ -45,6 +45,9 @@ export const errorCodes = {
   'engine-failed': 'An operation of the engine failed.',
   'engine-refused': 'etcd refused the user or the password, as it does for a host that was expelled.',
   'system-absent': 'No system is running in this state folder.',
+  'token-invalid': 'The text is not a valid join token: it may be cut off or mistyped.',
+  'token-refused': 'The join token was used, has expired, was revoked, or belongs to another system.',
+  'clock-wrong': 'The clocks of two hosts differ by more than an hour.',
   // Engine
   compacted: 'The revision to watch from is older than what the engine keeps.',
   'lease-lost': 'The lease has ended.',

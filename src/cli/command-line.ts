@@ -17,7 +17,9 @@ import { completionCommand } from './commands/completion.ts'
 import { downCommand, upCommand } from './commands/daemons.ts'
 import { demoCommand } from './commands/demo.ts'
 import { doctorCommand } from './commands/doctor.ts'
+import { etcdConfigCommand, initCommand, joinCommand } from './commands/enrol.ts'
 import { exploreCommand } from './commands/explore.ts'
+import { hostCommand, tokenCommand } from './commands/hosts.ts'
 import { lsCommand } from './commands/ls.ts'
 import { chmodCommand, enterCommand, mkdirCommand, mvCommand, rmCommand } from './commands/names.ts'
 import { infoCommand, paramsCommand, touchCommand } from './commands/objects.ts'
@@ -98,6 +100,11 @@ export const commands: readonly CommandDefinition[] = [
   threadsCommand,
   doctorCommand,
   demoCommand,
+  etcdConfigCommand,
+  initCommand,
+  tokenCommand,
+  joinCommand,
+  hostCommand,
   backupCommand,
   restoreCommand,
   simulateCommand,
@@ -121,7 +128,7 @@ const programDefinition: CommandDefinition = {
 /** These may precede or follow the command: `cardumen --home X status` and `cardumen status --home X` are the same. */
 const standardOptions = [
   option('--home <folder>', 'state folder (default: CARDUMEN_HOME, else .cardumen beside the nearest package.json)'),
-  option('--system <name>', 'name of the system in the state folder (default: main)'),
+  option('--system <name>', 'name of the system in the state folder (default: CARDUMEN_SYSTEM, else main)'),
   option('--no-color', 'print no colours; NO_COLOR does the same'),
 ]
 

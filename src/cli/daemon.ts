@@ -3,6 +3,7 @@
  *
  * `up` (`src/node/daemons/up.ts`) starts it, with its output going to a log in the state folder. It exits with 0 if it was
  * stopped or another daemon has its name, and with 1 if it could not join, was considered dead, or its engine failed.
+ * On an enrolled host it joins again instead.
  */
 import { flushCompileCache } from 'node:module'
 import { fileURLToPath } from 'node:url'
@@ -12,9 +13,11 @@ import { runInNewContext } from 'node:vm'
 import { leaveMsMax, writeDaemonRecord } from '../node/daemons/daemon-records.ts'
 import { type CloseOptions, closeTimeoutMsDefault } from '../kernel/closing-time.ts'
 import type { Ending } from '../kernel/ending.ts'
-import { type CardumenError, isCardumenError } from '../base/cardumen-error.ts'
-import { stateFolderOf } from '../node/state-folder.ts'
+import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
+import { keepRunning, log } from '../node/daemons/keep-running.ts'
+import { isEnrolled, stateFolderOf } from '../node/state-folder.ts'
 import { join } from '../node/join.ts'
+import type { System } from '../services/system.ts'
 import { signalExitCode } from './exit-code.ts'
 
 /** When to free the memory that was needed only for starting. */
@@ -33,8 +36,14 @@ async function runDaemon(options: DaemonOptions): Promise<number> {
   const { name } = options
   process.title = `cardumen ${name}`
   try {
-    process.once('exit', writeDaemonRecord(stateFolderOf(options), name))
-    return await serve(options)
+    const folder = stateFolderOf(options)
+    const daemon = new Daemon(options)
+    process.once('exit', writeDaemonRecord(folder, name))
+    if (!isEnrolled(folder)) return (await daemon.live()) === 'left' ? 0 : 1
+    await keepRunning(folder, name, daemon.stopped, async () => {
+      if ((await daemon.live()) !== 'left') throw new CardumenError('lease-lost', 'It is no longer a member.')
+    })
+    return 0
   } catch (error) {
     if (isCardumenError(error, 'name-taken')) {
       log(name, 'another daemon has this name; nothing to do')
@@ -45,37 +54,55 @@ async function runDaemon(options: DaemonOptions): Promise<number> {
   }
 }
 
-async function serve(options: DaemonOptions): Promise<number> {
-  const { name } = options
-  const threads = Number(options.threads)
-  const system = await join({ ...options, tags: { daemon: 1, threads } })
-  await system.offerRun({ threads })
-  await system.offerDirectory()
-  log(name, `joined as ${system.member.address}, pid ${process.pid}`)
-  system.member.refused.add((text) => log(name, text))
-  let isLeaving = false
-  const stop = (why: string, options: CloseOptions = {}): void => {
-    isLeaving = true
-    log(name, `leaving: ${why}`)
-    setTimeout(() => process.exit(1), (options.timeoutMs ?? closeTimeoutMsDefault) + leaveMsMax).unref()
-    void system.close(options)
+class Daemon {
+  readonly #options: DaemonOptions
+  readonly #stopping = new AbortController()
+  readonly stopped = this.#stopping.signal
+  /** Undefined while it is joining. */
+  #system: System | undefined
+
+  constructor(options: DaemonOptions) {
+    this.#options = options
+    let isSignalled = false
+    for (const signal of ['SIGTERM', 'SIGINT'] as const)
+      process.on(signal, () => {
+        if (isSignalled || this.#system === undefined) process.exit(signalExitCode(signal))
+        isSignalled = true
+        // A signal to a daemon that is already leaving means that the jobs have had enough time.
+        this.#stop(signal, this.stopped.aborted ? { timeoutMs: 0 } : {})
+      })
+    if (options.tied === true)
+      process.stdin.once('end', () => this.#stop('the process that started it has ended')).resume()
   }
-  system.onStop((options) => stop('asked to', options))
-  let isSignalled = false
-  for (const signal of ['SIGTERM', 'SIGINT'] as const)
-    process.on(signal, () => {
-      if (isSignalled) process.exit(signalExitCode(signal))
-      isSignalled = true
-      // A signal to a daemon that is already leaving means that the jobs have had enough time.
-      stop(signal, isLeaving ? { timeoutMs: 0 } : {})
-    })
-  if (options.tied === true) process.stdin.once('end', () => stop('the process that started it has ended')).resume()
-  setTimeout(tidyUp, settleMs).unref()
-  const how = await system.ended
-  log(name, wordsOf(how, system.member.engine.failure))
-  if (how !== 'left') return 1
-  await system.close()
-  return 0
+
+  /** Joins, and serves until it is no longer a member. */
+  async live(): Promise<Ending> {
+    const { name } = this.#options
+    const threads = Number(this.#options.threads)
+    const system = await join({ ...this.#options, tags: { daemon: 1, threads }, signal: this.stopped })
+    this.#system = system
+    try {
+      system.onStop((options) => this.#stop('asked to', options))
+      await system.offerRun({ threads })
+      await system.offerDirectory()
+      log(name, `joined as ${system.member.address}, pid ${process.pid}`)
+      system.member.refused.add((text) => log(name, text))
+      setTimeout(tidyUp, settleMs).unref()
+      const how = await system.ended
+      log(name, wordsOf(how, system.member.engine.failure))
+      return how
+    } finally {
+      await system.close()
+      this.#system = undefined
+    }
+  }
+
+  #stop(why: string, options: CloseOptions = {}): void {
+    this.#stopping.abort()
+    log(this.#options.name, `leaving: ${why}`)
+    setTimeout(() => process.exit(1), (options.timeoutMs ?? closeTimeoutMsDefault) + leaveMsMax).unref()
+    void this.#system?.close(options)
+  }
 }
 
 function wordsOf(how: Ending, failure: CardumenError | undefined): string {
@@ -102,10 +129,6 @@ function tidyUp(): void {
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as (options: object) => void
   collect({ type: 'major', execution: 'sync', flavor: 'last-resort' })
-}
-
-function log(name: string, text: string): void {
-  console.log(`${new Date().toISOString()} ${name} ${text}`)
 }
 
 // `up` imports this file only to put its code into the compile cache before the first daemon starts.

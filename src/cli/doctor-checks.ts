@@ -13,25 +13,16 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { isCardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
 import { formatVersion } from '../engines/sqlite/schema.ts'
-import { openSqliteEngine } from '../engines/sqlite/sqlite-engine.ts'
 import { canRunMembers, isSqliteSound, nodeNeeded } from '../node-version.ts'
+import { hostOf, openEngine } from '../node/join.ts'
 import { openSocketFolder } from '../node/socket-folder.ts'
-import { networkFileSystem, stateFolderOf } from '../node/state-folder.ts'
+import { isEnrolled, networkFileSystem, stateFolderOf } from '../node/state-folder.ts'
 import type { StandardOptions } from './command.ts'
 import { nextStepOf } from './failure.ts'
+import { type Finding, ok, type Result, warn } from './finding.ts'
 import { joinExisting } from './joined.ts'
 import { reportsOf } from './member-reports.ts'
 import { counted, size } from './units.ts'
-
-export interface Finding {
-  readonly check: string
-  readonly result: 'ok' | 'warn' | 'fail'
-  readonly detail: string
-  /** How to fix it. */
-  readonly next?: string | undefined
-}
-
-type Result = Omit<Finding, 'check'>
 
 const freeDiskBytesMin = 256 * 1_048_576
 const commitsMeasured = 20
@@ -52,31 +43,33 @@ export async function* findings(options: StandardOptions): AsyncGenerator<Findin
     yield* checked('state folder', () => stateFolder(folder))
     if (!existsSync(folder)) return
     yield* checked('disk', () => disk(folder))
-    yield* checked('engine', () => engine(folder))
+    const host = isEnrolled(folder) ? await import('./doctor-host-checks.ts') : undefined
+    if (host !== undefined) {
+      yield* checked('certificates', () => host.certificates(folder))
+      yield* checked('agent', () => host.agent(folder))
+      yield* checked('etcd', () => host.etcdNodes(folder))
+    }
+    const hasEngine = yield* checked('engine', () => engine(folder))
     yield* checked('sockets', async () => ok(await openSocketFolder(folder)))
     if (made !== undefined) return
-    yield* checked('members', () => members(options))
+    if (hasEngine && host !== undefined) yield* checked('hosts', () => host.hosts(folder))
+    if (hasEngine) yield* checked('members', () => members(options))
     yield* checked('logs', () => logs(folder))
   } finally {
     if (made !== undefined) rmSync(made, { recursive: true, force: true })
   }
 }
 
-async function* checked(check: string, look: () => Result | Promise<Result>): AsyncGenerator<Finding> {
+/** Returns false if the check has thrown. */
+async function* checked(check: string, look: () => Result | Promise<Result>): AsyncGenerator<Finding, boolean> {
   try {
     yield { check, ...(await look()) }
+    return true
   } catch (error) {
     if (!isCardumenError(error)) yield { check, result: 'fail', detail: messageOf(error) }
     else yield { check, result: 'fail', detail: `[${error.code}] ${error.message}`, next: nextStepOf(error) }
+    return false
   }
-}
-
-function ok(detail: string): Result {
-  return { result: 'ok', detail }
-}
-
-function warn(detail: string, next: string): Result {
-  return { result: 'warn', detail, next }
 }
 
 function nodeVersion(): Result {
@@ -135,7 +128,8 @@ function disk(folder: string): Result {
 }
 
 async function engine(folder: string): Promise<Result> {
-  await using opened = await openSqliteEngine({ folder })
+  const host = await hostOf(folder)
+  await using opened = await openEngine(folder, host)
   const key = `doctor/${process.pid}`
   const timesMs: number[] = []
   for (let count = 0; count < commitsMeasured; count++) {
@@ -145,8 +139,9 @@ async function engine(folder: string): Promise<Result> {
   }
   await opened.delete(key)
   const medianMs = timesMs.toSorted((left, right) => left - right)[commitsMeasured / 2] ?? 0
-  const detail = `format ${formatVersion}, a synced commit takes ${medianMs.toFixed(1)} ms`
+  const detail = `${host?.engine.address ?? `format ${formatVersion}`}, a synced commit takes ${medianMs.toFixed(1)} ms`
   if (medianMs <= commitMsMax) return ok(detail)
+  if (host !== undefined) return warn(detail, 'Give etcd faster disks, or move its nodes closer to each other.')
   return warn(detail, 'The disk syncs slowly; put the state folder on a faster one with --home.')
 }
 

@@ -10,7 +10,13 @@ import type { ErrorCode } from '../base/error-codes.ts'
 export const exitCode = { ok: 0, failed: 1, usage: 2, nothingRunning: 3 } as const
 
 /** Errors in what the user typed. */
-const usageCodes: readonly ErrorCode[] = ['option-invalid', 'name-invalid', 'capability-invalid', 'history-invalid']
+const usageCodes: readonly ErrorCode[] = [
+  'option-invalid',
+  'name-invalid',
+  'capability-invalid',
+  'history-invalid',
+  'token-invalid',
+]
 
 export function exitCodeOf(error: unknown): number {
   if (!isCardumenError(error)) return exitCode.failed

@@ -70,6 +70,7 @@ const nextSteps: Partial<Record<ErrorCode, string>> = {
   'capability-invalid': 'Copy the whole text, from "cap:" to its end.',
   'capability-refused': 'Ask its server for a new capability.',
   'capability-revoked': 'Ask for a new capability, or look its name up again.',
+  'clock-wrong': 'Set the clock that is wrong, and repeat the command.',
   'directory-full': 'Remove names, or create another directory.',
   'directory-not-empty': 'Remove its contents first; "cardumen tree" shows them.',
   'disk-full': 'Free some space on the disk of the state folder, or choose another folder with --home.',
@@ -97,6 +98,7 @@ const nextSteps: Partial<Record<ErrorCode, string>> = {
   'system-absent': 'Start one: cardumen up',
   throttled: 'Wait a second, and use a genuine capability.',
   'timed-out': 'A member may be stopped or busy; see "cardumen status".',
+  'token-refused': 'Run "cardumen token create" on a host of the system for a new one.',
   'try-again': 'The server is busy; try again, or start more servers.',
   unreachable: 'See "cardumen status", then run "cardumen doctor".',
 }

@@ -8,7 +8,14 @@ import { readFileSync } from 'node:fs'
 import { isCardumenError } from '../base/cardumen-error.ts'
 import type { RefusalCounts } from '../kernel/capabilities/refusals.ts'
 import type { MemberEntry } from '../kernel/membership.ts'
-import { type DaemonRecord, livenessOf, livingDaemons } from '../node/daemons/daemon-records.ts'
+import {
+  agentName,
+  type DaemonRecord,
+  isOnThisHost,
+  livenessOf,
+  ownHostOf,
+  runningDaemons,
+} from '../node/daemons/daemon-records.ts'
 import { MemberService, memberServiceName, type ProcessStatus } from '../services/member/interface.ts'
 import type { System } from '../services/system.ts'
 import { byName, membersOf } from './joined.ts'
@@ -17,6 +24,7 @@ export interface MemberReport {
   readonly name: string
   readonly pid: number
   readonly host: string
+  readonly site?: string | undefined
   readonly state: 'live' | 'unresponsive' | 'starting'
   /** Why it does not answer, if known. */
   readonly detail?: string
@@ -46,12 +54,18 @@ export async function reportsOf(
   earlier: readonly MemberReport[] = [],
 ): Promise<readonly MemberReport[]> {
   const entries = membersOf(system)
-  const before = new Map(earlier.map((report) => [report.pid, report]))
-  const reports = await Promise.all(entries.map((entry) => reportOf(system, entry, before.get(entry.pid))))
+  const before = new Map(earlier.map((report) => [processOf(report), report]))
+  const reports = await Promise.all(entries.map((entry) => reportOf(system, entry, before.get(processOf(entry)))))
   // The lease of a stopped member may have ended while it was asked; then it has no report, but its process exists.
-  const reported = entries.filter((_, index) => reports[index] !== undefined)
-  const strays = livingDaemons(system.stateFolder).filter((record) => isStray(record, reported))
-  return [...reports.filter((report) => report !== undefined), ...strays.map(strayReport)].toSorted(byName)
+  const reported = entries.filter((entry, index) => reports[index] !== undefined && isOnThisHost(system, entry))
+  const strays = runningDaemons(system.stateFolder)
+    .filter((record) => record.name !== agentName && isStray(record, reported))
+    .map((record) => strayReport(record, ownHostOf(system)))
+  return [...reports.filter((report) => report !== undefined), ...strays].toSorted(byName)
+}
+
+function processOf({ host, pid }: Pick<MemberEntry, 'host' | 'pid'>): string {
+  return `${pid}@${host}`
 }
 
 /** A daemon that starts under a live member's name exits on its own, so it is not reported beside that member. */
@@ -77,7 +91,7 @@ async function reportOf(
   } catch (error) {
     const hasGone = !system.members().some((member) => member.address === entry.address)
     if (hasGone || isCardumenError(error, 'member-died') || isCardumenError(error, 'name-unknown')) return undefined
-    return silentReport(entry, error)
+    return silentReport(system, entry, error)
   }
 }
 
@@ -93,16 +107,16 @@ function liveReport(entry: MemberEntry, status: ProcessStatus, earlier: MemberRe
   }
 }
 
-function silentReport(entry: MemberEntry, error: unknown): MemberReport {
+function silentReport(system: System, entry: MemberEntry, error: unknown): MemberReport {
   const reason = isCardumenError(error) && error.code !== 'timed-out' ? `: ${error.code}` : ''
   const stopped = `stopped; resume it with "kill -CONT ${entry.pid}"`
-  const detail = isStopped(entry.pid) ? stopped : `it does not answer${reason}`
+  const detail = isOnThisHost(system, entry) && isStopped(entry.pid) ? stopped : `it does not answer${reason}`
   return { ...factsOf(entry), services: [], state: 'unresponsive', detail }
 }
 
-function strayReport(record: DaemonRecord): MemberReport {
+function strayReport(record: DaemonRecord, host = ''): MemberReport {
   const { name, pid, startedMs } = record
-  const facts = { name, pid, host: '', isDaemon: true, services: [], joinedMs: startedMs }
+  const facts = { name, pid, host, isDaemon: true, services: [], joinedMs: startedMs }
   if (livenessOf(record) === 'stopped')
     return { ...facts, state: 'unresponsive', detail: 'stopped, and no longer a member' }
   if (isStarting(record)) return { ...facts, state: 'starting' }
@@ -111,10 +125,10 @@ function strayReport(record: DaemonRecord): MemberReport {
 
 function factsOf(
   entry: MemberEntry,
-): Pick<MemberReport, 'name' | 'pid' | 'host' | 'isDaemon' | 'threads' | 'joinedMs'> {
-  const { id, pid, host, joinedMs, tags } = entry
+): Pick<MemberReport, 'name' | 'pid' | 'host' | 'site' | 'isDaemon' | 'threads' | 'joinedMs'> {
+  const { id, pid, host, site, joinedMs, tags } = entry
   const threads = typeof tags['threads'] === 'number' ? tags['threads'] : undefined
-  return { name: id, pid, host, isDaemon: tags['daemon'] === 1, threads, joinedMs }
+  return { name: id, pid, host, site, isDaemon: tags['daemon'] === 1, threads, joinedMs }
 }
 
 /** Works only on Linux; false elsewhere. */

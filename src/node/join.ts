@@ -1,6 +1,6 @@
 /**
- * `join` for real processes: it connects the kernel to SQLite, sockets, threads and processes, and gives the program its
- * `System`, the same class that programs under simulation get.
+ * `join` for real processes: it connects the kernel to an engine, sockets, threads and processes, and gives the program its
+ * `System`, the same class that programs under simulation get. etcd and TLS are loaded only where they are used.
  */
 import { availableParallelism, freemem, hostname, userInfo } from 'node:os'
 import { openSqliteEngine } from '../engines/sqlite/sqlite-engine.ts'
@@ -10,25 +10,33 @@ import { workerThreads } from '../workers/workers.ts'
 import type { Capability } from '../kernel/capabilities/capability.ts'
 import { Member } from '../kernel/member.ts'
 import type { Tags } from '../kernel/membership.ts'
+import type { Engine } from '../platform/engine.ts'
+import type { Processes } from '../platform/processes.ts'
 import { seededRandom } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
 import { capabilitiesVariable, parseCapabilities } from '../services/environment.ts'
 import { System, type SystemEnvironment } from '../services/system.ts'
 import { hostClock } from '../workers/clock.ts'
 import { hostCrypto } from './crypto.ts'
+import type { HostFile } from './hosts/host-file.ts'
 import { childProcesses } from './processes.ts'
 import { openSocketFolder } from './socket-folder.ts'
 import { UnixTcpNetwork } from './unix-tcp-network.ts'
-import { projectFolderOf, stateFolderOf, type SystemLocation } from './state-folder.ts'
+import { isEnrolled, projectFolderOf, stateFolderOf, type SystemLocation, variablesFor } from './state-folder.ts'
 
 const hostCallScope = new AsyncScope<object>()
 
 export interface JoinOptions extends SystemLocation {
   /** This member's name, unique among live members; random by default. */
   readonly name?: string
+  /**
+   * The address of a system in etcd, such as `etcd://a:2379,b:2379/shop`. On an enrolled host it replaces the stored
+   * endpoints. Elsewhere etcd must need no password, and all members must be on this machine.
+   */
+  readonly engine?: string
   /** Cancels joining. */
   readonly signal?: Signal
-  /** The transport for links: Unix sockets (default), or TCP on the loopback interface. */
+  /** The transport for links on this machine: Unix sockets (default), or TCP on the loopback interface. */
   readonly network?: 'unix' | 'tcp'
   /** Shown to people, and used to choose among members. */
   readonly tags?: Tags
@@ -44,7 +52,7 @@ export interface JoinOptions extends SystemLocation {
 /**
  * Makes this process a member of the system, and creates the system if there is none yet.
  * @throws CardumenError `name-taken`, `name-invalid`, `state-unwritable`, `state-newer`, `state-damaged`, `disk-full`, `cancelled`,
- * `capability-invalid` (in the capabilities that the process was started with).
+ * `capability-invalid` (in the capabilities that the process was started with); with etcd also `engine-failed` and `engine-refused`.
  */
 export function join(options: JoinOptions = {}): Promise<System> {
   return outsideRequests(() => joinNow(options))
@@ -55,29 +63,47 @@ async function joinNow(options: JoinOptions): Promise<System> {
   // If the system started this process, the variable is set, possibly empty, and contains all of its capabilities.
   const text = process.env[capabilitiesVariable]
   const { capabilities = text === undefined ? undefined : parseCapabilities(text) } = options
-  const engine = await openSqliteEngine({ folder, signal: options.signal })
+  const host = await hostOf(folder)
+  const engine = await openEngine(folder, host, options)
   try {
     const reopen = (): Promise<string> => openSocketFolder(folder)
     const network = new UnixTcpNetwork(
       options.network === 'tcp' ? { kind: 'tcp' } : { kind: 'unix', folder: await reopen(), reopen },
     )
     const random = seededRandom(new DataView(hostCrypto.randomBytes(4).buffer).getUint32(0))
-    const host = { pid: process.pid, host: hostname(), user: userName() }
     const platform = {
       engine,
       network,
+      ...(host && (await import('./hosts/host-network.ts')).openHostNetwork(host, network)),
       clock: hostClock,
       crypto: hostCrypto,
       random,
       scope: hostCallScope,
-      process: host,
+      process: { pid: process.pid, host: host?.name ?? hostname(), site: host?.site, user: userName() },
     }
     const member = await Member.join(platform, options)
-    return await System.start(member, { ...hostEnvironment(folder), capabilities }, options.signal)
+    return await System.start(member, { ...hostEnvironment(folder, host?.name), capabilities }, options.signal)
   } catch (error) {
     await engine.close()
     throw error
   }
+}
+
+/** Undefined if the state folder is not enrolled. */
+export async function hostOf(folder: string): Promise<HostFile | undefined> {
+  return isEnrolled(folder) ? (await import('./hosts/host-file.ts')).enrolledHost(folder) : undefined
+}
+
+export async function openEngine(
+  folder: string,
+  host: HostFile | undefined,
+  options: JoinOptions = {},
+): Promise<Engine> {
+  const { engine: address = host?.engine.address, signal } = options
+  if (address === undefined) return await openSqliteEngine({ folder, signal })
+  const { openHostEngine, openUnenrolledEngine } = await import('./hosts/host-engine.ts')
+  if (host === undefined) return await openUnenrolledEngine(folder, address, signal)
+  return await openHostEngine(folder, { ...host, engine: { ...host.engine, address } }, signal)
 }
 
 /** Returns the number of a user that has no entry in the user database. */
@@ -94,12 +120,20 @@ function hostEnvironment(stateFolder: string, host?: string): SystemEnvironment 
   return {
     stateFolder,
     workers: workerThreads,
-    processes: childProcesses,
+    processes: host === undefined ? childProcesses : processesOfHost(stateFolder),
     project: new ProjectFiles(projectFolderOf(stateFolder), host),
     threadsDefault: availableParallelism(),
     freeMegabytes: () => Math.floor(freemem() / 1_048_576),
     processStatus,
     warn: (text) => process.emitWarning(text, { type: 'CardumenWarning' }),
+  }
+}
+
+/** Programs join through this host's state folder, even if their caller passes on the variables of its own. */
+function processesOfHost(stateFolder: string): Processes {
+  return {
+    start: (spec, events) =>
+      childProcesses.start({ ...spec, env: { ...spec.env, ...variablesFor(stateFolder) } }, events),
   }
 }
 

@@ -1,65 +1,26 @@
 /** `cardumen up` and `cardumen down`: show the progress and the results of `src/node/daemons/`, which does the work. */
-import {
-  type CommandDefinition,
-  jsonOption,
-  option,
-  type StandardOptions,
-  timeOption,
-  wholeNumber,
-} from '../command.ts'
+import { type CommandDefinition, jsonOption, type StandardOptions, timeOption } from '../command.ts'
 import { byName } from '../joined.ts'
-import { ProgressBar } from '../progress-bar.ts'
+import { type DaemonOptions, daemonOptions, startDaemons, tellDaemons } from '../start-daemons.ts'
 import { note, print, styled } from '../terminal.ts'
 import { counted } from '../units.ts'
-
-interface UpOptions extends StandardOptions {
-  readonly members?: number
-  readonly threads?: number
-}
-
-const membersMax = 256
-const threadsMax = 1_024
 
 export const upCommand: CommandDefinition = {
   name: 'up',
   summary: 'start members on this machine',
   description:
-    'Starts members named m1, m2, … that run jobs and programs, and returns when all of them answer.\nMembers that are already running are not changed.',
-  inputs: [
-    option(
-      '-m, --members <n>',
-      'number of members (default: one per core, at least 2, at most 8)',
-      wholeNumber(1, membersMax),
-    ),
-    option(
-      '-t, --threads <n>',
-      'worker threads of each member (default: the cores divided among them)',
-      wholeNumber(1, threadsMax),
-    ),
-    jsonOption,
-  ],
+    'Starts members named m1, m2, … that run jobs and programs, and returns when all of them answer.\nMembers that are already running are not changed. On an enrolled host it also starts the agent; --members 0 starts only that.',
+  inputs: [...daemonOptions, jsonOption],
   examples: [
     ['cardumen up', 'one member per core'],
     ['cardumen up --members 4', 'm1 to m4'],
     ['cardumen up --members 4 --json | jq .[].pid', 'their process ids'],
   ],
-  async run(options: UpOptions) {
-    const { membersDefault, up } = await import('../../node/daemons/up.ts')
-    const members = options.members ?? membersDefault()
-    using bar = new ProgressBar('starting', members)
-    const daemons = await up({ ...options, members, onProgress: (ready) => bar.advanceTo(ready) })
-    bar.clear()
-    const sorted = daemons.toSorted(byName)
-    if (options.json === true) print(JSON.stringify(sorted))
-    else tell(sorted)
+  async run(options: StandardOptions & DaemonOptions) {
+    const daemons = await startDaemons(options)
+    if (options.json === true) print(JSON.stringify(daemons))
+    else tellDaemons(daemons)
   },
-}
-
-function tell(daemons: readonly { readonly name: string; readonly pid: number; readonly isNew: boolean }[]): void {
-  for (const { name, pid, isNew } of daemons)
-    print(`${styled('green', name)}  pid ${pid}${isNew ? '' : styled('dim', '  already running')}`)
-  const fresh = daemons.filter((daemon) => daemon.isNew).length
-  print(fresh === 0 ? 'All members were already running.' : `${counted(fresh, 'member')} started.`)
 }
 
 interface DownOptions extends StandardOptions {
@@ -70,7 +31,7 @@ export const downCommand: CommandDefinition = {
   name: 'down',
   summary: 'stop the members that "up" started',
   description:
-    'Asks each member that "up" started to leave. It accepts no more work, and may finish what it runs until --timeout.\nSends SIGTERM to a member that does not leave, and then SIGKILL.\nPrograms that joined on their own are not affected. It is not an error if nothing is running.',
+    'Asks each member that "up" started to leave. It accepts no more work, and may finish what it runs until --timeout.\nSends SIGTERM to a member that does not leave, and then SIGKILL.\nOther hosts, and programs that joined on their own, are not affected. It is not an error if nothing is running.',
   inputs: [
     timeOption('--timeout <time>', 'how long running work may take to finish; 0 interrupts it', 10_000),
     jsonOption,
@@ -90,9 +51,11 @@ export const downCommand: CommandDefinition = {
     }
     const ended = (await down({ ...options, timeoutMs: options.timeout, onProgress })).toSorted(byName)
     if (options.json === true) return print(JSON.stringify(ended))
-    for (const { name, pid, how } of ended)
+    const { agentName } = await import('../../node/daemons/daemon-records.ts')
+    const members = ended.filter(({ name }) => name !== agentName)
+    for (const { name, pid, how } of members)
       print(`${name}  pid ${pid}  ${how === 'asked' ? 'left' : styled('yellow', `ended by ${how}`)}`)
     if (ended.length === 0) note('Nothing was running.')
-    else print(`${counted(ended.length, 'member')} stopped.`)
+    else print(`${counted(members.length, 'member')}${members.length < ended.length ? ' and the agent' : ''} stopped.`)
   },
 }

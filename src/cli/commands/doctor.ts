@@ -4,7 +4,7 @@
  * The checks are in `doctor-checks.ts`. This command prints each result as soon as it is known, and fails if a check fails.
  */
 import { type CommandDefinition, jsonOption, type StandardOptions } from '../command.ts'
-import type { Finding } from '../doctor-checks.ts'
+import type { Finding } from '../finding.ts'
 import { exitCode } from '../exit-code.ts'
 import { wrapped } from '../table.ts'
 import { print, type Style, styled, terminalWidth } from '../terminal.ts'
@@ -16,7 +16,7 @@ export const doctorCommand: CommandDefinition = {
   name: 'doctor',
   summary: 'check this machine and the state folder',
   description:
-    'Checks Node, the state folder and its disk, sockets, members, logs, the clock, memory and cores.\nExits with 1 if a check fails; warnings do not count as failures.',
+    'Checks Node, the state folder and its disk, sockets, members, logs, the clock, memory and cores.\nOn an enrolled host, also its certificates and agent, each node of etcd, and the way to the other hosts and their clocks.\nExits with 1 if a check fails; warnings do not count as failures.',
   inputs: [jsonOption],
   examples: [
     ['cardumen doctor', 'one line per check'],

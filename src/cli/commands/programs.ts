@@ -4,7 +4,6 @@
  * All members that offer to run programs are asked at once; there is no central list that could be out of date. A program
  * may be on any machine, since its signal goes through its member. A member must be on this machine to be signalled.
  */
-import { hostname } from 'node:os'
 import process from 'node:process'
 import { InvalidArgumentError } from 'commander'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -80,7 +79,7 @@ export const killCommand: CommandDefinition = {
   description:
     'Sends a signal to a program that a member runs, given by its process id or its file name; with --member, to a member on this machine.',
   inputs: [
-    argument('<pid|name>', 'process id or file name of a program, or the name of a member'),
+    argument('<pid|name>', 'process id, PID@MEMBER or file name of a program, or the name of a member'),
     option('-s, --signal <name>', 'TERM, KILL, INT, STOP (suspend) or CONT (resume)', signalNamed, 'SIGTERM'),
     option('--member', 'signal a member instead of a program'),
   ],
@@ -105,12 +104,12 @@ async function signalProgram(system: System, wanted: string, name: SignalName): 
 
 /** Uses the operating system instead of a call, because a member that must be killed may not answer. */
 async function signalMember(system: System, wanted: string, name: SignalName): Promise<string> {
-  const { livingDaemons } = await import('../../node/daemons/daemon-records.ts')
+  const { ownHostOf, runningDaemons } = await import('../../node/daemons/daemon-records.ts')
   const entry = membersOf(system).find((member) => member.id === wanted)
-  if (entry !== undefined && entry.host !== hostname())
+  if (entry !== undefined && entry.host !== ownHostOf(system))
     throw usageError(`${wanted} is on ${entry.host}.`, 'Run the command there.')
   // A member that was stopped for too long is no longer a member, but its process still exists.
-  const pid = entry?.pid ?? livingDaemons(system.stateFolder).find((daemon) => daemon.name === wanted)?.pid
+  const pid = entry?.pid ?? runningDaemons(system.stateFolder).find((daemon) => daemon.name === wanted)?.pid
   if (pid === undefined) throw unknownMember(wanted)
   process.kill(pid, name)
   return `${name} sent to ${wanted} (pid ${pid}).`
@@ -161,17 +160,25 @@ function programName({ info }: ListedProgram): string {
   return decodeURIComponent(info.module.slice(info.module.lastIndexOf('/') + 1))
 }
 
+/** Programs on different hosts may have the same process id. */
+function placeOf({ info, memberId }: ListedProgram): string {
+  return `${info.pid}@${memberId}`
+}
+
 /**
  * Finds the running program with this process id or file name.
  * @throws CardumenError `process-unknown`, or `option-invalid` if several have the name.
  */
 function findProgram({ listed }: Programs, wanted: string): ListedProgram {
   const running = listed.filter((program) => program.info.state !== 'ended')
-  const found = running.filter((program) => String(program.info.pid) === wanted || programName(program) === wanted)
+  const found = running.filter((program) =>
+    [String(program.info.pid), placeOf(program), programName(program)].includes(wanted),
+  )
   const [first, ...others] = found
   if (first === undefined)
     throw new CardumenError('process-unknown', `No running program has the process id or name "${wanted}".`)
   if (others.length === 0) return first
-  const pids = found.map((program) => program.info.pid).join(', ')
+  const isAmbiguous = new Set(found.map((program) => program.info.pid)).size < found.length
+  const pids = found.map((program) => (isAmbiguous ? placeOf(program) : program.info.pid)).join(', ')
   throw usageError(`${found.length} programs are named "${wanted}": ${pids}.`, 'Give one of the process ids.')
 }

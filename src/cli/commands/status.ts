@@ -4,6 +4,8 @@
  * The data comes from the members themselves (`member-reports.ts`); this command prints it as a table or as JSON.
  */
 import { setTimeout as delay } from 'node:timers/promises'
+import type { HostReport } from '../../node/hosts/host-rows.ts'
+import { isEnrolled } from '../../node/state-folder.ts'
 import type { System } from '../../services/system.ts'
 import { type CommandDefinition, option, type StandardOptions, timeOption } from '../command.ts'
 import { exitCode } from '../exit-code.ts'
@@ -12,7 +14,7 @@ import { absent, joinExisting, membersOf } from '../joined.ts'
 import type { MemberReport } from '../member-reports.ts'
 import { Screen } from '../screen.ts'
 import { type Column, tableOf } from '../table.ts'
-import { print, styled } from '../terminal.ts'
+import { print, styled, terminalWidth } from '../terminal.ts'
 import { duration, size } from '../units.ts'
 
 interface Options extends StandardOptions {
@@ -20,12 +22,16 @@ interface Options extends StandardOptions {
   readonly interval: number
 }
 
+/** Undefined on one machine. */
+type Hosts = readonly HostReport[] | undefined
+
 const intervalMsMin = 100
 
 export const statusCommand: CommandDefinition = {
   name: 'status',
   summary: 'show the members and their state',
-  description: 'Shows the members of the system. One that does not answer is shown as unresponsive.',
+  description:
+    'Shows the members of the system. One that does not answer is shown as unresponsive.\nOn several machines, members are grouped by site and host, and hosts that are down are listed too.',
   inputs: [
     option('--json', 'print JSON (with --watch, one line per update)'),
     option('-w, --watch', 'update the table until Ctrl-C'),
@@ -42,8 +48,9 @@ export const statusCommand: CommandDefinition = {
     if (options.watch === true) return await watch(system, options)
     const { reportsOf } = await import('../member-reports.ts')
     const reports = await reportsOf(system)
-    if (reports.length === 0 && membersOf(system).length === 0) throw absent(system.stateFolder)
-    show(system, reports, options)
+    const hosts = await hostsOf(system)
+    if (hosts === undefined && reports.length === 0 && membersOf(system).length === 0) throw absent(system.stateFolder)
+    show(system, reports, hosts, options)
     return exitCode.ok
   },
 }
@@ -53,10 +60,14 @@ async function watch(system: System, options: Options): Promise<number> {
   using interruption = new Interruption()
   using screen = new Screen()
   let reports: readonly MemberReport[] = []
+  let hosts: Hosts
   while (!interruption.signal.aborted) {
     reports = await reportsOf(system, reports)
-    if (options.json === true) show(system, reports, options)
-    else screen.draw(textOf(system, reports))
+    if (hosts !== undefined && system.member.farewell !== undefined) throw system.member.farewell
+    // While etcd is away, the members still answer.
+    hosts = (await hostsOf(system).catch(() => undefined)) ?? hosts
+    if (options.json === true) show(system, reports, hosts, options)
+    else screen.draw(textOf(system, reports, hosts))
     await delay(Math.max(intervalMsMin, options.interval), undefined, { signal: interruption.signal }).catch(
       () => undefined,
     )
@@ -64,15 +75,43 @@ async function watch(system: System, options: Options): Promise<number> {
   return interruption.exitCode
 }
 
-function show(system: System, members: readonly MemberReport[], { json }: Options): void {
-  if (json === true) print(JSON.stringify({ stateFolder: system.stateFolder, members }))
-  else print(textOf(system, members))
+async function hostsOf(system: System): Promise<Hosts> {
+  if (!isEnrolled(system.stateFolder)) return undefined
+  const { hostReports } = await import('../../node/hosts/host-rows.ts')
+  return await hostReports(system.member.engine)
 }
 
-function textOf(system: System, reports: readonly MemberReport[]): string {
-  const table = reports.length === 0 ? 'No members are running.' : tableOf(columns, reports)
-  const lines = [table, ...reports.flatMap(refusalsOf)]
+function show(system: System, members: readonly MemberReport[], hosts: Hosts, { json }: Options): void {
+  if (json === true) print(JSON.stringify({ stateFolder: system.stateFolder, hosts, members }))
+  else print(textOf(system, members, hosts))
+}
+
+function textOf(system: System, reports: readonly MemberReport[], hosts: Hosts): string {
+  const lines = [hosts === undefined ? membersText(reports) : hostsText(hosts, reports), ...reports.flatMap(refusalsOf)]
   return `${lines.join('\n')}\n${styled('dim', `state folder ${system.stateFolder}`)}`
+}
+
+function membersText(reports: readonly MemberReport[], width = terminalWidth()): string {
+  return reports.length === 0 ? 'No members are running.' : tableOf(columns, reports, { width })
+}
+
+/** `hosts` is sorted by site, and those without one come first. */
+function hostsText(hosts: readonly HostReport[], reports: readonly MemberReport[]): string {
+  const lines: string[] = []
+  for (const [site, ofSite] of Map.groupBy(hosts, (host) => host.site)) {
+    if (site !== undefined) lines.push(styled('bold', `site ${site}`))
+    const margin = site === undefined ? '' : '  '
+    for (const { name, address, state, hasAgent } of ofSite) {
+      const up = hasAgent ? styled('green', 'up') : styled('yellow', 'no agent')
+      lines.push(
+        `${margin}${styled('bold', `host ${name}`)}  ${address}  ${state === 'up' ? up : styled('red', state)}`,
+      )
+      const members = reports.filter((report) => report.host === name)
+      if (state === 'up')
+        lines.push(membersText(members, terminalWidth() - margin.length - 2).replaceAll(/^/gm, `${margin}  `))
+    }
+  }
+  return lines.join('\n')
 }
 
 /** Lists only members that have refused something. */

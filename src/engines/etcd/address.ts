@@ -66,7 +66,7 @@ function endpointOf(text: string): string | undefined {
   return URL.canParse(`http://${endpoint}`) ? endpoint : undefined
 }
 
-function isLoopback(endpoint: string): boolean {
+export function isLoopback(endpoint: string): boolean {
   const { hostname } = new URL(`http://${endpoint}`)
   return hostname === 'localhost' || hostname === '[::1]' || (isIPv4(hostname) && hostname.startsWith('127.'))
 }

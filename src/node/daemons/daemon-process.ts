@@ -14,7 +14,8 @@ import { compileCacheFolder } from '../../workers/compile-cache.ts'
 import { siblingModule } from '../../workers/sibling-module.ts'
 import { leaveRemovedFolder } from '../../workers/working-folder.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { defaultSystem, stateFolderOf, type SystemLocation } from '../state-folder.ts'
+import { isEnrolled, locationAt, stateFolderOf, type SystemLocation, variablesFor } from '../state-folder.ts'
+import { agentName } from './daemon-records.ts'
 
 export interface DaemonStart extends SystemLocation {
   /** Worker threads. */
@@ -25,6 +26,7 @@ export interface DaemonStart extends SystemLocation {
 
 /** The entry point of a daemon's process. */
 const daemonEntry = (): URL => siblingModule(import.meta.url, '../../cli/daemon')
+const agentEntry = (): URL => siblingModule(import.meta.url, '../../cli/agent')
 /** Without its built-in snapshot, Node starts 40 ms later, but takes 6 MB less for the whole life of the daemon. */
 const nodeFlags = ['--no-node-snapshot']
 /** A longer log is renamed when its daemon starts again, and replaces the previous old log. */
@@ -36,20 +38,21 @@ export async function compileDaemon(): Promise<void> {
   nodeModule.flushCompileCache()
 }
 
-/** Rejects if the process fails before it has joined; never resolves. */
+/** Starts a member, or under `agentName` the agent. Rejects if the process fails; never resolves. */
 export function startDaemon(name: string, { threads, tied, ...place }: DaemonStart): Promise<never> {
   const { promise, reject } = Promise.withResolvers<never>()
   const stateFolder = stateFolderOf(place)
   const logPath = join(stateFolder, 'logs', `${name}.log`)
-  const values = { name, threads, home: resolve(stateFolder, '..'), system: place.system ?? defaultSystem }
+  const [entry, own] = name === agentName ? [agentEntry(), {}] : [daemonEntry(), { name, threads }]
+  const values = { ...own, ...locationAt(stateFolder) }
   const given = Object.entries(values).flatMap(([option, value]) => [`--${option}`, String(value)])
   if (tied) given.push('--tied')
   const log = openLog(logPath)
   leaveRemovedFolder()
-  const child = spawn(process.execPath, [...nodeFlags, fileURLToPath(daemonEntry()), ...given], {
+  const child = spawn(process.execPath, [...nodeFlags, fileURLToPath(entry), ...given], {
     detached: true,
     stdio: [tied ? 'pipe' : 'ignore', log, log],
-    env: daemonEnvironment(),
+    env: { ...daemonEnvironment(), ...(isEnrolled(stateFolder) && variablesFor(stateFolder)) },
   })
   closeSync(log)
   child.unref()
@@ -77,10 +80,10 @@ function openLog(path: string): number {
   }
 }
 
-/** Omits npm's variables about the command that it is running; they do not concern the daemon, or programs that it runs. */
+/** Omits npm's variables about its command, and etcd's root password: neither concerns the daemon, or programs that it runs. */
 function daemonEnvironment(): NodeJS.ProcessEnv {
   const own = Object.entries(process.env).filter(
-    ([name]) => !name.startsWith('npm_') && name !== 'INIT_CWD' && name !== 'NODE_TEST_CONTEXT',
+    ([name]) => !/^(npm_.*|INIT_CWD|NODE_TEST_CONTEXT|CARDUMEN_ENGINE_(OLD_)?PASSWORD)$/.test(name),
   )
   return { NODE_COMPILE_CACHE: compileCacheFolder(), ...Object.fromEntries(own) }
 }

@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { type Liveness, ownIdentity, type ProcessIdentity, ProcessProbe } from '../../workers/process-life.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import type { System } from '../../services/system.ts'
+import { isEnrolled } from '../state-folder.ts'
 
 export interface DaemonRecord {
   readonly name: string
@@ -19,6 +20,8 @@ export interface DaemonRecord {
   readonly holder: ProcessIdentity
 }
 
+/** The agent of an enrolled host has a record too, although it is never a member. */
+export const agentName = 'agent'
 const recordsMax = 4_096
 /** How long a daemon may take to exit after its last job, normally milliseconds, before it is killed. */
 export const leaveMsMax = 5_000
@@ -43,6 +46,11 @@ export function livingDaemons(stateFolder: string): readonly DaemonRecord[] {
     else living.push(record)
   }
   return living
+}
+
+/** Leaves out records from other PID namespaces, such as those of a container before its restart. */
+export function runningDaemons(stateFolder: string): readonly DaemonRecord[] {
+  return livingDaemons(stateFolder).filter((record) => livenessOf(record) !== 'unknowable')
 }
 
 export function livenessOf(record: DaemonRecord): Liveness {
@@ -84,7 +92,17 @@ function removeQuietly(path: string): void {
   }
 }
 
-/** A daemon is an ordinary member. A tag distinguishes it from programs that joined on their own. */
+/** The daemons of this host. They are ordinary members; a tag distinguishes them from programs that joined on their own. */
 export function daemonsOf(system: System): readonly MemberEntry[] {
-  return system.members().filter((entry) => entry.tags['daemon'] === 1)
+  return system.members().filter((entry) => entry.tags['daemon'] === 1 && isOnThisHost(system, entry))
+}
+
+/** A member's process id means nothing on any other host. */
+export function isOnThisHost(system: System, { host }: Pick<MemberEntry, 'host'>): boolean {
+  return !isEnrolled(system.stateFolder) || host === ownHostOf(system)
+}
+
+/** Undefined once the system has lost its lease. */
+export function ownHostOf(system: System): string | undefined {
+  return system.members().find((entry) => entry.address === system.member.address)?.host
 }

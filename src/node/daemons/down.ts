@@ -9,10 +9,19 @@ import { closeTimeoutMsDefault } from '../../kernel/closing-time.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { MemberService, memberServiceName } from '../../services/member/interface.ts'
-import { hasState, locationOf, stateFolderOf, type SystemLocation } from '../state-folder.ts'
+import { hasState, isEnrolled, locationOf, stateFolderOf, type SystemLocation } from '../state-folder.ts'
 import { join } from '../join.ts'
 import type { System } from '../../services/system.ts'
-import { type DaemonRecord, daemonsOf, leaveMsMax, livenessOf, livingDaemons } from './daemon-records.ts'
+import {
+  agentName,
+  type DaemonRecord,
+  daemonsOf,
+  leaveMsMax,
+  livenessOf,
+  livingDaemons,
+  runningDaemons,
+} from './daemon-records.ts'
+import { until } from './until.ts'
 
 export interface StoppedDaemon {
   readonly name: string
@@ -33,14 +42,16 @@ export interface DownOptions extends SystemLocation {
 const askTimeoutMs = 3_000
 const graceMs = 3_000
 const progressMs = 1_000
-const lookIntervalMs = 15
+/** How long a host waits for etcd before it uses signals alone. */
+const joinTimeoutMs = 5_000
 
 /**
  * Ends all daemons of the state folder: asks, then signals, then kills. Also finds those that are stopped, or no longer
- * members. The result is empty if none were running.
+ * members. The result is empty if none were running. On an enrolled host it also ends the agent, and no daemon of another host.
  */
 export async function down(options: DownOptions = {}): Promise<readonly StoppedDaemon[]> {
   const folder = stateFolderOf(options)
+  if (isEnrolled(folder)) return downHost(folder, options)
   const records = livingDaemons(folder)
   if (!hasState(folder)) return Promise.all(records.map((record) => end(undefined, recorded(record), options)))
   const system = await join({ ...locationOf(options), tags: { command: 'down' } }).catch((error: unknown) => {
@@ -61,6 +72,23 @@ export async function down(options: DownOptions = {}): Promise<readonly StoppedD
   }
 }
 
+/** Only the records count here: etcd may be away, and a member's row may be from before the host restarted. */
+async function downHost(folder: string, options: DownOptions): Promise<readonly StoppedDaemon[]> {
+  const records = runningDaemons(folder).filter((record) => record.pid !== process.pid)
+  const members = records.filter((record) => record.name !== agentName)
+  const joining = { ...locationOf(options), tags: { command: 'down' }, signal: AbortSignal.timeout(joinTimeoutMs) }
+  await using system = members.length === 0 ? undefined : await join(joining).catch(() => undefined)
+  const endOne = (record: DaemonRecord): Promise<StoppedDaemon> => {
+    const entry = system && daemonsOf(system).find(({ pid }) => pid === record.pid)
+    // A daemon that cannot be asked finishes its work after SIGTERM.
+    const termMs = graceMs + (entry === undefined ? (options.timeoutMs ?? closeTimeoutMsDefault) : 0)
+    return end(system, { ...recorded(record), entry }, options, termMs)
+  }
+  const ended = await Promise.all(members.map(endOne))
+  // The agent goes last, so that it reports the daemons that had to be killed.
+  return [...ended, ...(await Promise.all(records.filter((record) => record.name === agentName).map(endOne)))]
+}
+
 /** A daemon to be ended: a member, a process, or both. */
 interface Target {
   readonly name: string
@@ -73,7 +101,12 @@ function recorded(record: DaemonRecord): Target {
   return { name: record.name, pid: record.pid, entry: undefined, record }
 }
 
-async function end(system: System | undefined, target: Target, options: DownOptions): Promise<StoppedDaemon> {
+async function end(
+  system: System | undefined,
+  target: Target,
+  options: DownOptions,
+  termMs = graceMs,
+): Promise<StoppedDaemon> {
   const { name, pid, record } = target
   const ended = (how: StoppedDaemon['how']): StoppedDaemon => ({ name, pid, how })
   const isStopped = record !== undefined && livenessOf(record) === 'stopped'
@@ -82,7 +115,7 @@ async function end(system: System | undefined, target: Target, options: DownOpti
     if (!isGone(system, target)) sendSignal(target, how)
     // A stopped process handles SIGTERM only after it continues.
     if (how === 'SIGTERM' && !isGone(system, target)) sendSignal(target, 'SIGCONT')
-    if (await until(() => isGone(system, target), graceMs)) return ended(how)
+    if (await until(() => isGone(system, target), how === 'SIGTERM' ? termMs : graceMs)) return ended(how)
   }
   throw new CardumenError('process-failed', `${name} (pid ${pid}) did not end.`, {
     hint: `Check who owns it: ps -fp ${pid}`,
@@ -108,17 +141,9 @@ async function askToLeave(system: System, target: Target, options: DownOptions):
 
 function isGone(system: System | undefined, { entry, record }: Target): boolean {
   const lives = record !== undefined && ['alive', 'stopped'].includes(livenessOf(record))
+  if (system?.member.engine.isRemote === true) return !lives
   const isMember = entry !== undefined && system?.members().some((member) => member.address === entry.address) === true
   return !lives && !isMember
-}
-
-async function until(isSo: () => boolean, timeoutMs: number): Promise<boolean> {
-  const deadlineMs = performance.now() + timeoutMs
-  while (!isSo()) {
-    if (performance.now() > deadlineMs) return false
-    await new Promise((later) => setTimeout(later, lookIntervalMs))
-  }
-  return true
 }
 
 function sendSignal({ pid, record }: Target, signal: NodeJS.Signals): void {

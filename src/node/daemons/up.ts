@@ -2,22 +2,27 @@
  * `up`: starts the missing daemons, and waits until all of them answer.
  *
  * Several processes may call it at once: a daemon whose name is taken exits on its own, so each name ends up with one
- * daemon. The command line, examples and tests all use it.
+ * daemon. The command line, examples and tests all use it. On an enrolled host it also starts the agent, and concerns no
+ * other host.
  */
 import { availableParallelism } from 'node:os'
 import { join as joinPath } from 'node:path'
 import type { MemberEntry } from '../../kernel/membership.ts'
-import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
 import { MemberService, memberServiceName } from '../../services/member/interface.ts'
 import { runName } from '../../services/run/interface.ts'
-import { join } from '../join.ts'
+import { hostOf, join } from '../join.ts'
 import type { System } from '../../services/system.ts'
-import { locationOf, type SystemLocation } from '../state-folder.ts'
-import { compileDaemon, startDaemon } from './daemon-process.ts'
-import { daemonsOf } from './daemon-records.ts'
+import { locationOf, stateFolderOf, type SystemLocation } from '../state-folder.ts'
+import { compileDaemon, type DaemonStart, startDaemon } from './daemon-process.ts'
+import { agentName, daemonsOf, runningDaemons } from './daemon-records.ts'
+import { until } from './until.ts'
 
 export interface UpOptions extends SystemLocation {
-  /** Number of daemons afterwards, named m1, m2, …; default: one per core, at least 2 and at most 8. */
+  /**
+   * Number of daemons afterwards, named m1, m2, …; default: one per core, at least 2 and at most 8. On an enrolled host
+   * their names begin with the host's (a.m1), and 0 starts only the agent.
+   */
   readonly members?: number
   /** Worker threads of each daemon; default: the cores divided among the daemons, at least one each. */
   readonly threads?: number
@@ -34,6 +39,8 @@ export interface DaemonInfo {
   readonly pid: number
   /** False if the daemon was already running. */
   readonly isNew: boolean
+  /** True if etcd could not be reached; the daemon joins when it can. */
+  readonly isWaiting?: boolean
 }
 
 export const membersMax = 256
@@ -54,48 +61,103 @@ export function membersDefault(): number {
  * already running does not answer, and the errors of `join`.
  */
 export async function up(options: UpOptions = {}): Promise<readonly DaemonInfo[]> {
-  const members = checkedMembers(options.members ?? membersDefault())
-  const threads = options.threads ?? Math.max(1, Math.floor(availableParallelism() / members))
-  const names = Array.from({ length: members }, (_, index) => `m${index + 1}`)
-  await using system = await join({ ...locationOf(options), tags: { command: 'up' } })
+  const folder = stateFolderOf(options)
+  const host = (await hostOf(folder))?.name
+  const { names, threads } = plannedDaemons(options, host)
+  const how = { ...locationOf(options), threads, tied: options.tied === true }
+  const { timeoutMs = upTimeoutMs } = options
+  await using system = await join({ ...locationOf(options), tags: { command: 'up' } }).catch((error: unknown) => {
+    if (host !== undefined && isCardumenError(error, 'engine-failed')) return undefined
+    throw error
+  })
+  if (system === undefined) return await startWaiting(names, how, timeoutMs)
   await compileDaemon()
-  const before = new Set(daemonsOf(system).map((entry) => entry.address))
-  const known = new Set(daemonsOf(system).map((entry) => entry.id as string))
+  // After a host has restarted, its daemons may be listed until their leases end.
+  const dead = new Set(
+    daemonsOf(system)
+      .filter(({ id }) => host !== undefined && pidOf(folder, id) === undefined)
+      .map((entry) => entry.address),
+  )
+  const listed = (): MemberEntry[] => daemonsOf(system).filter((entry) => !dead.has(entry.address))
+  const before = new Set(listed().map((entry) => entry.address))
+  const known = new Set(listed().map((entry) => entry.id as string))
   const { promise: failed, reject } = Promise.withResolvers<never>()
   const starts = new Map<string, number>()
   const start = (name: string): void => {
     starts.set(name, (starts.get(name) ?? 0) + 1)
-    if ((starts.get(name) ?? 0) <= startsMax)
-      startDaemon(name, { ...locationOf(options), threads, tied: options.tied === true }).catch(reject)
+    if ((starts.get(name) ?? 0) <= startsMax) startDaemon(name, how).catch(reject)
   }
   // A daemon that was killed a moment ago may still be listed; start it again once its name is free.
   const stopListening = system.onMemberLeft((entry) => {
-    if (names.includes(entry.id)) start(entry.id)
+    if (names.includes(entry.id) && !dead.has(entry.address)) start(entry.id)
   })
   try {
     for (const name of names) if (!known.has(name)) start(name)
-    await Promise.race([untilAllServe(system, names, options), failed])
+    if (host !== undefined && pidOf(folder, agentName) === undefined) start(agentName)
+    await Promise.race([untilAllServe(system, names, listed, options), failed])
+    if (host !== undefined) await Promise.race([untilAgentServes(system, host, timeoutMs), failed])
   } finally {
     stopListening()
   }
-  const daemons = daemonsOf(system).filter((entry) => names.includes(entry.id))
-  await refuseUnresponsive(system, daemons, ({ address }) =>
-    before.has(address) ? answerTimeoutMs : (options.timeoutMs ?? upTimeoutMs),
-  )
+  const daemons = listed().filter((entry) => names.includes(entry.id))
+  await refuseUnresponsive(system, daemons, ({ address }) => (before.has(address) ? answerTimeoutMs : timeoutMs))
   return daemons.map((entry) => ({ name: entry.id, pid: entry.pid, isNew: !before.has(entry.address) }))
 }
 
-function checkedMembers(members: number): number {
-  if (Number.isInteger(members) && members >= 1 && members <= membersMax) return members
-  throw invalidOption('members', members, `a whole number from 1 to ${membersMax}`)
+/** @param host - the name of this host, if it is enrolled. */
+export function plannedDaemons(options: UpOptions, host: string | undefined): { names: string[]; threads: number } {
+  const members = options.members ?? membersDefault()
+  const [least, prefix] = host === undefined ? [1, ''] : [0, `${host}.`]
+  if (!Number.isInteger(members) || members < least || members > membersMax)
+    throw invalidOption('members', members, `a whole number from ${least} to ${membersMax}`)
+  return {
+    names: Array.from({ length: members }, (_, index) => `${prefix}m${index + 1}`),
+    threads: options.threads ?? Math.max(1, Math.floor(availableParallelism() / (members || 1))),
+  }
 }
 
-async function untilAllServe(system: System, names: readonly string[], options: UpOptions): Promise<void> {
+/** Starts the agent and the daemons while etcd is away, and resolves when their processes run. */
+async function startWaiting(names: readonly string[], how: DaemonStart, timeoutMs: number): Promise<DaemonInfo[]> {
+  const folder = stateFolderOf(how)
+  const missing = (): string[] => [agentName, ...names].filter((name) => pidOf(folder, name) === undefined)
+  const started = missing()
+  const failures = started.map((name) => startDaemon(name, how))
+  if (!(await Promise.race([until(() => missing().length === 0, timeoutMs), ...failures])))
+    throw notReady(folder, missing(), timeoutMs)
+  return runningDaemons(folder)
+    .filter(({ name }) => names.includes(name))
+    .map(({ name, pid }) => ({ name, pid, isNew: started.includes(name), isWaiting: true }))
+}
+
+async function untilAgentServes(system: System, host: string, timeoutMs: number): Promise<void> {
+  const { agentRows } = await import('../hosts/host-rows.ts')
+  const serves = async (): Promise<boolean> => {
+    const row = await agentRows.get(system.member.engine, host)
+    return runningDaemons(system.stateFolder).some(({ pid }) => pid === row?.value.pid)
+  }
+  if (!(await until(serves, timeoutMs))) throw notReady(system.stateFolder, [agentName], timeoutMs)
+}
+
+function pidOf(folder: string, name: string): number | undefined {
+  return runningDaemons(folder).find((record) => record.name === name)?.pid
+}
+
+function notReady(folder: string, names: readonly string[], timeoutMs: number): CardumenError {
+  const hint = `Their logs are in ${joinPath(folder, 'logs')}`
+  return new CardumenError('process-failed', `Not ready within ${timeoutMs} ms: ${names.join(', ')}.`, { hint })
+}
+
+async function untilAllServe(
+  system: System,
+  names: readonly string[],
+  listed: () => readonly MemberEntry[],
+  options: UpOptions,
+): Promise<void> {
   const { promise, resolve: allServe, reject } = Promise.withResolvers<void>()
   const timeoutMs = options.timeoutMs ?? upTimeoutMs
   const missing = (): string[] => {
     const serving = new Set<string>(system.member.servers(runName).map((server) => server.address))
-    const ready = new Set<string>(daemonsOf(system).flatMap((entry) => (serving.has(entry.address) ? [entry.id] : [])))
+    const ready = new Set<string>(listed().flatMap((entry) => (serving.has(entry.address) ? [entry.id] : [])))
     return names.filter((name) => !ready.has(name))
   }
   let readyBefore = 0
@@ -106,10 +168,7 @@ async function untilAllServe(system: System, names: readonly string[], options: 
     if (ready === names.length) allServe()
   }
   const stops = [system.member.onServersChanged(runName, look), system.onMemberJoined(look)]
-  const timer = setTimeout(() => {
-    const hint = `Their logs are in ${joinPath(system.stateFolder, 'logs')}`
-    reject(new CardumenError('process-failed', `Not ready within ${timeoutMs} ms: ${missing().join(', ')}.`, { hint }))
-  }, timeoutMs)
+  const timer = setTimeout(() => reject(notReady(system.stateFolder, missing(), timeoutMs)), timeoutMs)
   look()
   try {
     await promise

@@ -5,6 +5,7 @@
  * authority's key.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
+import type { EtcdAccess } from '../../engines/etcd/address.ts'
 import { objectOf, optional, text, wholeNumber } from '../../kernel/schemas.ts'
 import { hostFilePath } from '../state-folder.ts'
 import { checkedJson } from './checked-json.ts'
@@ -30,17 +31,16 @@ export interface HostFile {
   readonly address: string
   /** Where members listen. Default: any free port. */
   readonly ports?: PortRange | undefined
-  readonly engine: {
-    readonly address: string
-    readonly ca?: string
-    readonly user?: string
-    readonly password?: string
-  }
+  readonly engine: EtcdAccess
   /** The certificate of the system's authority. Certificates and keys are in PEM format. */
   readonly authority: string
   readonly certificate: string
   readonly key: string
 }
+
+/** What a host chooses for itself, and what the system gives it. */
+export type HostPlace = Pick<HostFile, 'name' | 'site' | 'address' | 'ports'>
+export type HostCredentials = Omit<HostFile, keyof HostPlace>
 
 const word = text(4_096)
 const pem = text(1_048_576)
@@ -66,13 +66,25 @@ const hostFileSchema = objectOf({
 export function readHostFile(stateFolder: string): HostFile | undefined {
   const path = hostFilePath(stateFolder)
   const json = readPrivateFile(path)
-  if (json === undefined) return undefined
+  return json === undefined ? undefined : parseHostFile(json, path)
+}
+
+/** Like `readHostFile`, but throws `system-absent` if the state folder is not enrolled. */
+export function enrolledHost(stateFolder: string): HostFile {
+  const host = readHostFile(stateFolder)
+  if (host !== undefined) return host
+  throw new CardumenError('system-absent', `${stateFolder} is not enrolled in a system of several machines.`, {
+    hint: 'Create one with "cardumen init", or join one with "cardumen join TOKEN".',
+  })
+}
+
+export function parseHostFile(json: string, source: string): HostFile {
   const format = checkedJson(objectOf({ format: wholeNumber() }), json)?.format ?? hostFormat
   if (format > hostFormat)
-    throw new CardumenError('state-newer', `${path} has format ${format}; this version reads format ${hostFormat}.`)
+    throw new CardumenError('state-newer', `${source} has format ${format}; this version reads format ${hostFormat}.`)
   const host = checkedJson(hostFileSchema, json)
-  if (host !== undefined) return host as HostFile
-  throw new CardumenError('state-damaged', `${path} is not a valid host file.`, {
+  if (host !== undefined) return host
+  throw new CardumenError('state-damaged', `${source} is not a valid host file.`, {
     hint: 'Remove it, expel this host on another one with "cardumen host expel", and join with a new token.',
   })
 }

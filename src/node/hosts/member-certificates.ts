@@ -18,7 +18,7 @@ import { issueLeaf } from './certificates.ts'
 import type { HostFile } from './host-file.ts'
 
 /** The clocks of two hosts may differ by this much. */
-const clockSkewMsMax = 3_600_000
+export const clockSkewMsMax = 3_600_000
 const renewAfterMs = 600_000
 const bindingBytes = 32
 /** Fastest first, on processors with AES instructions. */

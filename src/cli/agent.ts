@@ -1,0 +1,26 @@
+/** The process of a host's agent. `up` starts it like a daemon; `cardumen host serve` runs it in the foreground. */
+import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
+import { agentName, writeDaemonRecord } from '../node/daemons/daemon-records.ts'
+import { keepRunning, log } from '../node/daemons/keep-running.ts'
+import { serveAgent } from '../node/hosts/agent.ts'
+import { stateFolderOf } from '../node/state-folder.ts'
+import { Interruption } from './interruption.ts'
+
+/** Resolves when the signal has aborted, or the host is no longer enrolled. */
+export async function runAgent(folder: string, signal: AbortSignal): Promise<void> {
+  process.once('exit', writeDaemonRecord(folder, agentName))
+  await keepRunning(folder, agentName, signal, () => serveAgent(folder, signal, (text) => log(agentName, text)))
+  log(agentName, 'ended')
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) {
+  const { values } = parseArgs({
+    options: { home: { type: 'string' }, system: { type: 'string' }, tied: { type: 'boolean' } },
+  })
+  process.title = `cardumen ${agentName}`
+  const orphaned = new AbortController()
+  if (values.tied === true) process.stdin.once('end', () => orphaned.abort()).resume()
+  await runAgent(stateFolderOf(values), AbortSignal.any([new Interruption().signal, orphaned.signal]))
+  process.exit(0)
+}

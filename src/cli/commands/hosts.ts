@@ -1,0 +1,182 @@
+/** `cardumen token` and `cardumen host`: admit, list and remove the hosts of a system. `src/node/hosts/` does the work. */
+import type { Administration, TokenReport } from '../../node/hosts/administration.ts'
+import type { HostReport } from '../../node/hosts/host-rows.ts'
+import type { PasswordOptions } from '../../node/hosts/root-access.ts'
+import { stateFolderOf } from '../../node/state-folder.ts'
+import { argument, type CommandDefinition, jsonOption, option, type StandardOptions, timeOption } from '../command.ts'
+import { usageError } from '../failure.ts'
+import { engineCaOption, passwordOption } from '../host-options.ts'
+import { type Column, tableOf } from '../table.ts'
+import { note, print, styled } from '../terminal.ts'
+import { duration } from '../units.ts'
+import { type DaemonOptions, daemonOptions } from '../start-daemons.ts'
+
+type AdminOptions = StandardOptions & PasswordOptions
+
+const createToken: CommandDefinition = {
+  name: 'create',
+  summary: 'print a token with which one host can join',
+  description:
+    'Prints a token with which one machine can join. It contains the addresses of the hosts and the fingerprint of the authority.\nProtect it like a password until it is used.',
+  inputs: [timeOption('--ttl <time>', 'how long it is valid, at most 30d', 3_600_000), passwordOption, jsonOption],
+  examples: [
+    ['cardumen token create --ttl 1h', 'print a token'],
+    ['cardumen token create | ssh b "cd shop && npx cardumen join -"', 'use it at once'],
+  ],
+  async run(options: AdminOptions & { readonly ttl: number }) {
+    await using administration = await administer(options)
+    const created = await administration.createToken(options.ttl)
+    if (options.json === true) return print(JSON.stringify(created))
+    print(created.token)
+    note(`The token ${created.id} admits one host within ${duration(options.ttl)}: run "cardumen join TOKEN" there.`)
+  },
+}
+
+const tokenColumns: readonly Column<TokenReport>[] = [
+  { title: 'ID', cell: ({ id }) => id },
+  { title: 'EXPIRES', cell: ({ expiresMs }) => new Date(expiresMs).toISOString() },
+]
+
+const listTokens: CommandDefinition = {
+  name: 'ls',
+  summary: 'list the unused tokens',
+  description: 'Lists the tokens that can still be used. Their text is stored nowhere, so it cannot be shown again.',
+  inputs: [passwordOption, jsonOption],
+  examples: [['cardumen token ls', 'a table']],
+  async run(options: AdminOptions) {
+    await using administration = await administer(options)
+    const tokens = await administration.tokens()
+    if (options.json === true) print(JSON.stringify(tokens))
+    else if (tokens.length === 0) note('There are no unused tokens.')
+    else print(tableOf(tokenColumns, tokens))
+  },
+}
+
+const revokeToken: CommandDefinition = {
+  name: 'revoke',
+  summary: 'make an unused token invalid',
+  description: 'Makes an unused token invalid before it expires.',
+  inputs: [argument('<id>', 'as "token ls" shows it'), passwordOption],
+  examples: [['cardumen token revoke 5f0c2a9e41d7b386', 'no host can join with it']],
+  async run(options: AdminOptions, id: string) {
+    // The argument is not repeated, since it may be the token itself.
+    if (!/^[\da-f]{16}$/.test(id))
+      throw usageError('The id of a token has 16 hexadecimal digits.', '"cardumen token ls" lists them.')
+    await using administration = await administer(options)
+    await administration.revokeToken(id)
+    print(`The token ${id} is revoked.`)
+  },
+}
+
+export const tokenCommand: CommandDefinition = {
+  name: 'token',
+  summary: 'create, list and revoke tokens for new hosts',
+  description: 'A token lets one machine join. These commands work on every host, with the root password of etcd.',
+  examples: [
+    ['cardumen token create --ttl 1h', 'print a token'],
+    ['cardumen token ls', 'list the unused ones'],
+  ],
+  parts: [createToken, listTokens, revokeToken],
+}
+
+const hostColumns: readonly Column<HostReport>[] = [
+  { title: 'NAME', cell: ({ name }) => name },
+  { title: 'SITE', cell: ({ site }) => site ?? '-' },
+  { title: 'ADDRESS', cell: ({ address }) => address },
+  { title: 'STATE', cell: ({ state }) => styled(state === 'up' ? 'green' : 'red', state) },
+  { title: 'AGENT', cell: ({ hasAgent, agent }) => (hasAgent && agent) || '-' },
+]
+
+const listHosts: CommandDefinition = {
+  name: 'ls',
+  summary: 'list the hosts',
+  description: 'Lists the enrolled hosts. A host is up while its agent or one of its members runs.',
+  inputs: [jsonOption],
+  examples: [['cardumen host ls', 'a table']],
+  async run(options: StandardOptions) {
+    const { listHosts } = await import('../../node/hosts/host-engine.ts')
+    const hosts = await listHosts(stateFolderOf(options))
+    print(options.json === true ? JSON.stringify(hosts) : tableOf(hostColumns, hosts))
+  },
+}
+
+const expelHost: CommandDefinition = {
+  name: 'expel',
+  summary: 'remove another host from the system',
+  description:
+    'Deletes the user of a host in etcd and ends its members, whether it is up or down. Its name becomes free.\nIt still knows what it has read: see docs/several-machines.md.',
+  inputs: [argument('<name>', 'as "host ls" shows it'), passwordOption],
+  examples: [['cardumen host expel c', 'c needs a new token to return']],
+  async run(options: AdminOptions, name: string) {
+    const { enrolledHost } = await import('../../node/hosts/host-file.ts')
+    if (enrolledHost(stateFolderOf(options)).name === name)
+      throw usageError(`"${name}" is this host.`, 'To remove it: cardumen host leave')
+    await using administration = await administer(options)
+    await administration.expel(name)
+    print(`The host "${name}" is expelled.`)
+  },
+}
+
+const leaveHost: CommandDefinition = {
+  name: 'leave',
+  summary: 'remove this host from the system',
+  description:
+    'Stops the members of this host, removes it from the system, and deletes its credentials. It needs no password.',
+  inputs: [option('--force', 'do not contact etcd; the system lists this host until it is expelled'), passwordOption],
+  examples: [
+    ['cardumen host leave', 'also after this host was expelled'],
+    ['cardumen host leave --force', 'when etcd is gone for good'],
+  ],
+  async run(options: AdminOptions & { readonly force?: boolean }) {
+    const { leave } = await import('../../node/hosts/enrolment.ts')
+    print(`The host "${await leave(stateFolderOf(options), options)}" has left.`)
+  },
+}
+
+const serveHost: CommandDefinition = {
+  name: 'serve',
+  summary: 'run this host in the foreground',
+  description:
+    'Does what "up" does, but stays in the foreground, for systemd or a container. It waits for etcd, and restarts members that die.\nOn SIGTERM or Ctrl-C, members may finish their work for 10 s.',
+  inputs: daemonOptions,
+  examples: [['cardumen host serve --members 4', 'the agent and four members']],
+  async run(options: StandardOptions & DaemonOptions) {
+    await (await import('../host-service.ts')).serveHost(options)
+  },
+}
+
+const changeEngine: CommandDefinition = {
+  name: 'engine',
+  summary: 'show or change the endpoints of etcd',
+  description:
+    'Prints the address of the engine, or changes it on all hosts, for example after a node of etcd was replaced.\nProcesses that are running keep the endpoints with which they joined. --engine-ca applies to this host only.',
+  inputs: [argument('[address]', 'the new address; it must lead to the same system'), engineCaOption],
+  examples: [
+    ['cardumen host engine', 'the address that this host uses'],
+    ['cardumen host engine etcd://a:2379,b:2379,d:2379/shop', 'd has replaced c'],
+  ],
+  async run(options: StandardOptions & { readonly engineCa?: string }, given: string | undefined) {
+    const { enrolledHost } = await import('../../node/hosts/host-file.ts')
+    const folder = stateFolderOf(options)
+    const address = given ?? enrolledHost(folder).engine.address
+    if (given !== undefined || options.engineCa !== undefined)
+      await (await import('../../node/hosts/enrolment.ts')).changeEngine(folder, address, options.engineCa)
+    print(address)
+  },
+}
+
+export const hostCommand: CommandDefinition = {
+  name: 'host',
+  summary: 'list, run and remove hosts',
+  description: 'A host is a machine that "init" or "join" has enrolled in a system.',
+  examples: [
+    ['cardumen host ls', 'which hosts are up'],
+    ['cardumen host expel c', 'remove one that is lost'],
+  ],
+  parts: [listHosts, expelHost, leaveHost, serveHost, changeEngine],
+}
+
+async function administer(options: AdminOptions): Promise<Administration> {
+  const { Administration } = await import('../../node/hosts/administration.ts')
+  return await Administration.open(stateFolderOf(options), options)
+}

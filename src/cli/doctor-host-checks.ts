@@ -1,0 +1,69 @@
+/** The checks that `doctor` adds on an enrolled host: its certificates, each node of etcd, and the agents and clocks of all hosts. */
+import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { messageOf } from '../base/thrown.ts'
+import { parseEtcdAddress } from '../engines/etcd/address.ts'
+import { EtcdClient } from '../engines/etcd/client.ts'
+import { agentName, runningDaemons } from '../node/daemons/daemon-records.ts'
+import { fingerprintOf, validityOf } from '../node/hosts/certificates.ts'
+import { listHosts } from '../node/hosts/host-engine.ts'
+import { enrolledHost } from '../node/hosts/host-file.ts'
+import { checkClock, greet } from '../node/hosts/redeeming/joiner.ts'
+import { ok, type Result, warn } from './finding.ts'
+import { counted, duration, size } from './units.ts'
+
+const renewalMs = 30 * 86_400_000
+const nodeTimeoutMs = 2_000
+const clockOffsetMsMax = 10_000
+
+export function certificates(folder: string): Result {
+  const host = enrolledHost(folder)
+  const next = 'Enrol this host again: "cardumen host leave", then "cardumen join" with a new token.'
+  const own = new X509Certificate(host.certificate)
+  if (!own.verify(new X509Certificate(host.authority).publicKey) || !own.checkPrivateKey(createPrivateKey(host.key)))
+    return { result: 'fail', detail: `the key and the certificates of the host "${host.name}" do not match`, next }
+  const { fromMs, untilMs } = validityOf(host.certificate)
+  const [from, until] = [fromMs, untilMs].map((ms) => new Date(ms).toISOString().slice(0, 10))
+  const detail = `the host "${host.name}" is certified from ${from} to ${until}`
+  if (Date.now() < fromMs || Date.now() > untilMs) return { result: 'fail', detail, next: `Check the clock. ${next}` }
+  return untilMs - Date.now() < renewalMs ? warn(detail, next) : ok(detail)
+}
+
+export function agent(folder: string): Result {
+  const record = runningDaemons(folder).find(({ name }) => name === agentName)
+  if (record !== undefined) return ok(`pid ${record.pid}`)
+  return warn('not running, so this host redeems no tokens and may report deaths late', 'Run "cardumen up".')
+}
+
+export async function etcdNodes(folder: string): Promise<Result> {
+  const { engine } = enrolledHost(folder)
+  const { endpoints, usesTls, prefix } = parseEtcdAddress(engine)
+  const look = async (endpoint: string): Promise<string> => {
+    using client = new EtcdClient({ ...engine, address: `etcd${usesTls ? '' : '+plain'}://${endpoint}${prefix}` })
+    const status = await client.call('Maintenance/Status', {}, { timeoutMs: nodeTimeoutMs })
+    const alarms = status.repeated(8).join(', ')
+    if (alarms !== '') throw new Error(`${endpoint} reports ${alarms}`)
+    return `${endpoint} has version ${status.text(2)} and ${size(status.number(3))}`
+  }
+  const nodes = await Promise.allSettled(endpoints.map(look))
+  const detail = nodes.map((node) => (node.status === 'fulfilled' ? node.value : messageOf(node.reason))).join('; ')
+  if (nodes.every((node) => node.status === 'fulfilled')) return ok(detail)
+  return warn(detail, 'Repair or replace those nodes; "cardumen host engine" changes the endpoints.')
+}
+
+/** @throws CardumenError `clock-wrong`. */
+export async function hosts(folder: string): Promise<Result> {
+  const fingerprint = fingerprintOf(enrolledHost(folder).authority)
+  const all = await listHosts(folder)
+  const looks = all.map(async ({ name, state, hasAgent, agent: endpoint = '' }): Promise<string[]> => {
+    if (!hasAgent) return [`${name} ${state === 'down' ? 'is down' : 'has no agent'}`]
+    const greeted = await greet(endpoint, fingerprint).catch(messageOf)
+    if (typeof greeted === 'string') return [`${name} cannot be reached at ${endpoint} (${greeted})`]
+    greeted.socket.destroy()
+    checkClock(greeted.aheadMs, `the host "${name}"`)
+    const offsetMs = Math.abs(greeted.aheadMs)
+    return offsetMs > clockOffsetMsMax ? [`the clock of ${name} differs by ${duration(offsetMs)}`] : []
+  })
+  const problems = (await Promise.all(looks)).flat()
+  if (problems.length === 0) return ok(`${counted(all.length, 'host')}; all answer, and their clocks agree`)
+  return warn(problems.join('; '), 'Run "cardumen up" there, and check the firewall and the time service.')
+}

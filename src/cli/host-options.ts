@@ -1,0 +1,51 @@
+/** What the commands that enrol a host have in common: their options, and starting the host afterwards. */
+import { InvalidArgumentError } from 'commander'
+import type { PortRange } from '../node/hosts/host-file.ts'
+import type { PlaceOptions } from '../node/hosts/host-place.ts'
+import { locationAt } from '../node/state-folder.ts'
+import { option, type StandardOptions } from './command.ts'
+import { type DaemonOptions, daemonOptions, startDaemons, tellDaemons } from './start-daemons.ts'
+import { note, print, styledError } from './terminal.ts'
+
+export interface HostOptions extends StandardOptions, PlaceOptions, DaemonOptions {
+  readonly global?: boolean
+}
+
+export const hostOptions = [
+  option('--name <name>', 'name of this host, unique in the system (default: its host name)'),
+  option('--site <name>', 'rack, room or region that this host shares with others'),
+  option(
+    '--address <address>',
+    'IP address or DNS name at which other hosts reach it (default: its address towards etcd)',
+  ),
+  option('--ports <first-last>', 'ports to listen on, for firewalls (default: any free ones)', portRange),
+  ...daemonOptions,
+]
+export const globalOption = option('--global', 'use ~/.cardumen, which serves every project without state of its own')
+export const engineCaOption = option(
+  '--engine-ca <file>',
+  'certificate of the authority that signed the certificates of etcd',
+)
+export const passwordOption = option(
+  '--password-file <file>',
+  'password of the user "root" of etcd (default: CARDUMEN_ENGINE_PASSWORD, else the file that "init" left)',
+)
+
+/** Starts the agent and the daemons of a folder that was just enrolled, and prints the result. */
+export async function startHost(folder: string, options: HostOptions): Promise<void> {
+  const { enrolledHost } = await import('../node/hosts/host-file.ts')
+  const { isLoopbackAddress } = await import('../node/hosts/host-place.ts')
+  const { name, site, address, engine } = enrolledHost(folder)
+  if (options.json !== true) print(`This machine is the host "${name}" at ${address}, enrolled in ${folder}.`)
+  if (options.address === undefined && isLoopbackAddress(address))
+    note(styledError('yellow', `Other machines cannot reach ${address}. If they must, leave and enrol with --address.`))
+  const daemons = await startDaemons({ ...options, ...locationAt(folder) })
+  if (options.json !== true) return tellDaemons(daemons)
+  print(JSON.stringify({ name, site, address, engine: engine.address, stateFolder: folder, daemons }))
+}
+
+function portRange(text: string): PortRange {
+  const [first = 0, last = 0] = /^\d+-\d+$/.test(text) ? text.split('-').map(Number) : []
+  if (first > 0 && first < last && last <= 65_535) return { first, last }
+  throw new InvalidArgumentError('Give a range such as 7400-7499: the agent, each member and each command need a port.')
+}

@@ -1,0 +1,42 @@
+/** `cardumen host serve`: the agent in this process, and the host's daemons as its children, which it starts again if they die. */
+import { setTimeout as delay } from 'node:timers/promises'
+import { CardumenError } from '../base/cardumen-error.ts'
+import { type DaemonStart, startDaemon } from '../node/daemons/daemon-process.ts'
+import { agentName, runningDaemons } from '../node/daemons/daemon-records.ts'
+import { down } from '../node/daemons/down.ts'
+import { log } from '../node/daemons/keep-running.ts'
+import { plannedDaemons, type UpOptions } from '../node/daemons/up.ts'
+import { enrolledHost } from '../node/hosts/host-file.ts'
+import { locationAt, stateFolderOf } from '../node/state-folder.ts'
+import { runAgent } from './agent.ts'
+import { Interruption } from './interruption.ts'
+
+const restartPauseMs = 1_000
+
+/** @throws CardumenError `state-in-use` if daemons are running in the background. */
+export async function serveHost(options: UpOptions): Promise<void> {
+  const folder = stateFolderOf(options)
+  const { names, threads } = plannedDaemons(options, enrolledHost(folder).name)
+  const [running] = runningDaemons(folder)
+  if (running !== undefined)
+    throw new CardumenError('state-in-use', `This host is already up: ${running.name} runs with pid ${running.pid}.`, {
+      hint: 'Run "cardumen down" first.',
+    })
+  using interruption = new Interruption()
+  const { signal } = interruption
+  for (const name of names) void keepStarted(name, { ...locationAt(folder), threads, tied: true }, signal)
+  await runAgent(folder, signal)
+  await down(locationAt(folder))
+}
+
+/** A daemon that was asked to leave is not started again. */
+async function keepStarted(name: string, start: DaemonStart, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    try {
+      await startDaemon(name, start)
+    } catch {
+      log(agentName, `${name} has died or could not start; see logs/${name}.log in the state folder`)
+    }
+    await delay(restartPauseMs)
+  }
+}

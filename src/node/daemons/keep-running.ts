@@ -1,0 +1,51 @@
+/**
+ * Keeps a daemon of an enrolled host alive through whatever can pass: an etcd that is down, a lost lease, a name that its
+ * own earlier life still holds. It cannot know what will pass, so it retries until it is stopped or the host has left.
+ */
+import { setTimeout as delay } from 'node:timers/promises'
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import { isEnrolled } from '../state-folder.ts'
+import { runningDaemons } from './daemon-records.ts'
+
+const pauseMsMin = 250
+const pauseMsMax = 2_000
+/** Each refused login costs etcd a password hash and a line in its log. */
+const refusedPauseMs = 10_000
+
+export function log(name: string, text: string): void {
+  console.log(`${new Date().toISOString()} ${name} ${text}`)
+}
+
+/** Calls `live` again whenever it fails with a CardumenError. The process must have written its record. */
+export async function keepRunning(
+  folder: string,
+  name: string,
+  signal: AbortSignal,
+  live: () => Promise<void>,
+): Promise<void> {
+  let logged: string | undefined
+  for (let pauseMs = pauseMsMin; !signal.aborted; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
+    if (!isEnrolled(folder)) return log(name, 'this host is no longer enrolled')
+    if (hasOlderTwin(folder, name)) return log(name, 'another daemon has this name; nothing to do')
+    try {
+      return await live()
+    } catch (error) {
+      if (!isCardumenError(error)) throw error
+      if (signal.aborted) return
+      const hasLived = error.code === 'lease-lost'
+      if (hasLived || error.message !== logged) log(name, `will try again: [${error.code}] ${error.message}`)
+      logged = error.message
+      if (hasLived) pauseMs = pauseMsMin
+      if (error.code === 'engine-refused') pauseMs = refusedPauseMs
+    }
+    await delay(pauseMs, undefined, { signal }).catch(() => undefined)
+  }
+}
+
+/** The records decide which of two daemons with one name stays, since the engine may be away. */
+function hasOlderTwin(folder: string, name: string): boolean {
+  const [oldest] = runningDaemons(folder)
+    .filter((record) => record.name === name)
+    .toSorted((left, right) => left.startedMs - right.startedMs || left.pid - right.pid)
+  return oldest !== undefined && oldest.pid !== process.pid
+}

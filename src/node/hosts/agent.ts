@@ -1,0 +1,66 @@
+/**
+ * The agent of a host: it shows that the host is up, redeems tokens, and keeps the engine's address in `host.json` current.
+ * Since it has the engine open, it also reports the death of the host's last member. It is not a member itself.
+ */
+import { addAbortListener } from 'node:events'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { messageOf } from '../../base/thrown.ts'
+import { parseEtcdAddress } from '../../engines/etcd/address.ts'
+import { claimRow } from '../../kernel/engine-rows.ts'
+import { follow } from '../../kernel/follow.ts'
+import { hostClock } from '../../workers/clock.ts'
+import { openHostEngine } from './host-engine.ts'
+import { enrolledHost, writeHostFile } from './host-file.ts'
+import { agentRows, engineAddressKey, hostRows, tokenRows } from './host-rows.ts'
+import { TokenServer } from './redeeming/token-server.ts'
+
+const leaseTtlMs = 10_000
+
+/**
+ * Serves until the signal aborts.
+ * @throws CardumenError `lease-lost`, `name-taken`, and the errors of the engine; the caller starts it again.
+ */
+export async function serveAgent(folder: string, signal: AbortSignal, log: (text: string) => void): Promise<void> {
+  const host = enrolledHost(folder)
+  await using engine = await openHostEngine(folder, host, signal)
+  // Closing the engine ends the lease, and every request that waits for an etcd that is away.
+  using _stopping = addAbortListener(signal, () => void engine.close())
+  const row = await hostRows.get(engine, host.name)
+  if (row?.value.id !== host.id)
+    throw new CardumenError('engine-refused', `The system has no host "${host.name}" any more.`)
+  using server = new TokenServer(host, engine, log)
+  const agentPort = await server.listen(row.value.agentPort)
+  const lease = await engine.grantLease({ ttlMs: leaseTtlMs })
+  const claimed = await claimRow({ engine, clock: hostClock }, agentRows.key(host.name), [
+    agentRows.put(host.name, { pid: process.pid }, lease.id),
+    hostRows.put(host.name, { ...row.value, agentPort }),
+    // The credentials have arrived, so their sealed copy is no longer needed.
+    { kind: 'delete', key: tokenRows.key(host.id) },
+  ])
+  if (typeof claimed !== 'number')
+    throw new CardumenError('name-taken', 'The lease of an earlier agent has not ended yet.')
+  log(`listening on ${host.address}, port ${agentPort}, pid ${process.pid}`)
+  const adopt = ({ value }: { readonly value: Uint8Array }): void =>
+    adoptAddress(folder, Buffer.from(value).toString(), log)
+  const following = await follow(engine, hostClock, engineAddressKey, {
+    onListing: (entries) => entries.forEach(adopt),
+    onChange: (change) => void (change.kind === 'put' && adopt(change)),
+  })
+  await lease.ended
+  await following.close()
+  if (!signal.aborted) throw engine.failure ?? new CardumenError('lease-lost', 'Its lease has ended.')
+}
+
+function adoptAddress(folder: string, address: string, log: (text: string) => void): void {
+  try {
+    const host = enrolledHost(folder)
+    if (host.engine.address === address) return
+    const engine = { ...host.engine, address }
+    if (parseEtcdAddress(engine).usesTls !== parseEtcdAddress(host.engine).usesTls)
+      return log(`did not adopt ${address}, which turns TLS on or off: run "cardumen host engine" on this host`)
+    writeHostFile(folder, { ...host, engine })
+    log(`the engine's address is now ${address}`)
+  } catch (error) {
+    log(`could not adopt the engine's new address: ${messageOf(error)}`)
+  }
+}

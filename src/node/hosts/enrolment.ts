@@ -1,0 +1,120 @@
+/**
+ * The life of a state folder's enrolment: joining with a token, following the engine to other endpoints, and leaving.
+ *
+ * Before a host asks for anything, it stores a random number, its attempt. The system recognises a repeated command by it,
+ * so a kill before `host.json` is written costs neither the token nor the name.
+ */
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { EtcdClient } from '../../engines/etcd/client.ts'
+import { down } from '../daemons/down.ts'
+import { hasState, hostFilePath, locationAt } from '../state-folder.ts'
+import { Administration, removeHost } from './administration.ts'
+import { fingerprintOf } from './certificates.ts'
+import { newSecret } from './etcd-users.ts'
+import { openHostEngine } from './host-engine.ts'
+import { enrolledHost, type HostFile, parseHostFile, readHostFile, writeHostFile } from './host-file.ts'
+import { placeOf, type PlaceOptions } from './host-place.ts'
+import { engineAddressKey, hostRows } from './host-rows.ts'
+import { readPrivateFile, writePrivateFile } from './private-file.ts'
+import { redeem } from './redeeming/joiner.ts'
+import { type PasswordOptions, readEngineCa, rootPassword } from './root-access.ts'
+import type { Token } from './token.ts'
+
+/** @throws CardumenError `token-refused`, `state-in-use`, `name-taken`, `unreachable`. */
+export async function enrol(folder: string, token: Token, options: PlaceOptions): Promise<HostFile> {
+  const before = readHostFile(folder)
+  if (before?.id === token.id) return checkRepeated(folder, before, options)
+  if (before !== undefined) {
+    const error = alreadyEnrolled(folder, before)
+    if (fingerprintOf(before.authority) === token.authority) throw error
+    throw restated(error, { message: `The token belongs to another system. ${error.message}` })
+  }
+  if (hasState(folder))
+    throw new CardumenError('state-in-use', `${folder} already has a system of its own, in SQLite.`, {
+      hint: 'Run "cardumen down" and move that folder away, or choose another with --home or --system.',
+    })
+  const place = await placeOf(options, token.engine)
+  const credentials = await redeem(token, { ...place, attempt: attemptOf(folder) })
+  return completeEnrolment(folder, parseHostFile(JSON.stringify({ ...credentials, ...place }), "The token's host file"))
+}
+
+/** Makes this host, and through their agents all others, use other endpoints of the same etcd. */
+export async function changeEngine(folder: string, address: string, caFile: string | undefined): Promise<void> {
+  const before = enrolledHost(folder)
+  const ca = caFile === undefined ? before.engine.ca : readEngineCa(caFile)
+  const host = { ...before, engine: { ...before.engine, address, ca } }
+  await using engine = await openHostEngine(folder, host)
+  await engine.put(engineAddressKey, Buffer.from(address))
+  writeHostFile(folder, host)
+}
+
+/**
+ * Stops this host, removes it from the system, and returns its name. Its user in etcd is deleted now if the root
+ * password is at hand, and otherwise by the next administrative command. With `force`, the system is not told.
+ */
+export async function leave(folder: string, options: PasswordOptions & { readonly force?: boolean }): Promise<string> {
+  const { name } = enrolledHost(folder)
+  await down(locationAt(folder))
+  try {
+    if (options.force !== true) await withdraw(folder, options)
+  } catch (error) {
+    if (!isCardumenError(error)) throw error
+    throw restated(error, { hint: 'To leave without telling the system, add --force.' })
+  }
+  for (const path of [attemptPath(folder), hostFilePath(folder)]) rmSync(path, { force: true })
+  return name
+}
+
+async function withdraw(folder: string, options: PasswordOptions): Promise<void> {
+  const host = enrolledHost(folder)
+  try {
+    await using engine = await openHostEngine(folder, host)
+    using client = new EtcdClient(host.engine)
+    if ((await hostRows.get(engine, host.name))?.value.id === host.id) await removeHost(engine, client, host)
+  } catch (error) {
+    if (isCardumenError(error, 'engine-refused')) return // It was expelled.
+    throw error
+  }
+  if (rootPassword(folder, options) === undefined) return
+  await using administration = await Administration.open(folder, options)
+  await administration.clearUsers()
+}
+
+export function attemptOf(folder: string): string {
+  const attempt = readPrivateFile(attemptPath(folder)) ?? newSecret()
+  writePrivateFile(attemptPath(folder), attempt)
+  return attempt
+}
+
+export function completeEnrolment(folder: string, host: HostFile): HostFile {
+  writeHostFile(folder, host)
+  rmSync(attemptPath(folder), { force: true })
+  return host
+}
+
+/** Refuses a repeated command whose options would be ignored. */
+export function checkRepeated(folder: string, host: HostFile, options: PlaceOptions): HostFile {
+  for (const field of ['name', 'site', 'address', 'ports'] as const) {
+    if (isDeepStrictEqual(options[field] ?? host[field], host[field])) continue
+    const error = alreadyEnrolled(folder, host)
+    throw restated(error, { message: `--${field} cannot be changed. ${error.message}` })
+  }
+  return host
+}
+
+export function alreadyEnrolled(folder: string, { name, engine }: HostFile): CardumenError {
+  return new CardumenError(
+    'state-in-use',
+    `${folder} is already enrolled as the host "${name}" of ${engine.address}.`,
+    {
+      hint: 'Run "cardumen host leave" first, or choose another folder with --home or --system.',
+    },
+  )
+}
+
+function attemptPath(folder: string): string {
+  return join(folder, 'enrolling')
+}

@@ -1,0 +1,140 @@
+/**
+ * What hosts keep in the engine, as JSON:
+ *
+ *     host/<name>      an enrolled host, whether it is up or down
+ *     agent/<name>     the process of its agent, under the agent's lease
+ *     token/<id>       a join token, under a lease that ends when the token expires
+ *     engine-address   the address that all hosts are to use, once `host engine` has changed it
+ */
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { pagesOf } from '../../kernel/engine-rows.ts'
+import { objectOf, optional, type Schema, text, wholeNumber } from '../../kernel/schemas.ts'
+import type { Condition, Engine, Entry, LeaseId, Operation } from '../../platform/engine.ts'
+import { checkedJson } from './checked-json.ts'
+
+export interface Row<Value> {
+  readonly name: string
+  readonly value: Value
+  readonly entry: Entry
+}
+
+/** The rows under one prefix. A row that does not fit the schema counts as absent. */
+class Rows<Value> {
+  readonly prefix: string
+  readonly #schema: Schema<Value>
+
+  constructor(prefix: string, schema: Schema<Value>) {
+    this.prefix = prefix
+    this.#schema = schema
+  }
+
+  key(name: string): string {
+    return this.prefix + name
+  }
+
+  async get(engine: Engine, name: string): Promise<Row<Value> | undefined> {
+    const entry = await engine.get(this.key(name))
+    return entry && this.#read(entry)
+  }
+
+  async list(engine: Engine): Promise<Row<Value>[]> {
+    const pages = await Array.fromAsync(pagesOf(engine, this.prefix))
+    return pages.flatMap((page) => page.entries).flatMap((entry) => this.#read(entry) ?? [])
+  }
+
+  put(name: string, value: Value, lease?: LeaseId): Operation {
+    const json = Buffer.from(JSON.stringify(value))
+    return { kind: 'put', key: this.key(name), value: json, ...(lease !== undefined && { lease }) }
+  }
+
+  #read(entry: Entry): Row<Value> | undefined {
+    const value = checkedJson(this.#schema, entry.value)
+    return value === undefined ? undefined : { name: entry.key.slice(this.prefix.length), value, entry }
+  }
+}
+
+const word = text(256)
+export const hostRows = new Rows(
+  'host/',
+  objectOf({ id: word, site: optional(word), address: word, agentPort: optional(wholeNumber(65_535)) }),
+)
+export const agentRows = new Rows('agent/', objectOf({ pid: wholeNumber() }))
+export const tokenRows = new Rows(
+  'token/',
+  objectOf({
+    expiresMs: wholeNumber(),
+    proofKey: word,
+    sealed: text(1_048_576),
+    /** The hash of the attempt that has redeemed the token; only that one may do so again. */
+    redeemer: optional(word),
+  }),
+)
+/** The kernel's rows, as far as they concern hosts. */
+export const memberRows = new Rows('member/', objectOf({ host: word }))
+export const engineAddressKey = 'engine-address'
+
+/** Whether a row belongs to the enrolment in one etcd, and is meaningless in any other engine. */
+export function isHostsKey(key: string): boolean {
+  return key === engineAddressKey || [hostRows, agentRows, tokenRows].some((rows) => key.startsWith(rows.prefix))
+}
+
+export interface HostReport {
+  readonly name: string
+  readonly site?: string | undefined
+  readonly address: string
+  /** `up` if its agent or any member runs. */
+  readonly state: 'up' | 'down'
+  readonly hasAgent: boolean
+  /** Where its agent listens, or last did, as `host:port`. */
+  readonly agent?: string | undefined
+}
+
+/** Sorted by site, then by name. */
+export async function hostReports(engine: Engine): Promise<HostReport[]> {
+  const [hosts, agents, members] = await Promise.all([
+    hostRows.list(engine),
+    agentRows.list(engine),
+    memberRows.list(engine),
+  ])
+  const reports = hosts.map(({ name, value: { site, address, agentPort } }): HostReport => {
+    const hasAgent = agents.some((row) => row.name === name)
+    const state = hasAgent || members.some((row) => row.value.host === name) ? 'up' : 'down'
+    const agent =
+      agentPort === undefined ? undefined : `${address.includes(':') ? `[${address}]` : address}:${agentPort}`
+    return { name, site, address, state, hasAgent, agent }
+  })
+  const order = new Intl.Collator('en', { numeric: true })
+  return reports.toSorted(
+    (left, right) => order.compare(left.site ?? '', right.site ?? '') || order.compare(left.name, right.name),
+  )
+}
+
+/**
+ * Enters a host, and replaces the row that an interrupted attempt of the same host has left. With `also`, it rewrites
+ * another row in the same transaction. False if one of the rows has changed meanwhile.
+ * @throws CardumenError `name-taken`.
+ */
+export async function enterHost(
+  engine: Engine,
+  { id, name, site, address }: Pick<HostReport, 'name' | 'site' | 'address'> & { readonly id: string },
+  also?: { readonly entry: Entry; readonly put: Operation },
+): Promise<boolean> {
+  const hosts = await hostRows.list(engine)
+  if (hosts.some((row) => row.name === name && row.value.id !== id))
+    throw new CardumenError('name-taken', `The system already has a host named "${name}".`, {
+      hint: `Choose another name with --name. To replace that host, first run "cardumen host expel ${name}" on another one.`,
+    })
+  const earlier = hosts.find((row) => row.value.id === id)?.entry
+  const key = hostRows.key(name)
+  const unchanged = [earlier, also?.entry].filter((entry) => entry !== undefined)
+  const conditions: Condition[] = unchanged.map((entry) => ({
+    kind: 'revision',
+    key: entry.key,
+    equals: entry.revision,
+  }))
+  const then = [hostRows.put(name, { id, site, address })]
+  if (earlier?.key !== key) conditions.push({ kind: 'absent', key })
+  if (earlier !== undefined && earlier.key !== key) then.push({ kind: 'delete', key: earlier.key })
+  if (also !== undefined) then.push(also.put)
+  return (await engine.transact({ conditions, then })).succeeded
+}
