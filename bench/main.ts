@@ -22,6 +22,7 @@ import { helpText, type Options, parseOptions } from './harness/options.ts'
 import { printSuite, printSummary } from './harness/report.ts'
 import type { Progress } from './harness/rounds.ts'
 import { type Suite, type SuiteResult, verdict } from './harness/suite.ts'
+import { hostsSuite } from './hosts/suite.ts'
 import { jobSuite } from './job/suite.ts'
 import { poolsSuite } from './pools/suite.ts'
 import { processesSuite } from './processes/suite.ts'
@@ -31,7 +32,7 @@ import { startSuite } from './start/suite.ts'
 import { tasksSuite } from './tasks/suite.ts'
 
 const SUITES: readonly Suite[] = [
-  ...[callsSuite, bulkSuite, tasksSuite, engineSuite, startSuite, growthSuite, jobSuite],
+  ...[callsSuite, bulkSuite, tasksSuite, engineSuite, startSuite, growthSuite, jobSuite, hostsSuite],
   ...[simSuite, floodsSuite, capabilitiesSuite, locksSuite, dataSuite, poolsSuite, processesSuite, deadlockSuite],
 ]
 

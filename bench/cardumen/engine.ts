@@ -1,5 +1,5 @@
 /**
- * Our side of `engine`: the embedded engine, as each member of a system has it open.
+ * Our side of `engine` and `hosts`: the engine, as each member of a system has it open.
  *
  * Opened by joining, so that what membership itself writes and watches is part of the figures.
  */
@@ -12,8 +12,8 @@ type Engine = System['member']['engine']
 const LEASE_TTL_MS = 60_000
 
 export const adapter: EngineAdapter = {
-  async open(folder) {
-    const system = await join({ home: folder })
+  async open(folder, address) {
+    const system = await join({ home: folder, ...(address !== undefined && { engine: address }) })
     const { engine } = system.member
     return {
       put: (key, value) => engine.put(key, value),

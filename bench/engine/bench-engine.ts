@@ -12,9 +12,9 @@ export interface BenchEngine {
   close(): Promise<void>
 }
 
-/** An engine's module exports this as `adapter`; several processes open the same folder. */
+/** An engine's module exports this as `adapter`; several processes open the same folder, or address of etcd. */
 export interface EngineAdapter {
-  open(folder: string): Promise<BenchEngine>
+  open(folder: string, address?: string): Promise<BenchEngine>
 }
 
 /** Values of the bench: 64 bytes, as everywhere. */

@@ -19,6 +19,7 @@ const LATE_TIMER_MS = 1
 export interface EngineArgument {
   readonly module: string
   readonly folder: string
+  readonly address?: string | undefined
   /** Tells this process's keys from another's. */
   readonly writer: number
 }
@@ -38,8 +39,8 @@ export type EngineMethods = {
   /** Keeps `inFlight` puts in flight for `durationMs`, from `startAtMs` of the system's clock on. */
   puts(argument: { inFlight: number; durationMs: number; startAtMs: number }): Promise<Puts>
   reads(argument: { durationMs: number }): Promise<Latency>
-  /** Puts a key once; resolves to the start time, by the machine's monotonic clock. */
-  touch(argument: { key: string }): Promise<number>
+  /** Puts a key once; resolves to the times of start and end, by the machine's monotonic clock. */
+  touch(argument: { key: string }): Promise<readonly [number, number]>
   /** Puts a key that is deleted when this process dies. */
   hold(argument: { key: string }): Promise<void>
   follow(argument: { prefix: string }): Promise<void>
@@ -47,8 +48,8 @@ export type EngineMethods = {
   seen(argument: { key: string }): Promise<number>
 }
 
-const { module, folder, writer } = childArgument<EngineArgument>()
-const engine = await (await loadAdapter<EngineAdapter>(new URL(module))).open(folder)
+const { module, folder, address, writer } = childArgument<EngineArgument>()
+const engine = await (await loadAdapter<EngineAdapter>(new URL(module))).open(folder, address)
 let next = 0
 /** One for each request that waits. */
 const awaited = new Map<string, (atMs: number) => void>()
@@ -71,7 +72,7 @@ const methods: EngineMethods = {
   touch: async ({ key }) => {
     const atMs = monotonicMs()
     await engine.put(key, Buffer.alloc(VALUE_BYTES, next++ % 256))
-    return atMs
+    return [atMs, monotonicMs()]
   },
   hold: async ({ key }) => {
     if (engine.hold === undefined) throw new Error('this engine has no leases')

@@ -24,14 +24,21 @@ const DEATH_MEDIAN_MS_MAX = 100
 
 export interface Notices {
   readonly commitsMs: readonly number[]
+  /** Until the same puts were acknowledged. */
+  readonly acknowledgedMs: readonly number[]
   readonly deathsMs: readonly number[]
 }
 
-export async function measureNotices(context: Context, module: URL, folder: string): Promise<Notices> {
+export async function measureNotices(
+  context: Context,
+  module: URL,
+  folder: string,
+  address?: string,
+): Promise<Notices> {
   await mkdir(folder)
   const started: Remote<EngineMethods>[] = []
   const start = async (): Promise<Remote<EngineMethods>> => {
-    const argument: EngineArgument = { module: module.href, folder, writer: started.length }
+    const argument: EngineArgument = { module: module.href, folder, address, writer: started.length }
     const remote = new Remote<EngineMethods>(new URL('./engine-process.ts', import.meta.url), argument)
     started.push(remote)
     await remote.request('ready', null)
@@ -42,11 +49,15 @@ export async function measureNotices(context: Context, module: URL, folder: stri
     const watcher = await start()
     await watcher.request('follow', { prefix: PREFIX })
     const writer = await start()
-    const commitsMs: number[] = []
-    for (let commit = 0; commit < COMMITS; commit++) commitsMs.push(await seeCommit(writer, watcher))
+    const commits: Commit[] = []
+    for (let commit = 0; commit < COMMITS; commit++) commits.push(await seeCommit(writer, watcher))
     const deathsMs: number[] = []
     for (let death = 0; death < DEATHS; death++) deathsMs.push(await seeDeath(await start(), watcher))
-    return { commitsMs, deathsMs }
+    return {
+      commitsMs: commits.map((commit) => commit.seenMs),
+      acknowledgedMs: commits.map((commit) => commit.acknowledgedMs),
+      deathsMs,
+    }
   } finally {
     await Promise.all(started.map((remote) => remote.close()))
   }
@@ -69,14 +80,19 @@ export function noticeRows(name: string, { commitsMs, deathsMs }: Notices): Row[
   ]
 }
 
-async function seeCommit(writer: Remote<EngineMethods>, watcher: Remote<EngineMethods>): Promise<number> {
+interface Commit {
+  readonly seenMs: number
+  readonly acknowledgedMs: number
+}
+
+async function seeCommit(writer: Remote<EngineMethods>, watcher: Remote<EngineMethods>): Promise<Commit> {
   const key = `${PREFIX}commit`
   await delay(QUIET_MS)
   const seen = watcher.request('seen', { key })
   // The watcher has the request before the writer is asked.
   await watcher.request('ready', null)
-  const putAtMs = await writer.request('touch', { key })
-  return (await seen) - putAtMs
+  const [putAtMs, doneAtMs] = await writer.request('touch', { key })
+  return { seenMs: (await seen) - putAtMs, acknowledgedMs: doneAtMs - putAtMs }
 }
 
 async function seeDeath(holder: Remote<EngineMethods>, watcher: Remote<EngineMethods>): Promise<number> {

@@ -1,0 +1,21 @@
+/** Suite `hosts`: what several machines add. Each part has a file, and starts what it needs on this machine. */
+import type { Context, Suite, SuiteResult } from '../harness/suite.ts'
+import { measureEtcd } from './etcd.ts'
+
+const PARTS: Readonly<Record<string, (context: Context) => Promise<SuiteResult>>> = {
+  etcd: measureEtcd,
+}
+
+export const hostsSuite: Suite = {
+  name: 'hosts',
+  about: 'the etcd engine, and members on several hosts',
+  async run(context) {
+    const results = new Map<string, SuiteResult>()
+    for (const [name, measure] of Object.entries(PARTS)) results.set(name, await measure(context))
+    return {
+      rows: [...results.values()].flatMap(({ rows }) => rows),
+      skipped: [...results.values()].flatMap(({ skipped }) => skipped),
+      raw: Object.fromEntries(Array.from(results, ([name, { raw }]) => [name, raw])),
+    }
+  },
+}
