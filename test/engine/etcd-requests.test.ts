@@ -57,8 +57,10 @@ describe('the etcd engine', needsEtcd, () => {
 
   it('sends the writes that wait in one request', async (context) => {
     const { engine } = await relayed(context)
-    const revisions = await Promise.all(Array.from({ length: 500 }, (_, index) => engine.put(`key/${index}`, x)))
-    assert.equal(new Set(revisions).size, 1)
+    for (const length of [127, 128, 512]) {
+      const revisions = await Promise.all(Array.from({ length }, (_, index) => engine.put(`key/${index}`, x)))
+      assert.equal(new Set(revisions).size, 1)
+    }
   })
 
   describe('after a lost answer', slow, () => {

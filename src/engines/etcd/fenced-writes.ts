@@ -76,7 +76,9 @@ export class FencedWrites {
     const otherwise = [operation.get(system.layout.system), operation.get(this.#key)]
     const onAttempt = (executed: Executed): void => void (this.#isInDoubt ||= executed !== 'no')
     for (;;) {
-      const request = txn([...system.unchanged, compare.revision(this.#key, this.#markRevision)], then, otherwise)
+      // A mark that exists shows that etcd is still the same, so the record's revision is enough.
+      const unchanged = this.#markRevision === 0 ? system.unchanged : system.unchanged.slice(0, 1)
+      const request = txn([...unchanged, compare.revision(this.#key, this.#markRevision)], then, otherwise)
       const answer = new TxnAnswer(await system.call('KV/Txn', request, { onAttempt }))
       if (answer.succeeded) {
         this.#markRevision = answer.revision

@@ -1,5 +1,5 @@
 /** The messages of etcd's KV service, by the field numbers of its `rpc.proto`. Keys and revisions here are etcd's own. */
-import type { Fields, Message } from './protobuf.ts'
+import { DirectMessage, type Fields, type FieldWriter, type Message } from './protobuf.ts'
 
 type Bytes = string | Uint8Array
 
@@ -18,8 +18,6 @@ export interface RangeOptions {
   readonly limit?: number | undefined
   /** Reads the state after this revision instead of the latest. */
   readonly revision?: number | undefined
-  /** Lets the node answer from its own copy, which may be stale. */
-  readonly isLocal?: boolean
 }
 
 /** The smallest key after all keys with this prefix, which is not empty. UTF-8 has no byte 255, so nothing carries over. */
@@ -30,8 +28,8 @@ export function prefixEnd(prefix: string): Buffer {
 }
 
 /** The request of `KV/Range`. */
-export function range(key: Bytes, { end, limit, revision, isLocal }: RangeOptions = {}): Message {
-  return { 1: key, 2: end, 3: limit, 4: revision, 7: isLocal }
+export function range(key: Bytes, { end, limit, revision }: RangeOptions = {}): Message {
+  return { 1: key, 2: end, 3: limit, 4: revision }
 }
 
 /** The request of `KV/Txn`: conditions from `compare`, and operations from `operation`. */
@@ -47,9 +45,30 @@ export const compare = {
   value: (key: string, equals: Bytes): Message => ({ 2: 3, 3: key, 7: equals }),
 }
 
+class PutOperation extends DirectMessage {
+  readonly #key: string
+  readonly #value: Bytes
+  readonly #lease: bigint | undefined
+
+  constructor(key: string, value: Bytes, lease: bigint | undefined) {
+    super()
+    this.#key = key
+    this.#value = value
+    this.#lease = lease
+  }
+
+  writeTo(writer: FieldWriter): void {
+    const since = writer.length
+    if (this.#lease !== undefined) writer.field(3, this.#lease)
+    writer.field(2, this.#value)
+    writer.field(1, this.#key)
+    writer.wrap(2, since)
+  }
+}
+
 export const operation = {
   get: (key: string, options?: RangeOptions): Message => ({ 1: range(key, options) }),
-  put: (key: string, value: Bytes, lease?: bigint): Message => ({ 2: { 1: key, 2: value, 3: lease } }),
+  put: (key: string, value: Bytes, lease?: bigint): Message => new PutOperation(key, value, lease),
   delete: (key: string, end?: Bytes): Message => ({ 3: { 1: key, 2: end } }),
   txn: (nested: Message): Message => ({ 4: nested }),
 }

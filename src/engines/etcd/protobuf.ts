@@ -13,10 +13,25 @@ export interface Message {
   readonly [field: number]: Value | readonly Value[] | undefined
 }
 
+/** A message that writes its own fields, for hot paths: objects with numbers as keys are slow to make and to enumerate. */
+export abstract class DirectMessage {
+  readonly [field: number]: undefined
+  /** Writes the last field first. */
+  abstract writeTo(writer: FieldWriter): void
+}
+
+export interface FieldWriter {
+  readonly length: number
+  field(field: number, value: Value): void
+  /** Makes one field of everything that was written since the writer had this length. */
+  wrap(field: number, since: number): void
+}
+
 export class MalformedMessage extends Error {}
 
 const wireType = { varint: 0, fixed64: 1, sized: 2, fixed32: 5 } as const
 const varintBytesMax = 10
+const scratch = Buffer.allocUnsafe(65_536)
 const noBytes = Buffer.alloc(0)
 
 /** @param headBytes - room to leave before the message. */
@@ -27,34 +42,43 @@ export function encodeMessage(message: Message, headBytes = 0): Buffer {
 }
 
 /** Writes from the end to the start, so that the length of a nested message is known when it is needed. */
-class Writer {
-  #buffer = Buffer.allocUnsafe(512)
+class Writer implements FieldWriter {
+  #buffer = scratch
   #length = 0
 
+  get length(): number {
+    return this.#length
+  }
+
   message(message: Message): void {
+    if (message instanceof DirectMessage) return message.writeTo(this)
     for (const name of Object.keys(message).toReversed()) {
       const field = Number(name)
       const value = message[field]
-      if (Array.isArray(value)) for (const item of value.toReversed()) this.#field(field, item as Value)
-      else if (value !== undefined) this.#field(field, value)
+      if (Array.isArray(value)) for (const item of value.toReversed()) this.field(field, item as Value)
+      else if (value !== undefined) this.field(field, value)
     }
   }
 
   finish(headBytes: number): Buffer {
     const start = this.#reserve(headBytes)
-    return this.#buffer.subarray(start)
+    return Buffer.from(this.#buffer.subarray(start))
   }
 
-  #field(field: number, value: Value): void {
+  field(field: number, value: Value): void {
     if (typeof value === 'string' || typeof value === 'object') {
       const before = this.#length
       this.#content(value)
-      this.#varint(this.#length - before)
-      return this.#varint(field * 8 + wireType.sized)
+      return this.wrap(field, before)
     }
     if (typeof value === 'bigint') this.#bigVarint(BigInt.asUintN(64, value))
     else this.#varint(Number(value))
     this.#varint(field * 8 + wireType.varint)
+  }
+
+  wrap(field: number, since: number): void {
+    this.#varint(this.#length - since)
+    this.#varint(field * 8 + wireType.sized)
   }
 
   #content(value: string | Uint8Array | Message): void {

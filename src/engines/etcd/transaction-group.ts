@@ -18,15 +18,17 @@ const flatLengthMax = 60
 const chunkLength = 32
 export const groupLengthMax = 512
 export const groupedConditionsMax = 32
+/** Leaves room for the writer's mark. */
+const flatPutsMax = 127
 
 /** Returns one operation of etcd for each transaction, in chunks if there are many. */
 export function groupRequest(system: StoredSystem, group: readonly Transaction[]): readonly Message[] {
-  return chunked(
-    group.map((transaction) => {
-      const put = onlyPutOf(transaction)
-      return put === undefined ? operation.txn(requestOf(system, transaction)) : operationOf(system, put)
-    }),
-  )
+  const operations = group.map((transaction) => {
+    const put = onlyPutOf(transaction)
+    return put === undefined ? operation.txn(requestOf(system, transaction)) : operationOf(system, put)
+  })
+  // Plain puts have no level below them and no result to find, and nesting costs etcd time.
+  return group.length <= flatPutsMax && group.every(onlyPutOf) ? operations : chunked(operations)
 }
 
 export function groupResults(system: StoredSystem, group: readonly Transaction[], answer: TxnAnswer): Done[] {
