@@ -94,3 +94,13 @@ test('connections that wait are turned away when the door closes', () => {
   door.arrivals.close()
   assert.deepEqual([door.admitted, door.turnedAway], [4, 6])
 })
+
+test('strangers that all fail at once delay the next connection by a second at most', () => {
+  const door = new Door()
+  for (let strange = 0; strange < 256; strange++) door.arrivals.onStrange(4)
+  door.arrive(1)
+  door.pass(999)
+  assert.equal(door.admitted, 0)
+  door.pass(1)
+  assert.equal(door.admitted, 1)
+})

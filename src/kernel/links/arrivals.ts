@@ -55,7 +55,8 @@ export class Arrivals {
   /** Call this when an admitted connection does not speak the protocol. It counts as `cost` connections. */
   onStrange(cost = 1): void {
     const now = this.#options.clock.now()
-    this.#strangersLeft = this.#strangersLeftThen(now) - cost
+    // Many that time out together must not keep members out for more than a second.
+    this.#strangersLeft = Math.max(1 - strangePerSecondMax, this.#strangersLeftThen(now) - cost)
     this.#strangersLeftAt = now
   }
 
