@@ -15,7 +15,7 @@ import type { Processes } from '../platform/processes.ts'
 import { seededRandom } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
 import { capabilitiesVariable, parseCapabilities } from '../services/environment.ts'
-import { System, type SystemEnvironment } from '../services/system.ts'
+import { joiningCancelled, System, type SystemEnvironment } from '../services/system.ts'
 import { hostClock } from '../workers/clock.ts'
 import { hostCrypto } from './crypto.ts'
 import type { HostFile } from './hosts/host-file.ts'
@@ -65,6 +65,10 @@ async function joinNow(options: JoinOptions): Promise<System> {
   const { capabilities = text === undefined ? undefined : parseCapabilities(text) } = options
   const host = await hostOf(folder)
   const engine = await openEngine(folder, host, options)
+  // A remote engine can be silent for seconds; closing it fails whatever waits for it.
+  const signal = engine.isRemote === true ? options.signal : undefined
+  const onAbort = (): void => void engine.close().catch(() => undefined)
+  signal?.addEventListener('abort', onAbort)
   try {
     const reopen = (): Promise<string> => openSocketFolder(folder)
     const network = new UnixTcpNetwork(
@@ -85,7 +89,9 @@ async function joinNow(options: JoinOptions): Promise<System> {
     return await System.start(member, { ...hostEnvironment(folder, host?.name), capabilities }, options.signal)
   } catch (error) {
     await engine.close()
-    throw error
+    throw signal?.aborted === true ? joiningCancelled(signal) : error
+  } finally {
+    signal?.removeEventListener('abort', onAbort)
   }
 }
 

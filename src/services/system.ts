@@ -105,8 +105,7 @@ export class System implements AsyncDisposable {
         processStatus: () => environment.processStatus(),
         onStop: (options) => joined.stop(options),
       })
-      if (signal?.aborted === true)
-        throw new CardumenError('cancelled', 'Joining was cancelled.', { cause: signal.reason })
+      if (signal?.aborted === true) throw joiningCancelled(signal)
       return joined
     } catch (error) {
       if (system !== undefined) await system.close()
@@ -372,6 +371,10 @@ export class System implements AsyncDisposable {
   #warnOfClosing(error: unknown): void {
     this.#machine.warn(`This member was asked to stop and left, but closing failed: ${messageOf(error)}`)
   }
+}
+
+export function joiningCancelled({ reason: cause }: Signal): CardumenError {
+  return new CardumenError('cancelled', 'Joining was cancelled.', { cause })
 }
 
 function lateText(operations: readonly string[]): string {
