@@ -1,11 +1,13 @@
 /** Suite `hosts`: what several machines add. Each part has a file, and starts what it needs on this machine. */
 import type { Context, Suite, SuiteResult } from '../harness/suite.ts'
+import { measureCrowd } from './crowd.ts'
 import { measureEtcd } from './etcd.ts'
 import { measureLinks } from './links.ts'
 
 const PARTS: Readonly<Record<string, (context: Context) => Promise<SuiteResult>>> = {
   etcd: measureEtcd,
   links: measureLinks,
+  crowd: measureCrowd,
 }
 
 export const hostsSuite: Suite = {

@@ -8,6 +8,7 @@ import { type Fault, hostFaultKinds } from '../faults/fault.ts'
 import { locateScenario } from '../scenarios/locate.ts'
 import { planOf } from '../search/plans.ts'
 import { shrink } from '../search/shrink.ts'
+import { decodeTrace, encodeTrace } from '../traces/saved-trace.ts'
 import { joinCrowd } from './fixtures/joining-crowd.ts'
 import { playOnHosts, surroundings } from './fixtures/on-hosts.ts'
 import { memberScenario, type MemberScenarioOptions } from './member-scenario.ts'
@@ -65,6 +66,14 @@ describe('hosts and sites', () => {
     const drawn = Array.from({ length: 20 }, (_, seed) => planOf(scenario, seed, { hosts: 2 }).faults).flat()
     assert.deepEqual(new Set(drawn.map(({ kind }) => kind)), new Set(['pause', 'host-pause']))
     assert.deepEqual(memberScenario({ name: 'a', hosts: 2 }, idle).faultKinds.slice(-4), hostFaultKinds)
+  })
+
+  it('stay in the plan of a saved run', () => {
+    const scenario = memberScenario({ name: 'a' }, idle)
+    const plan = planOf(scenario, 1, { hosts: 3, sites: 2 })
+    const { header } = decodeTrace(encodeTrace({ kind: 'run', scenario: 'a', plan, digest: '0'.repeat(16) }, []))
+    assert.ok(header?.kind === 'run')
+    assert.deepEqual(planOf(scenario, 1, header.plan), plan)
   })
 
   it('shrink from a site to the host that matters', async () => {
