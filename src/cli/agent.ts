@@ -6,10 +6,12 @@ import { keepRunning, log } from '../node/daemons/keep-running.ts'
 import { serveAgent } from '../node/hosts/agent.ts'
 import { stateFolderOf } from '../node/state-folder.ts'
 import { Interruption } from './interruption.ts'
+import { settleSoon } from './settle.ts'
 
 /** Resolves when the signal has aborted, or the host is no longer enrolled. */
 export async function runAgent(folder: string, signal: AbortSignal): Promise<void> {
   process.once('exit', writeDaemonRecord(folder, agentName))
+  settleSoon()
   await keepRunning(folder, agentName, signal, () => serveAgent(folder, signal, (text) => log(agentName, text)))
   log(agentName, 'ended')
 }

@@ -5,11 +5,8 @@
  * stopped or another daemon has its name, and with 1 if it could not join, was considered dead, or its engine failed.
  * On an enrolled host it joins again instead.
  */
-import { flushCompileCache } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { leaveMsMax, writeDaemonRecord } from '../node/daemons/daemon-records.ts'
 import { type CloseOptions, closeTimeoutMsDefault } from '../kernel/closing-time.ts'
 import type { Ending } from '../kernel/ending.ts'
@@ -19,9 +16,7 @@ import { isEnrolled, stateFolderOf } from '../node/state-folder.ts'
 import { join } from '../node/join.ts'
 import type { System } from '../services/system.ts'
 import { signalExitCode } from './exit-code.ts'
-
-/** When to free the memory that was needed only for starting. */
-const settleMs = 1_000
+import { settleSoon } from './settle.ts'
 
 export interface DaemonOptions {
   readonly name: string
@@ -87,7 +82,7 @@ class Daemon {
       await system.offerDirectory()
       log(name, `joined as ${system.member.address}, pid ${process.pid}`)
       system.member.refused.add((text) => log(name, text))
-      setTimeout(tidyUp, settleMs).unref()
+      settleSoon()
       const how = await system.ended
       log(name, wordsOf(how, system.member.engine.failure))
       return how
@@ -121,14 +116,6 @@ function wordsOf(how: Ending, failure: CardumenError | undefined): string {
 function reasonOf(failure: CardumenError | undefined): string {
   const { cause } = failure ?? {}
   return `${failure?.code}: ${failure?.message}${cause instanceof Error ? `: ${cause.message}` : ''}`
-}
-
-/** Frees the memory that was needed only for starting. */
-function tidyUp(): void {
-  flushCompileCache()
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc') as (options: object) => void
-  collect({ type: 'major', execution: 'sync', flavor: 'last-resort' })
 }
 
 // `up` imports this file only to put its code into the compile cache before the first daemon starts.

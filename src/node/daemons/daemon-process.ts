@@ -33,7 +33,8 @@ const nodeFlags = ['--no-node-snapshot']
 const logBytesMax = 1_048_576
 
 /** Fills the compile cache with the daemon's code, so that daemons start sooner. */
-export async function compileDaemon(): Promise<void> {
+export async function compileDaemon(stateFolder: string): Promise<void> {
+  if (isEnrolled(stateFolder)) await import(agentEntry().href)
   await import(daemonEntry().href)
   nodeModule.flushCompileCache()
 }

@@ -71,7 +71,7 @@ export async function up(options: UpOptions = {}): Promise<readonly DaemonInfo[]
     throw error
   })
   if (system === undefined) return await startWaiting(names, how, timeoutMs)
-  await compileDaemon()
+  await compileDaemon(folder)
   // After a host has restarted, its daemons may be listed until their leases end.
   const dead = new Set(
     daemonsOf(system)
