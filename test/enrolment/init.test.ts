@@ -40,7 +40,7 @@ test('bad input is refused before etcd is asked', async () => {
 })
 
 describe('init', slowWithEtcd, () => {
-  test('can be repeated after it was interrupted at any request', async (context) => {
+  test('can be repeated after it was interrupted at any step of setting up authentication', async (context) => {
     await using etcd = await startEtcd()
     await using a = new Machine('a')
     const options = { folder: a.stateFolder, engine: etcd.access('shop').address, name: 'a', address: '127.0.0.1' }
@@ -95,8 +95,10 @@ describe('init', slowWithEtcd, () => {
     await assertFails(a.run(['init', '--engine', `${machines.engine}2`, ...a.place()]), /already enrolled/)
     await a.output(['down'])
     await assertFails(a.run(['token', 'create']), /No host of the system is up/)
+    await a.output(['host', 'engine', machines.engine.replace('/shop', `,${await closedEndpoint()}/shop`)])
     await b.output([...init, '--existing'])
     assert.equal(await b.hosts(), 'a down, b up')
+    assert.equal(await b.output(['host', 'engine']), machines.engine)
     assert.equal(enrolledHost(b.stateFolder).authority, enrolledHost(a.stateFolder).authority)
   })
 

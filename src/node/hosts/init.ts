@@ -9,7 +9,7 @@ import { alreadyEnrolled, attemptOf, checkRepeated, completeEnrolment } from './
 import { engineCaPath } from './etcd-config.ts'
 import { type HostFile, readHostFile } from './host-file.ts'
 import { checkPlace, placeOf, type PlaceOptions } from './host-place.ts'
-import { enterHost, hostRows } from './host-rows.ts'
+import { engineAddressKey, enterHost, hostRows } from './host-rows.ts'
 import { readPrivateFile } from './private-file.ts'
 import { type PasswordOptions, readEngineCa, secureEngine } from './root-access.ts'
 
@@ -59,6 +59,8 @@ export async function initSystem(options: InitOptions): Promise<HostFile> {
     )
   if (!(await enterHost(engine, { id, ...place })))
     throw new CardumenError('name-taken', `Another host has just taken the name "${place.name}".`)
+  // etcd may have moved since `host engine` stored an address, which this host's agent would adopt.
+  await engine.delete(engineAddressKey)
   return completeEnrolment(folder, { ...(await administration.admit(id)), ...place })
 }
 

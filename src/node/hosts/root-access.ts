@@ -5,7 +5,7 @@
 import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
 import type { EtcdAccess } from '../../engines/etcd/address.ts'
 import { EtcdClient } from '../../engines/etcd/client.ts'
@@ -44,7 +44,13 @@ export function rootAccessOf(folder: string, options: PasswordOptions): RootAcce
 export async function secureEngine(folder: string, access: EtcdAccess, options: PasswordOptions): Promise<RootAccess> {
   const known = rootPassword(folder, options)
   using client = new EtcdClient(access)
-  const users = await namesOf(client, 'User', { timeoutMs: startMsMax }).catch(ignoring('token-stale'))
+  const users = await namesOf(client, 'User', { timeoutMs: startMsMax })
+    .catch(ignoring('token-stale'))
+    .catch((error: unknown) => {
+      const hint =
+        'Start a majority of its nodes. Unless "cardumen etcd-config" ran here, give its authority with --engine-ca.'
+      throw isCardumenError(error, 'engine-failed') ? restated(error, { hint }) : error
+    })
   if (users === undefined) return asRoot(access, known)
   // The role is added first, so it tells the root user of an interrupted attempt from that of an administrator.
   const isRootOurs = known !== undefined && (await namesOf(client, 'Role')).includes(roleOf(client))
