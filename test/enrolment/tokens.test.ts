@@ -154,6 +154,13 @@ describe('tokens', slowWithEtcd, () => {
     await enrol(machines.add('e').stateFolder, { ...token, agents: [agent] }, { name: 'e', address })
   })
 
+  test('with --ports, tokens name the first port of the range', async () => {
+    const endpoint = await closedEndpoint()
+    const { port } = hostAndPort(endpoint)
+    await machines.join('ranged', 0, '--ports', `${port}-${port + 9}`)
+    assert.ok(parseToken(await a.token()).agents.includes(endpoint))
+  })
+
   test('a token outlives a restart of the agent', async () => {
     const token = parseToken(await a.token())
     await a.output(['down'])
