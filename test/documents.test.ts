@@ -26,6 +26,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Time for running calls when a member or service closes', 'src/kernel/closing-time.ts', 'closeTimeoutMsDefault'],
   ['Members of a system', 'src/engines/sqlite/bounds.ts', 'leasesMax'],
   ['Members that `up` starts', 'src/node/daemons/up.ts', 'membersMax'],
+  ['Hosts that a join token names', 'src/node/hosts/token.ts', 'tokenAgentsMax'],
   ['Free space on the disk of the state folder', 'src/engines/sqlite/bounds.ts', 'freeBytesReserved'],
   ['Size of a capability', 'src/kernel/capabilities/capability.ts', 'capabilityBytesMax'],
   [

@@ -32,7 +32,7 @@ export const errorCodes = {
   'handshake-refused': 'The peer has another protocol version, system or identity.',
   'frame-refused': 'The peer sent bytes that are not a valid frame; the link was closed.',
   // Joining and the state folder
-  'name-taken': 'A live member of the system already has this name.',
+  'name-taken': 'A live member, or a host, of the system already has this name.',
   'name-invalid': 'The name is not valid.',
   'option-invalid': 'An option has an invalid value.',
   closed: 'The system, link or engine was closed by this program.',
