@@ -28,6 +28,8 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Members that `up` starts', 'src/node/daemons/up.ts', 'membersMax'],
   ['Hosts that a join token names', 'src/node/hosts/token.ts', 'tokenAgentsMax'],
   ['Free space on the disk of the state folder', 'src/engines/sqlite/bounds.ts', 'freeBytesReserved'],
+  ['Time in which a request to etcd is tried again', 'src/engines/etcd/client.ts', 'timeoutMsDefault'],
+  ['Characters in the prefix of a system', 'src/engines/etcd/address.ts', 'prefixLengthMax'],
   ['Size of a capability', 'src/kernel/capabilities/capability.ts', 'capabilityBytesMax'],
   [
     'Restrictions in a capability; rights, operations, expiry and holder count one each',
