@@ -509,10 +509,9 @@ export class Member implements AsyncDisposable {
   async #onUnreachable(peer: Address, error: CardumenError, everUp: boolean): Promise<void> {
     if (!(await this.#isMember(peer))) return this.#dropPeer(peer)
     this.#suspect(peer)
-    // Calls wait for a peer that was reached before, unless the link is refused: that lasts until someone acts.
-    if (everUp && (error.code === 'unreachable' || !this.#links.isRemote(peer))) return
-    this.#calls.onUnreachable(peer)
-    this.#driver.call({ kind: 'unreachable', peer })
+    // A refusal lasts until someone acts, so unsent calls soon fail. Those that may have arrived wait for their result.
+    if (!everUp || error.code !== 'unreachable') this.#calls.onUnreachable(peer)
+    if (!everUp) this.#driver.call({ kind: 'unreachable', peer })
   }
 
   /** Also asks the engine, since a recent member may not be in memory yet. If the engine fails, assumes membership. */

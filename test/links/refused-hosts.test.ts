@@ -74,6 +74,8 @@ it('a member whose row was removed loses its link and gets no new one, although 
   await Promise.all(ringEachOther(staying, expelled))
   await staying.engine.delete('member/b')
   await until(() => expelled.status().links.peers.every(({ connections }) => connections === 0), 'the end of the link')
+  await assert.rejects(expelled.open(Bell, 'a').ring(undefined, { timeoutMs: 100 }), { code: 'timed-out' })
+  await until(() => expelled.isSilent(staying.address), 'the first refusal')
   const message = /b#\d+ is not a member/
   await assert.rejects(expelled.open(Bell, 'a').ring(undefined, patiently), { code: 'unreachable', message })
   assert.deepEqual(staying.status().links.peers, [])
