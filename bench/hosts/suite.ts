@@ -1,6 +1,7 @@
 /** Suite `hosts`: what several machines add. Each part has a file, and starts what it needs on this machine. */
 import type { Context, Suite, SuiteResult } from '../harness/suite.ts'
 import { measureCrowd } from './crowd.ts'
+import { measureDeaths } from './deaths.ts'
 import { measureEtcd } from './etcd.ts'
 import { measureLinks } from './links.ts'
 
@@ -8,6 +9,7 @@ const PARTS: Readonly<Record<string, (context: Context) => Promise<SuiteResult>>
   etcd: measureEtcd,
   links: measureLinks,
   crowd: measureCrowd,
+  deaths: measureDeaths,
 }
 
 export const hostsSuite: Suite = {

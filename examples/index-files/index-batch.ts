@@ -5,6 +5,7 @@
  * so a result is much smaller than its input and cheap to decode: it holds the words as one
  * string, and packed numbers.
  */
+import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { readFileText } from './file-text.ts'
 import { PackedNumbers } from './packed-numbers.ts'
@@ -12,6 +13,7 @@ import type { Batch } from './text-files.ts'
 
 export interface PartialIndex {
   /** The process that indexed the batch. */
+  readonly host: string
   readonly pid: number
   /** Position of the batch's first file in the listing. File numbers in `postings` are relative to it. */
   readonly first: number
@@ -64,6 +66,7 @@ export function indexBatch(batch: Batch): PartialIndex {
   }
   const terms = [...postingsOf.keys()].join(' ')
   return {
+    host: hostname(),
     pid: process.pid,
     first: batch.first,
     ...counted,

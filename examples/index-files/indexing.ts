@@ -8,7 +8,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { isCardumenError, type MapProgress } from 'cardumen'
 import { indexBatch } from './index-batch.ts'
-import type { Members, NamedProcess } from './members.ts'
+import { type Members, type NamedProcess, placeOf } from './members.ts'
 import type { Batch } from './text-files.ts'
 import { WordIndex } from './word-index.ts'
 
@@ -23,8 +23,8 @@ export interface IndexingByMembers extends Indexing {
   /** How many of those were retried on another member. */
   readonly rerun: number
   readonly died: readonly Death[]
-  /** Number of batches that each process indexed, by process ID. */
-  readonly batchesOf: ReadonlyMap<number, number>
+  /** Number of batches that each process indexed, by `placeOf`. */
+  readonly batchesOf: ReadonlyMap<string, number>
 }
 
 export interface Death extends NamedProcess {
@@ -61,11 +61,11 @@ export async function indexByMembers(
   const killer = new Killer(members, options.onKill)
   const died: Death[] = []
   const stopListening = members.onDied((who) => {
-    died.push({ ...who, isOurs: killer.victims.has(who.pid) })
+    if (!killer.victims.has(placeOf(who))) died.push({ ...who, isOurs: false })
     if (members.living().length === 0) allDead.abort()
   })
   const index = new WordIndex()
-  const batchesOf = new Map<number, number>()
+  const batchesOf = new Map<string, number>()
   const counts = { interrupted: 0, rerun: 0 }
   const onProgress = (progress: MapProgress): void => {
     Object.assign(counts, { interrupted: progress.interrupted, rerun: progress.rerun })
@@ -79,7 +79,7 @@ export async function indexByMembers(
     })
     for await (const partial of results) {
       index.add(partial)
-      batchesOf.set(partial.pid, (batchesOf.get(partial.pid) ?? 0) + 1)
+      batchesOf.set(placeOf(partial), (batchesOf.get(placeOf(partial)) ?? 0) + 1)
     }
   } catch (error) {
     if (allDead.signal.aborted)
@@ -88,6 +88,8 @@ export async function indexByMembers(
   } finally {
     stopListening()
   }
+  // The work may be done before the lease of a host that was switched off has ended.
+  for (const victim of killer.victims.values()) died.push({ ...victim, isOurs: true })
   return { index, elapsedMs: performance.now() - startedMs, died, batchesOf, ...counts }
 }
 
@@ -108,9 +110,9 @@ export function wasGivenUp(error: unknown, signal: AbortSignal): boolean {
   return signal.aborted && (error === signal.reason || isCardumenError(error, 'cancelled'))
 }
 
-/** Kills one member half-way. If that interrupts no call, it kills another, but never the last one. */
+/** Kills one member half-way. If that interrupts no call, it kills another, if one can be spared. */
 class Killer {
-  readonly victims = new Set<number>()
+  readonly victims = new Map<string, NamedProcess>()
   readonly #members: Members
   readonly #onKill: ((victim: NamedProcess) => void) | undefined
 
@@ -121,20 +123,10 @@ class Killer {
 
   onProgress({ done, total = 0, interrupted }: MapProgress): void {
     if (this.#onKill === undefined || 2 * done < total || done === total || interrupted > 0) return
-    const living = this.#members.living()
-    const isDying = living.some(({ pid }) => this.victims.has(pid))
-    const victim = living.at(-1)
-    if (isDying || victim === undefined || living.length < 2 || !kill(victim.pid)) return
-    this.victims.add(victim.pid)
+    const isDying = this.#members.living().some((who) => this.victims.has(placeOf(who)))
+    const victim = isDying ? undefined : this.#members.killOne()
+    if (victim === undefined) return
+    this.victims.set(placeOf(victim), victim)
     this.#onKill(victim)
-  }
-}
-
-/** Returns false if the process was already dead. */
-function kill(pid: number): boolean {
-  try {
-    return process.kill(pid, 'SIGKILL')
-  } catch {
-    return false
   }
 }

@@ -7,8 +7,9 @@ import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { missingForHosts } from './hosts/requirements.ts'
 import { readOptions, WrongArguments } from './options.ts'
-import { isThorough, slow } from '../../test/effort.ts'
+import { isThorough, needing, slow } from '../../test/effort.ts'
 
 const script = fileURLToPath(new URL('./main.ts', import.meta.url))
 const root = mkdtempSync(join(tmpdir(), 'cardumen-main-job-'))
@@ -175,6 +176,8 @@ describe('the main job', () => {
     [[script], /there is no folder/],
     [[small, large], /one folder at a time/],
     [['--members', '1'], /2 to 64/],
+    [['--hosts', '2'], /--hosts is 2; .* 3 to 7/],
+    [['--hosts', '3', '--members', '4'], /either --members or --hosts/],
   ]
   for (const [list, says] of wrong) {
     it(`refuses ${list.join(' ').replaceAll(root, '')}`, () => {
@@ -196,5 +199,22 @@ describe('the main job', () => {
     const { code, stdout } = await run(['--help'])
     assert.equal(code, 0)
     assert.match(stdout, /usage: npm start -- \[folder\] \[options\]/)
+  })
+})
+
+describe('the main job over hosts', needing(missingForHosts()), () => {
+  it('loses a host half-way, and builds the same index as a single process', slow, async () => {
+    const { code, stdout, stderr } = await run([large, '--hosts', '3'])
+    assert.equal(code, 0, stdout + stderr)
+    assert.match(stderr, /switched off the host h3/)
+    assert.match(stdout, /250 text files .* 2,250,250 words, 5,000 distinct/)
+    assert.match(stdout, /batches per member: h1\.m1 [1-9]\d*, h2\.m1 [1-9]\d*, h3\.m1 \d+\n/)
+    assert.match(stdout, /died: h3\.m1 \(on h3\), killed by this program/)
+    assert.match(stdout, /the same index as in a single process/)
+  })
+
+  it('exits with 130 when interrupted while it sets the hosts up', async () => {
+    const { code, stderr } = await run([small, '--hosts', '3'], (child) => child.kill('SIGINT'))
+    assert.equal(code, 130, stderr)
   })
 })

@@ -5,6 +5,7 @@
  * are. Results go to stdout and progress to stderr; `--help` lists the options.
  */
 import { isCardumenError } from 'cardumen'
+import { BedError } from './hosts/program.ts'
 import {
   indexAlone,
   indexByMembers,
@@ -13,7 +14,7 @@ import {
   NoMemberLeft,
   wasGivenUp,
 } from './indexing.ts'
-import { Members } from './members.ts'
+import { isOnHost, LocalMembers, type Members, MembersOnHosts } from './members.ts'
 import { help, type Options, readOptions, WrongArguments } from './options.ts'
 import { ProgressBar } from './progress-bar.ts'
 import {
@@ -47,17 +48,21 @@ const interruption = new AbortController()
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => interruption.abort())
 process.exitCode = await main(process.argv.slice(2), interruption.signal)
 
-async function main(list: readonly string[], signal: AbortSignal): Promise<ExitCode> {
+async function main(list: readonly string[], signal: AbortSignal): Promise<number> {
   try {
     const options = readOptions(list)
     if (options.isHelpWanted) print(help.trimEnd())
-    else await run(options, signal)
+    else if (options.hosts === undefined || isOnHost) await run(options, signal)
+    else {
+      const { runOverHosts } = await import('./over-hosts.ts')
+      return await runOverHosts(options.hosts, [import.meta.url, ...list], signal)
+    }
     return exitCode.right
   } catch (error) {
     if (wasGivenUp(error, signal)) return fail('interrupted; nothing is left behind', exitCode.interrupted)
     if (error instanceof WrongArguments) return fail(`${error.message} (see --help)`, exitCode.wrongArguments)
     if (error instanceof NoMemberLeft) return fail(error.message, exitCode.noMemberLeft)
-    if (error instanceof Different) return fail(error.message, exitCode.failed)
+    if (error instanceof Different || error instanceof BedError) return fail(error.message, exitCode.failed)
     if (!isCardumenError(error)) throw error
     return fail([error.message, error.hint, `(${error.code})`].filter(Boolean).join(' '), exitCode.failed)
   }
@@ -70,7 +75,7 @@ async function run(options: Options, signal: AbortSignal): Promise<void> {
   if (listing.files.length === 0) return print('There is no file to index.')
   const batches = batchesOf(listing, options.encoding)
 
-  await using members = await Members.start(options.members)
+  await using members = isOnHost ? await MembersOnHosts.join() : await LocalMembers.start(options.members)
   signal.throwIfAborted()
   print(describeMembers(members.living(), performance.now() - startedMs))
 
@@ -88,7 +93,7 @@ async function run(options: Options, signal: AbortSignal): Promise<void> {
   const aloneMs = await compareWithOneProcess(proof)
   print(describeComparison(proof.digest, aloneMs))
 
-  if (!options.isQuick) print(...(await measure(members, proof, aloneMs)))
+  if (!options.isQuick && members instanceof LocalMembers) print(...(await measure(members, proof, aloneMs)))
   print(`total time: ${seconds(performance.now() - startedMs)}`)
 }
 
@@ -124,7 +129,7 @@ async function compareWithOneProcess(proof: Proof): Promise<number> {
   return elapsedMs
 }
 
-async function measure(members: Members, proof: Proof, aloneMs: number): Promise<readonly string[]> {
+async function measure(members: LocalMembers, proof: Proof, aloneMs: number): Promise<readonly string[]> {
   const { batches, signal } = proof
   await members.replenish()
   const steps = batches.length * runsFor(aloneMs)

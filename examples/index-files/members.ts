@@ -1,73 +1,127 @@
 /**
- * Starts the members that do the work, and joins this process to their system.
+ * The members that do the work, and this process as a member of their system.
  *
- * They use a temporary state folder: `close` leaves neither processes nor files behind.
+ * On one machine they are started here, with a temporary state folder: `close` leaves neither processes nor files behind.
  * They are tied to this process, so that they end with it even when it is killed and cannot close anything.
+ * With `--hosts` they are running already, one on each host.
  */
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { hostname, tmpdir } from 'node:os'
 import { join as joinPath } from 'node:path'
 import { down, join, type MemberEntry, type System, up } from 'cardumen'
 
+/** Set for the process that `over-hosts.ts` starts on the first host. */
+export const onHostVariable = 'INDEX_FILES_ON_HOST'
+export const isOnHost = process.env[onHostVariable] !== undefined
+
 export interface NamedProcess {
   readonly name: string
+  readonly host: string
   readonly pid: number
 }
 
-export class Members implements AsyncDisposable {
-  readonly system: System
-  readonly #home: string
-  readonly #names: ReadonlySet<string>
+/** Identifies a process among those of all hosts. */
+export function placeOf({ host, pid }: Pick<NamedProcess, 'host' | 'pid'>): string {
+  return `${host} ${pid}`
+}
 
-  private constructor(system: System, home: string, names: readonly string[]) {
+export abstract class Members implements AsyncDisposable {
+  readonly system: System
+
+  protected constructor(system: System) {
     this.system = system
-    this.#home = home
-    this.#names = new Set(names)
   }
 
-  static async start(count: number): Promise<Members> {
+  /** The members last known to be alive. */
+  living(): readonly NamedProcess[] {
+    return this.system.members().filter(isDaemon).map(processOf)
+  }
+
+  /** Calls `listener` when a member dies. Returns a function that unsubscribes. */
+  onDied(listener: (who: NamedProcess) => void): () => void {
+    return this.system.onMemberLeft((entry) => {
+      if (isDaemon(entry)) listener(processOf(entry))
+    })
+  }
+
+  /** Kills a member without warning and returns it, or returns undefined if none can be spared. */
+  abstract killOne(): NamedProcess | undefined
+
+  close(): Promise<void> {
+    return this.system.close()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+}
+
+export class LocalMembers extends Members {
+  readonly #home: string
+  readonly #count: number
+
+  private constructor(system: System, home: string, count: number) {
+    super(system)
+    this.#home = home
+    this.#count = count
+  }
+
+  static async start(count: number): Promise<LocalMembers> {
     const home = await mkdtemp(joinPath(tmpdir(), 'cardumen-example-'))
     try {
-      const started = await up({ home, members: count, tied: true })
-      return new Members(
-        await join({ home, name: 'index-files' }),
-        home,
-        started.map(({ name }) => name),
-      )
+      await up({ home, members: count, tied: true })
+      return new LocalMembers(await join({ home, name: 'index-files' }), home, count)
     } catch (error) {
       await clear(home)
       throw error
     }
   }
 
-  /** The members last known to be alive. */
-  living(): readonly NamedProcess[] {
-    return this.system
-      .members()
-      .filter((entry) => this.#names.has(entry.id))
-      .map((entry) => ({ name: entry.id, pid: entry.pid }))
+  killOne(): NamedProcess | undefined {
+    const victim = this.living().slice(1).at(-1)
+    try {
+      if (victim !== undefined) process.kill(victim.pid, 'SIGKILL')
+      return victim
+    } catch {
+      // The process was already dead.
+      return undefined
+    }
   }
 
-  /** Calls `listener` when a member dies. Returns a function that unsubscribes. */
-  onDied(listener: (who: NamedProcess) => void): () => void {
-    return this.system.onMemberLeft((entry: MemberEntry) => {
-      if (this.#names.has(entry.id)) listener({ name: entry.id, pid: entry.pid })
-    })
+  /** Restarts the members that were killed. */
+  async replenish(): Promise<void> {
+    await up({ home: this.#home, members: this.#count, tied: true })
   }
 
-  /** Restarts the members that were killed, and returns all members. */
-  async replenish(): Promise<readonly NamedProcess[]> {
-    return up({ home: this.#home, members: this.#names.size, tied: true })
-  }
-
-  async close(): Promise<void> {
-    await this.system.close()
+  override async close(): Promise<void> {
+    await super.close()
     await clear(this.#home)
   }
+}
 
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close()
+export class MembersOnHosts extends Members {
+  #isOneOff = false
+
+  static async join(): Promise<MembersOnHosts> {
+    return new MembersOnHosts(await join({ name: 'index-files' }))
   }
+
+  /** Switches off another host, but only one, because etcd needs a majority. */
+  killOne(): NamedProcess | undefined {
+    const victim = this.living().findLast(({ host }) => host !== hostname())
+    if (this.#isOneOff || victim === undefined) return undefined
+    this.#isOneOff = true
+    process.send?.(victim.host)
+    return victim
+  }
+}
+
+function isDaemon({ tags }: MemberEntry): boolean {
+  return tags['daemon'] !== undefined
+}
+
+function processOf({ id, host, pid }: MemberEntry): NamedProcess {
+  return { name: id, host, pid }
 }
 
 async function clear(home: string): Promise<void> {

@@ -11,6 +11,8 @@ export interface Options {
   readonly folder: string
   readonly queries: readonly string[]
   readonly members: number
+  /** How many hosts to make on this machine; undefined: none. */
+  readonly hosts: number | undefined
   /** The encoding of files in a legacy code page. */
   readonly encoding: string | undefined
   /** Skips measuring the speed-up. */
@@ -21,6 +23,9 @@ export interface Options {
 /** The dependencies of this checkout: thousands of files that every user of the example has. */
 const defaultFolder = join(dirname(fileURLToPath(import.meta.url)), '..', '..', 'node_modules')
 const membersMax = 64
+/** With fewer, etcd has no majority when one host is off. */
+const hostsMin = 3
+const hostsMax = 7
 
 export const help = `Indexes every text file under a folder on several members, kills one of them half-way, and
 compares the index with that of a single process.
@@ -29,6 +34,8 @@ usage: npm start -- [folder] [options]
   folder           default: node_modules of this checkout
   --query WORD     which files have the word most often; may be given several times
   --members N      members to bring up, 2 to ${membersMax}; default 4
+  --hosts N        instead, make ${hostsMin} to ${hostsMax} hosts on this machine, each with a member and an etcd,
+                   and switch one off; needs Linux, etcd and iproute2; implies --quick
   --encoding NAME  of files that are neither UTF-8 nor UTF-16, such as windows-1252;
                    without it they are skipped
   --quick          do not measure the speed-up
@@ -43,6 +50,7 @@ exit code: 0 the index is right; 1 it is not, or something failed; 2 wrong argum
 
 examples: npm start
           npm start -- ~/notes --query fish --query shoal
+          npm start -- --hosts 3
 `
 
 /** The arguments are not valid. The message is written for the user. */
@@ -59,15 +67,22 @@ export function readOptions(list: readonly string[]): Options {
   if (!isHelpWanted && statSync(folder, { throwIfNoEntry: false })?.isDirectory() !== true) {
     throw new WrongArguments(`there is no folder ${folder}`)
   }
-  const members = Number(values.members)
-  if (!Number.isInteger(members) || members < 2 || members > membersMax) {
-    throw new WrongArguments(`--members is ${values.members}; use a whole number from 2 to ${membersMax}`)
+  if (values.hosts !== undefined && values.members !== undefined) {
+    throw new WrongArguments('use either --members or --hosts; each host runs one member')
   }
+  const members = wholeNumber('--members', values.members ?? '4', 2, membersMax)
+  const hosts = values.hosts === undefined ? undefined : wholeNumber('--hosts', values.hosts, hostsMin, hostsMax)
   const { encoding } = values
   if (encoding !== undefined && !isEncoding(encoding)) {
     throw new WrongArguments(`--encoding is ${encoding}; use a name such as windows-1252`)
   }
-  return { folder, queries: values.query ?? [], members, encoding, isQuick: values.quick === true, isHelpWanted }
+  return { folder, queries: values.query ?? [], members, hosts, encoding, isQuick: values.quick === true, isHelpWanted }
+}
+
+function wholeNumber(option: string, text: string, least: number, most: number): number {
+  const number = Number(text)
+  if (Number.isInteger(number) && number >= least && number <= most) return number
+  throw new WrongArguments(`${option} is ${text}; use a whole number from ${least} to ${most}`)
 }
 
 function isEncoding(name: string): boolean {
@@ -85,7 +100,8 @@ function parse(list: readonly string[]) {
       allowPositionals: true,
       options: {
         query: { type: 'string', multiple: true },
-        members: { type: 'string', default: '4' },
+        members: { type: 'string' },
+        hosts: { type: 'string' },
         encoding: { type: 'string' },
         quick: { type: 'boolean' },
         help: { type: 'boolean', short: 'h' },

@@ -5,7 +5,7 @@
 import { availableParallelism } from 'node:os'
 import { styleText } from 'node:util'
 import type { IndexingByMembers } from './indexing.ts'
-import type { NamedProcess } from './members.ts'
+import { isOnHost, type NamedProcess, placeOf } from './members.ts'
 import type { SpeedUp } from './speed-up.ts'
 import type { Listing } from './text-files.ts'
 import type { WordIndex } from './word-index.ts'
@@ -17,7 +17,7 @@ const digestShown = 16
 const factorExpected = 1.4
 
 export function describeMembers(members: readonly NamedProcess[], elapsedMs: number): string {
-  const list = members.map(({ name, pid }) => `${strong(name)} pid ${pid}`).join(', ')
+  const list = members.map((who) => `${strong(who.name)} ${whereIs(who)}`).join(', ')
   return `${members.length} members are up after ${seconds(elapsedMs)}: ${list}`
 }
 
@@ -25,7 +25,8 @@ export function describeListing(listing: Listing): string {
   return `${number(listing.files.length)} files, ${megabytes(listing.bytes)} under ${listing.folder}`
 }
 
-export function describeKill({ name, pid }: NamedProcess): string {
+export function describeKill({ name, host, pid }: NamedProcess): string {
+  if (isOnHost) return bad(`switched off the host ${host}, with ${name} and its etcd, while it works`)
   return bad(`killed ${name} (pid ${pid}) with SIGKILL while it works`)
 }
 
@@ -47,14 +48,14 @@ export function describeIndex({ index, elapsedMs }: IndexingByMembers, { skipped
 }
 
 export function describeShares({ batchesOf, died }: IndexingByMembers, members: readonly NamedProcess[]): string {
-  const shares = [...members, ...died].map(({ name, pid }) => `${name} ${number(batchesOf.get(pid) ?? 0)}`)
-  return `batches per member: ${shares.sort().join(', ')}`
+  const shares = [...members, ...died].map((who) => `${who.name} ${number(batchesOf.get(placeOf(who)) ?? 0)}`)
+  return `batches per member: ${[...new Set(shares)].sort().join(', ')}`
 }
 
 export function describeDeaths({ died, interrupted, rerun }: IndexingByMembers): readonly string[] {
   if (died.length === 0) return ['died: none; there was too little work to kill a member half-way']
   const names = died.map(
-    ({ name, pid, isOurs }) => `${name} (pid ${pid}), killed by ${isOurs ? 'this program' : 'another process'}`,
+    (who) => `${who.name} (${whereIs(who)}), killed by ${who.isOurs ? 'this program' : 'another process'}`,
   )
   return [
     `died: ${names.join('; ')}`,
@@ -117,6 +118,11 @@ function remarkOn(factor: number, cores: number): readonly string[] {
   if (cores > 1 && factor < factorExpected)
     return [bad(`  less than ${factorExpected}: is this machine busy with something else?`)]
   return []
+}
+
+/** The number of a process on a test host is not shown: in the user's shell it would mean another process. */
+function whereIs({ host, pid }: NamedProcess): string {
+  return isOnHost ? `on ${host}` : `pid ${pid}`
 }
 
 function calls(count: number): string {

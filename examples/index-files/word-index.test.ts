@@ -166,6 +166,7 @@ describe('the index', () => {
 
   it('has a different digest when anything in it differs', () => {
     const partial: PartialIndex = {
+      host: 'here',
       ...{ pid: 1, first: 0, files: 2, bytes: 9, words: 3, binary: 0, otherEncoding: 0, unreadable: 0 },
       terms: 'one two',
       postings: new Uint8Array([1, 0, 1, 1, 1, 2]),

@@ -11,7 +11,8 @@ import { argument, type CommandDefinition, option, type StandardOptions, wholeNu
 
 interface Options extends StandardOptions {
   readonly query?: readonly string[]
-  readonly members: number
+  readonly members?: number
+  readonly hosts?: number
   readonly encoding?: string
   readonly quick?: boolean
 }
@@ -28,7 +29,12 @@ export const demoCommand: CommandDefinition = {
   inputs: [
     argument('[folder]', 'files to index (default: the installed packages)'),
     option('--query <word>', 'show the files that contain the word most often; may be repeated', addWord),
-    option('--members <number>', 'members to start', wholeNumber(2, 64), 4),
+    option('--members <number>', 'members to start (default: 4)', wholeNumber(2, 64)),
+    option(
+      '--hosts <number>',
+      'instead, make hosts on this machine and switch one off; needs Linux and etcd',
+      wholeNumber(3, 7),
+    ),
     option('--encoding <name>', 'encoding of files that are neither UTF-8 nor UTF-16, such as windows-1252'),
     option('--quick', 'do not measure the speed-up'),
   ],
@@ -36,11 +42,12 @@ export const demoCommand: CommandDefinition = {
     ['cardumen demo', 'takes about ten seconds'],
     ['cardumen demo ~/notes --query fish', 'index your files, and find "fish"'],
   ],
-  async run({ query = [], members, encoding, quick }: Options, folder?: string) {
+  async run({ query = [], members, hosts, encoding, quick }: Options, folder?: string) {
     const words = query.flatMap((word) => ['--query', word])
-    const list = [folder ?? installedPackages(), '--members', String(members), ...words]
+    const list = [folder ?? installedPackages(), ...words]
     process.argv = [process.argv0, fileURLToPath(new URL(program, import.meta.url)), ...list]
-    if (encoding !== undefined) process.argv.push('--encoding', encoding)
+    for (const [name, value] of Object.entries({ members, hosts, encoding }))
+      if (value !== undefined) process.argv.push(`--${name}`, String(value))
     if (quick === true) process.argv.push('--quick')
     await import(new URL(program, import.meta.url).href)
     return Number(process.exitCode ?? 0)

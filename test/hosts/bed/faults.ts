@@ -8,6 +8,7 @@ import { rm, statfs } from 'node:fs/promises'
 import type { Bed } from '../../../examples/index-files/hosts/bed.ts'
 import { disk, diskSize, type Host } from '../../../examples/index-files/hosts/host.ts'
 import { until } from '../../conformance/engine-assertions.ts'
+import { eventually } from './eventually.ts'
 
 export type Heal = () => Promise<void>
 
@@ -53,23 +54,22 @@ export async function delay({ lan }: Bed, host: Host, delayMs: number, jitterMs 
   }
 }
 
-/** Stops the processes of the host, or those of one program. Its kernel still accepts connections and packets. */
-export function pause(host: Host, program?: string): Promise<Heal> {
-  const send = (signal: NodeJS.Signals): Promise<void> => {
-    for (const { pid, name } of processesOf(host))
-      if (program === undefined || name === program) unlessEnded(() => process.kill(pid, signal))
-    return Promise.resolve()
+/** Stops every process of the host. Its kernel still accepts connections and packets. */
+export async function pause(host: Host): Promise<Heal> {
+  const send = async (signal: NodeJS.Signals): Promise<void> => {
+    for (const { pid } of processesOf(host)) unlessEnded(() => process.kill(pid, signal))
   }
-  return send('SIGSTOP').then(() => () => send('SIGCONT'))
+  await send('SIGSTOP')
+  return () => send('SIGCONT')
 }
 
-/** Healing boots the host, and starts its etcd and its agent. */
-export async function switchOff(host: Host): Promise<Heal> {
+/** Healing boots the host, and starts its etcd, its agent and its daemons. */
+export async function switchOff(host: Host, daemons = 0): Promise<Heal> {
   await host.switchOff()
   return async () => {
     await host.switchOn()
     if (host.etcd !== undefined) host.startEtcd()
-    host.startCardumen(['host', 'serve', '--members', '0']).child.stdout?.resume()
+    host.startCardumen(['host', 'serve', '--members', String(daemons)]).child.stdout?.resume()
   }
 }
 
@@ -78,7 +78,7 @@ export async function killEtcd(host: Host): Promise<Heal> {
   return () => Promise.resolve(host.startEtcd())
 }
 
-/** Leaves no free byte on the host's disk. etcd exits when it cannot write, so healing starts it again. */
+/** Leaves no free byte on the host's disk. etcd may exit when it cannot write, so healing restarts it. */
 export async function fillDisk(host: Host): Promise<Heal> {
   const resize = (size: number | string): string => `mount -n --options-mode ignore -o remount,size=${size} ${disk}`
   const { blocks, bfree, bsize } = await statfs(host.diskFromOutside)
@@ -86,6 +86,7 @@ export async function fillDisk(host: Host): Promise<Heal> {
   return async () => {
     await rm(`${host.diskFromOutside}/filler`)
     await host.namespaces.shell(resize(diskSize))
+    await host.etcd?.kill()
     if (host.etcd !== undefined) host.startEtcd()
   }
 }
@@ -108,17 +109,13 @@ export async function engineLeader(bed: Bed): Promise<Host> {
   const nodes = bed.hosts.filter((host) => host.etcd !== undefined)
   const endpoints = nodes.map((host) => `https://${host.address}:2379`).join(',')
   const ask = `etcdctl --cacert ${disk}/nodes/ca.pem --endpoints ${endpoints} endpoint status`
-  let leaders: readonly Host[] = []
-  await until(async () => {
-    const status = await bed
-      .host('h1')
-      .namespaces.shell(ask)
-      .catch(() => '')
-    const rows = status.split('\n').map((line) => line.split(', '))
-    leaders = nodes.filter((host) => rows.some((row) => row[0]?.includes(`/${host.address}:`) && row[4] === 'true'))
-    return leaders.length === 1
-  }, 'a leader of etcd')
-  return leaders[0] as Host
+  return await eventually(async () => {
+    const status = await bed.host('h1').namespaces.shell(ask)
+    const leaders = status.split('\n').filter((line) => line.split(', ')[4] === 'true')
+    const leader = nodes.find((host) => leaders[0]?.includes(`/${host.address}:`))
+    if (leader === undefined || leaders.length > 1) throw new Error(`etcd has no single leader:\n${status}`)
+    return leader
+  })
 }
 
 /** The processes that were started on the host, without the shell that holds its namespaces. */

@@ -1,0 +1,67 @@
+/** `npm run campaign -- --hosts`: a short campaign finds no violation, and finds the bugs that are planted for it. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { mkdtempDisposableSync, readFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { describe, it } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { readHistory } from '../../src/simulator/checkers/history.ts'
+import { checkLinearizable } from '../../src/simulator/checkers/linearizable.ts'
+import { kv } from '../../src/simulator/checkers/models/kv.ts'
+import { slow } from '../effort.ts'
+import { slowWithFaults } from './bed/needs.ts'
+import { faultKinds, roundsOf } from './campaign/schedule.ts'
+
+const script = fileURLToPath(new URL('./campaign/main.ts', import.meta.url))
+
+function campaign(list: readonly string[], signal: AbortSignal): Promise<{ code: unknown; output: string }> {
+  return new Promise((resolve) => {
+    execFile(process.execPath, [script, ...list], { signal }, (error, stdout, stderr) =>
+      resolve({ code: error === null ? 0 : error.code, output: stderr + stdout }),
+    )
+  })
+}
+
+describe('a campaign over hosts', () => {
+  it('draws its faults from the seed, and every kind before any comes twice', () => {
+    const draw = (seed: number) => roundsOf(seed).take(faultKinds.length).toArray()
+    assert.deepEqual(draw(1), draw(1))
+    assert.notDeepEqual(draw(1), draw(2))
+    const kinds = draw(3).flatMap(({ faults }) => faults.map(({ kind }) => kind))
+    assert.deepEqual(new Set(kinds.slice(0, faultKinds.length)), new Set(faultKinds))
+  })
+
+  it('refuses wrong arguments', slow, async ({ signal }) => {
+    for (const [list, says] of [
+      [[], /Add --hosts/],
+      [['--hosts', '--minutes', 'ten'], /--minutes is ten; use/],
+      [['--hosts', '--seed', '1.5'], /--seed is 1.5; use/],
+    ] as const) {
+      const { code, output } = await campaign(list, signal)
+      assert.equal(code, 2)
+      assert.match(output, says)
+    }
+  })
+
+  it('finds no violation in a minute and a half', slowWithFaults(), async (test) => {
+    const { code, output } = await campaign(['--hosts', '--minutes', '1.5', '--seed', '1'], test.signal)
+    assert.equal(code, 0, output)
+    assert.match(output, /registers +[1-9].*\n +directory +[1-9].*\n +calls +[1-9].*\n +owner +[1-9]/)
+    assert.match(output, /faults: [1-9][\s\S]*violations: 0\n$/)
+    test.diagnostic(output.slice(output.indexOf('operations:')))
+  })
+
+  it('finds a planted bug with each checker, and saves the histories', slowWithFaults(), async ({ signal }) => {
+    using out = mkdtempDisposableSync(join(tmpdir(), 'cardumen-campaign-'))
+    const { code, output } = await campaign(['--hosts', '--plant', '--seed', '2', '--out', out.path], signal)
+    assert.equal(code, 1, output)
+    assert.deepEqual(
+      [...output.matchAll(/^VIOLATED: (.+) \(/gm)].map(([, subject]) => subject),
+      ['registers', 'directory', 'order of watches', 'writes in watches', 'calls', 'one owner', 'fencing'],
+      output,
+    )
+    const saved = readFileSync(join(out.path, '2', 'registers.jsonl'), 'utf8')
+    assert.equal(checkLinearizable(readHistory(saved, kv), kv).holds, false)
+  })
+})

@@ -1,0 +1,225 @@
+/**
+ * The clients of a campaign: what they ask of the probes, their records, and the simulator's checkers that judge those.
+ *
+ * This one process records every invocation and completion, so their order needs no agreement between clocks.
+ */
+import assert from 'node:assert/strict'
+import { setTimeout as delay } from 'node:timers/promises'
+import { CardumenError, type Executed, isCardumenError } from '../../../src/base/cardumen-error.ts'
+import type { Random } from '../../../src/base/random.ts'
+import { messageOf } from '../../../src/base/thrown.ts'
+import { checkDurability, type WriteRecord } from '../../../src/simulator/checkers/durability.ts'
+import { checkExclusion, type StoreWrite } from '../../../src/simulator/checkers/exclusion.ts'
+import { checkExecutions } from '../../../src/simulator/checkers/executions.ts'
+import { HistoryRecorder } from '../../../src/simulator/checkers/history-recorder.ts'
+import { type HistoryEvent, pairEvents } from '../../../src/simulator/checkers/history.ts'
+import { checkLinearizable } from '../../../src/simulator/checkers/linearizable.ts'
+import { kv } from '../../../src/simulator/checkers/models/kv.ts'
+import { checkOrderedDelivery } from '../../../src/simulator/checkers/ordered-delivery.ts'
+import { held, type Verdict, violated } from '../../../src/simulator/checkers/verdict.ts'
+import { countIn, type Counts } from '../../../src/simulator/counts.ts'
+import { eventually } from '../bed/eventually.ts'
+import type { Probe } from '../bed/probe.ts'
+
+export const workloads = ['registers', 'directory', 'calls', 'owner'] as const
+type Workload = (typeof workloads)[number]
+
+export interface Judgement {
+  readonly subject: string
+  readonly verdict: Verdict
+  readonly history?: readonly HistoryEvent[]
+}
+
+/** Refusals that a healthy system gives too. */
+const answers = new Set(['name-exists', 'name-unknown', 'name-clash', 'port-taken'])
+const gapMsMax = 100
+const keysPerRound = 3
+/** Operations of each client on the directory before the faults of a round begin. */
+const calmOperations = 15
+
+export class Clients {
+  /** Operations by workload and outcome, such as `calls unknown`. */
+  readonly outcomes: Counts = new Map()
+  /** Failures by error code. */
+  readonly errors: Counts = new Map()
+  readonly #probes: readonly Probe[]
+  readonly #random: Random
+  readonly #writes: WriteRecord[] = []
+  readonly #told = new Map<string, Executed>()
+  readonly #fencedWrites: StoreWrite[] = []
+  readonly #lastSeen = new Map<string, string | null>()
+  #histories = newHistories()
+  #bug: Verdict = held
+  #round = 0
+  #numbers = 0
+
+  constructor(probes: readonly Probe[], random: Random) {
+    this.#probes = probes
+    this.#random = random
+  }
+
+  /** Runs one client for each probe and workload until the signal aborts. Each round has new keys and histories. */
+  async runRound(signal: AbortSignal): Promise<void> {
+    this.#round++
+    this.#histories = newHistories()
+    const client = async (probe: Probe, workload: Workload): Promise<void> => {
+      while (!signal.aborted) {
+        const outcome = await this.#operate(probe, workload).then(
+          () => 'answered',
+          (error: unknown) => this.#outcomeOf(error),
+        )
+        countIn(this.outcomes, `${workload} ${outcome}`)
+        await delay(this.#random.below(gapMsMax) + (outcome === 'answered' ? 0 : gapMsMax))
+      }
+    }
+    await Promise.all(this.#probes.flatMap((probe) => workloads.map((workload) => client(probe, workload))))
+  }
+
+  untilBusy(): Promise<void> {
+    const events = 2 * calmOperations * this.#probes.length
+    return eventually(() => assert.ok(this.#histories.directory.events.length >= events, 'The clients are stuck.'))
+  }
+
+  /** Resolves when every probe can write, look up a name and call every other one, and its host's agent and daemon are back. */
+  async untilRecovered(): Promise<void> {
+    const recover = async (probe: Probe): Promise<void> => {
+      await this.#write(`v${++this.#numbers}`, (value) => probe.ask('put', 'recovered', value))
+      await probe.ask('lookup', '/recovered')
+      for (const { name } of this.#probes) await probe.ask('who', name)
+      const host = probe.host.name
+      assert.ok((await probe.ask('agents')).includes(`agent/${host}`), `The agent of ${host} has not come back.`)
+      assert.ok((await probe.ask('members')).includes(`${host}.m1`), `The daemon of ${host} has not come back.`)
+    }
+    await Promise.all(this.#probes.map((probe) => eventually(() => recover(probe))))
+  }
+
+  /** After a round: resolves when the object could get a new owner, and every watch has delivered a last write. */
+  async untilSettled(): Promise<void> {
+    const probe = this.#probes[this.#round % this.#probes.length] as Probe
+    await eventually(async () => {
+      await Promise.all(this.#probes.map((each) => each.ask('release')))
+      await probe.ask('own')
+    })
+    for (const each of [probe, ...this.#probes]) await eventually(() => this.#writeAsOwner(each))
+    const last = await eventually(() => this.#write(`v${++this.#numbers}`, (value) => probe.ask('put', 'last', value)))
+    await eventually(() => {
+      for (const { name, watchFrom = 0 } of this.#probes)
+        assert.ok(watchFrom > last, `The watch of ${name} has not reached revision ${last}.`)
+    })
+  }
+
+  /** Judges the histories of the last round, and the other records of all rounds. */
+  judge(): readonly Judgement[] {
+    const probes = this.#probes
+    const executions: Counts = new Map()
+    for (const call of probes.flatMap((probe) => probe.executed)) countIn(executions, call)
+    const calls = [...this.#told].map(([call, executed]) => ({ call, executed, executions: executions.get(call) ?? 0 }))
+    const logs = probes.map(({ name, watched }) => ({ member: name, delivered: watched }))
+    const watched = new Map(probes[0]?.watched.map((value) => [value, value]))
+    const tenures = probes.flatMap((probe) => [...probe.tenures.values()])
+    const writes = this.#fencedWrites.toSorted((left, right) => left.atMs - right.atMs)
+    return [
+      ...Object.entries(this.#histories).map(([subject, { events }]) => ({
+        subject,
+        verdict: checkLinearizable(pairEvents(events, kv), kv),
+        history: events,
+      })),
+      { subject: 'order of watches', verdict: checkOrderedDelivery(logs) },
+      { subject: 'writes in watches', verdict: checkDurability(this.#writes, watched) },
+      { subject: 'calls', verdict: checkExecutions('at-most-once', calls) },
+      { subject: 'one owner', verdict: checkExclusion({ tenures }) },
+      { subject: 'fencing', verdict: checkExclusion({ tenures, writes }) },
+      { subject: 'errors', verdict: this.#bug },
+    ]
+  }
+
+  #operate(probe: Probe, workload: Workload): Promise<unknown> {
+    const key = `round${this.#round}-${this.#random.below(keysPerRound)}`
+    const number = ++this.#numbers
+    switch (workload) {
+      case 'registers':
+        return this.#useRegister(probe, key, `v${number}`)
+      case 'directory':
+        return this.#useName(probe, key, number)
+      case 'calls':
+        return this.#call(probe, `call ${number} of ${probe.name}`)
+      case 'owner':
+        // Seldom released, so that most faults find an owner.
+        if (this.#random.below(40) === 0) return probe.ask('release')
+        return this.#random.below(8) === 0 ? probe.ask('own') : this.#writeAsOwner(probe)
+    }
+  }
+
+  async #useRegister(probe: Probe, key: string, value: string): Promise<void> {
+    const history = this.#histories.registers
+    const f = this.#pick(['get', 'get', 'put', 'cas'])
+    if (f === 'get')
+      return void this.#lastSeen.set(key, await history.record(probe.name, { f, key }, () => probe.ask('get', key)))
+    const expected = this.#lastSeen.get(key) ?? null
+    await history.record(probe.name, { f, key, value: f === 'put' ? value : [expected, value] }, () =>
+      this.#write(value, async () => {
+        if (f === 'put') await probe.ask('put', key, value)
+        else if (!(await probe.ask('cas', key, expected, value)))
+          throw new CardumenError('name-clash', `${key} did not hold ${expected}.`)
+      }),
+    )
+  }
+
+  /** Every value is written once, so the watches show whether a write happened. */
+  async #write<Result>(value: string, write: (value: string) => Promise<Result>): Promise<Result> {
+    const record = { key: value, value, startedMs: Math.round(performance.now()) }
+    try {
+      const result = await write(value)
+      this.#writes.push({ ...record, acknowledgedMs: Math.round(performance.now()) })
+      return result
+    } catch (error) {
+      if (executedOf(error) !== 'no') this.#writes.push(record)
+      throw error
+    }
+  }
+
+  /** A name behaves like a key: entering it is a compare-and-set that expects nothing. */
+  #useName(probe: Probe, key: string, object: number): Promise<unknown> {
+    const history = this.#histories.directory
+    const f = this.#pick(['get', 'get', 'cas', 'delete'])
+    if (f === 'get') return history.record(probe.name, { f, key }, () => probe.ask('lookup', key))
+    if (f === 'delete') return history.record(probe.name, { f, key }, () => probe.ask('remove', key))
+    return history.record(probe.name, { f, key, value: [null, object] }, () => probe.ask('enter', key, object))
+  }
+
+  async #call(probe: Probe, call: string): Promise<void> {
+    try {
+      await probe.ask('once', this.#pick(['any', 'owner', ...this.#probes.map(({ name }) => name)]), call)
+      this.#told.set(call, 'yes')
+    } catch (error) {
+      this.#told.set(call, executedOf(error))
+      throw error
+    }
+  }
+
+  async #writeAsOwner(probe: Probe): Promise<void> {
+    const written = await probe.ask('writeAsOwner')
+    // The revision is the time of the store.
+    if (written !== null) this.#fencedWrites.push({ token: written.token, atMs: written.revision, isAccepted: true })
+  }
+
+  #outcomeOf(error: unknown): string {
+    if (!isCardumenError(error)) this.#bug = violated('clear-errors', messageOf(error))
+    else if (error.executed === 'no' && answers.has(error.code)) return 'answered'
+    else countIn(this.errors, error.code)
+    return executedOf(error) === 'unknown' ? 'unknown' : 'failed'
+  }
+
+  #pick<Item>(items: readonly Item[]): Item {
+    return items[this.#random.below(items.length)] as Item
+  }
+}
+
+function newHistories(): Readonly<Record<'registers' | 'directory', HistoryRecorder>> {
+  const nowMs = (): number => Math.round(performance.now())
+  return { registers: new HistoryRecorder(nowMs), directory: new HistoryRecorder(nowMs) }
+}
+
+function executedOf(error: unknown): Executed {
+  return isCardumenError(error) ? error.executed : 'unknown'
+}
