@@ -18,7 +18,11 @@ for (const { name } of folders.filter((folder) => folder.name !== 'fixtures')) {
     })
 
     it('can be opened by join', () => {
-      assert.ok(mentions('src/node/join.ts', `/engines/${name}/`), `Open the engine ${name} in src/node/join.ts.`)
+      const paths = ['src/node/join.ts', 'src/node/hosts/host-engine.ts']
+      assert.ok(
+        paths.some((path) => mentions(path, `/engines/${name}/`)),
+        `Open the engine ${name} in ${paths.join(' or ')}.`,
+      )
     })
   })
 }
