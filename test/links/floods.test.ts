@@ -51,6 +51,7 @@ test('a member that links again and again has only the last few of its links, an
   const last = peers.at(-1)
   const links = (): number => ana.links.status().peers.find((one) => one.peer === 'raw#9')?.connections ?? 0
   await last?.until(() => links() === linksPerPeerMax, 'the end of the links that were too many')
+  await last?.until(() => peers.filter((peer) => peer.isClosed).length >= 3, 'their end at the peer')
   assert.deepEqual(
     peers.map((peer) => peer.isClosed),
     [false, true, true, true, false, false, false],
