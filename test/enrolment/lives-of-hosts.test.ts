@@ -1,9 +1,10 @@
 /** Hosts that are lost, expelled, paused or leave, and an etcd that is away or changes. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { join } from '../../src/cardumen.ts'
+import { defineService, join } from '../../src/cardumen.ts'
 import { EtcdClient } from '../../src/engines/etcd/client.ts'
 import { range } from '../../src/engines/etcd/kv.ts'
+import type { Served } from '../../src/kernel/serving.ts'
 import { runningDaemons } from '../../src/node/daemons/daemon-records.ts'
 import type { EtcdConfig } from '../../src/node/hosts/etcd-config.ts'
 import { enrolledHost } from '../../src/node/hosts/host-file.ts'
@@ -60,6 +61,24 @@ describe('hosts', slowWithEtcd, () => {
     await b.output(['host', 'leave'])
     await b.output(['join', await a.token(), ...b.place()])
     assert.equal(await a.hosts(), 'a up, b up')
+  })
+
+  test('the identity of an expelled owner becomes free only when its lease would have ended', async () => {
+    await using machines = new Machines()
+    const a = await machines.init()
+    const b = await machines.join('b')
+    const serve = (system: System, identity: string): Promise<Served> =>
+      system.serve(defineService('desk', {}), {}, { identity })
+    await using onA = await join({ home: a.home })
+    await using brief = await join({ home: b.home })
+    await using lasting = await join({ home: b.home, leaseTtlMs: 3_600_000 })
+    const [{ fence }] = await Promise.all([serve(brief, 'brief'), serve(lasting, 'lasting')])
+    await brief.directory.create('/kept')
+    await a.output(['host', 'expel', 'b'])
+    await onA.directory.lookup('/kept')
+    await until('the shorter lease is over', async () => !(await onA.member.engine.get(fence[0]?.key ?? '')))
+    await serve(onA, 'brief')
+    await assert.rejects(serve(onA, 'lasting'), { code: 'port-taken' })
   })
 
   test('a host leaves without the password, and with --force without etcd', async () => {

@@ -9,7 +9,9 @@ import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { EtcdClient } from '../../engines/etcd/client.ts'
 import { openEtcdEngine } from '../../engines/etcd/etcd-engine.ts'
 import { leaseIdOf, leaseNumberOf } from '../../engines/etcd/layout.ts'
-import type { Engine } from '../../platform/engine.ts'
+import { pagesOf } from '../../kernel/engine-rows.ts'
+import { decodePortRow, portPrefix } from '../../kernel/ports/server-rows.ts'
+import type { Engine, LeaseId } from '../../platform/engine.ts'
 import { fingerprintOf, issueIntermediate } from './certificates.ts'
 import { addRole, addUser, deleteUser, ignoring, namesOf, newSecret, roleOf, userOf } from './etcd-users.ts'
 import { enrolledHost, type HostCredentials, hostFormat } from './host-file.ts'
@@ -160,6 +162,7 @@ export async function removeHost(
 ): Promise<void> {
   await engine.delete(tokenRows.key(id))
   const members = (await memberRows.list(engine)).filter((row) => row.value.host === name)
+  await reserveIdentities(engine, client, new Set(members.map((row) => row.entry.lease)))
   for (const row of [...members, await agentRows.get(engine, name)]) {
     if (row === undefined) continue
     const { key, lease } = row.entry
@@ -167,4 +170,26 @@ export async function removeHost(
     else await client.call('Lease/LeaseRevoke', { 1: leaseNumberOf(lease) }).catch(ignoring('lease-absent'))
   }
   await engine.delete(hostRows.key(name))
+}
+
+/**
+ * An owner that is cut off does not learn that its lease was revoked, and acts until the lease's time is over. So each
+ * identity under these leases stays taken for that long, under a new lease that is never renewed.
+ */
+async function reserveIdentities(
+  engine: Engine,
+  client: EtcdClient,
+  leases: ReadonlySet<LeaseId | undefined>,
+): Promise<void> {
+  for await (const { entries } of pagesOf(engine, portPrefix)) {
+    for (const { key, value, lease, revision } of entries) {
+      if (lease === undefined || !leases.has(lease) || decodePortRow(value)?.isKept !== true) continue
+      const grantedSeconds = (await client.call('Lease/LeaseTimeToLive', { 1: leaseNumberOf(lease) })).number(4)
+      const reserving = leaseIdOf((await client.call('Lease/LeaseGrant', { 1: grantedSeconds + 1 })).bigint(2))
+      await engine.transact({
+        conditions: [{ kind: 'revision', key, equals: revision }],
+        then: [{ kind: 'put', key, value, lease: reserving }],
+      })
+    }
+  }
 }
