@@ -8,7 +8,13 @@ import type { Condition } from '../../platform/engine.ts'
 import { assert } from '../../base/assert.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 
-const perRevision = 2 ** 20
+/**
+ * An etcd also counts the writes of its other users, and may have billions of revisions. So the later ones share the upper
+ * half of the numbers, and each gets fewer.
+ */
+const earlyRevisions = 2 ** 32
+const perEarlyRevision = 2 ** 20
+const perLateRevision = 2 ** 10
 
 export class ObjectNumbers {
   #base: number
@@ -28,8 +34,12 @@ export class ObjectNumbers {
     this.#latest = Math.max(this.#latest, revision)
   }
 
-  /** @throws CardumenError `try-again` after about a million numbers without a successful transaction. */
-  next(): number {
+  /**
+   * Calls `plan` with a new number, which it must not keep if it throws.
+   * @throws CardumenError `try-again` after too many numbers without a successful transaction.
+   */
+  use(plan: (number: number) => void): void {
+    const perRevision = this.#base < earlyRevisions ? perEarlyRevision : perLateRevision
     if (this.#next === perRevision && this.#latest > this.#base) {
       this.#base = this.#latest
       this.#next = 0
@@ -39,6 +49,9 @@ export class ObjectNumbers {
         'try-again',
         'Too many attempts to create a directory have failed; none can be created until another change succeeds.',
       )
-    return this.#base * perRevision + this.#next++
+    if (this.#base < earlyRevisions) return plan(this.#base * perEarlyRevision + this.#next++)
+    plan(earlyRevisions * perEarlyRevision + (this.#base - earlyRevisions) * perLateRevision + this.#next)
+    // Refusals, such as for a name that exists, must not use up these few.
+    this.#next++
   }
 }

@@ -144,11 +144,12 @@ export class DirectoryServer {
         const { on, version } = await this.#written({ operation: 'create', context }, [path], (plan, [target]) => {
           if (target === undefined) return
           needRight(target.place.rights, 'create', 'create')
-          const number = numbers.next()
-          capability = served.capabilityFor(number)
-          planEdit(plan, target, { kind: 'enter', capabilities: [capability], masks }, asking)
-          const key = headKeyOf(number)
-          plan.also({ kind: 'absent', key }, { kind: 'put', key, value: head })
+          numbers.use((number) => {
+            capability = served.capabilityFor(number)
+            planEdit(plan, target, { kind: 'enter', capabilities: [capability], masks }, asking)
+            const key = headKeyOf(number)
+            plan.also({ kind: 'absent', key }, { kind: 'put', key, value: head })
+          })
         })
         return { on, version, capability }
       },
