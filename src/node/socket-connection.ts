@@ -1,8 +1,10 @@
 /** A `Connection` over one of Node's sockets. */
 import { connect, type NetConnectOpts, type Socket } from 'node:net'
 import type { Connection, ConnectionEvents, Endpoint } from '../platform/network.ts'
+import { Patience } from '../platform/patience.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { outsideRequests } from '../workers/async-scope.ts'
+import { hostClock } from '../workers/clock.ts'
 
 const readBytes = 65_536
 /** Up to this size, data is copied out at once; a larger chunk is lent, and its receiver copies each part where it belongs. */
@@ -19,14 +21,14 @@ export function dialSocket(target: NetConnectOpts, endpoint: Endpoint, timeoutMs
     const socket = outsideRequests(() => connect(target))
     socket.pause()
     const abandon = (cause: unknown): void => {
-      clearTimeout(timer)
+      patience.cancel()
       socket.destroy()
       fail(new CardumenError('unreachable', `No answer at ${endpoint}.`, { cause }))
     }
-    const timer = setTimeout(() => abandon(undefined), timeoutMs)
+    const patience = new Patience(hostClock, timeoutMs, () => abandon(undefined))
     socket.once('error', abandon)
     socket.once('connect', () => {
-      clearTimeout(timer)
+      patience.cancel()
       socket.off('error', abandon)
       settle(socket)
     })

@@ -5,6 +5,8 @@
  * first that answers is taken. So wrong or unreachable endpoints cost little time.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { Patience } from '../../platform/patience.ts'
+import { hostClock } from '../../workers/clock.ts'
 import type { EtcdAddress } from './address.ts'
 import { GrpcConnection, GrpcError, grpcStatus } from './grpc.ts'
 
@@ -75,10 +77,10 @@ export class Endpoints {
     }
     dialNext()
     const turns = setInterval(dialNext, headStartMs)
-    const deadline = setTimeout(() => resolve(undefined), dialMsMax + waiting.length * headStartMs)
+    const patience = new Patience(hostClock, dialMsMax + waiting.length * headStartMs, () => resolve(undefined))
     const winner = await promise
     clearInterval(turns)
-    clearTimeout(deadline)
+    patience.cancel()
     return winner
   }
 

@@ -6,6 +6,8 @@
  */
 import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from 'node:http2'
 import { unescape } from 'node:querystring'
+import { Patience } from '../../platform/patience.ts'
+import { hostClock } from '../../workers/clock.ts'
 import { encodeMessage, Fields, MalformedMessage, type Message } from './protobuf.ts'
 
 export const grpcStatus = {
@@ -85,26 +87,17 @@ export class GrpcConnection {
 
   /** Resolves to the first answer. Fails when the server has sent nothing for `silenceMsMax`. */
   call(path: string, request: Message, metadata: Metadata, silenceMsMax: number): Promise<Fields> {
-    let timer: NodeJS.Timeout | undefined
+    let patience: Patience | undefined
     this.#calls++
     return new Promise<Fields>((resolve, reject) => {
-      let isSilent = false
-      const onData = (): void => {
-        isSilent = false
-        timer?.refresh()
-      }
+      const onData = (): void => patience?.renew()
       const stream = this.#send(path, request, metadata, { onMessage: resolve, onEnd: reject, onData })
-      timer = setTimeout(() => {
-        isSilent = true
-        // If this thread was blocked, the answer may be waiting in the socket.
-        setImmediate(() => {
-          if (!isSilent) return
-          stream.close()
-          reject(new GrpcError(grpcStatus.deadlineExceeded, `no answer within ${Math.round(silenceMsMax)} ms`))
-        })
-      }, silenceMsMax)
+      patience = new Patience(hostClock, silenceMsMax, () => {
+        stream.close()
+        reject(new GrpcError(grpcStatus.deadlineExceeded, `no answer within ${Math.round(silenceMsMax)} ms`))
+      })
     }).finally(() => {
-      clearTimeout(timer)
+      patience?.cancel()
       if (--this.#calls === 0 && this.#isRetired) this.close()
     })
   }

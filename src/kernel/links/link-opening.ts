@@ -9,6 +9,7 @@
 import type { Cancel, Clock } from '../../platform/clock.ts'
 import type { Crypto, Signer } from '../../platform/crypto.ts'
 import type { Certification, Connection, Endpoint } from '../../platform/network.ts'
+import { Patience } from '../../platform/patience.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
@@ -103,6 +104,8 @@ export class Opening implements FrameSink {
   readonly #versions: Versions
   readonly #nonce: Uint8Array
   readonly #cancelTimeout: Cancel
+  /** Only with TLS, which adds several turns to the handshake. */
+  readonly #patience: Patience | undefined
   #cancelEnding: Cancel = () => {}
   #record: PeerRecord | undefined
   #ours: Hello | undefined
@@ -128,7 +131,11 @@ export class Opening implements FrameSink {
     this.#reader = new FrameReader(this)
     this.#reader.lengthMax = frameLengthMin + handshakeBytesMax
     this.#nonce = context.crypto.randomBytes(nonceBytes)
-    this.#cancelTimeout = context.clock.after(handshakeTimeoutMs, () => this.#onTimeout(), { background: true })
+    const onTimeout = (): void => this.#onTimeout()
+    if (connection.isEncrypted === true) {
+      this.#patience = new Patience(context.clock, handshakeTimeoutMs, onTimeout)
+      this.#cancelTimeout = () => this.#patience?.cancel()
+    } else this.#cancelTimeout = context.clock.after(handshakeTimeoutMs, onTimeout, { background: true })
     connection.handle({
       onEncrypted: (peer) => this.#onEncrypted(peer),
       onData: (chunk, isLent) => this.#onData(chunk, isLent),
@@ -191,6 +198,7 @@ export class Opening implements FrameSink {
     if (this.#phase !== 'encrypting') return
     if (peer.kind === 'refused') return this.#refuse('handshake-refused', peer.reason)
     this.#certified = peer
+    this.#patience?.renew()
     this.#phase = 'hello'
     if (this.#record !== undefined) this.#sendHello(this.#record.address)
   }
