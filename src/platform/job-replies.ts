@@ -35,10 +35,10 @@ export function unexpectedAnswer(found: FoundCode): Answer {
   return { status: 'failed', reply: encode([3, undefined, found] satisfies JobReply) }
 }
 
-export function thrownAnswer(thrown: unknown, job: RunningJob): Answer {
+export function thrownAnswer(thrown: unknown, job: RunningJob, found?: FoundCode): Answer {
   if (job.hasUnsendableItem)
     return failed({ code: 'cannot-travel', executed: 'yes', message: `An item: ${messageOf(thrown)}` })
-  return failed({ code: 'handler-failed', executed: 'yes', message: messageOf(thrown), error: asError(thrown) })
+  return failed({ code: 'handler-failed', executed: 'yes', message: messageOf(thrown), error: asError(thrown) }, found)
 }
 
 export function malformedAnswer(error: unknown): Answer {
@@ -55,12 +55,12 @@ export function refusedAnswer({ code, message, cause }: CardumenError): Answer {
   return failed({ code, executed: 'no', message, ...(cause === undefined ? {} : { error: cause }) })
 }
 
-function failed(failure: JobFailure): Answer {
-  return { status: 'failed', reply: encodeFailure(failure) }
+function failed(failure: JobFailure, found?: FoundCode): Answer {
+  return { status: 'failed', reply: encodeFailure(failure, found) }
 }
 
-export function encodeFailure(failure: JobFailure): Uint8Array {
-  return encode([1, failure] satisfies JobReply)
+export function encodeFailure(failure: JobFailure, found?: FoundCode): Uint8Array {
+  return encode((found === undefined ? [1, failure] : [1, failure, found]) satisfies JobReply)
 }
 
 /** The error for the job's caller. The failure comes from another member, so its fields are checked. */

@@ -12,7 +12,8 @@ import { isThenable } from '../base/thenable.ts'
 import { asError, fieldOf } from '../base/thrown.ts'
 import type { Cancel } from './clock.ts'
 
-export type OutputKind = 'item' | 'progress'
+/** `found` comes before an item of a job whose generator has imported files that its caller must compare. */
+export type OutputKind = 'item' | 'progress' | 'found'
 
 export interface JobOutput {
   readonly clock: { now(): number; soon(run: () => void): void; after(delayMs: number, run: () => void): Cancel }

@@ -53,7 +53,7 @@ export type JobRequest = readonly [
  */
 export type JobReply =
   | readonly [kind: 0, result: unknown, found?: FoundCode]
-  | readonly [kind: 1, failure: JobFailure]
+  | readonly [kind: 1, failure: JobFailure, found?: FoundCode]
   | readonly [kind: 2, result?: never, found?: never]
   | readonly [kind: 3, result: undefined, found: FoundCode]
 

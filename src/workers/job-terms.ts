@@ -3,7 +3,7 @@
  *
  * Files that are imported by a literal name are compared before any of them is loaded. Files with a computed name are
  * known only once they are loaded: those that the module's top level imports are confirmed by the caller before the
- * function runs, and those that the function itself imports are reported with its result.
+ * function runs, and those that the function itself imports are reported with its next item or outcome.
  */
 import { dirname, relative } from 'node:path'
 import { anyDigest, type ExpectedCode, type FoundCode, parseTerms } from '../platform/project.ts'

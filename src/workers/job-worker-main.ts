@@ -17,7 +17,7 @@ import {
   thrownAnswer,
   unexpectedAnswer,
 } from '../platform/job-replies.ts'
-import { type OutputKind, overtimeMs, RunningJob } from '../platform/running-job.ts'
+import { type JobOutput, type OutputKind, overtimeMs, RunningJob } from '../platform/running-job.ts'
 import type { JobRequest } from '../platform/workers.ts'
 import { assert } from '../base/assert.ts'
 import type { CardumenError } from '../base/cardumen-error.ts'
@@ -98,14 +98,13 @@ function onCancel(slot: number): void {
 
 function onJob({ id: slot, label, content }: Parcel): void {
   if (!take(claims, slot)) return send(parcel(slot, fromWorker.withdrawn))
-  const job = new RunningJob(
-    label === toWorker.job ? undefined : { clock: hostClock, send: sendOutput.bind(null, slot) },
-  )
+  let terms: JobTerms | undefined
+  const job = new RunningJob(label === toWorker.job ? undefined : outputOf(slot, () => terms))
   if (label === toWorker.items) streams.add(job)
   running.set(slot, job)
   try {
     const request = decode(content) as JobRequest
-    const terms = request[3] === undefined ? undefined : termsOf(request[0], request[3])
+    terms = request[3] === undefined ? undefined : termsOf(request[0], request[3])
     if (terms?.isPinned !== true && isOutdated()) return giveBack(slot, job)
     const found = terms?.beforeLoad()
     const module = loaded.get(terms?.url ?? request[0])
@@ -172,7 +171,7 @@ function call(
   void settle(
     () => currentJob.run(job, () => (isStream ? job.stream(target(...args)) : target(...args))),
     (result) => answer(slot, job, okAnswer(result, terms?.afterCall())),
-    (error) => answer(slot, job, thrownAnswer(error, job)),
+    (error) => answer(slot, job, thrownAnswer(error, job, terms?.afterCall())),
   )
 }
 
@@ -190,6 +189,22 @@ function end(slot: number, job: RunningJob, label: number, reply?: Uint8Array): 
   running.delete(slot)
   job.finish()
   send(parcel(slot, label, reply))
+}
+
+/** A reader acts on items as they come, so it cannot wait for the result to hear which files they come from. */
+function outputOf(slot: number, terms: () => JobTerms | undefined): JobOutput {
+  let importsSeen = 0
+  return {
+    clock: hostClock,
+    send(kind, value) {
+      if (kind === 'item' && importsSeen !== code.importCount) {
+        importsSeen = code.importCount
+        const found = terms()?.afterCall()
+        if (found !== undefined) sendOutput(slot, 'found', found)
+      }
+      return sendOutput(slot, kind, value)
+    },
+  }
 }
 
 function sendOutput(slot: number, kind: OutputKind, value: unknown): number {

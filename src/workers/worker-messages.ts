@@ -18,6 +18,7 @@ export const fromWorker = {
   module: 5,
   item: 6,
   progress: 7,
+  found: 8,
 } as const
 
 /** Below this size, copying a buffer is cheaper than transferring it. */

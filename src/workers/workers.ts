@@ -5,6 +5,7 @@
  * worker: the cost between threads is per message, not per job. Each unfinished job has a slot. The slot number
  * identifies the job in messages, and the slot's word in shared memory says who owns the job (`claims.ts`).
  */
+import type { OutputKind } from '../platform/running-job.ts'
 import { jobsPerWorkerMax } from '../platform/workers.ts'
 import type { Job, JobStatus, JobWorker, WorkerEvents, WorkerOptions, Workers } from '../platform/workers.ts'
 import { assert } from '../base/assert.ts'
@@ -23,6 +24,7 @@ export const workerThreads: Workers = {
 }
 
 const statuses: readonly JobStatus[] = ['ok', 'failed', 'abandoned', 'withdrawn', 'outdated']
+const outputs: readonly OutputKind[] = ['item', 'progress', 'found']
 
 class WorkerThread implements JobWorker {
   readonly #claims = newClaims(jobsPerWorkerMax)
@@ -83,10 +85,10 @@ class WorkerThread implements JobWorker {
 
   #onParcel({ id: slot, label, content }: Parcel): void {
     if (label === fromWorker.module) return this.#events.onModule(fromUtf8(content) ?? '')
-    if (label === fromWorker.item || label === fromWorker.progress)
+    if (label >= fromWorker.item)
       return this.#events.onOutput(
         this.#jobOfSlot[slot] as number,
-        label === fromWorker.item ? 'item' : 'progress',
+        outputs[label - fromWorker.item] as OutputKind,
         content,
       )
     const job = this.#freeSlot(slot)

@@ -126,6 +126,27 @@ describe('a module on other hosts', () => {
       assert.equal(await onB(), '1 on b')
     })
 
+  for (const [what, plugin, run] of [
+    ['item', rateText(2), () => shop.rates.with({ on: 'b' })()[Symbol.asyncIterator]().next()],
+    ['error', 'export const value = () => { throw new Error("of version 2") }', onB],
+  ] as const)
+    it(`gives no ${what} from a differing file whose name it computes`, slow, async () => {
+      write(hosts, 'lib/rate.mjs', `export const value = async () => (await import('./plug' + 'in.mjs')).value()`)
+      write(hosts, 'lib/plugin.mjs', rateText(1))
+      write(['b'], 'lib/plugin.mjs', plugin)
+      await assert.rejects(run(), refusal(/lib\/plugin\.mjs/, 'yes'))
+      assert.deepEqual(await Array.fromAsync(shop.rates()), ['1 on c'])
+    })
+
+  it('ends a stream where it begins to use a differing file', slow, async () => {
+    const later = `yield (await import('./lib/ra' + 'te.mjs')).value()`
+    write(hosts, 'shop.mjs', `export async function* rates() { yield 0; ${later} }`)
+    write(['b'], 'lib/rate.mjs', rateText(2))
+    const items = shop.rates.with({ on: 'b' })()[Symbol.asyncIterator]()
+    assert.equal((await items.next()).value, 0)
+    await assert.rejects(items.next(), refusal(/at b: \d+\/lib\/rate\.mjs/, 'yes'))
+  })
+
   it('runs as a program in the same folder of the project', slow, async () => {
     write(hosts, 'folder.mjs', 'process.stdout.write(process.cwd())')
     const program = await client.runProgram(pathOf('a', 'folder.mjs'), { on: 'b', workingFolder: pathOf('a', 'lib') })

@@ -41,7 +41,7 @@ export const modulesListedMax = 256
 
 /** The output that a job's caller wants, by the label of the job's parcel. */
 export const wantedByLabel = [undefined, 'progress', 'items'] as const
-export const jobLabel = { job: 0, done: 0, failed: 1, load: 2, item: 3, progress: 4 } as const
+export const jobLabel = { job: 0, done: 0, failed: 1, load: 2, item: 3, progress: 4, found: 5 } as const
 
 const capability = anyCapability()
 const moduleUrl = text(4_096)

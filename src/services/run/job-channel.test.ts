@@ -12,6 +12,7 @@ import { JobChannel, type OutgoingJob, type RunService } from './job-channel.ts'
 class Job implements OutgoingJob {
   readonly wanted = undefined
   readonly onProgress = () => assert.fail('no output was wanted')
+  readonly onFound = this.onProgress
   readonly onItems = this.onProgress
   readonly request = new Uint8Array(1)
   readonly options: OutgoingJob['options']

@@ -6,6 +6,7 @@
  * job that sends items or progress has a message of its own, so that its reader delays and cancels no other.
  */
 import type { Clock } from '../../platform/clock.ts'
+import type { FoundCode } from '../../platform/project.ts'
 import type { JobReply, WantedOutput } from '../../platform/workers.ts'
 import type { CallOptions, Client } from '../../kernel/service.ts'
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
@@ -29,6 +30,8 @@ export interface OutgoingJob {
   readonly options: CallOptions
   readonly wanted: WantedOutput | undefined
   onProgress(progress: unknown): void
+  /** @throws CardumenError if the next items come from another version of the module. */
+  onFound(found: FoundCode): void
   /** Called instead of `onReply` when a generator has yielded its first item. */
   onItems(first: unknown, rest: JobItems): void
   onReply(reply: JobReply): void
@@ -132,6 +135,7 @@ export class JobChannel {
       for (const { id, label, content } of unpackParcels(message)) {
         if (label === jobLabel.load) this.#onLoad(loadOf(id, content))
         else if (label === jobLabel.progress) job.onProgress(decoded(content))
+        else if (label === jobLabel.found) job.onFound(decoded(content) as FoundCode)
         else if (label === jobLabel.item) yield decoded(content)
         else return decoded(content) as JobReply
       }
@@ -188,7 +192,7 @@ function fail(jobs: (OutgoingJob | undefined)[], error: unknown): void {
  * it may still never have begun, because it was waiting for a thread.
  */
 function errorForJob(error: unknown): unknown {
-  if (!isCardumenError(error)) return error
+  if (!isCardumenError(error) || error.code === 'module-differs') return error
   return restated(error, { executed: error.executed === 'yes' ? 'unknown' : error.executed })
 }
 

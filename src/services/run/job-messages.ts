@@ -114,7 +114,8 @@ export class JobBatch implements AsyncIterableIterator<Uint8Array> {
     const { id, label } = this.#done[0] as Parcel
     const job = label === jobLabel.item ? this.#jobs.get(id) : undefined
     job?.thread?.worker.grant(job.id)
-    if (label === jobLabel.item || label === jobLabel.progress) return this.#done.splice(0, 1)
+    if (label === jobLabel.item || label === jobLabel.progress || label === jobLabel.found)
+      return this.#done.splice(0, 1)
     let sizeBytes = 0
     const count = this.#done.findIndex(({ content }) => (sizeBytes += content.length + headBytesMax) > bodyBytesMax)
     return this.#done.splice(0, count === -1 ? this.#done.length : count)

@@ -82,6 +82,8 @@ export class RemoteCall implements OutgoingJob {
   readonly #resolve: (value: unknown) => void
   readonly #reject: (error: unknown) => void
   #site: Worksite | undefined
+  /** Replaces `#site` with the first item. */
+  #yielding: Worksite | undefined
   #avoided: Set<Address> | undefined
   #refusals: Refusals | undefined
   #tries = 0
@@ -127,6 +129,11 @@ export class RemoteCall implements OutgoingJob {
     this.#plan.onProgress?.(progress)
   }
 
+  onFound(found: FoundCode): void {
+    const error = this.#versionError((this.#site ?? this.#yielding) as Worksite, found, 'yes')
+    if (error !== undefined) throw error
+  }
+
   onReply(reply: JobReply): void {
     const site = this.#leave()
     if (reply[0] === 3) return this.#onUnexpected(site, reply[2])
@@ -139,7 +146,8 @@ export class RemoteCall implements OutgoingJob {
   }
 
   onItems(first: unknown, rest: JobItems): void {
-    this.#resolve({ first, rest, site: this.#leave() } satisfies StreamStart)
+    this.#yielding = this.#leave()
+    this.#resolve({ first, rest, site: this.#yielding } satisfies StreamStart)
   }
 
   async *#generator(): AsyncGenerator<unknown, unknown, void> {
@@ -162,8 +170,9 @@ export class RemoteCall implements OutgoingJob {
   }
 
   #errorOf(reply: JobReply, site: Worksite): CardumenError | undefined {
-    if (reply[0] === 1) return errorOfFailure(this.#asSeenHere(reply[1]), this.#subject, site.memberId)
-    return reply[2] && this.#versionError(site, reply[2], 'yes')
+    const versionError = reply[2] && this.#versionError(site, reply[2], 'yes')
+    if (versionError !== undefined || reply[0] !== 1) return versionError
+    return errorOfFailure(this.#asSeenHere(reply[1]), this.#subject, site.memberId)
   }
 
   /** If no file differs, the terms were only out of date or incomplete, and the member may get the call again. */

@@ -65,7 +65,7 @@ function failureOf(results: readonly [number, JobStatus, unknown][], id: number)
   assert.equal(status, 'failed')
   const [failed, failure] = reply as JobReply
   assert.equal(failed, 1)
-  return failure as Extract<JobReply, readonly [1, unknown]>[1]
+  return failure as Extract<JobReply, { 0: 1 }>[1]
 }
 
 describe('a virtual thread', () => {
@@ -289,7 +289,7 @@ describe('a pool of virtual threads', () => {
     await time.pass(200)
     const failures = replies.filter(([failed]) => failed === 1)
     assert.equal(failures.length, 1)
-    const [, failure] = failures[0] as Extract<JobReply, readonly [1, unknown]>
+    const [, failure] = failures[0] as Extract<JobReply, { 0: 1 }>
     assert.deepEqual([failure.code, failure.executed], ['worker-exited', 'unknown'])
     assert.equal(replies.length, 5)
     assert.equal(pool.replacedCount, 1)
