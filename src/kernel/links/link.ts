@@ -59,6 +59,8 @@ const grantBytes = 16_384
 const batchBytesMax = 262_144
 /** Small messages are written in batches of this size, so that the peer can start before the turn ends. */
 const smallBatchBytes = 2_048
+/** Each encrypted write costs more, so there are fewer. */
+const encryptedBatchBytes = 4_096
 /** Queued messages sent in one turn, so that a slow peer with a long queue does not hold up others. */
 const queuedPerTurn = 512
 /** How long a link that closes waits for the peer to close too. */
@@ -91,6 +93,7 @@ export class Link implements FrameSink {
   readonly #clock: Clock
   readonly #lamport: LamportClock
   readonly #events: LinkEvents
+  readonly #smallBatchBytes: number
   readonly #writer = new FrameWriter()
   readonly #assembly = new Assembly()
   readonly #creditFrame = new Uint8Array(4)
@@ -119,6 +122,7 @@ export class Link implements FrameSink {
   constructor(peer: Address, connection: Connection, queue: LinkQueue, context: LinkContext, events: LinkEvents) {
     this.peer = peer
     this.#connection = connection
+    this.#smallBatchBytes = connection.isEncrypted === true ? encryptedBatchBytes : smallBatchBytes
     this.#queue = queue
     this.#clock = context.clock
     this.#lamport = context.lamport
@@ -143,7 +147,7 @@ export class Link implements FrameSink {
   beat(): void {
     if (this.#phase !== 'open' || this.#heartbeat === undefined) return
     const missed = this.#heartbeat.beat(this.#clock.now())
-    if (this.#writer.pendingBytes < smallBatchBytes) this.#append(linkKind.beat, Uint8Array.of(missed))
+    if (this.#writer.pendingBytes < this.#smallBatchBytes) this.#append(linkKind.beat, Uint8Array.of(missed))
     if (this.#isWritable) this.#write()
   }
 
@@ -162,7 +166,7 @@ export class Link implements FrameSink {
       this.#writer.append(kind, this.#lamport.tick(), header, headerBytes, body)
       this.sentMessages++
       this.#narrowLeft = narrowSpanBytes
-      if (this.#writer.pendingBytes >= smallBatchBytes) this.#write()
+      if (this.#writer.pendingBytes >= this.#smallBatchBytes) this.#write()
     } else if (!enqueue(this.#queue, kind, this.#lamport.tick(), priority, header, headerBytes, body)) {
       return false
     }
