@@ -4,10 +4,14 @@ import { measureCrowd } from './crowd.ts'
 import { measureDeaths } from './deaths.ts'
 import { measureEtcd } from './etcd.ts'
 import { measureLinks } from './links.ts'
+import { measureMigration } from './migration.ts'
+import { measureVersions } from './module-versions.ts'
 
 const PARTS: Readonly<Record<string, (context: Context) => Promise<SuiteResult>>> = {
   etcd: measureEtcd,
   links: measureLinks,
+  versions: measureVersions,
+  migration: measureMigration,
   crowd: measureCrowd,
   deaths: measureDeaths,
 }

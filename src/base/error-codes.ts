@@ -39,7 +39,8 @@ export const errorCodes = {
   'state-unwritable': 'The state folder cannot be created, entered or written.',
   'state-newer': 'The state folder, or the system in etcd, was written by a newer version of cardumen.',
   'state-damaged': 'The stored state is not valid, belongs to another system, or was removed or replaced while open.',
-  'state-in-use': 'Members are running in the state folder, so it cannot be replaced.',
+  'state-in-use':
+    'The state cannot be replaced or opened: members are running, it belongs to another system, or it has moved.',
   'disk-full': 'The disk of the state folder is full, or etcd is out of space.',
   'disk-failed': 'A disk operation failed; data that was not synced counts as lost.',
   'engine-failed': 'An operation of the engine failed.',

@@ -9,7 +9,7 @@ import process from 'node:process'
 import { Argument, Command, CommanderError } from 'commander'
 import { type CommandDefinition, option, type StandardOptions } from './command.ts'
 import { auditCommand } from './commands/audit.ts'
-import { backupCommand, restoreCommand } from './commands/backup.ts'
+import { backupCommand, migrateCommand, restoreCommand } from './commands/backup.ts'
 import { callCommand } from './commands/call.ts'
 import { capCommand } from './commands/cap.ts'
 import { checkCommand } from './commands/check.ts'
@@ -107,6 +107,7 @@ export const commands: readonly CommandDefinition[] = [
   hostCommand,
   backupCommand,
   restoreCommand,
+  migrateCommand,
   simulateCommand,
   completionCommand,
 ]

@@ -11,7 +11,7 @@ export interface HostOptions extends StandardOptions, PlaceOptions, DaemonOption
   readonly global?: boolean
 }
 
-export const hostOptions = [
+export const placeOptions = [
   option('--name <name>', 'name of this host, unique in the system (default: its host name)'),
   option('--site <name>', 'rack, room or region that this host shares with others'),
   option(
@@ -19,8 +19,8 @@ export const hostOptions = [
     'IP address or DNS name at which other hosts reach it (default: its address towards etcd)',
   ),
   option('--ports <first-last>', 'ports to listen on, for firewalls (default: any free ones)', portRange),
-  ...daemonOptions,
 ]
+export const hostOptions = [...placeOptions, ...daemonOptions]
 export const globalOption = option('--global', 'use ~/.cardumen, which serves every project without state of its own')
 export const engineCaOption = option(
   '--engine-ca <file>',

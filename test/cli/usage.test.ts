@@ -5,7 +5,7 @@ import { parseDuration } from '../../src/cli/units.ts'
 import { Sandbox } from './fixtures/sandbox.ts'
 
 const commands = [
-  ...['up', 'down', 'status', 'ps', 'run', 'kill', 'call', 'trace', 'doctor', 'backup', 'restore'],
+  ...['up', 'down', 'status', 'ps', 'run', 'kill', 'call', 'trace', 'doctor', 'backup', 'restore', 'migrate'],
   ...['ls', 'tree', 'enter', 'mkdir', 'rm', 'mv', 'chmod', 'cap', 'info', 'touch', 'params', 'audit'],
 ]
 

@@ -18,6 +18,7 @@ export interface RangeOptions {
   readonly limit?: number | undefined
   /** Reads the state after this revision instead of the latest. */
   readonly revision?: number | undefined
+  readonly isKeysOnly?: boolean
 }
 
 /** The smallest key after all keys with this prefix, which is not empty. UTF-8 has no byte 255, so nothing carries over. */
@@ -28,8 +29,8 @@ export function prefixEnd(prefix: string): Buffer {
 }
 
 /** The request of `KV/Range`. */
-export function range(key: Bytes, { end, limit, revision }: RangeOptions = {}): Message {
-  return { 1: key, 2: end, 3: limit, 4: revision }
+export function range(key: Bytes, { end, limit, revision, isKeysOnly }: RangeOptions = {}): Message {
+  return { 1: key, 2: end, 3: limit, 4: revision, 8: isKeysOnly }
 }
 
 /** The request of `KV/Txn`: conditions from `compare`, and operations from `operation`. */

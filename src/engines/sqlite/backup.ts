@@ -5,25 +5,21 @@
  * SQLite's lock of the whole file, so that no member is running or can start meanwhile. The restored state continues with
  * revisions above all that were issued since the backup, so that no fencing token goes backwards.
  */
+import { randomBytes } from 'node:crypto'
 import { closeSync, existsSync, linkSync, openSync, renameSync, rmSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
-import type { Signal } from '../../base/signal.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { errorOf } from '../engine-thread.ts'
+import { type CopyOptions, revisionAfterLoss, type Snapshot, throwIfCopyCancelled } from '../snapshot.ts'
 import { openWaitMsDefault } from './bounds.ts'
 import { backup, DatabaseSync } from './node-sqlite.ts'
 import { openState } from './open-state.ts'
-import { isRecognised } from './schema.ts'
-import { isBusy, isDamaged, isDiskFull, isInputOutput, openFailureOf } from './sqlite-failure.ts'
+import { formatVersion, isRecognised, markMoved, type Moved, movedOf } from './schema.ts'
+import { failureOf, isBusy, isDamaged, isDiskFull, isInputOutput, openFailureOf } from './sqlite-failure.ts'
 import { makeStateFolder, stateFiles, type StateFiles, syncFolder } from './state-folder.ts'
-
-export interface CopyOptions {
-  /** Called with the completed fraction, from 0 to 1. */
-  readonly onProgress?: (done: number) => void
-  readonly signal?: Signal
-}
+import { type Counters, countersOf, snapshotOf, writeSnapshot } from './state-snapshot.ts'
 
 export interface BackedUp {
   readonly file: string
@@ -40,9 +36,15 @@ export interface Restored {
   readonly replaced: string | undefined
 }
 
-interface Counters {
-  readonly systemId: string
-  readonly revision: number
+export interface RestoreOptions extends CopyOptions {
+  /** The system has issued no revision since the file was written, so none are skipped. */
+  readonly isFinal?: boolean
+}
+
+/** The state of a folder, which no member can open until this is disposed of. */
+export interface LockedState extends Snapshot, Disposable {
+  readonly moved: Moved | undefined
+  markMoved(moved: Moved): void
 }
 
 const pagesAtOnce = 1_024
@@ -50,13 +52,6 @@ const pagesAtOnce = 1_024
 const lockWaitMs = 2_000
 const lockPauseMs = 20
 const anotherBackup = 'Use another file that "cardumen backup" wrote.'
-/** Object numbers are derived from revisions, which must stay below this limit. */
-const revisionsMax = 2 ** 33
-/**
- * If the existing state is lost, the last revision of the system is unknown. So a restore skips this fraction of the
- * remaining revisions: 134 million the first time, which is 200 a second for a week.
- */
-const skippedShare = 1 / 64
 
 /**
  * Writes the state to a file that must not exist yet.
@@ -65,6 +60,16 @@ const skippedShare = 1 / 64
  */
 export async function backUpState(folder: string, file: string, options: CopyOptions = {}): Promise<BackedUp> {
   const files = stateFiles(folder)
+  using source = await opened(files)
+  return await writeBackup(files.database, file, (partial) => copy(source, partial, options))
+}
+
+/** Like `backUpState`, for the state of another engine. */
+export function backUpSnapshot(snapshot: Snapshot, file: string, options: CopyOptions): Promise<BackedUp> {
+  return writeBackup(file, file, (partial) => writeSnapshot(snapshot, partial, options))
+}
+
+async function writeBackup(from: string, file: string, write: (partial: string) => Promise<void>): Promise<BackedUp> {
   const target = resolve(file)
   if (existsSync(target)) {
     const hint = 'Choose another name, or remove that file first.'
@@ -73,20 +78,16 @@ export async function backUpState(folder: string, file: string, options: CopyOpt
   const parent = dirname(target)
   if (!existsSync(parent)) throw new CardumenError('option-invalid', `${parent} does not exist.`)
   const partial = partialOf(target)
-  const source = await openState(files, openWaitMsDefault).catch((error: unknown) => {
-    throw errorOf(openFailureOf(error, files.database))
-  })
   try {
     makeFile(partial, file)
-    await copy(source.database, partial, options)
+    await write(partial)
     const { revision } = checked(partial)
     renameSync(partial, target)
     syncFolder(parent)
     return { file: target, sizeBytes: statSync(target).size, revision }
   } catch (error) {
-    throw explained(error, files.database, file)
+    throw explained(error, from, file)
   } finally {
-    source.database.close()
     removePartial(partial)
   }
 }
@@ -96,7 +97,7 @@ export async function backUpState(folder: string, file: string, options: CopyOpt
  * @throws CardumenError `option-invalid` (the file does not exist), `state-newer` and `state-damaged` (the file),
  * `state-in-use`, `state-unwritable`, `disk-full`, `cancelled`.
  */
-export async function restoreState(file: string, folder: string, options: CopyOptions = {}): Promise<Restored> {
+export async function restoreState(file: string, folder: string, options: RestoreOptions = {}): Promise<Restored> {
   const files = stateFiles(folder)
   const partial = partialOf(files.database)
   const source = openBackup(file)
@@ -107,8 +108,8 @@ export async function restoreState(file: string, folder: string, options: CopyOp
     makeFile(partial, files.folder)
     await copy(source, partial, options)
     const own = checked(partial)
-    const skipped = Math.max(1, Math.floor((revisionsMax - own.revision) * skippedShare))
-    const revision = Math.max(own.revision + skipped, revisionOf(present, own.systemId))
+    const least = options.isFinal === true ? own.revision : revisionAfterLoss(own.revision)
+    const revision = Math.max(least, revisionOf(present, own.systemId))
     resetHistory(partial, revision)
     const replaced = keepExisting(files, present)
     renameSync(partial, files.database)
@@ -123,8 +124,76 @@ export async function restoreState(file: string, folder: string, options: CopyOp
   }
 }
 
+/** Checks a backup, and opens it for another engine. @throws CardumenError `option-invalid`, `state-newer`, `state-damaged` */
+export function readBackup(file: string): Snapshot & Disposable {
+  const database = openBackup(file)
+  try {
+    database.exec('BEGIN')
+    return { ...snapshotOf(database), [Symbol.dispose]: () => database.close() }
+  } catch (error) {
+    database.close()
+    throw explained(error, file, 'etcd', anotherBackup)
+  }
+}
+
+/** @throws CardumenError `state-in-use`, `state-newer`, `state-damaged` */
+export async function lockState(folder: string): Promise<LockedState> {
+  const files = stateFiles(folder)
+  const database = await lockExisting(files)
+  try {
+    if (database === undefined || !isState(database, files.database))
+      throw new CardumenError('state-damaged', 'it is not a state file')
+    return {
+      ...snapshotOf(database),
+      moved: movedOf(database),
+      markMoved(moved) {
+        try {
+          markMoved(database, moved)
+        } catch (error) {
+          throw errorOf(failureOf(error, 'unknown'))
+        }
+      },
+      [Symbol.dispose]: () => database.close(),
+    }
+  } catch (error) {
+    database?.close()
+    throw explained(error, files.database, 'etcd')
+  }
+}
+
+/** Renames a file whose system has moved away, so that the folder can take another. Any other file stays. */
+export async function setAsideIfMoved(folder: string): Promise<void> {
+  const files = stateFiles(folder)
+  if (!existsSync(files.database)) return
+  using database = await lockExisting(files)
+  if (database !== undefined && movedOf(database) !== undefined) renameSync(files.database, replacedPath(folder))
+}
+
+export async function lastRevision(folder: string): Promise<number> {
+  using database = await opened(stateFiles(folder))
+  return countersOf(database).revision
+}
+
+/** Where a state is kept that is replaced now. */
+export function replacedPath(folder: string): string {
+  return join(folder, `state-replaced-${new Date().toISOString().replaceAll(':', '-')}.db`)
+}
+
+async function opened(files: StateFiles): Promise<DatabaseSync> {
+  try {
+    return (await openState(files, openWaitMsDefault)).database
+  } catch (error) {
+    throw errorOf(openFailureOf(error, files.database))
+  }
+}
+
+function isState(database: DatabaseSync, path: string): boolean {
+  return movedOf(database) !== undefined || isRecognised(database, path)
+}
+
+/** In a container, a repeated command has the process number of the one that was killed. */
 function partialOf(path: string): string {
-  return `${path}.${process.pid}.partial`
+  return `${path}.${process.pid}-${randomBytes(4).toString('hex')}.partial`
 }
 
 /** Also removes the files that SQLite leaves beside it when the disk is full. */
@@ -145,15 +214,12 @@ function makeFile(path: string, named: string): void {
 
 /** Copies the whole database as it is at this moment, however long that takes. */
 async function copy(source: DatabaseSync, target: string, { onProgress, signal }: CopyOptions): Promise<void> {
-  const checkSignal = (): void => {
-    if (signal?.aborted === true) throw new CardumenError('cancelled', 'The copy was cancelled.')
-  }
-  checkSignal()
+  throwIfCopyCancelled(signal)
   source.exec('BEGIN; SELECT * FROM counters')
   await backup(source, target, {
     rate: pagesAtOnce,
     progress: ({ totalPages, remainingPages }) => {
-      checkSignal()
+      throwIfCopyCancelled(signal)
       onProgress?.(1 - remainingPages / totalPages)
     },
   })
@@ -164,9 +230,7 @@ async function copy(source: DatabaseSync, target: string, { onProgress, signal }
 function checked(path: string): Counters {
   using database = new DatabaseSync(path)
   database.exec('PRAGMA journal_mode = DELETE')
-  const found = database.prepare('PRAGMA quick_check(1)').get()?.['quick_check']
-  if (found !== 'ok') throw new CardumenError('state-damaged', String(found))
-  return countersOf(database)
+  return snapshotOf(database)
 }
 
 function openBackup(file: string): DatabaseSync {
@@ -180,7 +244,7 @@ function openBackup(file: string): DatabaseSync {
   let database: DatabaseSync | undefined
   try {
     database = new DatabaseSync(url, { readOnly: true })
-    if (isRecognised(database, file)) return database
+    if (isState(database, file)) return database
     throw new CardumenError('state-damaged', `${file} is empty.`)
   } catch (error) {
     database?.close()
@@ -224,10 +288,6 @@ function revisionOf(present: DatabaseSync | undefined, systemId: string): number
   }
 }
 
-function countersOf(database: DatabaseSync): Counters {
-  return database.prepare('SELECT system_id AS systemId, revision FROM counters').get() as unknown as Counters
-}
-
 /**
  * Removes everything that belonged to members that are gone, and the log of changes. The history restarts here, so a watch
  * from an old revision must list again.
@@ -236,13 +296,13 @@ function resetHistory(path: string, revision: number): void {
   using database = new DatabaseSync(path)
   database.exec(`BEGIN; DELETE FROM changes; DELETE FROM leases; DELETE FROM kv WHERE lease IS NOT NULL;
       UPDATE counters SET revision = ${revision}, compacted_revision = ${revision}, compacted_sequence = sequence, log_bytes = 0;
-      COMMIT`)
+      DROP TABLE IF EXISTS moved; PRAGMA user_version = ${formatVersion}; COMMIT`)
 }
 
 /** Uses a hard link, so that a member that starts at this moment finds either the old state or the new one. */
 function keepExisting(files: StateFiles, present: DatabaseSync | undefined): string | undefined {
   if (statSync(files.database).size === 0) return undefined
-  const path = join(files.folder, `state-replaced-${new Date().toISOString().replaceAll(':', '-')}.db`)
+  const path = replacedPath(files.folder)
   linkSync(files.database, path)
   // Only a damaged state still has a log, which SQLite would otherwise apply to the new state.
   if (present === undefined && existsSync(`${files.database}-wal`)) renameSync(`${files.database}-wal`, `${path}-wal`)

@@ -14,6 +14,14 @@ import { DatabaseSync } from './node-sqlite.ts'
 export const formatVersion = 1
 /** SQLite's `application_id`: "Cdmn". */
 const applicationId = 0x43_64_6d_6e
+/** The version of a file whose system has moved to etcd. No release supports it, so older ones refuse the file too. */
+const movedVersion = 1_000_000
+
+/** Where a system has gone, and the id of the transfer that took it there. */
+export interface Moved {
+  readonly address: string
+  readonly transfer: string
+}
 
 const tables = `
   CREATE TABLE kv (
@@ -60,12 +68,14 @@ export function readSystemId(database: DatabaseSync): string {
 
 /**
  * False if the file is empty.
- * @throws CardumenError `state-newer`, `state-damaged`.
+ * @throws CardumenError `state-newer`, `state-damaged`; `state-in-use` if its system has moved.
  */
 export function isRecognised(database: DatabaseSync, path: string): boolean {
   const found = identify(database)
   if (found.application === applicationId) {
     if (found.version <= formatVersion) return true
+    const moved = movedOf(database)
+    if (moved !== undefined) throw movedAway(path, moved)
     const text = `${path} has format ${found.version}; this version of cardumen supports formats up to ${formatVersion}`
     throw new CardumenError('state-newer', text, { hint: 'Upgrade cardumen, or choose another state folder.' })
   }
@@ -107,16 +117,37 @@ function create(database: DatabaseSync, path: string): void {
   database.exec('PRAGMA synchronous = FULL; BEGIN IMMEDIATE')
   try {
     // Another process may have created them first.
-    if (!isRecognised(database, path)) {
-      database.exec(tables)
-      database.prepare('INSERT INTO counters VALUES (?, 0, 0, 0, 0, 0)').run(randomBytes(16).toString('hex'))
-      database.exec(`PRAGMA application_id = ${applicationId}; PRAGMA user_version = ${formatVersion}`)
-    }
+    if (!isRecognised(database, path)) createTables(database, randomBytes(16).toString('hex'), 0)
     database.exec('COMMIT')
   } catch (error) {
     if (database.isTransaction) database.exec('ROLLBACK')
     throw error
   }
+}
+
+export function createTables(database: DatabaseSync, systemId: string, revision: number): void {
+  database.exec(tables)
+  database.prepare('INSERT INTO counters VALUES (?, ?, 0, ?, 0, 0)').run(systemId, revision, revision)
+  database.exec(`PRAGMA application_id = ${applicationId}; PRAGMA user_version = ${formatVersion}`)
+}
+
+export function movedOf(database: DatabaseSync): Moved | undefined {
+  const { application, version } = identify(database)
+  if (application !== applicationId || version !== movedVersion) return undefined
+  return database.prepare('SELECT address, transfer FROM moved').get() as Moved | undefined
+}
+
+/** Closes the file to all members, durably. Its rows remain, so it can still serve as a backup. */
+export function markMoved(database: DatabaseSync, { address, transfer }: Moved): void {
+  database.exec('PRAGMA synchronous = EXTRA; BEGIN; CREATE TABLE moved (address TEXT NOT NULL, transfer TEXT NOT NULL)')
+  database.prepare('INSERT INTO moved VALUES (?, ?)').run(address, transfer)
+  database.exec(`PRAGMA user_version = ${movedVersion}; COMMIT`)
+}
+
+export function movedAway(path: string, { address }: Moved): CardumenError {
+  return new CardumenError('state-in-use', `The system of ${path} has moved to ${address}.`, {
+    hint: `If the move was interrupted, repeat "cardumen migrate --to ${address}". If that etcd is lost, restore a backup, or this file.`,
+  })
 }
 
 function numberOf(database: DatabaseSync, sql: string): number {

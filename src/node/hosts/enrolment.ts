@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { EtcdClient } from '../../engines/etcd/client.ts'
+import { setAsideIfMoved } from '../../engines/sqlite/backup.ts'
 import { down } from '../daemons/down.ts'
 import { hasState, hostFilePath, locationAt } from '../state-folder.ts'
 import { Administration, removeHost } from './administration.ts'
@@ -64,6 +65,7 @@ export async function leave(folder: string, options: PasswordOptions & { readonl
     if (!isCardumenError(error)) throw error
     throw restated(error, { hint: 'To leave without telling the system, add --force.' })
   }
+  await setAsideIfMoved(folder)
   for (const path of [attemptPath(folder), hostFilePath(folder)]) rmSync(path, { force: true })
   return name
 }

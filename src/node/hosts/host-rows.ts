@@ -73,9 +73,11 @@ export const tokenRows = new Rows(
 export const memberRows = new Rows('member/', objectOf({ host: word }))
 export const engineAddressKey = 'engine-address'
 
-/** Whether a row belongs to the enrolment in one etcd, and is meaningless in any other engine. */
+/** The rows that belong to the enrolment in one etcd, and are meaningless in any other engine. */
+export const hostsPrefixes = [engineAddressKey, hostRows.prefix, agentRows.prefix, tokenRows.prefix]
+
 export function isHostsKey(key: string): boolean {
-  return key === engineAddressKey || [hostRows, agentRows, tokenRows].some((rows) => key.startsWith(rows.prefix))
+  return hostsPrefixes.some((prefix) => key.startsWith(prefix))
 }
 
 export interface HostReport {
