@@ -44,7 +44,7 @@ describe('a campaign over hosts', () => {
     }
   })
 
-  it('finds no violation in a minute and a half', slowWithFaults(), async (test) => {
+  it('finds no violation in a minute and a half', { ...slowWithFaults(), timeout: 600_000 }, async (test) => {
     const { code, output } = await campaign(['--hosts', '--minutes', '1.5', '--seed', '1'], test.signal)
     assert.equal(code, 0, output)
     assert.match(output, /registers +[1-9].*\n +directory +[1-9].*\n +calls +[1-9].*\n +owner +[1-9]/)

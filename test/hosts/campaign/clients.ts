@@ -75,6 +75,13 @@ export class Clients {
     await Promise.all(this.#probes.flatMap((probe) => workloads.map((workload) => client(probe, workload))))
   }
 
+  async makeOwner(probe: Probe): Promise<void> {
+    await eventually(async () => {
+      await Promise.all(this.#probes.map((each) => each.ask('release')))
+      await probe.ask('own')
+    })
+  }
+
   untilBusy(): Promise<void> {
     const events = 2 * calmOperations * this.#probes.length
     return eventually(() => assert.ok(this.#histories.directory.events.length >= events, 'The clients are stuck.'))
@@ -96,10 +103,7 @@ export class Clients {
   /** After a round: resolves when the object could get a new owner, and every watch has delivered a last write. */
   async untilSettled(): Promise<void> {
     const probe = this.#probes[this.#round % this.#probes.length] as Probe
-    await eventually(async () => {
-      await Promise.all(this.#probes.map((each) => each.ask('release')))
-      await probe.ask('own')
-    })
+    await this.makeOwner(probe)
     for (const each of [probe, ...this.#probes]) await eventually(() => this.#writeAsOwner(each))
     const last = await eventually(() => this.#write(`v${++this.#numbers}`, (value) => probe.ask('put', 'last', value)))
     await eventually(() => {
@@ -144,9 +148,9 @@ export class Clients {
       case 'calls':
         return this.#call(probe, `call ${number} of ${probe.name}`)
       case 'owner':
-        // Seldom released, so that most faults find an owner.
-        if (this.#random.below(40) === 0) return probe.ask('release')
-        return this.#random.below(8) === 0 ? probe.ask('own') : this.#writeAsOwner(probe)
+        // Seldom released, so that most faults find the owner that they are aimed at.
+        if (this.#random.below(200) === 0) return probe.ask('release')
+        return this.#random.below(3) === 0 ? probe.ask('own') : this.#writeAsOwner(probe)
     }
   }
 

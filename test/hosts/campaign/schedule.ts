@@ -26,6 +26,8 @@ export interface Fault {
 /** Faults that are in force together, on different hosts. */
 export interface Round {
   readonly faults: readonly Fault[]
+  /** The host that is made the owner first. A cut tests an owner hardest, since it keeps running. */
+  readonly owner: string
   readonly durationMs: number
 }
 
@@ -49,7 +51,8 @@ export function* roundsOf(seed: number): Generator<Round, never> {
       taken.add(host)
       return { kind, host, degree: random.next() }
     })
-    yield { faults, durationMs: 1_000 + random.below(2 * leaseTtlMs) }
+    const { host: owner } = faults.reduce((first, other) => (other.kind.endsWith('cut') ? other : first))
+    yield { faults, owner, durationMs: 1_000 + random.below(2 * leaseTtlMs) }
   }
 }
 
