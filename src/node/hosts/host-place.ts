@@ -13,7 +13,7 @@ const connectTimeoutMs = 3_000
 
 /** @throws CardumenError `name-invalid`, `option-invalid`; `engine-failed` if no endpoint of the engine can be reached. */
 export async function placeOf(options: PlaceOptions, engine: string): Promise<HostPlace> {
-  const { name = hostname().toLowerCase().replace(/\..*/, ''), site, ports } = options
+  const { name = firstLabelOf(hostname()), site, ports } = options
   checkPlace({ ...options, name })
   return { name, site, address: options.address ?? (await addressTowards(engine)), ports }
 }
@@ -39,16 +39,26 @@ export function hostAndPort(endpoint: string): { readonly host: string; readonly
   return { host: endpoint.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(endpoint.slice(colon + 1)) }
 }
 
-/** Prefers an address beyond loopback, since many systems resolve their own name to loopback. */
+/**
+ * Debian resolves a machine's own name to loopback. If that is the only way to etcd, the name is the address: other hosts
+ * reach etcd by it.
+ */
 async function addressTowards(engine: string): Promise<string> {
-  const tries = await Promise.allSettled(parseEtcdAddress({ address: engine }).endpoints.map(localAddressTo))
+  const { endpoints } = parseEtcdAddress({ address: engine })
+  const tries = await Promise.allSettled(endpoints.map(localAddressTo))
   const found = tries.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []))
-  const address = found.find((each) => !isLoopbackAddress(each)) ?? found[0]
-  if (address !== undefined) return address
+  const ownNames = endpoints
+    .map((endpoint) => hostAndPort(endpoint).host)
+    .filter((host) => firstLabelOf(host) === firstLabelOf(hostname()))
+  if (found[0] !== undefined) return [...found, ...ownNames].find((each) => !isLoopbackAddress(each)) ?? found[0]
   const reasons = tries.flatMap((each) => (each.status === 'rejected' ? [messageOf(each.reason)] : []))
   throw new CardumenError('engine-failed', `etcd at ${engine} is unreachable (${reasons.join('; ')}).`, {
     hint: 'Start etcd, and open its client port to this machine.',
   })
+}
+
+function firstLabelOf(name: string): string {
+  return name.toLowerCase().replace(/\..*/, '')
 }
 
 export function isLoopbackAddress(address: string): boolean {
