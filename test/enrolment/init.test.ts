@@ -1,14 +1,15 @@
 /** `cardumen init` in etcds and state folders of every kind. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { describe, test } from 'node:test'
 import { EtcdClient } from '../../src/engines/etcd/client.ts'
 import { range } from '../../src/engines/etcd/kv.ts'
+import { createAuthority } from '../../src/node/hosts/certificates.ts'
 import { addUser, namesOf } from '../../src/node/hosts/etcd-users.ts'
 import { enrolledHost } from '../../src/node/hosts/host-file.ts'
 import { placeOf } from '../../src/node/hosts/host-place.ts'
 import { initSystem } from '../../src/node/hosts/init.ts'
-import { passwordPath, rootAccessOf } from '../../src/node/hosts/root-access.ts'
+import { passwordPath, readEngineCa, rootAccessOf, rootPassword } from '../../src/node/hosts/root-access.ts'
 import { closedEndpoint, slowWithEtcd, startEtcd } from '../engine/fixtures/etcd.ts'
 import { assertFails, Machine, Machines } from './fixtures/machines.ts'
 
@@ -37,6 +38,25 @@ test('bad input is refused before etcd is asked', async () => {
   for (const [args, error] of cases) await assertFails(a.run(args), error)
   await a.member('m1')
   await assertFails(a.run(init), /in SQLite.*\n.*cardumen migrate --to etcd:/)
+})
+
+test('passwords and certificates survive pasting and editors', async () => {
+  await using a = new Machine('a')
+  const { certificate } = createAuthority({ name: 'etcd' })
+  const file = a.write('pasted', '')
+  const pastings: readonly ((text: string) => string | Buffer)[] = [
+    (text) => `\uFEFF${text.replaceAll('\n', '\r\n')}`,
+    (text) => `\n${text.replaceAll(/^|$/gm, '  ')}\n\n`,
+    (text) => text.replaceAll('\n', ' '),
+    (text) => Buffer.from(`\uFEFF${text}`, 'utf16le'),
+    (text) => Buffer.from(`\uFEFF${text}`, 'utf16le').swap16(),
+  ]
+  for (const paste of pastings) {
+    writeFileSync(file, paste('dos años\n'))
+    assert.equal(rootPassword(a.stateFolder, { passwordFile: file }), 'dos años')
+    writeFileSync(file, paste(certificate.repeat(2)))
+    assert.equal(readEngineCa(file), certificate.repeat(2))
+  }
 })
 
 describe('init', slowWithEtcd, () => {
@@ -82,7 +102,7 @@ describe('init', slowWithEtcd, () => {
     await other.call('Auth/AuthEnable', {})
     await assertFails(a.run(init), /needs the password of the user "root"/)
     await assertFails(a.run(init, { env: { CARDUMEN_ENGINE_PASSWORD: 'mistaken' } }), /refused the password/)
-    await a.output(init, { env: { CARDUMEN_ENGINE_PASSWORD: 'chosen' } })
+    await a.output(init, { env: { CARDUMEN_ENGINE_PASSWORD: 'chosen\r' } })
     assert.throws(() => readFileSync(passwordPath(a.stateFolder)), { code: 'ENOENT' })
   })
 

@@ -49,8 +49,12 @@ export function etcdFailure(cause: GrpcError, { address, user }: EtcdAccess, exe
   if (reason === 'token-stale' && user === undefined)
     return failure('engine-refused', 'requires a user and a password', 'Enrol this host with `cardumen join TOKEN`.')
   if (reason === 'login-refused') {
-    if (user === 'root') return failure('engine-refused', 'refused the password of the user "root"')
-    const hint = 'To enrol the host again, run `cardumen join` with a new token.'
+    if (user === 'root') {
+      const hint =
+        'It is taken from --password-file, else CARDUMEN_ENGINE_PASSWORD, else engine-password in the state folder.'
+      return failure('engine-refused', 'refused the password of the user "root"', hint)
+    }
+    const hint = 'To enrol the host again, run `cardumen host leave`, then `cardumen join` with a new token.'
     return failure(
       'engine-refused',
       `refused the user "${user}": this host was expelled, or its password is wrong`,

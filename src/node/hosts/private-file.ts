@@ -27,9 +27,15 @@ export function writePrivateFile(path: string, text: string): void {
  */
 export function readPrivateFile(path: string): string | undefined {
   try {
-    return readFileSync(path, 'utf8')
+    return readEditedFile(path)
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw new CardumenError('state-unwritable', `${path} cannot be read: ${messageOf(cause)}`, { cause })
   }
+}
+
+/** Reads a file that a person may have saved on Windows: with a byte order mark, in UTF-8 or UTF-16. */
+export function readEditedFile(path: string): string {
+  const bytes = readFileSync(path)
+  return new TextDecoder(bytes[0] === 0xff ? 'utf-16le' : bytes[0] === 0xfe ? 'utf-16be' : 'utf-8').decode(bytes)
 }

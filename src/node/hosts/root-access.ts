@@ -3,7 +3,6 @@
  * is turned on in a new etcd.
  */
 import { X509Certificate } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
@@ -13,7 +12,7 @@ import { prefixEnd, range, rangeAnswer } from '../../engines/etcd/kv.ts'
 import { layoutOf } from '../../engines/etcd/layout.ts'
 import { addRole, addUser, ignoring, namesOf, newSecret, roleOf } from './etcd-users.ts'
 import { enrolledHost } from './host-file.ts'
-import { readPrivateFile, writePrivateFile } from './private-file.ts'
+import { readEditedFile, readPrivateFile, writePrivateFile } from './private-file.ts'
 
 export interface PasswordOptions {
   readonly passwordFile?: string | undefined
@@ -70,24 +69,30 @@ export async function secureEngine(folder: string, access: EtcdAccess, options: 
   return asRoot(access, password)
 }
 
-/** Reads the file of `--engine-ca`. Only its certificates are kept, since other hosts get a copy. */
+/** Reads the file of `--engine-ca`, however it is indented or wrapped. Only its certificates are kept, since other hosts get a copy. */
 export function readEngineCa(path: string): string {
-  const blocks = readGiven(path).match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? ['']
+  const blocks = readGiven(path).match(/(?<=-----BEGIN CERTIFICATE-----)[^-]+(?=-----END CERTIFICATE-----)/g) ?? ['']
   try {
-    return blocks.map((block) => new X509Certificate(block).toString()).join('')
+    return blocks.map((block) => new X509Certificate(Buffer.from(block, 'base64')).toString()).join('')
   } catch (cause) {
     throw new CardumenError('option-invalid', `${path} is not a certificate in PEM format.`, { cause })
   }
 }
 
+/** Ignores the white space that editors and pasting leave around the password in a file. */
 export function rootPassword(folder: string, { passwordFile }: PasswordOptions): string | undefined {
-  const text =
-    passwordFile === undefined
-      ? process.env['CARDUMEN_ENGINE_PASSWORD'] || readPrivateFile(passwordPath(folder))
-      : readGiven(passwordFile)
-  const password = text?.replace(/\r?\n$/, '')
+  const variable = passwordIn('CARDUMEN_ENGINE_PASSWORD')
+  if (passwordFile === undefined && variable !== undefined) return variable
+  const password = (
+    passwordFile === undefined ? readPrivateFile(passwordPath(folder)) : readGiven(passwordFile)
+  )?.trim()
   if (password === '') throw new CardumenError('option-invalid', `${passwordFile ?? passwordPath(folder)} is empty.`)
   return password
+}
+
+/** Drops only what `$(cat FILE)` keeps of a file from Windows, so that a password with outer blanks can be given. */
+export function passwordIn(variable: string): string | undefined {
+  return process.env[variable]?.replaceAll(/^\uFEFF|[\r\n]+$/g, '') || undefined
 }
 
 function asRoot({ address, ca }: EtcdAccess, password: string | undefined): RootAccess {
@@ -110,7 +115,7 @@ async function signOfClients(client: EtcdClient): Promise<string | undefined> {
 
 function readGiven(path: string): string {
   try {
-    return readFileSync(path, 'utf8')
+    return readEditedFile(path)
   } catch (cause) {
     throw new CardumenError('option-invalid', `${path} cannot be read: ${messageOf(cause)}`, { cause })
   }

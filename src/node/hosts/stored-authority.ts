@@ -9,6 +9,7 @@ import { compare, operation, range, rangeAnswer, txn } from '../../engines/etcd/
 import { objectOf, text } from '../../kernel/schemas.ts'
 import { createAuthority, type Credentials } from './certificates.ts'
 import { checkedJson } from './checked-json.ts'
+import { passwordIn } from './root-access.ts'
 import { seal, unseal } from './sealing.ts'
 
 const schema = objectOf({ certificate: text(65_536), sealedKey: text(65_536) })
@@ -26,7 +27,7 @@ export async function storedAuthority(client: EtcdClient, password: string): Pro
   if (row === undefined || stored === undefined)
     throw new CardumenError('state-damaged', `The key ${keyOf(client)} in etcd is missing or damaged.`)
   const { certificate, sealedKey } = stored
-  for (const tried of [password, process.env[oldPasswordVariable]]) {
+  for (const tried of [password, passwordIn(oldPasswordVariable)]) {
     const key = tried === undefined ? undefined : unseal(sealingKey(tried, certificate), sealedKey)
     if (key === undefined) continue
     if (tried !== password) await store(client, password, { certificate, key }, row.revision)
