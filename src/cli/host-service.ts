@@ -1,6 +1,7 @@
 /** `cardumen host serve`: the agent in this process, and the host's daemons as its children, which it starts again if they die. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { CardumenError } from '../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
+import { messageOf } from '../base/thrown.ts'
 import { type DaemonStart, startDaemon } from '../node/daemons/daemon-process.ts'
 import { agentName, runningDaemons } from '../node/daemons/daemon-records.ts'
 import { down } from '../node/daemons/down.ts'
@@ -34,8 +35,11 @@ async function keepStarted(name: string, start: DaemonStart, signal: AbortSignal
   while (!signal.aborted) {
     try {
       await startDaemon(name, start)
-    } catch {
-      log(agentName, `${name} has died or could not start; see logs/${name}.log in the state folder`)
+    } catch (error) {
+      const next = isCardumenError(error, 'process-failed')
+        ? `see logs/${name}.log in the state folder`
+        : messageOf(error)
+      log(agentName, `${name} has died or could not start; ${next}`)
     }
     await delay(restartPauseMs)
   }

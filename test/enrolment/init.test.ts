@@ -9,6 +9,7 @@ import { addUser, namesOf } from '../../src/node/hosts/etcd-users.ts'
 import { enrolledHost } from '../../src/node/hosts/host-file.ts'
 import { placeOf } from '../../src/node/hosts/host-place.ts'
 import { initSystem } from '../../src/node/hosts/init.ts'
+import { writePrivateFileOnce } from '../../src/node/hosts/private-file.ts'
 import { passwordPath, readEngineCa, rootAccessOf, rootPassword } from '../../src/node/hosts/root-access.ts'
 import { closedEndpoint, slowWithEtcd, startEtcd } from '../engine/fixtures/etcd.ts'
 import { assertFails, Machine, Machines } from './fixtures/machines.ts'
@@ -137,6 +138,18 @@ describe('init', slowWithEtcd, () => {
     await assertFails(a.run(['token', 'create'], { env }), /sealed with an earlier password/)
     await a.output(['token', 'create'], { env: { ...env, CARDUMEN_ENGINE_OLD_PASSWORD: access.password } })
     await a.output(['token', 'create'], { env })
+  })
+
+  test('run several times at once, leaves the passwords that etcd has', async () => {
+    await using etcd = await startEtcd()
+    await using a = new Machine('a')
+    const options = { folder: a.stateFolder, engine: etcd.access('shop').address, name: 'a', address: '127.0.0.1' }
+    await Promise.allSettled([1, 2, 3].map(() => initSystem(options)))
+    await initSystem(options)
+    assert.equal(await a.hosts(), 'a down')
+    await a.output(['token', 'ls'])
+    const password = readFileSync(passwordPath(a.stateFolder), 'utf8')
+    assert.equal(writePrivateFileOnce(passwordPath(a.stateFolder), 'too late'), password)
   })
 
   test('takes the local address towards an endpoint that answers', async () => {

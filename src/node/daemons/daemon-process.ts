@@ -15,7 +15,7 @@ import { siblingModule } from '../../workers/sibling-module.ts'
 import { leaveRemovedFolder } from '../../workers/working-folder.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { isEnrolled, locationAt, stateFolderOf, type SystemLocation, variablesFor } from '../state-folder.ts'
-import { agentName } from './daemon-records.ts'
+import { agentName, checkRoomForRecord } from './daemon-records.ts'
 
 export interface DaemonStart extends SystemLocation {
   /** Worker threads. */
@@ -40,7 +40,7 @@ export async function compileDaemon(stateFolder: string): Promise<void> {
 }
 
 /** Starts a member, or under `agentName` the agent. Rejects if the process fails; never resolves. */
-export function startDaemon(name: string, { threads, tied, ...place }: DaemonStart): Promise<never> {
+export async function startDaemon(name: string, { threads, tied, ...place }: DaemonStart): Promise<never> {
   const { promise, reject } = Promise.withResolvers<never>()
   const stateFolder = stateFolderOf(place)
   const logPath = join(stateFolder, 'logs', `${name}.log`)
@@ -48,6 +48,7 @@ export function startDaemon(name: string, { threads, tied, ...place }: DaemonSta
   const values = { ...own, ...locationAt(stateFolder) }
   const given = Object.entries(values).flatMap(([option, value]) => [`--${option}`, String(value)])
   if (tied) given.push('--tied')
+  checkRoomForRecord(stateFolder)
   const log = openLog(logPath)
   leaveRemovedFolder()
   const child = spawn(process.execPath, [...nodeFlags, fileURLToPath(entry), ...given], {
@@ -67,7 +68,7 @@ export function startDaemon(name: string, { threads, tied, ...place }: DaemonSta
     const hint = `Its log is ${logPath}`
     reject(new CardumenError('process-failed', `Daemon ${name} ended immediately (${signal ?? code}).`, { hint }))
   })
-  return promise
+  return await promise
 }
 
 /** @throws CardumenError `state-unwritable`. */

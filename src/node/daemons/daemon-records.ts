@@ -11,6 +11,7 @@ import { type Liveness, ownIdentity, type ProcessIdentity, ProcessProbe } from '
 import type { MemberEntry } from '../../kernel/membership.ts'
 import type { System } from '../../services/system.ts'
 import { isEnrolled } from '../state-folder.ts'
+import { writeFailure } from '../write-failure.ts'
 
 export interface DaemonRecord {
   readonly name: string
@@ -29,10 +30,29 @@ export const leaveMsMax = 5_000
 /** Writes the record of this process, a daemon. Returns a function that removes it. */
 export function writeDaemonRecord(stateFolder: string, name: string): () => void {
   const record: DaemonRecord = { name, pid: process.pid, startedMs: Date.now(), holder: ownIdentity() }
-  mkdirSync(folderOf(stateFolder), { recursive: true, mode: 0o700 })
-  const path = join(folderOf(stateFolder), `${name}.${process.pid}.json`)
-  writeFileSync(path, JSON.stringify(record), { mode: 0o600 })
+  const path = writeRecordFile(stateFolder, `${name}.${process.pid}.json`, JSON.stringify(record))
   return () => removeQuietly(path)
+}
+
+/**
+ * Called before a daemon is started, since one that cannot write its record cannot write that in its log either.
+ * @throws CardumenError `disk-full`, `state-unwritable`.
+ */
+export function checkRoomForRecord(stateFolder: string): void {
+  removeQuietly(writeRecordFile(stateFolder, 'probe', '\n'))
+}
+
+function writeRecordFile(stateFolder: string, file: string, text: string): string {
+  const folder = folderOf(stateFolder)
+  const path = join(folder, file)
+  try {
+    mkdirSync(folder, { recursive: true, mode: 0o700 })
+    writeFileSync(path, text, { mode: 0o600 })
+    return path
+  } catch (cause) {
+    removeQuietly(path)
+    throw writeFailure(folder, cause)
+  }
 }
 
 /** Returns the daemons whose process exists, including stopped ones. Removes the records of dead ones. */

@@ -49,11 +49,10 @@ export class Administration implements AsyncDisposable {
   }
 
   /** Admits a host whose row exists, without a token. The first one also brings about the role and the authority. */
-  async admit(id: string): Promise<HostCredentials> {
+  async admit(id: string, password: string): Promise<HostCredentials> {
     await addRole(this.#client)
     await storeNewAuthority(this.#client, this.#root.password)
     await this.clearUsers()
-    const password = newSecret()
     const credentials = await this.#credentialsFor(id, password)
     await this.#addUser(id, password)
     return credentials

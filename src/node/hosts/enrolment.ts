@@ -19,7 +19,7 @@ import { openHostEngine } from './host-engine.ts'
 import { enrolledHost, type HostFile, parseHostFile, readHostFile, writeHostFile } from './host-file.ts'
 import { placeOf, type PlaceOptions } from './host-place.ts'
 import { engineAddressKey, hostRows } from './host-rows.ts'
-import { readPrivateFile, writePrivateFile } from './private-file.ts'
+import { writePrivateFileOnce } from './private-file.ts'
 import { redeem } from './redeeming/joiner.ts'
 import { type PasswordOptions, readEngineCa, rootPassword } from './root-access.ts'
 import type { Token } from './token.ts'
@@ -86,9 +86,7 @@ async function withdraw(folder: string, options: PasswordOptions): Promise<void>
 }
 
 export function attemptOf(folder: string): string {
-  const attempt = readPrivateFile(attemptPath(folder)) ?? newSecret()
-  writePrivateFile(attemptPath(folder), attempt)
-  return attempt
+  return writePrivateFileOnce(attemptPath(folder), newSecret())
 }
 
 export function completeEnrolment(folder: string, host: HostFile): HostFile {

@@ -47,7 +47,10 @@ export async function initSystem(options: InitOptions): Promise<HostFile> {
   await fill?.(root)
   await using administration = new Administration(root, await openEtcdEngine({ ...root, folder }))
   const { engine } = administration
-  const id = before?.id ?? nodeCrypto.hash('sha256', attemptOf(folder)).slice(0, 16)
+  const attempt = attemptOf(folder)
+  const id = before?.id ?? nodeCrypto.hash('sha256', attempt).slice(0, 16)
+  // Two commands that run at once must give the host the same password.
+  const password = nodeCrypto.createHmac('sha256', attempt).update(root.password).digest('hex')
   const other = (await hostRows.list(engine)).find((row) => row.value.id !== id)
   if (other !== undefined && fill === undefined && options.existing !== true)
     throw new CardumenError(
@@ -61,7 +64,7 @@ export async function initSystem(options: InitOptions): Promise<HostFile> {
     throw new CardumenError('name-taken', `Another host has just taken the name "${place.name}".`)
   // etcd may have moved since `host engine` stored an address, which this host's agent would adopt.
   await engine.delete(engineAddressKey)
-  return completeEnrolment(folder, { ...(await administration.admit(id)), ...place })
+  return completeEnrolment(folder, { ...(await administration.admit(id, password)), ...place })
 }
 
 function engineCaOf({ folder, engine, engineCa }: InitOptions, before: HostFile | undefined): string | undefined {

@@ -1,23 +1,44 @@
 /** Files that hold secrets: only their owner can read them, git ignores them, and a crash leaves the old text or the new one. */
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, linkSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { threadId } from 'node:worker_threads'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { syncFolder } from '../../engines/sqlite/state-folder.ts'
+import { writeFailure } from '../write-failure.ts'
 
-/** @throws CardumenError `state-unwritable`. */
+/** @throws CardumenError `state-unwritable`, `disk-full`. */
 export function writePrivateFile(path: string, text: string): void {
+  writeThroughDraft(path, text, renameSync)
+}
+
+/** Writes the file unless it exists, and returns its text. Processes that do so at once all get the same. */
+export function writePrivateFileOnce(path: string, text: string): string {
+  try {
+    writeThroughDraft(path, text, linkSync)
+    return text
+  } catch (error) {
+    const existing = readPrivateFile(path)
+    if (existing === undefined) throw error
+    return existing
+  }
+}
+
+function writeThroughDraft(path: string, text: string, publish: (draft: string, path: string) => void): void {
   const folder = dirname(path)
   const draft = `${path}.${process.pid}-${threadId}.new`
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 })
-    if (!existsSync(join(folder, '.gitignore'))) writeFileSync(join(folder, '.gitignore'), '*\n')
+    const ignoreFile = join(folder, '.gitignore')
+    // A full disk may have left it empty.
+    if (!existsSync(ignoreFile) || statSync(ignoreFile).size === 0) writeFileSync(ignoreFile, '*\n')
     writeFileSync(draft, text, { mode: 0o600, flush: true })
-    renameSync(draft, path)
+    publish(draft, path)
     syncFolder(folder)
   } catch (cause) {
-    throw new CardumenError('state-unwritable', `${path} cannot be written: ${messageOf(cause)}`, { cause })
+    throw writeFailure(path, cause)
+  } finally {
+    if (existsSync(draft)) rmSync(draft)
   }
 }
 

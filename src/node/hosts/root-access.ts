@@ -12,7 +12,7 @@ import { prefixEnd, range, rangeAnswer } from '../../engines/etcd/kv.ts'
 import { layoutOf } from '../../engines/etcd/layout.ts'
 import { addRole, addUser, ignoring, namesOf, newSecret, roleOf } from './etcd-users.ts'
 import { enrolledHost } from './host-file.ts'
-import { readEditedFile, readPrivateFile, writePrivateFile } from './private-file.ts'
+import { readEditedFile, readPrivateFile, writePrivateFileOnce } from './private-file.ts'
 
 export interface PasswordOptions {
   readonly passwordFile?: string | undefined
@@ -60,8 +60,7 @@ export async function secureEngine(folder: string, access: EtcdAccess, options: 
     const hint = `Stop those clients or give them users, run "etcdctl user add root" and "etcdctl auth enable", and repeat this command with root's password. ${passwordHint}`
     throw new CardumenError('engine-refused', message, { hint })
   }
-  const password = known ?? newSecret()
-  if (known === undefined) writePrivateFile(passwordPath(folder), `${password}\n`)
+  const password = known ?? writePrivateFileOnce(passwordPath(folder), `${newSecret()}\n`).trim()
   await addRole(client)
   await client.call('Auth/RoleAdd', { 1: 'root' }).catch(ignoring('exists'))
   await addUser(client, 'root', password, 'root')
