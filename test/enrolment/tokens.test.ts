@@ -1,7 +1,7 @@
 /** What a token admits, and what it does not. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { cpSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { after, before, describe, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -12,7 +12,7 @@ import { hostAndPort } from '../../src/node/hosts/host-place.ts'
 import { greet, redeem } from '../../src/node/hosts/redeeming/joiner.ts'
 import { rootAccessOf } from '../../src/node/hosts/root-access.ts'
 import { parseToken, tokenText } from '../../src/node/hosts/token.ts'
-import { isEnrolled } from '../../src/node/state-folder.ts'
+import { hostFilePath, isEnrolled } from '../../src/node/state-folder.ts'
 import { type Ended, until } from '../cli/fixtures/sandbox.ts'
 import { needing } from '../effort.ts'
 import { closedEndpoint, isInstalled, slowWithEtcd } from '../engine/fixtures/etcd.ts'
@@ -57,6 +57,15 @@ describe('tokens', slowWithEtcd, () => {
     await assertFails(b.run(['join', token, ...b.place(), '--site', 'other']), /--site cannot be changed/)
     await assertRefused(token, /token-refused.* was already used/)
     await assertFails(a.run(['token', 'revoke', parseToken(token).id]), /already used by the host "b"/)
+  })
+
+  test('a machine with a copy of host.json can neither start nor remove the original', async () => {
+    const copy = machines.add('copy')
+    cpSync(hostFilePath(a.stateFolder), hostFilePath(copy.stateFolder))
+    for (const command of [['up'], ['host', 'leave']])
+      await assertFails(copy.run(command), /is a copy: the host "a" is running at 127/)
+    await copy.output(['host', 'leave', '--force'])
+    assert.match(await a.hosts(), /^a up/)
   })
 
   test('of several machines that use one token at once, at different agents, exactly one joins', async () => {

@@ -71,6 +71,7 @@ export async function up(options: UpOptions = {}): Promise<readonly DaemonInfo[]
     throw error
   })
   if (system === undefined) return await startWaiting(names, how, timeoutMs)
+  if (host !== undefined) await (await import('../hosts/copied-host.ts')).refuseCopy(folder, system.member.engine)
   await compileDaemon(folder)
   // After a host has restarted, its daemons may be listed until their leases end.
   const dead = new Set(

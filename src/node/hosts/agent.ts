@@ -9,6 +9,7 @@ import { parseEtcdAddress } from '../../engines/etcd/address.ts'
 import { claimRow } from '../../kernel/engine-rows.ts'
 import { follow } from '../../kernel/follow.ts'
 import { hostClock } from '../../workers/clock.ts'
+import { refuseCopy } from './copied-host.ts'
 import { openHostEngine } from './host-engine.ts'
 import { enrolledHost, writeHostFile } from './host-file.ts'
 import { agentRows, engineAddressKey, hostRows, tokenRows } from './host-rows.ts'
@@ -28,6 +29,7 @@ export async function serveAgent(folder: string, signal: AbortSignal, log: (text
   const row = await hostRows.get(engine, host.name)
   if (row?.value.id !== host.id)
     throw new CardumenError('engine-refused', `The system has no host "${host.name}" any more.`)
+  await refuseCopy(folder, engine)
   using server = new TokenServer(host, engine, log)
   const agentPort = await server.listen(row.value.agentPort)
   const lease = await engine.grantLease({ ttlMs: leaseTtlMs })

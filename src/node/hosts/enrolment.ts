@@ -14,6 +14,7 @@ import { down } from '../daemons/down.ts'
 import { hasState, hostFilePath, locationAt } from '../state-folder.ts'
 import { Administration, removeHost } from './administration.ts'
 import { fingerprintOf } from './certificates.ts'
+import { refuseCopy } from './copied-host.ts'
 import { newSecret } from './etcd-users.ts'
 import { openHostEngine } from './host-engine.ts'
 import { enrolledHost, type HostFile, parseHostFile, readHostFile, writeHostFile } from './host-file.ts'
@@ -74,6 +75,7 @@ async function withdraw(folder: string, options: PasswordOptions): Promise<void>
   const host = enrolledHost(folder)
   try {
     await using engine = await openHostEngine(folder, host)
+    await refuseCopy(folder, engine)
     using client = new EtcdClient(host.engine)
     if ((await hostRows.get(engine, host.name))?.value.id === host.id) await removeHost(engine, client, host)
   } catch (error) {
@@ -110,7 +112,7 @@ export function alreadyEnrolled(folder: string, { name, engine }: HostFile): Car
     'state-in-use',
     `${folder} is already enrolled as the host "${name}" of ${engine.address}.`,
     {
-      hint: 'Run "cardumen host leave" first, or choose another folder with --home or --system.',
+      hint: 'If it was copied from another machine, remove it. Otherwise run "cardumen host leave" first, or choose another folder with --home or --system.',
     },
   )
 }
