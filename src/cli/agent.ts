@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { agentName, writeDaemonRecord } from '../node/daemons/daemon-records.ts'
-import { keepRunning, log } from '../node/daemons/keep-running.ts'
+import { ignoreLogErrors, keepRunning, log } from '../node/daemons/keep-running.ts'
 import { serveAgent } from '../node/hosts/agent.ts'
 import { stateFolderOf } from '../node/state-folder.ts'
 import { Interruption } from './interruption.ts'
@@ -21,6 +21,7 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
     options: { home: { type: 'string' }, system: { type: 'string' }, tied: { type: 'boolean' } },
   })
   process.title = `cardumen ${agentName}`
+  ignoreLogErrors()
   const orphaned = new AbortController()
   if (values.tied === true) process.stdin.once('end', () => orphaned.abort()).resume()
   await runAgent(stateFolderOf(values), AbortSignal.any([new Interruption().signal, orphaned.signal]))

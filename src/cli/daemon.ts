@@ -11,7 +11,7 @@ import { leaveMsMax, writeDaemonRecord } from '../node/daemons/daemon-records.ts
 import { type CloseOptions, closeTimeoutMsDefault } from '../kernel/closing-time.ts'
 import type { Ending } from '../kernel/ending.ts'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
-import { keepRunning, log } from '../node/daemons/keep-running.ts'
+import { ignoreLogErrors, keepRunning, log } from '../node/daemons/keep-running.ts'
 import { isEnrolled, stateFolderOf } from '../node/state-folder.ts'
 import { join } from '../node/join.ts'
 import type { System } from '../services/system.ts'
@@ -30,6 +30,7 @@ export interface DaemonOptions {
 async function runDaemon(options: DaemonOptions): Promise<number> {
   const { name } = options
   process.title = `cardumen ${name}`
+  ignoreLogErrors()
   try {
     const folder = stateFolderOf(options)
     const daemon = new Daemon(options)

@@ -1,5 +1,6 @@
 /** Hosts that are lost, expelled, paused or leave, and an etcd that is away or changes. */
 import assert from 'node:assert/strict'
+import { mkdirSync, symlinkSync } from 'node:fs'
 import { describe, test } from 'node:test'
 import { defineService, join } from '../../src/cardumen.ts'
 import { EtcdClient } from '../../src/engines/etcd/client.ts'
@@ -95,18 +96,22 @@ describe('hosts', slowWithEtcd, () => {
     for (const host of [a, b]) assert.deepEqual([hasState(host.stateFolder), host.daemons()], [false, {}])
   })
 
-  test('daemon and agent join again after a pause that cost them their leases', async () => {
+  test('daemon and agent join again after a pause that cost them their leases, even if they cannot log', async () => {
     await using machines = new Machines()
     const a = await machines.init()
-    const b = await machines.join('b', 1)
+    const b = machines.add('b')
+    mkdirSync(`${b.stateFolder}/logs`, { recursive: true, mode: 0o700 })
+    for (const name of ['agent', 'b.m1']) symlinkSync('/dev/full', `${b.stateFolder}/logs/${name}.log`)
+    await b.output(['join', await a.token(), ...b.place(1)])
     await using system = await join({ home: a.home })
     const before = b.daemons()
     b.signal('SIGSTOP')
     await until('the daemon is gone', () => pidOf(system, 'b.m1') === undefined)
     await until('the host is down', async () => (await a.hosts()) === 'a up, b down')
     b.signal('SIGCONT')
-    await until('the daemon is back', () => b.log('b.m1').match(/joined as/g)?.length === 2)
-    await until('the agent is back', () => b.log('agent').match(/listening on/g)?.length === 2)
+    await until('the daemon is back', () => pidOf(system, 'b.m1') !== undefined)
+    await until('the agent is back', async () => !(await a.output(['status'])).includes('no agent'))
+    await b.output(['up', '--members', '1'])
     for (const host of [a, b]) host.write('parent.ts', 'console.log(process.ppid)')
     assert.equal(Number(await a.output(['run', '--on', 'b.m1', 'parent.ts'])), before['b.m1'])
     assert.deepEqual(b.daemons(), before)

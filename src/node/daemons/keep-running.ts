@@ -16,6 +16,11 @@ export function log(name: string, text: string): void {
   console.log(`${new Date().toISOString()} ${name} ${text}`)
 }
 
+/** Without this, a full disk ends the process when it, or one of its jobs, writes to the log. */
+export function ignoreLogErrors(): void {
+  for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
+}
+
 /** Calls `live` again whenever it fails with a CardumenError. The process must have written its record. */
 export async function keepRunning(
   folder: string,
