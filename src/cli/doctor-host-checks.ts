@@ -1,5 +1,6 @@
 /** The checks that `doctor` adds on an enrolled host: its certificates, each node of etcd, and the agents and clocks of all hosts. */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { isCardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
 import { parseEtcdAddress } from '../engines/etcd/address.ts'
 import { EtcdClient } from '../engines/etcd/client.ts'
@@ -39,7 +40,13 @@ export async function etcdNodes(folder: string): Promise<Result> {
   const { endpoints, usesTls, prefix } = parseEtcdAddress(engine)
   const look = async (endpoint: string): Promise<string> => {
     using client = new EtcdClient({ ...engine, address: `etcd${usesTls ? '' : '+plain'}://${endpoint}${prefix}` })
-    const status = await client.call('Maintenance/Status', {}, { timeoutMs: nodeTimeoutMs })
+    const status = await client.call('Maintenance/Status', {}, { timeoutMs: nodeTimeoutMs }).catch((error: unknown) => {
+      // The node is not at fault if it refuses this host; the check of the engine reports that.
+      if (isCardumenError(error, 'engine-refused')) return undefined
+      const reason = messageOf((isCardumenError(error) && error.cause) || error)
+      throw new Error(reason.startsWith(endpoint) ? reason : `${endpoint}: ${reason}`)
+    })
+    if (status === undefined) return `${endpoint} answers`
     const alarms = status.repeated(8).join(', ')
     if (alarms !== '') throw new Error(`${endpoint} reports ${alarms}`)
     return `${endpoint} has version ${status.text(2)} and ${size(status.number(3))}`
@@ -47,7 +54,7 @@ export async function etcdNodes(folder: string): Promise<Result> {
   const nodes = await Promise.allSettled(endpoints.map(look))
   const detail = nodes.map((node) => (node.status === 'fulfilled' ? node.value : messageOf(node.reason))).join('; ')
   if (nodes.every((node) => node.status === 'fulfilled')) return ok(detail)
-  return warn(detail, 'Repair or replace those nodes; "cardumen host engine" changes the endpoints.')
+  return warn(detail, 'Start, repair or replace those nodes; "cardumen host engine" changes the endpoints.')
 }
 
 /** @throws CardumenError `clock-wrong`. */

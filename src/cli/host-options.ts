@@ -34,11 +34,18 @@ export const passwordOption = option(
 /** Starts the agent and the daemons of a folder that was just enrolled, and prints the result. */
 export async function startHost(folder: string, options: HostOptions): Promise<void> {
   const { enrolledHost } = await import('../node/hosts/host-file.ts')
-  const { isLoopbackAddress } = await import('../node/hosts/host-place.ts')
+  const { isForeignAddress, isLoopbackAddress } = await import('../node/hosts/host-place.ts')
   const { name, site, address, engine } = enrolledHost(folder)
   if (options.json !== true) print(`This machine is the host "${name}" at ${address}, enrolled in ${folder}.`)
   if (options.address === undefined && isLoopbackAddress(address))
     note(styledError('yellow', `Other machines cannot reach ${address}. If they must, leave and enrol with --address.`))
+  if (isForeignAddress(address))
+    note(
+      styledError(
+        'yellow',
+        `This machine does not have ${address}. Unless a router forwards it, leave and enrol again.`,
+      ),
+    )
   const daemons = await startDaemons({ ...options, ...locationAt(folder) })
   if (options.json !== true) return tellDaemons(daemons)
   print(JSON.stringify({ name, site, address, engine: engine.address, stateFolder: folder, daemons }))

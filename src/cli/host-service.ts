@@ -17,7 +17,7 @@ const restartPauseMs = 1_000
 /** @throws CardumenError `state-in-use` if daemons are running in the background. */
 export async function serveHost(options: UpOptions): Promise<void> {
   const folder = stateFolderOf(options)
-  const { names, threads } = plannedDaemons(options, enrolledHost(folder).name)
+  const { names, threads } = plannedDaemons(options, enrolledHost(folder))
   const [running] = runningDaemons(folder)
   if (running !== undefined)
     throw new CardumenError('state-in-use', `This host is already up: ${running.name} runs with pid ${running.pid}.`, {

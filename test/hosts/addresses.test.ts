@@ -24,3 +24,12 @@ test('a host whose own name resolves to loopback, and one on IPv6, reach each ot
   await run(h1, 'call member.h2.m1 status')
   await run(h2, 'call member.h1.m1 status')
 })
+
+test('join points out a mistyped address, and too few ports', slowWithFaults(), async () => {
+  await using bed = await Bed.start(1)
+  const h1 = bed.host('h1')
+  await bed.createSystem()
+  const join = `join - --system second --name second --address ${h1.address}1 --ports 7400-7402 --members 2`
+  await assert.rejects(run(h1, join, await run(h1, 'token create')), /does not have 10\.99\.0\.11.*7400-7402.* need 4/s)
+  await run(h1, 'up --system second --members 1')
+})

@@ -11,11 +11,12 @@ import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
 import { MemberService, memberServiceName } from '../../services/member/interface.ts'
 import { runName } from '../../services/run/interface.ts'
+import type { HostPlace } from '../hosts/host-file.ts'
 import { hostOf, join } from '../join.ts'
 import type { System } from '../../services/system.ts'
 import { locationOf, stateFolderOf, type SystemLocation } from '../state-folder.ts'
 import { compileDaemon, type DaemonStart, startDaemon } from './daemon-process.ts'
-import { agentName, daemonsOf, runningDaemons } from './daemon-records.ts'
+import { agentName, daemonsOf, livenessOf, runningDaemons } from './daemon-records.ts'
 import { until } from './until.ts'
 
 export interface UpOptions extends SystemLocation {
@@ -62,8 +63,10 @@ export function membersDefault(): number {
  */
 export async function up(options: UpOptions = {}): Promise<readonly DaemonInfo[]> {
   const folder = stateFolderOf(options)
-  const host = (await hostOf(folder))?.name
-  const { names, threads } = plannedDaemons(options, host)
+  const enrolment = await hostOf(folder)
+  const host = enrolment?.name
+  const { names, threads } = plannedDaemons(options, enrolment)
+  if (host !== undefined) refuseStopped(folder, [agentName, ...names])
   const how = { ...locationOf(options), threads, tied: options.tied === true }
   const { timeoutMs = upTimeoutMs } = options
   await using system = await join({ ...locationOf(options), tags: { command: 'up' } }).catch((error: unknown) => {
@@ -105,16 +108,32 @@ export async function up(options: UpOptions = {}): Promise<readonly DaemonInfo[]
   return daemons.map((entry) => ({ name: entry.id, pid: entry.pid, isNew: !before.has(entry.address) }))
 }
 
-/** @param host - the name of this host, if it is enrolled. */
-export function plannedDaemons(options: UpOptions, host: string | undefined): { names: string[]; threads: number } {
+/** @param host - undefined on one machine. */
+export function plannedDaemons(options: UpOptions, host: HostPlace | undefined): { names: string[]; threads: number } {
   const members = options.members ?? membersDefault()
-  const [least, prefix] = host === undefined ? [1, ''] : [0, `${host}.`]
+  const [least, prefix] = host === undefined ? [1, ''] : [0, `${host.name}.`]
   if (!Number.isInteger(members) || members < least || members > membersMax)
     throw invalidOption('members', members, `a whole number from ${least} to ${membersMax}`)
+  const { first, last } = host?.ports ?? { first: 0, last: Number.POSITIVE_INFINITY }
+  if (members >= last - first)
+    throw new CardumenError(
+      'option-invalid',
+      `This host has the ports ${first}-${last}, but its agent, its members and one command need ${members + 2}.`,
+      { hint: 'Start fewer with --members, or widen "ports" in host.json in the state folder.' },
+    )
   return {
     names: Array.from({ length: members }, (_, index) => `${prefix}m${index + 1}`),
     threads: options.threads ?? Math.max(1, Math.floor(availableParallelism() / (members || 1))),
   }
+}
+
+/** On a host, a stopped daemon keeps its name even after its lease has ended, so no other could take its place. */
+function refuseStopped(folder: string, names: readonly string[]): void {
+  const stopped = runningDaemons(folder).filter((each) => names.includes(each.name) && livenessOf(each) === 'stopped')
+  if (stopped.length === 0) return
+  throw new CardumenError('process-failed', `Stopped by a signal: ${stopped.map(({ name }) => name).join(', ')}.`, {
+    hint: `Resume with "kill -CONT ${stopped.map(({ pid }) => pid).join(' ')}", or run "cardumen down" first.`,
+  })
 }
 
 /** Starts the agent and the daemons while etcd is away, and resolves when their processes run. */

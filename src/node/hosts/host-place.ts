@@ -1,7 +1,7 @@
 /** What a new host chooses for itself: name, site, address and ports, with their defaults and checks. */
 import { once } from 'node:events'
-import { connect, isIP } from 'node:net'
-import { hostname } from 'node:os'
+import { connect, isIP, SocketAddress } from 'node:net'
+import { hostname, networkInterfaces } from 'node:os'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { isLoopback, parseEtcdAddress } from '../../engines/etcd/address.ts'
@@ -63,6 +63,15 @@ function firstLabelOf(name: string): string {
 
 export function isLoopbackAddress(address: string): boolean {
   return isLoopback(isIP(address) === 6 ? `[${address}]` : address)
+}
+
+/** Whether it is an IP address that no interface of this machine has: a mistake, or that of a router. */
+export function isForeignAddress(address: string): boolean {
+  if (isIP(address) === 0 || isLoopbackAddress(address)) return false
+  const canonical = new SocketAddress({ address, family: isIP(address) === 6 ? 'ipv6' : 'ipv4' }).address
+  return !Object.values(networkInterfaces())
+    .flat()
+    .some((each) => each?.address === canonical)
 }
 
 async function localAddressTo(endpoint: string): Promise<string> {
