@@ -23,7 +23,8 @@ export function printFailure(error: unknown): void {
 }
 
 export function printError(code: string, message: string, next: string | undefined): void {
-  note(`${styledError('red', `error [${code}]:`)} ${message}`)
+  // A join token that was given in the wrong place is still valid, and must not end up in a log.
+  note(`${styledError('red', `error [${code}]:`)} ${message.replaceAll(/join:eyJ[\w-]+/g, 'join:…')}`)
   if (next !== undefined) note(`${styledError('dim', 'next:')} ${next}`)
 }
 

@@ -85,7 +85,7 @@ export const joinCommand: CommandDefinition = {
   description:
     'Redeems a token of "cardumen token create", stores the credentials of this host, and starts members.\nFrom then on, join() in this project joins that system. It is safe to repeat.',
   inputs: [
-    argument('<token>', 'its text; or env:NAME, or - for stdin, which other users cannot see with "ps"'),
+    argument('<token...>', 'its text; or env:NAME, or - for stdin, which other users cannot see with "ps"'),
     ...hostOptions,
     globalOption,
     jsonOption,
@@ -94,9 +94,10 @@ export const joinCommand: CommandDefinition = {
     ['cardumen join - < token.txt', 'read the token from a file'],
     ['cardumen join env:TOKEN --name b --site lima --ports 7400-7499', 'behind a firewall'],
   ],
-  async run(options: HostOptions, given: string) {
+  async run(options: HostOptions, words: readonly string[]) {
     const { parseToken } = await import('../../node/hosts/token.ts')
-    const token = parseToken(await tokenTextOf(given))
+    // A token that was wrapped on its way arrives as several words.
+    const token = parseToken(await tokenTextOf(words.join('')))
     const { enrol } = await import('../../node/hosts/enrolment.ts')
     const folder = enrolmentFolderOf(options)
     await waitingFor(`one of ${token.agents.join(', ')}`, enrol(folder, token, options))
@@ -105,6 +106,7 @@ export const joinCommand: CommandDefinition = {
 }
 
 async function tokenTextOf(given: string): Promise<string> {
+  if (given === '-' && process.stdin.isTTY) note('Paste the token, then press Enter and Ctrl-D.')
   if (given === '-') return await readText('-', tokenBytesMax)
   if (!given.startsWith('env:')) return given
   const name = given.slice('env:'.length)
