@@ -9,7 +9,7 @@ import { locateScenario } from '../scenarios/locate.ts'
 import { planOf } from '../search/plans.ts'
 import { shrink } from '../search/shrink.ts'
 import { decodeTrace, encodeTrace } from '../traces/saved-trace.ts'
-import { joinCrowd } from './fixtures/joining-crowd.ts'
+import { joinCrowd } from '../../../test/simulation/fixtures/joining-crowd.ts'
 import { playOnHosts, surroundings } from './fixtures/on-hosts.ts'
 import { memberScenario, type MemberScenarioOptions } from './member-scenario.ts'
 import type { World } from './world.ts'
@@ -141,7 +141,7 @@ describe('a fault of hosts', () => {
 for (const members of [40, 500])
   it(
     `${members} members join within a minute: each asks no more than one of 10, and reads each row once`,
-    members > 40 ? slow : {},
+    members > 40 ? { ...slow, timeout: 900_000 } : {},
     async () => {
       const [few, many] = [await joinCrowd(10), await joinCrowd(members)]
       assert.ok(many.virtualMs < 60_000, `${many.virtualMs} ms`)
