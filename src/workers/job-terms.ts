@@ -51,6 +51,7 @@ export class JobTerms {
   /** A job of this group has run here, so the later ones run the same code even if its files are edited. */
   isPinned = false
   readonly #isGroup: boolean
+  readonly #isOfThisHost: boolean
   readonly #expected: ExpectedCode | undefined
   readonly #module: ThreadModule
   #reported = 0
@@ -58,7 +59,8 @@ export class JobTerms {
   constructor(named: string, text: string, project: ProjectFiles, moduleAt: (url: string) => ThreadModule) {
     const { isGroup, expected } = parseTerms(text)
     this.named = named
-    this.url = expected?.place === undefined || expected.host === project.host ? named : project.urlOf(expected.place)
+    this.#isOfThisHost = expected?.host === project.host
+    this.url = expected?.place === undefined || this.#isOfThisHost ? named : project.urlOf(expected.place)
     this.#isGroup = isGroup
     this.#expected = expected
     this.#module = moduleAt(this.url)
@@ -81,12 +83,15 @@ export class JobTerms {
     return found
   }
 
-  /** One differing file ends a whole group, so a group hears of each file once. */
+  /**
+   * One differing file ends a whole group, so a group of this host hears of each file once. A caller on another host
+   * ignores the answer to a job that it has moved during a silence, so it is told every time.
+   */
   afterCall(): FoundCode | undefined {
     const { computed } = this.#module
     if (computed.length === this.#reported) return undefined
     const found = this.#unconfirmed(computed.slice(this.#reported))
-    if (this.#isGroup) this.#reported = computed.length
+    if (this.#isGroup && this.#isOfThisHost) this.#reported = computed.length
     return found
   }
 
