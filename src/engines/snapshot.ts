@@ -27,9 +27,7 @@ export interface CopyOptions {
 /** Both fit etcd's default limits for one transaction. */
 const batchRowsMax = 128
 const batchBytesMax = 1_048_576
-/** Object numbers are derived from revisions, which must stay below this limit. */
-const revisionsMax = 2 ** 33
-const skippedShare = 1 / 64
+const skippedRevisions = 2 ** 27
 
 /** Yields the rows in batches, and reports progress. @throws CardumenError `cancelled` */
 export async function* batchesOf(
@@ -61,9 +59,9 @@ export function throwIfCopyCancelled(signal: Signal | undefined): void {
 }
 
 /**
- * If the state after a backup is lost, so is the last revision of the system. A restore therefore skips a share of the
- * remaining revisions: 134 million the first time, which is 200 a second for a week.
+ * If the state after a backup is lost, so is the last revision of the system. A restore therefore skips 134 million
+ * revisions, which is 200 a second for a week.
  */
 export function revisionAfterLoss(backedUp: number): number {
-  return backedUp + Math.max(1, Math.floor((revisionsMax - backedUp) * skippedShare))
+  return backedUp + skippedRevisions
 }
