@@ -65,6 +65,20 @@ describe('a migration', needsEtcd, () => {
     }
   })
 
+  it('keeps the order of a long audit', slow, async () => {
+    await using machine = new MovingMachine('a')
+    await using first = await join({ home: machine.home })
+    const served = await first.serve(Bell, { ring: () => undefined })
+    for (let start = 1; start < 5_000; start += 100)
+      await Promise.all(Array.from({ length: 100 }, (_, index) => served.revokeAll(start + index)))
+    const objects = await Array.fromAsync(first.audit.read(), ({ object }) => object)
+    await first.close()
+    await machine.json(machine.migration(etcd.access('audited').address))
+    await using second = await join({ home: machine.home })
+    const moved = await Array.fromAsync(second.audit.read(), ({ object }) => object)
+    assert.deepEqual([moved.length, moved.findIndex((object, index) => object !== objects[index])], [5_000, -1])
+  })
+
   it('is refused while members run, and afterwards nothing can write to the source', slow, async () => {
     await using machine = new MovingMachine('a')
     await using other = new MovingMachine('b')

@@ -39,7 +39,6 @@ export interface TransferRecord extends SystemRecord {
 /** etcd walks a range to its end whatever the limit, so keys are listed in long pages, and values read between two keys. */
 const keysAtOnce = 4_096
 const valuesAtOnce = 64
-const writesInFlight = 4
 /** For requests whose duration grows with the number of rows. */
 const patient = { patienceMs: 10_000, timeoutMs: 60_000 }
 
@@ -128,16 +127,13 @@ export class SystemTransfer {
       { format: etcdFormat, systemId: snapshot.systemId, revisionOffset, stage: 'filling', closed, transfer: this.id },
       gaps.map((start, index) => operation.delete(start, ends[index] ?? prefixEnd(rows))),
     )
-    const batches = batchesOf(snapshot, options)
     const isOurs = [compare.revision(system, this.#recordRevision)]
-    const putAll = async (): Promise<void> => {
-      for await (const batch of batches) {
-        const puts = batch.map(({ key, value }) => operation.put(rows + key, value))
-        if (!new TxnAnswer(await this.#client.call('KV/Txn', txn(isOurs, puts), patient)).succeeded)
-          throw this.#overtaken()
-      }
+    // One at a time: etcd does not keep the order of requests, and the audit is ordered by the revisions of its rows.
+    for await (const batch of batchesOf(snapshot, options)) {
+      const puts = batch.map(({ key, value }) => operation.put(rows + key, value))
+      if (!new TxnAnswer(await this.#client.call('KV/Txn', txn(isOurs, puts), patient)).succeeded)
+        throw this.#overtaken()
     }
-    await Promise.all(Array.from({ length: writesInFlight }, putAll))
   }
 
   async open(): Promise<void> {
