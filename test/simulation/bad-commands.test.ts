@@ -89,7 +89,7 @@ const refused: readonly (readonly [line: string, code: number, says: RegExp])[] 
   ['calls --members 0', 2, /must be a whole number from 1 /],
   ['calls --sites 2', 2, /Sites consist of hosts/],
   ['locate --hosts 2', 2, /has no hosts or sites/],
-  ['calls --members 900', 2, /\[option-invalid\]: "calls" runs with 1 to 500 members, not 900/],
+  ['calls --members 900', 2, /\[option-invalid\]: "calls" runs with 1 to 64 members, not 900/],
   ['calls --duration 0ms', 2, /not 0 ms/],
   ['calls --faults absent.json', 2, /\[option-invalid\]: absent\.json does not exist/],
   ['calls --faults no-json.json', 2, /no-json\.json cannot be read: .*JSON/],

@@ -41,11 +41,11 @@ async function stuck(given: object, director: Director): Promise<string> {
 
 /** What is given, and what the refusal says of it. */
 const options: readonly (readonly [given: object, says: RegExp])[] = [
-  [{ members: 0 }, /1 to 500 members, not 0/],
-  [{ members: 501 }, /1 to 500 members, not 501/],
-  [{ members: 1.5 }, /1 to 500 members, not 1\.5/],
-  [{ members: Number.NaN }, /1 to 500 members, not NaN/],
-  [{ members: [] }, /1 to 500 members, not 0/],
+  [{ members: 0 }, /1 to 64 members, not 0/],
+  [{ members: 65 }, /1 to 64 members, not 65/],
+  [{ members: 1.5 }, /1 to 64 members, not 1\.5/],
+  [{ members: Number.NaN }, /1 to 64 members, not NaN/],
+  [{ members: [] }, /1 to 64 members, not 0/],
   [{ members: ['a', 'a'] }, /names that differ/],
   [{ members: ['a', 'b c'] }, /"b c" is not a name for a member/],
   [{ members: 'three' }, /a number, or a list of names/],

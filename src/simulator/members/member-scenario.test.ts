@@ -8,7 +8,7 @@ const wrong: readonly { readonly [field: string]: unknown }[] = [
   { members: 0 },
   { members: -1 },
   { members: 1.5 },
-  { members: 501 },
+  { members: 65 },
   { members: [] },
   { members: ['ann', 'ann'] },
   { members: ['../ann'] },
@@ -40,6 +40,6 @@ describe('a simulation of whole members', () => {
     const { faultKinds, members } = memberScenario({ name: 'usual', membersMin: 9 }, () => Promise.resolve())
     assert.equal(faultKinds.length, 20)
     assert.ok(!faultKinds.includes('duplicate'))
-    assert.deepEqual(members, { min: 3, usual: 3, max: 500 })
+    assert.deepEqual(members, { min: 3, usual: 3, max: 64 })
   })
 })

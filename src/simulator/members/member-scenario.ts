@@ -48,7 +48,8 @@ export interface MemberScenarioOptions extends LayoutOptions {
 }
 
 const membersDefault = 3
-const membersMax = 500
+const membersMax = 64
+const membersOnHostsMax = 500
 const durationMsDefault = 10_000
 /** Virtual time for all members to join and become ready, without faults. */
 const bootMsMax = 60_000
@@ -60,8 +61,9 @@ export function memberScenario(options: MemberScenarioOptions, director: Directo
   const { members = membersDefault, name } = options
   const names = typeof members === 'number' ? undefined : checkedNames(members)
   const usual = typeof members === 'number' ? members : members.length
-  if (!Number.isInteger(usual) || usual < 1 || usual > membersMax)
-    throw refused(`A simulated system has 1 to ${membersMax} members, not ${usual}.`)
+  const most = options.hosts === undefined ? membersMax : membersOnHostsMax
+  if (!Number.isInteger(usual) || usual < 1 || usual > most)
+    throw refused(`A simulated system has 1 to ${most} members, not ${usual}.`)
   if (typeof name !== 'string' || !/^[a-z0-9][a-z0-9-]{0,63}$/.test(name))
     throw refused(`"${String(name)}" is not a name for a simulation: use 1 to 64 characters of a-z, 0-9 and "-".`)
   if (typeof director !== 'function') throw refused('A simulation needs a function that acts on its world.')
@@ -82,7 +84,7 @@ export function memberScenario(options: MemberScenarioOptions, director: Directo
   return {
     name,
     about: options.about ?? `the simulation "${name}"`,
-    members: { min: Math.min(membersMin, usual), usual, max: names === undefined ? membersMax : usual },
+    members: { min: Math.min(membersMin, usual), usual, max: names === undefined ? most : usual },
     ...placed,
     durationMs: options.durationMs ?? durationMsDefault,
     faultKinds: options.faultKinds ?? (hasHosts ? withHostKinds(memberFaultKinds) : memberFaultKinds),
