@@ -1,4 +1,5 @@
 /** What the commands that enrol a host have in common: their options, and starting the host afterwards. */
+import { existsSync } from 'node:fs'
 import { InvalidArgumentError } from 'commander'
 import type { PortRange } from '../node/hosts/host-file.ts'
 import type { PlaceOptions } from '../node/hosts/host-place.ts'
@@ -34,21 +35,27 @@ export const passwordOption = option(
 /** Starts the agent and the daemons of a folder that was just enrolled, and prints the result. */
 export async function startHost(folder: string, options: HostOptions): Promise<void> {
   const { enrolledHost } = await import('../node/hosts/host-file.ts')
-  const { isForeignAddress, isLoopbackAddress } = await import('../node/hosts/host-place.ts')
   const { name, site, address, engine } = enrolledHost(folder)
   if (options.json !== true) print(`This machine is the host "${name}" at ${address}, enrolled in ${folder}.`)
-  if (options.address === undefined && isLoopbackAddress(address))
-    note(styledError('yellow', `Other machines cannot reach ${address}. If they must, leave and enrol with --address.`))
-  if (isForeignAddress(address))
-    note(
-      styledError(
-        'yellow',
-        `This machine does not have ${address}. Unless a router forwards it, leave and enrol again.`,
-      ),
-    )
+  await adviseNewHost(folder, options)
   const daemons = await startDaemons({ ...options, ...locationAt(folder) })
   if (options.json !== true) return tellDaemons(daemons)
   print(JSON.stringify({ name, site, address, engine: engine.address, stateFolder: folder, daemons }))
+}
+
+/** Points out an address that is probably wrong, and a root password that may exist nowhere else. */
+export async function adviseNewHost(folder: string, options: PlaceOptions): Promise<void> {
+  const { enrolledHost } = await import('../node/hosts/host-file.ts')
+  const { isForeignAddress, isLoopbackAddress } = await import('../node/hosts/host-place.ts')
+  const { passwordPath } = await import('../node/hosts/root-access.ts')
+  const { address } = enrolledHost(folder)
+  const warn = (text: string): void => note(styledError('yellow', text))
+  if (options.address === undefined && isLoopbackAddress(address))
+    warn(`Other machines cannot reach ${address}. If they must, leave and enrol with --address.`)
+  if (isForeignAddress(address))
+    warn(`This machine does not have ${address}. Unless a router forwards it, leave and enrol again.`)
+  if (existsSync(passwordPath(folder)))
+    note(`Keep a copy of ${passwordPath(folder)} elsewhere: without this password, no host can be added or expelled.`)
 }
 
 function portRange(text: string): PortRange {

@@ -21,7 +21,8 @@ it(
     await a.output(['mkdir', '/kept'])
     await a.output(['down'])
     await machines.startEtcd()
-    await a.output(['migrate', '--to', machines.engine, '--name', 'a', '--address', '127.0.0.1'])
+    const { stderr } = await a.run(['migrate', '--to', machines.engine, '--name', 'a', '--address', '127.0.0.1'])
+    assert.match(stderr, /Keep a copy of \S+engine-password/)
     await a.output(['up', '--members', '0'])
     const b = await machines.join('b', 1)
     {

@@ -4,7 +4,7 @@ import type { CopyOptions } from '../../engines/snapshot.ts'
 import type { PlaceOptions } from '../../node/hosts/host-place.ts'
 import { hasState, isEnrolled, stateFolderOf } from '../../node/state-folder.ts'
 import { argument, type CommandDefinition, jsonOption, option, type StandardOptions } from '../command.ts'
-import { engineCaOption, passwordOption, placeOptions } from '../host-options.ts'
+import { adviseNewHost, engineCaOption, passwordOption, placeOptions } from '../host-options.ts'
 import { Interruption } from '../interruption.ts'
 import { ProgressBar } from '../progress-bar.ts'
 import { print } from '../terminal.ts'
@@ -74,6 +74,7 @@ export const restoreCommand: CommandDefinition = {
       const { restoreInEtcd } = await import('../../node/hosts/moving/etcd-backup.ts')
       return restoreInEtcd(file, options.engine, { ...options, ...copying, folder })
     })
+    if (isEtcd) await adviseNewHost(folder, options)
     if (options.json === true) return print(JSON.stringify(restored))
     print(`Restored in ${isEtcd ? 'etcd' : restored.folder}; the system continues from revision ${restored.revision}.`)
     if (restored.replaced !== undefined) print(`The previous state was kept as ${restored.replaced}.`)
@@ -108,6 +109,7 @@ export const migrateCommand: CommandDefinition = {
       const all = { ...options, ...copying, folder }
       return isEtcd ? migrateToEtcd(options.to, all) : migrateToSqlite(all)
     })
+    if (isEtcd) await adviseNewHost(folder, options)
     if (options.json === true) return print(JSON.stringify(migrated))
     print(`The system is in ${migrated.engine}, and continues from revision ${migrated.revision}.`)
     print(

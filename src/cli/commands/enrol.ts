@@ -1,5 +1,4 @@
 /** `cardumen etcd-config`, `init` and `join`: from one machine to several. `src/node/hosts/` does the work. */
-import { existsSync } from 'node:fs'
 import process from 'node:process'
 import type { InitOptions } from '../../node/hosts/init.ts'
 import { enrolmentFolderOf } from '../../node/state-folder.ts'
@@ -69,12 +68,9 @@ export const initCommand: CommandDefinition = {
   ],
   async run(options: HostOptions & Omit<InitOptions, 'folder'>) {
     const { initSystem } = await import('../../node/hosts/init.ts')
-    const { passwordPath } = await import('../../node/hosts/root-access.ts')
     const folder = enrolmentFolderOf(options)
     await waitingFor('etcd', initSystem({ ...options, folder }))
     await startHost(folder, options)
-    if (existsSync(passwordPath(folder)))
-      note(`Keep a copy of ${passwordPath(folder)} elsewhere: without this password, no host can be added or expelled.`)
     if (options.json !== true) note('To add a host: cardumen token create')
   },
 }

@@ -30,7 +30,8 @@ export async function openRecord(
   const key = layoutOf(client.address).system
   let [found] = rangeAnswer(await client.call('KV/Range', range(key), options)).found
   if (found === undefined && expectedId !== undefined) {
-    const hint = 'Check the address. If etcd has lost its data, restore a backup.'
+    const hint =
+      'Check the address. If etcd has lost its data, restore a backup, or begin again after "cardumen host leave --force".'
     throw new CardumenError('system-absent', `There is no system under ${prefix} in etcd.`, { hint })
   }
   if (found === undefined) {
