@@ -10,7 +10,7 @@ export interface Summary {
 export function summaryOf(of: { readonly kind: string }): Summary {
   const detail: Record<string, unknown> = {}
   for (const [name, value] of Object.entries(of)) {
-    if (name === 'kind' || name === 'selector') continue
+    if (name === 'kind' || name === 'selector' || value === undefined) continue
     detail[name] = shown(name, value)
   }
   return { type: of.kind, detail }
