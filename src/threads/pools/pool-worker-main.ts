@@ -91,7 +91,7 @@ function beginNext(): boolean {
   if (running >= concurrency) return false
   const slot = board.take(thread)
   if (slot === nothing) return search()
-  if (board.waiting > 0) board.wakeOne()
+  board.wakeOne()
   begin(slot)
   return true
 }

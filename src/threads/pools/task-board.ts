@@ -173,16 +173,18 @@ export class TaskBoard {
 
   /**
    * Wakes one sleeping thread, unless at least as many threads are searching as tasks are waiting. Called for each
-   * published task, and by each thread that takes a task and leaves others waiting, so that no task waits while a
-   * thread sleeps.
+   * published task, and by each thread that takes one, so that no task waits while a thread sleeps.
    */
   wakeOne(): void {
     let searching = 0
+    let waiting: number | undefined
     let sleeper = nothing
     for (let thread = 0; thread < this.#threads; thread++) {
       const now = this.stateOf(thread)
-      if (now === threadState.searching && ++searching >= this.waiting) return
+      if (now === threadState.searching) searching++
       if (now === threadState.asleep) sleeper = thread
+      // All threads write to the queue, so reading its length is slow. It matters only if one sleeps.
+      if (sleeper !== nothing && searching >= (waiting ??= this.waiting)) return
     }
     if (sleeper !== nothing) this.rouse(sleeper, threadState.searching)
   }
