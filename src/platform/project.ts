@@ -12,6 +12,7 @@ export interface Project {
   /** A path or URL as a URL relative to the project. Undefined if it lies outside. */
   placeOf(pathOrUrl: string): string | undefined
   pathOf(place: string): string
+  urlOf(place: string): string
   /** The version that is on this host's disk now. It is the same object for as long as no file changes. */
   versionOf(module: string): ModuleVersion
 }
