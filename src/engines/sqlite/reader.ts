@@ -34,6 +34,7 @@ export class Reader {
   readonly #counters: StatementSync
   readonly #firstOf: StatementSync
   readonly #changes: StatementSync
+  readonly #keys: StatementSync
   readonly #sleeper = new Int32Array(new SharedArrayBuffer(4))
 
   constructor(path: string) {
@@ -46,6 +47,10 @@ export class Reader {
     this.#counters = this.#database.prepare(selectCounters)
     this.#firstOf = this.#database.prepare(
       'SELECT sequence FROM changes WHERE sequence >= ? AND revision >= ? ORDER BY sequence LIMIT 1',
+    )
+    this.#keys = this.#database.prepare(
+      `SELECT min(sequence) AS first, json_group_array(key) AS keys
+       FROM (SELECT sequence, key FROM changes WHERE sequence >= ? ORDER BY sequence LIMIT ${passedChangesMax})`,
     )
     this.#changes = this.#database.prepare(
       `SELECT sequence, revision, size, key, lease, value FROM changes
@@ -101,6 +106,13 @@ export class Reader {
       const { batches, next } = this.#collect(from, this.#endOfSpan(from, counters.sequence), range)
       return { batches, next, atEnd: next > counters.sequence }
     })
+  }
+
+  /** The key of each change from this sequence number on. Undefined if there are too many, or some are no longer kept. */
+  keysFrom(from: number): readonly string[] | undefined {
+    const row = this.#retrying(() => this.#keys.get(from))
+    const keys = JSON.parse(String(row?.['keys'])) as string[]
+    return (row?.['first'] ?? from) === from && keys.length < passedChangesMax ? keys : undefined
   }
 
   close(): void {

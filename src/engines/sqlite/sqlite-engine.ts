@@ -15,7 +15,6 @@ import { siblingModule } from '../../workers/sibling-module.ts'
 import { EngineThread, errorOf } from '../engine-thread.ts'
 import { ThreadedEngine } from '../threaded-engine.ts'
 import { openWaitMsDefault } from './bounds.ts'
-import { prefixRange } from './key-range.ts'
 import { Reader } from './reader.ts'
 import { openFailureOf } from './sqlite-failure.ts'
 import { stateFiles, type StateFiles } from './state-folder.ts'
@@ -89,7 +88,7 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
       this.checkOpen()
       return from === undefined ? this.#reader.lastSequence() + 1 : this.#reader.sequenceOf(from)
     }
-    return this.#watches.open(locate, prefixRange(prefix), options)
+    return this.#watches.open(locate, prefix, options)
   }
 
   protected commit<Result>(
