@@ -32,6 +32,7 @@ import { type CloseOptions, ClosingTime } from './closing-time.ts'
 import { drawIncarnation, type MemberEntry, Membership, type Tags } from './membership.ts'
 import { LocateDriver } from './ports/locate-driver.ts'
 import { Names, type ServerEntry } from './ports/names.ts'
+import { Ownership } from './ownership.ts'
 import { Ports } from './ports/ports.ts'
 import { ServerEntries } from './ports/server-entries.ts'
 import { type Lookup, RouteByCapability, routeByName } from './ports/route.ts'
@@ -98,6 +99,7 @@ export class Member implements AsyncDisposable {
   readonly clock: Clock
   readonly random: Random
   readonly engine: Engine
+  readonly ownership: Ownership
   readonly traces: Traces
   readonly audit: Audit
   /** Reports the operations that were still running when the time limit of a close expired. */
@@ -117,7 +119,6 @@ export class Member implements AsyncDisposable {
   readonly #membership: Membership
   readonly #names: Names
   readonly #ports: Ports
-  readonly #entries: ServerEntries
   readonly #locate: LocateDriver
   readonly #hosting: Hosting
   readonly #driver: RpcDriver
@@ -165,7 +166,9 @@ export class Member implements AsyncDisposable {
     this.#signer = platform.signer ?? crypto.newSigner()
     this.#lease = lease
     const isRemote = engine.isRemote === true
-    this.#tenure = isRemote ? new Tenure(clock, lease, leaseTtlMs, () => this.#dispatch.disown()) : undefined
+    this.#tenure = isRemote ? new Tenure(clock, lease, leaseTtlMs, () => this.#onLapsed()) : undefined
+    const ownership = new Ownership({ engine, clock, lease, tenure: this.#tenure })
+    this.ownership = ownership
     this.parted = new Listeners(clock)
     this.joined = new Listeners(clock)
     this.silence = new Listeners(clock)
@@ -198,7 +201,7 @@ export class Member implements AsyncDisposable {
       onNotHere: (port, from) => this.#ports.forget(port, from),
     })
     this.#ports = new Ports({ ...finding, driver: this.#locate })
-    this.#entries = new ServerEntries({ engine, clock, crypto, self, lease, publicKey: this.#signer.publicKey })
+    const entries = new ServerEntries({ engine, crypto, self, ownership, publicKey: this.#signer.publicKey })
     this.#links = new Links({
       ...{ systemId: engine.systemId, self, signer: this.#signer, network, clock, crypto, random, lamport },
       identify: (peer) => this.#membership.identify(peer),
@@ -227,8 +230,8 @@ export class Member implements AsyncDisposable {
     })
     this.audit = new Audit({ engine, clock, self, userOf: (member) => this.#membership.userOf(member) })
     this.#hosting = new Hosting({
-      ...{ engine, clock, crypto, self, lease, tenure: this.#tenure },
-      ...{ names: this.#names, entries: this.#entries, locate: this.#locate, dispatch: this.#dispatch },
+      ...{ engine, clock, crypto, self, ownership },
+      ...{ names: this.#names, entries, locate: this.#locate, dispatch: this.#dispatch },
       ...{ audit: this.audit, refusals: this.#refusals, publicKeyOf },
     })
     this.#calls = new Calls({
@@ -385,6 +388,7 @@ export class Member implements AsyncDisposable {
     const time = this.#closingTime
     if (how === 'left') await this.#sayFarewell()
     else time?.shorten({ timeoutMs: 0 })
+    this.ownership.end(farewell)
     this.#tenure?.end()
     // If revoking takes too long, the engine ends the lease once the process has exited.
     const revoked = this.#lease.revoke()
@@ -392,7 +396,7 @@ export class Member implements AsyncDisposable {
     else await time.allowsAfterwards(revoked, farewellMsMax)
     this.#driver.close()
     this.#locate.close()
-    this.#entries.close()
+    this.ownership.close()
     this.#refusals.close()
     await Promise.allSettled([this.#links.close(), this.#membership.close(), this.#names.close()])
     this.#end(how)
@@ -414,6 +418,11 @@ export class Member implements AsyncDisposable {
     this.clock.soon(() => {
       throw error
     })
+  }
+
+  #onLapsed(): void {
+    this.#dispatch.disown()
+    this.ownership.onLapsed()
   }
 
   #setTraceHook(hook: TraceHook | undefined): void {

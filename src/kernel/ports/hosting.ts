@@ -12,7 +12,7 @@
  */
 import type { Clock } from '../../platform/clock.ts'
 import type { Crypto } from '../../platform/crypto.ts'
-import type { Engine, Lease } from '../../platform/engine.ts'
+import type { Engine } from '../../platform/engine.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
 import { type Address, type Port, revision, type Revision } from '../../base/identifiers.ts'
 import { checkName } from '../../base/name.ts'
@@ -31,11 +31,10 @@ import type { Handlers, Operations, Service } from '../service.ts'
 import type { KernelServeOptions, Served } from '../serving.ts'
 import { addStandardOperations } from '../standard/standard-operations.ts'
 import { enginePatienceMs } from '../engine-rows.ts'
-import type { Tenure } from '../tenure.ts'
+import type { Ownership } from '../ownership.ts'
 import type { LocateDriver } from './locate-driver.ts'
 import type { Names, ServerEntry } from './names.ts'
 import type { ServerEntries, ServerRows } from './server-entries.ts'
-import { portKeyOf } from './server-rows.ts'
 
 /** Stands for "no row yet": a server that has not claimed its port writes nothing. */
 const noRevision = revision(0)
@@ -47,9 +46,7 @@ export interface HostingOptions {
   readonly clock: Clock
   readonly crypto: Crypto
   readonly self: Address
-  readonly lease: Lease
-  /** Default: the member owns as long as its lease is live. */
-  readonly tenure: Tenure | undefined
+  readonly ownership: Ownership
   readonly names: Names
   readonly entries: ServerEntries
   readonly locate: LocateDriver
@@ -153,7 +150,7 @@ export class Hosting {
   }
 
   #servingOf(of: Service, handlers: Handlers<Operations>, identity: Identity, options: KernelServeOptions): Serving {
-    const { engine, clock, lease, tenure, audit, publicKeyOf, refusals } = this.#options
+    const { engine, clock, ownership, audit, publicKeyOf, refusals } = this.#options
     const isKept = identity.keptAs !== undefined
     const service: ServedService = new ServedService(of, handlers, {
       identity,
@@ -164,7 +161,7 @@ export class Hosting {
       // Cardumen's own servers check that the object exists in the step that uses it.
       ...(options.speaksForItself !== true &&
         options.objects?.has && { has: options.objects.has.bind(options.objects) }),
-      ...(isKept && { isOurs: () => serving.takesCalls && (tenure?.isHeld() ?? lease.isLive()) }),
+      ...(isKept && { isOurs: () => serving.takesCalls && ownership.isHeld() }),
       onServiceRevoked: () => this.#rename(serving),
     })
     addStandardOperations(service, options.objects ?? {}, { audit, publicKeyOf, refusals })
@@ -195,7 +192,7 @@ export class Hosting {
       const seen = service.capabilityFor(0)
       const rows = await this.#enter(serving)
       try {
-        await this.#load(service, keptAs, rows.revision)
+        await this.#load(service, keptAs, rows.owned?.revision ?? noRevision)
       } catch (error) {
         await entries.remove(rows).catch(() => undefined)
         throw error
@@ -204,7 +201,7 @@ export class Hosting {
         await entries.remove(rows)
         continue
       }
-      this.#options.tenure?.watch()
+      this.#options.ownership.watchTenure()
       serving.takesCalls = true
       this.#listen(serving)
       return rows
@@ -273,7 +270,6 @@ export class Hosting {
 
   #servedOf(serving: Serving, rows: ServerRows): Served {
     const { service } = serving
-    const { keptAs, port } = service.identity
     let time: ClosingTime | undefined
     const close = async (given: CloseOptions = {}): Promise<void> => {
       this.#options.dispatch.excuseCaller()
@@ -295,7 +291,7 @@ export class Hosting {
         // A copy: the service's cached grant holds the capability's secret and decides what the capability allows.
         return grant && Object.freeze({ object: grant.object, rights: grant.rights })
       },
-      fence: keptAs === undefined ? [] : [{ kind: 'revision', key: portKeyOf(port), equals: rows.revision }],
+      fence: rows.owned === undefined ? [] : [rows.owned.fence],
       isOurs: () => service.isOurs(),
       close,
       [Symbol.asyncDispose]: () => close(),

@@ -9,6 +9,7 @@ import { type Address, revision } from '../../base/identifiers.ts'
 import { HandClock } from '../fixtures/hand-clock.ts'
 import { madeCapability } from '../fixtures/made-capability.ts'
 import { namedServer, testMemberKey, testSystemId } from '../fixtures/named-server.ts'
+import { Ownership } from '../ownership.ts'
 import { putPortOf } from './port-proof.ts'
 import { type Entering, ServerEntries } from './server-entries.ts'
 import { decodePortRow } from './server-rows.ts'
@@ -35,10 +36,8 @@ class Stage {
       transact: (transaction: Transaction) => this.#transact(transaction),
       suspect: (lease: string) => void this.suspected.push(lease),
     } as unknown as Engine
-    return new ServerEntries({
-      ...{ engine, clock: this.clock, crypto: hostCrypto, publicKey: testMemberKey },
-      ...{ self: self as Address, lease: { id: `lease of ${self}` } as Lease },
-    })
+    const ownership = new Ownership({ engine, clock: this.clock, lease: { id: `lease of ${self}` } as Lease })
+    return new ServerEntries({ engine, ownership, crypto: hostCrypto, publicKey: testMemberKey, self: self as Address })
   }
 
   get addresses(): readonly (string | undefined)[] {

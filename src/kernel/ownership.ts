@@ -1,0 +1,332 @@
+/**
+ * Decides which member owns a thing, and fences its former owners. Kept ports, locks, leaders and runs all use this.
+ *
+ * A member owns a thing as long as one row of the engine has the revision that the member knows, and every write for
+ * the thing has that as a condition. Usually the row is under the member's lease, so it is free when the lease ends.
+ * Where there are very many things, each one's own row is the fence, and the member that takes over rewrites it.
+ *
+ * Only the engine decides whether a write counts. Signals tell work in progress to stop, which a paused process learns
+ * late; stores outside the engine therefore check a token.
+ */
+import type { Clock } from '../platform/clock.ts'
+import type {
+  Condition,
+  Engine,
+  Entry,
+  Lease,
+  LeaseId,
+  Operation,
+  Transaction,
+  TransactionResult,
+} from '../platform/engine.ts'
+import { assert } from '../base/assert.ts'
+import { equalBytes } from '../base/bytes.ts'
+import { CardumenError, type Executed, isCardumenError, restated } from '../base/cardumen-error.ts'
+import { revision, type Revision } from '../base/identifiers.ts'
+import { type Signal, signalSource, type SignalSource } from '../base/signal.ts'
+import { AbandonedRows } from './abandoned-rows.ts'
+import { refusalAfter } from './ending.ts'
+import { claimRow } from './engine-rows.ts'
+import { sleep } from './sleep.ts'
+import type { Tenure } from './tenure.ts'
+
+export const grantsPerRevision = 1_024
+const againMsMin = 20
+const againMsMax = 500
+
+/** The number by which other stores tell a later owner from an earlier one. */
+export function tokenOf(at: Revision, grants = 0): number {
+  assert(grants < grantsPerRevision, 'the tokens of one revision stay below those of the next')
+  return at * grantsPerRevision + grants
+}
+
+export interface Claim {
+  readonly key: string
+  /** Must differ from that of every other member's claim, so that a row left in doubt can be deleted safely. */
+  readonly value: Uint8Array
+  /** Further rows, which are written with it under the lease. */
+  readonly also?: readonly Pick<Entry, 'key' | 'value'>[]
+  /** Whether a row that is in the way does not count as a claim. */
+  readonly mayReplace?: (holder: Entry) => boolean
+}
+
+export interface Settled extends TransactionResult {
+  /** An earlier attempt may have been committed, and may be the reason why the conditions no longer hold. */
+  readonly wasInDoubt: boolean
+}
+
+export interface OwnershipOptions {
+  readonly engine: Engine
+  readonly clock: Clock
+  readonly lease: Lease
+  /** Default: the member owns as long as its lease is live. */
+  readonly tenure?: Tenure | undefined
+}
+
+export class Ownership {
+  readonly leaseId: LeaseId
+  readonly #options: OwnershipOptions
+  readonly #abandoned: AbandonedRows
+  readonly #signals = new Set<SignalSource>()
+  #farewell: CardumenError | undefined
+
+  constructor(options: OwnershipOptions) {
+    this.leaseId = options.lease.id
+    this.#options = options
+    this.#abandoned = new AbandonedRows(options.engine, options.clock)
+  }
+
+  /** Whether no other member can have taken over from this one. Asks the clock, so it is right even after a pause. */
+  isHeld(): boolean {
+    const { tenure, lease } = this.#options
+    return tenure?.isHeld() ?? lease.isLive()
+  }
+
+  /** Waits for a late renewal of the lease. @throws CardumenError `cancelled`, or the member's farewell. */
+  async whenHeld(signal?: Signal): Promise<void> {
+    for (let attempt = 0; this.#farewell !== undefined || !this.isHeld(); attempt++) await this.#pause(attempt, signal)
+  }
+
+  /** Owns a row that this member has written, or that another has handed to it. Costs nothing until it is used. */
+  adopt(key: string, at: Revision): Owned {
+    return new Owned(this, key, at)
+  }
+
+  /**
+   * Writes a row under the lease if it is free. Otherwise returns the row that is in the way, if it could be read.
+   * @throws CardumenError what the engine throws. The row then does not stay.
+   */
+  async tryClaim({ key, value, also = [], mayReplace }: Claim): Promise<Owned | Entry | undefined> {
+    const puts = [{ key, value }, ...also].map((row): Operation => ({ kind: 'put', ...row, lease: this.leaseId }))
+    const isFree = (row: Entry): boolean => this.#abandoned.has(row) || mayReplace?.(row) === true
+    // A late deletion would take this claim for an earlier one with the same value.
+    if (this.#abandoned.has({ key, value })) await this.#abandoned.deleteAll()
+    try {
+      const claimed = await claimRow(this.#options, key, puts, isFree)
+      return typeof claimed === 'number' ? this.adopt(key, claimed) : claimed
+    } catch (error) {
+      const keys = puts.map((put) => put.key)
+      if (!isCardumenError(error) || error.executed !== 'no')
+        this.removeLater({ kind: 'value', key, equals: value }, keys)
+      throw error
+    }
+  }
+
+  /**
+   * Waits until the row is this member's. All waiting members compete for it; a fair queue is a lock.
+   * @throws CardumenError `cancelled`, or the member's farewell.
+   */
+  async claim(claim: Claim, signal: Signal): Promise<Owned> {
+    for (let attempt = 0; ; attempt++) {
+      try {
+        const claimed = (await this.#whenFree(claim.key, signal)) && (await this.tryClaim(claim))
+        if (claimed instanceof Owned) return claimed
+        attempt = 0
+      } catch (error) {
+        if (!this.#isPassing(error) && !isCardumenError(error, 'compacted')) throw error
+      }
+      await this.#pause(attempt, signal)
+    }
+  }
+
+  /**
+   * Sends a transaction until the engine answers, however long that is away or full.
+   * @throws CardumenError `cancelled`, the member's farewell, or an error of the engine that waiting does not solve.
+   */
+  async transact(transaction: Transaction, signal?: Signal): Promise<Settled> {
+    let wasInDoubt = false
+    try {
+      for (let attempt = 0; ; attempt++) {
+        this.#refuseIfEnded()
+        try {
+          const { succeeded, revision: at, reads } = await this.#options.engine.transact(transaction)
+          return { succeeded, revision: at, reads, wasInDoubt }
+        } catch (error) {
+          if (!this.#isPassing(error)) throw error
+          wasInDoubt ||= error.executed !== 'no'
+        }
+        await this.#pause(attempt, signal)
+      }
+    } catch (error) {
+      throw wasInDoubt && isCardumenError(error) ? restated(error, { executed: 'unknown' }) : error
+    }
+  }
+
+  /** Deletes rows under the lease if the condition holds. If the engine fails, it throws and deletes them later. */
+  remove(condition: Condition, keys: readonly string[]): Promise<void> {
+    return this.#abandoned.delete({ condition, keys })
+  }
+
+  /** For rows that a failed write may have left behind. */
+  removeLater(condition: Condition, keys: readonly string[]): void {
+    this.#abandoned.deleteLater({ condition, keys })
+  }
+
+  /** From now on a timer notices when the tenure lapses. */
+  watchTenure(): void {
+    this.#options.tenure?.watch()
+  }
+
+  /** Aborts the signal when the tenure lapses or the member ends, unless the returned function was called before. */
+  abortOnLapse(source: SignalSource): () => void {
+    this.#signals.add(source)
+    this.watchTenure()
+    if (this.#farewell !== undefined || this.#options.tenure?.isHeld() === false) this.onLapsed()
+    return () => void this.#signals.delete(source)
+  }
+
+  onLapsed(): void {
+    for (const source of this.#signals) {
+      this.#signals.delete(source)
+      source.abort(this.#farewell === undefined ? lapsed() : refusalAfter(this.#farewell, 'ownership'))
+    }
+  }
+
+  /** Call this before the member gives up its lease. */
+  end(farewell: CardumenError): void {
+    this.#farewell = farewell
+    this.onLapsed()
+  }
+
+  /** Call this afterwards: rows that are left go with the lease. */
+  close(): void {
+    this.#abandoned.close()
+  }
+
+  /** False if the signal aborted or the engine closed first. */
+  async #whenFree(key: string, signal: Signal): Promise<boolean> {
+    const { engine } = this.#options
+    const listing = await engine.list(key, { entriesMax: 1 })
+    if (listing.entries[0]?.key !== key) return !signal.aborted
+    for await (const { changes } of engine.watch(key, { from: revision(listing.revision + 1), signal }))
+      if (changes.some((change) => change.key === key && change.kind === 'delete')) return true
+    return false
+  }
+
+  #isPassing(error: unknown): error is CardumenError {
+    const isAway = isCardumenError(error, 'engine-failed') || isCardumenError(error, 'disk-full')
+    return isAway && this.#options.engine.failure === undefined
+  }
+
+  async #pause(attempt: number, signal: Signal | undefined): Promise<void> {
+    this.#refuseIfEnded()
+    await sleep(this.#options.clock, Math.min(againMsMax, againMsMin * 2 ** attempt), signal)
+  }
+
+  #refuseIfEnded(): void {
+    if (this.#farewell !== undefined) throw refusalAfter(this.#farewell, 'ownership')
+  }
+}
+
+/** One thing that this member owns. End it with `release` or `forget`. */
+export class Owned {
+  readonly key: string
+  readonly #ownership: Ownership
+  #revision: Revision
+  #isOver = false
+  #source: SignalSource | undefined
+  #unwatch: (() => void) | undefined
+  #lastCommit: Promise<unknown> | undefined
+
+  constructor(ownership: Ownership, key: string, at: Revision) {
+    this.key = key
+    this.#ownership = ownership
+    this.#revision = at
+  }
+
+  get revision(): Revision {
+    return this.#revision
+  }
+
+  /** The condition under which a write is the owner's. */
+  get fence(): Condition {
+    return { kind: 'revision', key: this.key, equals: this.#revision }
+  }
+
+  /**
+   * For work that starts now. It aborts when the ownership ends or the tenure lapses. If a late renewal continues the
+   * tenure, the row is still this member's and there is a new signal; so an owner that stops must release the row.
+   */
+  get signal(): Signal {
+    if (this.#source === undefined || (this.#source.signal.aborted && this.isOurs())) {
+      this.#source = signalSource()
+      if (this.#isOver) this.#source.abort(replaced('no'))
+      else this.#unwatch = this.#ownership.abortOnLapse(this.#source)
+    }
+    return this.#source.signal
+  }
+
+  isOurs(): boolean {
+    return !this.#isOver && this.#ownership.isHeld()
+  }
+
+  /**
+   * Carries out a transaction under the fence, after earlier commits, and waits for an engine that is away or full.
+   * `succeeded` is false if one of its own conditions does not hold. If `then` puts the owned row, the fence follows; if
+   * it deletes the row, the ownership ends.
+   *
+   * An attempt whose answer was lost is recognised by the value that it put into the owned row; `reads` is then empty.
+   * A transaction that does not put that row must be safe to repeat; see `wasInDoubt`.
+   * @throws CardumenError `lease-lost` if the row is no longer this owner's; see also `Ownership.transact`.
+   */
+  commit(transaction: Transaction, signal?: Signal): Promise<Settled> {
+    const send = (): Promise<Settled> => this.#commit(transaction, signal)
+    const committed = this.#lastCommit?.then(send, send) ?? send()
+    this.#lastCommit = committed
+    return committed
+  }
+
+  /** Deletes the row, later if the engine fails now. Never rejects. */
+  async release(): Promise<void> {
+    this.forget()
+    await this.#lastCommit?.catch(() => undefined)
+    await this.#ownership.remove(this.fence, [this.key]).catch(() => undefined)
+  }
+
+  /** Ends the ownership without a write: the row was handed on, or needs no owner any more. */
+  forget(reason?: CardumenError): void {
+    this.#isOver = true
+    this.#unwatch?.()
+    this.#source?.abort(reason ?? givenUp)
+  }
+
+  async #commit({ conditions = [], then, otherwise = [] }: Transaction, signal: Signal | undefined): Promise<Settled> {
+    if (this.#isOver) throw replaced('no')
+    const { key, fence } = this
+    const write = then.findLast((operation) => operation.key === key && operation.kind !== 'get')
+    let result = await this.#ownership.transact(
+      { conditions: [fence, ...conditions], then, otherwise: [{ kind: 'get', key }, ...otherwise] },
+      signal,
+    )
+    if (!result.succeeded) {
+      const [row, ...reads] = result.reads
+      if (row?.revision === this.#revision) return { ...result, reads }
+      if (!result.wasInDoubt || row === undefined || !isResultOf(write, row)) {
+        const error = replaced(result.wasInDoubt ? 'unknown' : 'no')
+        this.forget(error)
+        throw error
+      }
+      result = { ...result, succeeded: true, revision: row.revision, reads: [] }
+    }
+    if (write?.kind === 'put') this.#revision = result.revision
+    else if (write?.kind === 'delete') this.forget()
+    return result
+  }
+}
+
+/** Shared, because a stack trace for each finished run would be costly. */
+const givenUp = new CardumenError('cancelled', 'This member has given up its ownership.')
+
+function isResultOf(write: Operation | undefined, row: Entry): boolean {
+  return write?.kind === 'put' && write.lease === row.lease && equalBytes(write.value, row.value)
+}
+
+function replaced(executed: Executed): CardumenError {
+  return new CardumenError('lease-lost', 'This member is no longer the owner; another may have taken over.', {
+    executed,
+  })
+}
+
+function lapsed(): CardumenError {
+  return new CardumenError('lease-lost', 'This member could not renew its lease in time; another may take over.')
+}
