@@ -17,6 +17,7 @@ import type { Signal } from '../base/signal.ts'
 import { capabilitiesVariable, parseCapabilities } from '../services/environment.ts'
 import { joiningCancelled, System, type SystemEnvironment } from '../services/system.ts'
 import { hostClock } from '../workers/clock.ts'
+import { ContentFolder } from './content-folder.ts'
 import { hostCrypto } from './crypto.ts'
 import type { HostFile } from './hosts/host-file.ts'
 import { childProcesses } from './processes.ts'
@@ -86,7 +87,7 @@ async function joinNow(options: JoinOptions): Promise<System> {
       process: { pid: process.pid, host: host?.name ?? hostname(), site: host?.site, user: userName() },
     }
     const member = await Member.join(platform, options)
-    return await System.start(member, { ...hostEnvironment(folder, host?.name), capabilities }, options.signal)
+    return await System.start(member, { ...hostEnvironment(folder, engine, host?.name), capabilities }, options.signal)
   } catch (error) {
     await engine.close()
     throw signal?.aborted === true ? joiningCancelled(signal) : error
@@ -122,9 +123,10 @@ function userName(): string {
 }
 
 /** @param host - the name of this host, if it is enrolled. */
-function hostEnvironment(stateFolder: string, host?: string): SystemEnvironment {
+function hostEnvironment(stateFolder: string, engine: Engine, host?: string): SystemEnvironment {
   return {
     stateFolder,
+    contentFiles: new ContentFolder(stateFolder, engine.systemId),
     workers: workerThreads,
     processes: host === undefined ? childProcesses : processesOfHost(stateFolder),
     project: new ProjectFiles(projectFolderOf(stateFolder), host),

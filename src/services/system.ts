@@ -7,6 +7,7 @@
  * `src/node/join.ts` creates it on a host.
  */
 import type { Clock } from '../platform/clock.ts'
+import type { ContentFiles } from '../platform/content-files.ts'
 import type { Processes } from '../platform/processes.ts'
 import type { Project } from '../platform/project.ts'
 import type { Workers } from '../platform/workers.ts'
@@ -24,6 +25,8 @@ import type { Random } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
 import { sleep } from '../kernel/sleep.ts'
 import { messageOf } from '../base/thrown.ts'
+import { Contents } from './contents/client.ts'
+import { contentHandlers } from './contents/server.ts'
 import type { Directory } from './directory/client.ts'
 import { DirectoryHost } from './directory/host.ts'
 import { directoryIdentity } from './directory/interface.ts'
@@ -38,6 +41,7 @@ import { RunServer } from './run/server.ts'
 /** What the member's machine provides in addition to the platform interfaces of the kernel. */
 export interface SystemEnvironment {
   readonly stateFolder: string
+  readonly contentFiles: ContentFiles
   readonly workers: Workers
   readonly processes: Processes
   /** Left out in a simulation, where modules are not files. */
@@ -82,6 +86,7 @@ export class System implements AsyncDisposable {
   readonly #member: Member
   readonly #runs: RunClient
   readonly #directories: DirectoryHost
+  readonly #contents: Contents
   readonly #machine: SystemEnvironment
   #onStopAsked: (options: CloseOptions) => void = (options) =>
     void this.close(options).catch((error: unknown) => this.#warnOfClosing(error))
@@ -102,6 +107,7 @@ export class System implements AsyncDisposable {
       const joined = new System(member, environment, capabilitySet(given))
       system = joined
       await serveMember(member, {
+        contents: contentHandlers(joined.#contents),
         processStatus: () => environment.processStatus(),
         onStop: (options) => joined.stop(options),
       })
@@ -118,6 +124,7 @@ export class System implements AsyncDisposable {
     this.#member = member
     this.environment = capabilities
     this.#machine = machine
+    this.#contents = new Contents(member, machine.contentFiles)
     this.#directories = new DirectoryHost(member)
     this.#runs = new RunClient(member, {
       project: machine.project,
@@ -135,6 +142,11 @@ export class System implements AsyncDisposable {
   /** @internal For Cardumen's own tools, like `member`. */
   get directories(): DirectoryHost {
     return this.#directories
+  }
+
+  /** @internal For Cardumen's own tools, like `member`. */
+  get contents(): Contents {
+    return this.#contents
   }
 
   get name(): string {
@@ -355,6 +367,7 @@ export class System implements AsyncDisposable {
       isPublic: options.isPublic,
     })
     this.#offers.push(server)
+    this.#contents.startUpkeep()
     return server
   }
 

@@ -1,6 +1,6 @@
 /**
  * The service through which every member reports its status and the steps of its machines, and takes the request to
- * leave.
+ * leave. It also carries large values between hosts.
  *
  * Each member serves it as `member.` and its own name, so that the command line finds all of them.
  */
@@ -9,6 +9,7 @@ import type { MemberId } from '../../base/identifiers.ts'
 import type { MemberStatus } from '../../kernel/member.ts'
 import { defineService } from '../../kernel/service.ts'
 import { checked, objectOf, optional, type Schema, wholeNumber } from '../../kernel/schemas.ts'
+import { contentOperations } from '../contents/interface.ts'
 
 export interface ProcessStatus extends MemberStatus {
   readonly pid: number
@@ -36,6 +37,7 @@ export const MemberService = defineService('member', {
     output: objectOf({}),
     idempotent: true,
   },
+  ...contentOperations,
 })
 
 export function memberServiceName(id: MemberId): string {

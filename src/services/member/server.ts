@@ -5,8 +5,9 @@ import type { TraceEvent } from '../../platform/trace.ts'
 import type { CloseOptions } from '../../kernel/closing-time.ts'
 import type { Member } from '../../kernel/member.ts'
 import type { Served } from '../../kernel/serving.ts'
-import type { CallContext } from '../../kernel/service.ts'
+import type { CallContext, Handlers } from '../../kernel/service.ts'
 import type { ObjectHooks } from '../../kernel/standard/standard-objects.ts'
+import type { contentOperations } from '../contents/interface.ts'
 import { MemberService, memberServiceName, type ProcessStatus } from './interface.ts'
 
 /** A reader of the trace that falls behind loses the oldest events; the gap shows in `sequence`. */
@@ -14,6 +15,7 @@ export const traceBacklogMax = 10_000
 const stopDelayMs = 20
 
 export interface ServeMemberOptions {
+  readonly contents: Handlers<typeof contentOperations>
   /** The part of the status that comes from the operating system. */
   processStatus(): Omit<ProcessStatus, keyof ReturnType<Member['status']>>
   /** Called shortly after the answer to `stop` was sent. */
@@ -24,6 +26,7 @@ export function serveMember(member: Member, options: ServeMemberOptions): Promis
   return member.serve(
     MemberService,
     {
+      ...options.contents,
       status: () => ({ ...member.status(), ...options.processStatus() }),
       trace: (_input, context) => followTrace(member, context),
       stop: (input) => {

@@ -109,7 +109,7 @@ export class VirtualDisk {
   }
 
   #read(file: StoredFile, offset: number, sizeBytes: number): Uint8Array {
-    if (this.#strikes('bit-flip')) file.flipBit(offset, sizeBytes, this.#random)
+    if (this.strikes('bit-flip')) file.flipBit(offset, sizeBytes, this.#random)
     return file.read(offset, sizeBytes)
   }
 
@@ -130,7 +130,7 @@ export class VirtualDisk {
   }
 
   #sync(name: string, file: StoredFile, last: number): void {
-    if (this.#strikes('sync-failure')) {
+    if (this.strikes('sync-failure')) {
       file.dropUnsynced()
       throw new CardumenError('disk-failed', `Syncing "${name}" failed; its unsynced changes are lost.`)
     }
@@ -152,7 +152,8 @@ export class VirtualDisk {
     return this.#capacityBytes - [...this.#files.values()].reduce((sum, file) => sum + file.sizeBytes, 0)
   }
 
-  #strikes(kind: DiskFault['kind']): boolean {
+  /** Draws whether a fault that is in force affects the current operation. */
+  strikes(kind: DiskFault['kind']): boolean {
     const rate = rateOf(this.#inForce, kind)
     return rate > 0 && this.#random.next() < rate
   }

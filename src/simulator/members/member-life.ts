@@ -8,7 +8,8 @@
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { Member, type MemberPlatform } from '../../kernel/member.ts'
 import { System } from '../../services/system.ts'
-import type { VirtualDisk } from '../disk/virtual-disk.ts'
+import { virtualContentFiles } from '../disk/virtual-content-files.ts'
+import type { Later, VirtualDisk } from '../disk/virtual-disk.ts'
 import { randomStream } from '../random-streams.ts'
 import { virtualProcesses } from '../running/virtual-processes.ts'
 import { VirtualWorkers } from '../running/virtual-workers.ts'
@@ -38,6 +39,7 @@ export class MemberLife {
   readonly #platform: Omit<MemberPlatform, 'engine'>
   /** Reject the operations that are still running when the life ends. */
   readonly #waiting = new Set<(error: CardumenError) => void>()
+  readonly #later: Later = (delayMs, run) => this.process.post(this.process.timeline.nowMs + delayMs, run)
   #system: System | undefined
   #state: LifeState = 'starting'
   #lastRefusal: string | undefined
@@ -50,7 +52,7 @@ export class MemberLife {
     this.name = name
     this.number = number
     this.process = process
-    this.shown = { name, number, disk: disk.forLife((delayMs, run) => process.post(timeline.nowMs + delayMs, run)) }
+    this.shown = { name, number, disk: disk.forLife(this.#later) }
     this.#world = world
     this.#disk = disk
     this.#platform = {
@@ -142,6 +144,7 @@ export class MemberLife {
         })
         return await System.start(member, {
           stateFolder: `simulated:${this.name}`,
+          contentFiles: virtualContentFiles(this.#world.contentsOf(this.name), this.#disk, this.#later),
           workers,
           processes,
           threadsDefault: threadsOfMember,

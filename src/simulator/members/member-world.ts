@@ -51,6 +51,7 @@ export class MemberWorld {
   readonly engine: VirtualEngineStore
   readonly keys = new VirtualKeys()
   readonly #disks = new Map<string, VirtualDisk>()
+  readonly #contents = new Map<string, Map<string, Uint8Array>>()
   readonly #lives = new Map<string, MemberLife>()
   /** What each fault of hosts that is in force consists of. */
   readonly #parts = new Map<HostFault, readonly Fault[]>()
@@ -89,6 +90,15 @@ export class MemberWorld {
   startAll(): void {
     const random = randomStream(this.options.seed, 'starts')
     for (const name of this.names) this.timeline.after(random.next() * firstStartMsMax, () => this.restart(name))
+  }
+
+  /** The large values on the member's host. Without hosts, all members share them, as they share a state folder. */
+  contentsOf(name: string): Map<string, Uint8Array> {
+    const { layout } = this.options
+    const host = layout.hasHosts ? layout.placeOf(name).host : ''
+    const files = this.#contents.get(host) ?? new Map<string, Uint8Array>()
+    this.#contents.set(host, files)
+    return files
   }
 
   nextPid(): number {
