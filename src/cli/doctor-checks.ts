@@ -22,7 +22,8 @@ import { nextStepOf } from './failure.ts'
 import { type Finding, ok, type Result, warn } from './finding.ts'
 import { joinExisting } from './joined.ts'
 import { reportsOf } from './member-reports.ts'
-import { counted, size } from './units.ts'
+import { ProgressBar } from './progress-bar.ts'
+import { counted, size, someOf } from './units.ts'
 
 const freeDiskBytesMin = 256 * 1_048_576
 const commitsMeasured = 20
@@ -54,6 +55,7 @@ export async function* findings(options: StandardOptions): AsyncGenerator<Findin
     if (made !== undefined) return
     if (hasEngine && host !== undefined) yield* checked('hosts', () => host.hosts(folder))
     if (hasEngine) yield* checked('members', () => members(options))
+    if (hasEngine) yield* checked('large values', () => largeValues(options))
     yield* checked('logs', () => logs(folder))
   } finally {
     if (made !== undefined) rmSync(made, { recursive: true, force: true })
@@ -153,6 +155,25 @@ async function members(options: StandardOptions): Promise<Result> {
   if (first === undefined) return ok(reports.length === 0 ? 'none' : `${counted(reports.length, 'member')}, all answer`)
   const detail = `no answer from ${silent.map(({ name, pid, detail: why }) => `${name} (pid ${pid}: ${why})`).join(', ')}`
   return warn(detail, `Resume it, or end it: cardumen kill ${first.name} --member --signal KILL`)
+}
+
+async function largeValues(options: StandardOptions): Promise<Result> {
+  await using system = await joinExisting(options)
+  const sizes = new Map<string, number>()
+  const incomplete = new Set<string>()
+  using bar = new ProgressBar('verifying large values', 100)
+  for await (const { digest, sizeBytes, holder, isFound } of system.contents.verify()) {
+    // They come in the order of their digests, which are spread evenly.
+    bar.advanceTo(Math.floor((100 * Number.parseInt(digest.slice(0, 2), 16)) / 256))
+    sizes.set(digest, sizeBytes)
+    if (!isFound) incomplete.add(holder)
+  }
+  if (incomplete.size > 0) {
+    const next = 'Start the hosts that are down, restore a backup, or cancel these runs.'
+    return { result: 'fail', detail: `missing or damaged for ${someOf([...incomplete])}`, next }
+  }
+  const bytes = [...sizes.values()].reduce((sum, each) => sum + each, 0)
+  return ok(sizes.size === 0 ? 'none' : `${counted(sizes.size, 'value')}, ${size(bytes)}`)
 }
 
 function logs(folder: string): Result {

@@ -40,3 +40,11 @@ export function virtualTimeText(virtualMs: number): string {
   if (virtualMs < 3_600_000) return `${(virtualMs / 60_000).toFixed(1)} virtual minutes`
   return `${(virtualMs / 3_600_000).toFixed(1)} virtual hours`
 }
+
+const namesShownMax = 5
+
+/** The first few names, quoted, and the number of the others. */
+export function someOf(names: readonly string[]): string {
+  const shown = names.slice(0, namesShownMax).map((name) => JSON.stringify(name))
+  return shown.join(', ') + (names.length > shown.length ? ` and ${names.length - shown.length} more` : '')
+}

@@ -7,13 +7,17 @@ import { CardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
 import type { ContentFiles } from '../platform/content-files.ts'
 
+export function contentsPath(stateFolder: string): string {
+  return join(stateFolder, 'contents')
+}
+
 export class ContentFolder implements ContentFiles {
   readonly path: string
   #areParentsSynced = false
 
   /** Systems in etcd can share a state folder, and must not collect each other's files. */
   constructor(stateFolder: string, systemId: string) {
-    this.path = join(stateFolder, 'contents', hash('sha256', systemId).slice(0, 16))
+    this.path = join(contentsPath(stateFolder), hash('sha256', systemId).slice(0, 16))
   }
 
   isUsed(): boolean {

@@ -1,14 +1,16 @@
 /** `cardumen backup`, `restore` and `migrate`: copy the state of the system to a file, from a file, or to the other engine. */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { CopyOptions } from '../../engines/snapshot.ts'
+import type { BackedUp, BackupOptions, Restored } from '../../engines/sqlite/backup.ts'
 import type { PlaceOptions } from '../../node/hosts/host-place.ts'
 import { hasState, isEnrolled, stateFolderOf } from '../../node/state-folder.ts'
 import { argument, type CommandDefinition, jsonOption, option, type StandardOptions } from '../command.ts'
 import { adviseNewHost, engineCaOption, passwordOption, placeOptions } from '../host-options.ts'
 import { Interruption } from '../interruption.ts'
+import { commandTag } from '../joined.ts'
 import { ProgressBar } from '../progress-bar.ts'
-import { print } from '../terminal.ts'
-import { size } from '../units.ts'
+import { note, print } from '../terminal.ts'
+import { size, someOf } from '../units.ts'
 
 interface Options extends StandardOptions, PlaceOptions {
   readonly engine?: string
@@ -34,17 +36,22 @@ export const backupCommand: CommandDefinition = {
     ['cardumen backup --home /srv/state /backups/$(date +%F).db', 'a new file every day'],
     ['cardumen restore monday.db', 'restore it'],
   ],
-  async run(options: Options, file: string) {
-    const copied = await withProgress(async (copying) => {
-      const source = options.engine === undefined ? existingFolder(options) : { engine: { address: options.engine } }
-      if (typeof source === 'string' && !isEnrolled(source))
-        return (await import('../../engines/sqlite/backup.ts')).backUpState(source, file, copying)
-      const { backUpEtcd } = await import('../../node/hosts/moving/etcd-backup.ts')
-      const { enrolledHost } = await import('../../node/hosts/host-file.ts')
-      return backUpEtcd(typeof source === 'string' ? enrolledHost(source) : source, file, copying)
-    })
+  async run(options: StandardOptions & Pick<Options, 'engine'>, file: string) {
+    const { backUpWithContents } = await import('../backup-contents.ts')
+    const joining = { ...options, tags: { [commandTag]: options.command } }
+    const copied = await withProgress((copying) =>
+      backUpWithContents(joining, copying, (completing) => backUpRows(options, file, completing)),
+    )
     if (options.json === true) print(JSON.stringify(copied))
     else print(`${copied.file}  ${size(copied.sizeBytes)}, revision ${copied.revision}`)
+    if (copied.incomplete !== undefined)
+      throw new CardumenError(
+        'content-missing',
+        `The backup was written, but lacks large values of ${someOf(copied.incomplete)}.`,
+        {
+          hint: 'Start the hosts that are down, and back up again.',
+        },
+      )
   },
 }
 
@@ -69,11 +76,15 @@ export const restoreCommand: CommandDefinition = {
     const folder = stateFolderOf(options)
     const isEtcd = options.engine !== undefined || isEnrolled(folder)
     if (!isEtcd) refuseEnrolment(options)
-    const restored = await withProgress(async (copying) => {
+    const restoreRows = async (copying: CopyOptions): Promise<Restored> => {
       if (!isEtcd) return (await import('../../engines/sqlite/backup.ts')).restoreState(file, folder, copying)
       const { restoreInEtcd } = await import('../../node/hosts/moving/etcd-backup.ts')
       return restoreInEtcd(file, options.engine, { ...options, ...copying, folder })
-    })
+    }
+    const { restoreWithContents } = await import('../backup-contents.ts')
+    const restored = await withProgress((copying) =>
+      restoreWithContents(file, folder, copying, () => restoreRows(copying)),
+    )
     if (isEtcd) await adviseNewHost(folder, options)
     if (options.json === true) return print(JSON.stringify(restored))
     print(`Restored in ${isEtcd ? 'etcd' : restored.folder}; the system continues from revision ${restored.revision}.`)
@@ -110,12 +121,29 @@ export const migrateCommand: CommandDefinition = {
       return isEtcd ? migrateToEtcd(options.to, all) : migrateToSqlite(all)
     })
     if (isEtcd) await adviseNewHost(folder, options)
+    else await warnOfValuesElsewhere(migrated.engine, folder)
     if (options.json === true) return print(JSON.stringify(migrated))
     print(`The system is in ${migrated.engine}, and continues from revision ${migrated.revision}.`)
     print(
       `Start it with "cardumen up". ${isEtcd ? 'Then add hosts with "cardumen token create".' : 'On other hosts, run "cardumen host leave --force".'}`,
     )
   },
+}
+
+async function backUpRows(options: Options, file: string, copying: BackupOptions): Promise<BackedUp> {
+  const source = options.engine === undefined ? existingFolder(options) : { engine: { address: options.engine } }
+  if (typeof source === 'string' && !isEnrolled(source))
+    return (await import('../../engines/sqlite/backup.ts')).backUpState(source, file, copying)
+  const { backUpEtcd } = await import('../../node/hosts/moving/etcd-backup.ts')
+  const { enrolledHost } = await import('../../node/hosts/host-file.ts')
+  return backUpEtcd(typeof source === 'string' ? enrolledHost(source) : source, file, copying)
+}
+
+async function warnOfValuesElsewhere(stateFile: string, folder: string): Promise<void> {
+  const holders = await (await import('../backup-contents.ts')).holdersWithoutFile(stateFile, folder)
+  if (holders.length === 0) return
+  note(`Large values of ${someOf(holders)} are only on other hosts.`)
+  note(`Copy the folder "contents" from the state folder of each into ${folder}.`)
 }
 
 function existingFolder(options: Options): string {

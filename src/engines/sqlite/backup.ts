@@ -19,7 +19,7 @@ import { openState } from './open-state.ts'
 import { formatVersion, isRecognised, markMoved, type Moved, movedOf } from './schema.ts'
 import { failureOf, isBusy, isDamaged, isDiskFull, isInputOutput, openFailureOf } from './sqlite-failure.ts'
 import { makeStateFolder, stateFiles, type StateFiles, syncFolder } from './state-folder.ts'
-import { type Counters, countersOf, snapshotOf, writeSnapshot } from './state-snapshot.ts'
+import { type Counters, countersOf, hasContents, snapshotOf, writeSnapshot } from './state-snapshot.ts'
 
 export interface BackedUp {
   readonly file: string
@@ -34,6 +34,11 @@ export interface Restored {
   readonly revision: number
   /** Where the previous state is kept; undefined if there was none. */
   readonly replaced: string | undefined
+}
+
+export interface BackupOptions extends CopyOptions {
+  /** Adds to the copy before it is checked and gets its name. */
+  readonly complete?: (partial: string) => Promise<void>
 }
 
 export interface RestoreOptions extends CopyOptions {
@@ -51,25 +56,30 @@ const pagesAtOnce = 1_024
 /** How long to wait for the lock: another command may be reading the state for a moment. */
 const lockWaitMs = 2_000
 const lockPauseMs = 20
-const anotherBackup = 'Use another file that "cardumen backup" wrote.'
+export const anotherBackup = 'Use another file that "cardumen backup" wrote.'
 
 /**
  * Writes the state to a file that must not exist yet.
  * @throws CardumenError `option-invalid` (the file exists or cannot be created), `disk-full`, `cancelled`, and the errors
  * of opening the state.
  */
-export async function backUpState(folder: string, file: string, options: CopyOptions = {}): Promise<BackedUp> {
+export async function backUpState(folder: string, file: string, options: BackupOptions = {}): Promise<BackedUp> {
   const files = stateFiles(folder)
   using source = await opened(files)
-  return await writeBackup(files.database, file, (partial) => copy(source, partial, options))
+  return await writeBackup(files.database, file, options, (partial) => copy(source, partial, options))
 }
 
 /** Like `backUpState`, for the state of another engine. */
-export function backUpSnapshot(snapshot: Snapshot, file: string, options: CopyOptions): Promise<BackedUp> {
-  return writeBackup(file, file, (partial) => writeSnapshot(snapshot, partial, options))
+export function backUpSnapshot(snapshot: Snapshot, file: string, options: BackupOptions): Promise<BackedUp> {
+  return writeBackup(file, file, options, (partial) => writeSnapshot(snapshot, partial, options))
 }
 
-async function writeBackup(from: string, file: string, write: (partial: string) => Promise<void>): Promise<BackedUp> {
+async function writeBackup(
+  from: string,
+  file: string,
+  options: BackupOptions,
+  write: (partial: string) => Promise<void>,
+): Promise<BackedUp> {
   const target = resolve(file)
   if (existsSync(target)) {
     const hint = 'Choose another name, or remove that file first.'
@@ -81,6 +91,7 @@ async function writeBackup(from: string, file: string, write: (partial: string) 
   try {
     makeFile(partial, file)
     await write(partial)
+    await options.complete?.(partial)
     const { revision } = checked(partial)
     renameSync(partial, target)
     syncFolder(parent)
@@ -233,7 +244,7 @@ function checked(path: string): Counters {
   return snapshotOf(database)
 }
 
-function openBackup(file: string): DatabaseSync {
+export function openBackup(file: string): DatabaseSync {
   const found = statSync(file, { throwIfNoEntry: false })
   if (found?.isFile() !== true)
     throw new CardumenError('option-invalid', `${file} ${found === undefined ? 'does not exist' : 'is not a file'}.`)
@@ -297,6 +308,7 @@ function resetHistory(path: string, revision: number): void {
   database.exec(`BEGIN; DELETE FROM changes; DELETE FROM leases; DELETE FROM kv WHERE lease IS NOT NULL;
       UPDATE counters SET revision = ${revision}, compacted_revision = ${revision}, compacted_sequence = sequence, log_bytes = 0;
       DROP TABLE IF EXISTS moved; PRAGMA user_version = ${formatVersion}; COMMIT`)
+  if (hasContents(database)) database.exec('DROP TABLE contents; VACUUM')
 }
 
 /** Uses a hard link, so that a member that starts at this moment finds either the old state or the new one. */
@@ -309,7 +321,7 @@ function keepExisting(files: StateFiles, present: DatabaseSync | undefined): str
   return path
 }
 
-function explained(error: unknown, from: string, to: string, hintOfDamage?: string): unknown {
+export function explained(error: unknown, from: string, to: string, hintOfDamage?: string): unknown {
   if (isDiskFull(error) || hasCode(error, 'ENOSPC')) {
     const hint = 'Free some space there, or choose another place.'
     return new CardumenError('disk-full', `The disk has no room for a copy of the state in ${to}.`, { hint })

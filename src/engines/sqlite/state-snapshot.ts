@@ -10,6 +10,11 @@ export function countersOf(database: DatabaseSync): Counters {
   return database.prepare('SELECT system_id AS systemId, revision FROM counters').get() as unknown as Counters
 }
 
+/** Whether the file is a backup with large values. A state keeps them in files instead. */
+export function hasContents(database: DatabaseSync): boolean {
+  return database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'contents'").get() !== undefined
+}
+
 /** Checks the whole file first. It must not change while the snapshot is in use. @throws CardumenError `state-damaged` */
 export function snapshotOf(database: DatabaseSync): Snapshot {
   const found = database.prepare('PRAGMA quick_check(1)').get()?.['quick_check']

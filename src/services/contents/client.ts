@@ -1,12 +1,23 @@
 /** Stores and loads values of any size for rows of the engine, and looks after the files of this host. */
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
+import { pagesOf } from '../../kernel/engine-rows.ts'
 import type { Member } from '../../kernel/member.ts'
 import { type ContentFiles, isDigest, readContent } from '../../platform/content-files.ts'
 import type { Operation } from '../../platform/engine.ts'
 import { collect } from './collect.ts'
 import { Copies } from './copies.ts'
-import { contentBytesMax, encodeHold, holdKey, inlineBytesMax, type StoredValue } from './interface.ts'
+import {
+  contentBytesMax,
+  type ContentReference,
+  decodeHold,
+  encodeHold,
+  type Hold,
+  holdKey,
+  holdPrefix,
+  inlineBytesMax,
+  type StoredValue,
+} from './interface.ts'
 
 /** Short, so that programs that run only briefly collect too. */
 const firstUpkeepMs = 1_000
@@ -75,25 +86,39 @@ export class Contents {
    */
   async load(value: StoredValue, signal?: Signal): Promise<Uint8Array> {
     if (value instanceof Uint8Array) return value
-    const { digest, sizeBytes } = value
+    const bytes = await this.find(value, signal)
+    if (bytes !== undefined) return bytes
+    throw new CardumenError('content-missing', `No running host has an intact copy of the value ${value.digest}.`, {
+      hint: 'Start the hosts that are down, or restore a backup.',
+    })
+  }
+
+  /** Like `load`, but returns undefined instead of throwing `content-missing`. */
+  async find(reference: ContentReference, signal?: Signal): Promise<Uint8Array | undefined> {
+    const { digest } = reference
     if (!isDigest(digest)) throw new CardumenError('state-damaged', 'The reference to a large value is not valid.')
     const own = await readContent(this.files, digest).catch(asCardumenError)
     if (own instanceof Uint8Array) return own
-    const fetched = await this.#copies.fetch(value, signal)
-    if (fetched === undefined)
-      throw (
-        own ??
-        new CardumenError(
-          'content-missing',
-          `No running host has an intact copy of the value ${digest} (${sizeBytes} bytes).`,
-          {
-            hint: 'Start the hosts that are down, or restore a backup.',
-          },
-        )
-      )
+    const fetched = await this.#copies.fetch(reference, signal)
     // A full disk must not prevent reading.
-    await this.write(digest, fetched).catch(asCardumenError)
+    if (fetched !== undefined) await this.write(digest, fetched).catch(asCardumenError)
+    else if (own !== undefined) throw own
     return fetched
+  }
+
+  /** Yields each hold that a row needs, and whether its value exists. Verifies and repairs the files of this host. */
+  async *verify(): AsyncGenerator<Hold & { readonly isFound: boolean }> {
+    const { engine } = this.#member
+    for await (const { entries } of pagesOf(engine, holdPrefix)) {
+      const holds = entries.flatMap((entry) => decodeHold(entry) ?? []).filter(({ isStored }) => isStored)
+      const digests = holds.map(({ digest }) => digest)
+      const uncopied = new Set((await this.#copies.missingElsewhere(digests)) ?? digests)
+      for (const hold of holds) {
+        const isOnlyElsewhere = !uncopied.has(hold.digest) && !(await this.files.has(hold.digest))
+        const isFound = isOnlyElsewhere || (await this.find(hold)) !== undefined
+        if ((await engine.get(hold.holder)) !== undefined) yield { ...hold, isFound }
+      }
+    }
   }
 
   /** Writes a file on this host only. It must have a hold already. */

@@ -69,21 +69,28 @@ export class Copies {
   /** Copies those of this host's files that no other host has. */
   async replenish(digests: readonly string[]): Promise<void> {
     for (let start = 0; start < digests.length; start += digestsPerCallMax) {
-      let single: readonly string[] = digests.slice(start, start + digestsPerCallMax)
-      const answered = new Set<string>()
-      for (const { service, host, isElsewhere } of this.#peers()) {
-        if (!isElsewhere || answered.has(host) || single.length === 0) continue
-        const answer = await service.missingContents(single).catch(failureOfPeer)
-        if (isCardumenError(answer)) continue
-        answered.add(host)
-        single = answer
-      }
-      if (answered.size === 0) return
+      const single = await this.missingElsewhere(digests.slice(start, start + digestsPerCallMax))
+      if (single === undefined) return
       for (const digest of single) {
         const bytes = await readContent(this.#files, digest)
         if (bytes !== undefined) await this.make(bytes)
       }
     }
+  }
+
+  /** Takes up to `digestsPerCallMax` digests. Undefined if no other host answers. */
+  async missingElsewhere(digests: readonly string[]): Promise<readonly string[] | undefined> {
+    let missing: readonly string[] | undefined
+    const answered = new Set<string>()
+    for (const { service, host, isElsewhere } of this.#peers()) {
+      const asked = missing ?? digests
+      if (!isElsewhere || answered.has(host) || asked.length === 0) continue
+      const answer = await service.missingContents(asked, { timeoutMs: answerMsMax }).catch(failureOfPeer)
+      if (isCardumenError(answer)) continue
+      answered.add(host)
+      missing = answer
+    }
+    return missing
   }
 
   /**

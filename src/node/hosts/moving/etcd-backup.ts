@@ -3,9 +3,10 @@ import { CardumenError, isCardumenError, restated } from '../../../base/cardumen
 import type { EtcdAccess } from '../../../engines/etcd/address.ts'
 import { EtcdClient } from '../../../engines/etcd/client.ts'
 import { SystemTransfer } from '../../../engines/etcd/system-transfer.ts'
-import { type CopyOptions, revisionAfterLoss } from '../../../engines/snapshot.ts'
+import { revisionAfterLoss } from '../../../engines/snapshot.ts'
 import {
   type BackedUp,
+  type BackupOptions,
   backUpSnapshot,
   readBackup,
   replacedPath,
@@ -28,7 +29,7 @@ const attemptsMax = 3
 export async function backUpEtcd(
   { engine, systemId }: { readonly engine: EtcdAccess; readonly systemId?: string },
   file: string,
-  options: CopyOptions = {},
+  options: BackupOptions = {},
 ): Promise<BackedUp> {
   using client = new EtcdClient(engine)
   for (let attempt = 1; ; attempt++) {
