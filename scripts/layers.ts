@@ -20,12 +20,12 @@ const belowKernel = ['base', 'protocols', 'platform']
 const belowServices = [...belowKernel, 'kernel']
 const belowSimulator = [...belowServices, 'services']
 const schema = ['@standard-schema/spec']
-const hashes = ['@noble/hashes/sha2.js', '@noble/hashes/hmac.js']
+const hashes = ['@noble/hashes/sha2.js', '@noble/hashes/hmac.js', '@noble/hashes/utils.js']
 
 export const layers: readonly Layer[] = [
-  pure('base', [], ['#msgpackr']),
+  pure('base', [], ['#msgpackr', ...schema]),
   pure('protocols', ['base']),
-  pure('platform', ['base']),
+  pure('platform', ['base'], [...schema, ...hashes]),
   pure('kernel', belowKernel, [...schema, ...hashes]),
   pure('services', belowServices, schema),
   pure('simulator', belowSimulator, [...schema, ...hashes]),

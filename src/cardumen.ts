@@ -13,6 +13,8 @@ export { type AuditReader, type OfferOptions, type RevokeOptions, System } from 
 export type { Cancel, Clock } from './platform/clock.ts'
 export type { Random } from './base/random.ts'
 export { jobSignal, reportProgress } from './workers/current-job.ts'
+export { step } from './workers/step.ts'
+export type { ReceiveOptions, Step, StepContext, StepOptions } from './platform/durable/step.ts'
 export type { GeneratorCall } from './base/generator-call.ts'
 export { defineService } from './kernel/service.ts'
 export { Capability, type Restriction } from './kernel/capabilities/capability.ts'

@@ -71,6 +71,9 @@ export const errorCodes = {
   'module-differs': 'The host that should run the module has another version of it than the caller, or none.',
   'function-unknown': 'The module exports no function with this name.',
   'worker-exited': 'The worker that ran the job exited or ran out of memory; it was replaced.',
+  'not-durable': 'A step was reached outside of a durable run, or inside another step.',
+  'step-interrupted': 'A step marked once was cut off; it may have taken effect, and does not run again.',
+  'run-diverged': 'A durable function asked for other steps than it has recorded, with unchanged code.',
   'process-failed': 'A process could not be started, or its priority could not be changed.',
   'process-unknown': 'No running process has this identifier.',
   // Threads and processes of one host

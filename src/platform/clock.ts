@@ -19,3 +19,12 @@ export interface Clock {
 
 /** Calling it late or twice is harmless. */
 export type Cancel = () => void
+
+const dayMs = 86_400_000
+
+/** Like `clock.after`, also for delays beyond the 24 days that one timer can wait. */
+export function afterAnyDelay(clock: Clock, delayMs: number, run: () => void): Cancel {
+  if (delayMs <= dayMs) return clock.after(delayMs, run)
+  let cancel = clock.after(dayMs, () => (cancel = afterAnyDelay(clock, delayMs - dayMs, run)))
+  return () => cancel()
+}

@@ -7,11 +7,12 @@
  */
 import type { Executed } from '../base/cardumen-error.ts'
 import type { ErrorCode } from '../base/error-codes.ts'
+import { executionsMax } from './durable/journal.ts'
 import type { FoundCode, Project } from './project.ts'
 import type { OutputKind } from './running-job.ts'
 
 /** Limit for the unfinished jobs of one worker. */
-export const jobsPerWorkerMax = 320
+export const jobsPerWorkerMax: number = 320 + executionsMax
 
 export interface Workers {
   /** Starts a thread. Jobs may be submitted immediately. */
@@ -34,6 +35,8 @@ export interface Job {
   /** An encoded `JobRequest`. */
   readonly request: Uint8Array
   readonly wanted?: WantedOutput | undefined
+  /** The job executes a durable run, and exchanges messages with its owner (`durable/messages.ts`). */
+  readonly isRun?: boolean
 }
 
 /**
@@ -80,6 +83,8 @@ export interface JobWorker {
   cancel(id: number): void
   /** Lets a generator send one more item. */
   grant(id: number): void
+  /** Sends a message to a run that has begun. Messages of one turn are sent together. */
+  tell?(id: number, message: Uint8Array): void
   /** Ends the thread, even in the middle of a loop; `onExit` follows. */
   terminate(): void
 }
@@ -98,6 +103,8 @@ export interface WorkerEvents {
   onResult(id: number, status: JobStatus, reply: Uint8Array): void
   /** `value` is encoded. All output of a job comes before its result. */
   onOutput(id: number, kind: OutputKind, value: Uint8Array): void
+  /** A message of a run. All of them come before its result. */
+  onRunMessage?(id: number, message: Uint8Array): void
   /** The worker has loaded a module. */
   onModule(url: string): void
   /** The last event. For every job that is still unanswered, `withdraw` then tells whether it had begun. */

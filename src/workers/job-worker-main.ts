@@ -8,6 +8,8 @@
  * back, and the owner replaces the thread.
  */
 import { parentPort, setEnvironmentData, workerData } from 'node:worker_threads'
+import type { RunHistory } from '../platform/durable/journal.ts'
+import type { Replayer } from '../platform/durable/replayer.ts'
 import {
   type Answer,
   generatorAnswer,
@@ -50,8 +52,12 @@ const termsOf = termsReader(new ProjectFiles(projectFolder, host), code)
 const running = new Map<number, RunningJob>()
 /** Jobs whose caller reads items. */
 const streams = new WeakSet<RunningJob>()
+/** The slots of durable runs, each with its replayer once the function has been called. */
+const runs = new Map<number, Replayer | undefined>()
 const answers: Parcel[] = []
 const arrived: Parcel[] = []
+/** Loaded for the first run. */
+let replayerClass: typeof Replayer | undefined
 let isFlushDue = false
 /** Whether `isCodeOutdated` was determined in this turn. */
 let isCodeKnown = false
@@ -76,6 +82,7 @@ function onMessage(message: Uint8Array): void {
   for (const one of unpackParcels(message)) {
     if (one.label === toWorker.cancel) onCancel(one.id)
     else if (one.label === toWorker.grant) running.get(one.id)?.grant()
+    else if (one.label === toWorker.runMessage) runs.get(one.id)?.onMessage(one.content)
     else arrived.push(one)
   }
   work()
@@ -91,6 +98,7 @@ function onCancel(slot: number): void {
   const job = running.get(slot)
   if (job === undefined) return
   job.cancel()
+  runs.get(slot)?.close()
   // Leaving a loop early is normal, so a generator gets time to close before it counts against its thread.
   if (streams.has(job)) setTimeout(end, overtimeMs / 2, slot, job, fromWorker.abandoned)
   else end(slot, job, fromWorker.abandoned)
@@ -99,8 +107,10 @@ function onCancel(slot: number): void {
 function onJob({ id: slot, label, content }: Parcel): void {
   if (!take(claims, slot)) return send(parcel(slot, fromWorker.withdrawn))
   let terms: JobTerms | undefined
-  const job = new RunningJob(label === toWorker.job ? undefined : outputOf(slot, () => terms))
+  const isRun = label === toWorker.run
+  const job = new RunningJob(label === toWorker.job || isRun ? undefined : outputOf(slot, () => terms))
   if (label === toWorker.items) streams.add(job)
+  if (isRun) runs.set(slot, undefined)
   running.set(slot, job)
   try {
     const request = decode(content) as JobRequest
@@ -109,7 +119,7 @@ function onJob({ id: slot, label, content }: Parcel): void {
     const found = terms?.beforeLoad()
     const module = loaded.get(terms?.url ?? request[0])
     if (found !== undefined) answer(slot, job, unexpectedAnswer(found))
-    else if (module !== undefined) call(slot, job, module, request, terms)
+    else if (module !== undefined && (!isRun || replayerClass !== undefined)) call(slot, job, module, request, terms)
     else if (hasFailedToLoad) giveBack(slot, job)
     else void loadThenCall(slot, job, request, terms)
   } catch (error) {
@@ -125,6 +135,7 @@ function isOutdated(): boolean {
 
 async function loadThenCall(slot: number, job: RunningJob, request: JobRequest, terms?: JobTerms): Promise<void> {
   try {
+    if (runs.has(slot)) replayerClass ??= (await import('../platform/durable/replayer.ts')).Replayer
     const module = await load(terms?.url ?? request[0])
     if (running.get(slot) !== job) return
     // The module may have been edited while it was loading.
@@ -166,6 +177,7 @@ function call(
   } catch (error) {
     return answer(slot, job, refusedAnswer(error as CardumenError))
   }
+  if (runs.has(slot)) return execute(slot, job, module, target, args[0] as RunHistory)
   const isStream = streams.has(job)
   if (!isStream && isGeneratorFunction(target)) return answer(slot, job, generatorAnswer())
   void settle(
@@ -173,6 +185,27 @@ function call(
     (result) => answer(slot, job, okAnswer(result, terms?.afterCall())),
     (error) => answer(slot, job, thrownAnswer(error, job, terms?.afterCall())),
   )
+}
+
+function execute(
+  slot: number,
+  job: RunningJob,
+  module: ProgramModule,
+  target: ProgramFunction,
+  history: RunHistory,
+): void {
+  assert(replayerClass !== undefined, 'the replayer is loaded before the module of a run')
+  const replayer = new replayerClass(history, {
+    clock: hostClock,
+    exportNameOf: (wanted) => module.functionNames((value) => typeof value === 'function' && value === wanted)[0],
+    send(message, isUrgent) {
+      send(parcel(slot, fromWorker.runMessage, message))
+      if (isUrgent) flush()
+    },
+    onEnd: (ending) => answer(slot, job, okAnswer(ending)),
+  })
+  runs.set(slot, replayer)
+  currentJob.run(job, () => replayer.start(target))
 }
 
 function answer(slot: number, job: RunningJob, { status, reply }: Answer): void {
@@ -187,6 +220,7 @@ function giveBack(slot: number, job: RunningJob): void {
 function end(slot: number, job: RunningJob, label: number, reply?: Uint8Array): void {
   if (running.get(slot) !== job) return
   running.delete(slot)
+  runs.delete(slot)
   job.finish()
   send(parcel(slot, label, reply))
 }

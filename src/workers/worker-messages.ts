@@ -6,7 +6,7 @@ import { packParcels, type Parcel } from '../base/parcels.ts'
 import type { Claims } from './claims.ts'
 
 /** Owner to worker. `progress` and `items` are jobs whose caller wants that output. */
-export const toWorker = { job: 0, cancel: 1, progress: 2, items: 3, grant: 4 } as const
+export const toWorker = { job: 0, cancel: 1, progress: 2, items: 3, grant: 4, run: 5, runMessage: 6 } as const
 
 /** Worker to owner. Each job gets exactly one of the first five as its answer. `module` carries a URL in UTF-8. */
 export const fromWorker = {
@@ -19,6 +19,7 @@ export const fromWorker = {
   item: 6,
   progress: 7,
   found: 8,
+  runMessage: 9,
 } as const
 
 /** Below this size, copying a buffer is cheaper than transferring it. */

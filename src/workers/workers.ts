@@ -38,7 +38,6 @@ class WorkerThread implements JobWorker {
 
   constructor(options: WorkerOptions, events: WorkerEvents) {
     this.#events = events
-    for (let slot = jobsPerWorkerMax - 1; slot >= 0; slot--) this.#freeSlots.push(slot)
     const { name, memoryMegabytesMax, project } = options
     const workerData: WorkerStart = { claims: this.#claims, projectFolder: project?.folder ?? '/', host: project?.host }
     this.#name = name
@@ -48,12 +47,12 @@ class WorkerThread implements JobWorker {
   }
 
   submit(job: Job): void {
-    const slot = this.#freeSlots.pop()
-    assert(slot !== undefined, 'the owner submits at most one job per slot')
+    const slot = this.#freeSlots.pop() ?? this.#jobOfSlot.length
+    assert(slot < jobsPerWorkerMax, 'the owner submits at most one job per slot')
     this.#slotOfJob.set(job.id, slot)
     this.#jobOfSlot[slot] = job.id
     offer(this.#claims, slot)
-    this.#send(parcel(slot, job.wanted === undefined ? toWorker.job : toWorker[job.wanted], job.request))
+    this.#send(parcel(slot, job.isRun === true ? toWorker.run : toWorker[job.wanted ?? 'job'], job.request))
   }
 
   withdraw(id: number): boolean {
@@ -71,6 +70,11 @@ class WorkerThread implements JobWorker {
     if (slot !== undefined) this.#send(parcel(slot, toWorker.grant))
   }
 
+  tell(id: number, message: Uint8Array): void {
+    const slot = this.#slotOfJob.get(id)
+    if (slot !== undefined) this.#send(parcel(slot, toWorker.runMessage, message))
+  }
+
   terminate(): void {
     this.#worker.end()
   }
@@ -85,6 +89,7 @@ class WorkerThread implements JobWorker {
 
   #onParcel({ id: slot, label, content }: Parcel): void {
     if (label === fromWorker.module) return this.#events.onModule(fromUtf8(content) ?? '')
+    if (label === fromWorker.runMessage) return this.#events.onRunMessage?.(this.#jobOfSlot[slot] as number, content)
     if (label >= fromWorker.item)
       return this.#events.onOutput(
         this.#jobOfSlot[slot] as number,

@@ -8,6 +8,13 @@
  * had begun fail, as `unknown`. The pool does not know the callers and never repeats a job that has begun.
  */
 import type { Cancel, Clock } from '../../platform/clock.ts'
+import { JobExecution } from '../../platform/durable/execution.ts'
+import {
+  type Execution,
+  type ExecutionEvents,
+  type ExecutionRequest,
+  executionsMax,
+} from '../../platform/durable/journal.ts'
 import type { Project } from '../../platform/project.ts'
 import { type OutputKind, overtimeMs } from '../../platform/running-job.ts'
 import type { JobStatus, WantedOutput, WorkerExit, Workers } from '../../platform/workers.ts'
@@ -52,6 +59,8 @@ export interface PoolJob {
   /** Called once, unless the job was abandoned. `reply` is an encoded `JobReply`. */
   readonly onReply: (status: 'ok' | 'failed', reply: Uint8Array) => void
   readonly reader: { readonly wanted: WantedOutput; onOutput(kind: OutputKind, value: Uint8Array): void } | undefined
+  /** Set if the job executes a durable run. */
+  readonly onRunMessage: ((message: Uint8Array) => void) | undefined
   thread: PoolThread | undefined
   threadsTried: number
   isAbandoned: boolean
@@ -69,6 +78,7 @@ export class JobPool {
   #givenCount = 0
   #threadCount = 0
   #unfinished = 0
+  #executionCount = 0
   #cancelTick: Cancel | undefined
   #isTickSoon = false
   #isClosed = false
@@ -82,7 +92,35 @@ export class JobPool {
   /** Returns undefined if there is no room; the job will then not run. */
   submit(request: Uint8Array, onReply: PoolJob['onReply'], reader?: PoolJob['reader']): PoolJob | undefined {
     if (this.#isClosed || this.#queue.size >= jobsQueuedMax) return undefined
-    const job: PoolJob = { id: 0, request, onReply, reader, thread: undefined, threadsTried: 0, isAbandoned: false }
+    return this.#add(request, onReply, reader)
+  }
+
+  /** Executes a durable run until it ends or only waits. Returns undefined if there is no room. */
+  execute(run: ExecutionRequest, events: ExecutionEvents): Execution | undefined {
+    if (this.#isClosed || this.#executionCount >= executionsMax) return undefined
+    return new JobExecution(run, events, this.#clock, (request, onMessage, onReply) => {
+      this.#executionCount++
+      const job = this.#add(request, (_, reply) => onReply(reply), undefined, onMessage)
+      return { tell: (message) => job.thread?.worker.tell?.(job.id, message), abandon: () => this.abandon(job) }
+    })
+  }
+
+  #add(
+    request: Uint8Array,
+    onReply: PoolJob['onReply'],
+    reader: PoolJob['reader'],
+    onRunMessage?: PoolJob['onRunMessage'],
+  ): PoolJob {
+    const job: PoolJob = {
+      id: 0,
+      request,
+      onReply,
+      reader,
+      onRunMessage,
+      thread: undefined,
+      threadsTried: 0,
+      isAbandoned: false,
+    }
     this.#unfinished++
     this.#place(job)
     return job
@@ -97,7 +135,7 @@ export class JobPool {
     job.isAbandoned = true
     const { thread } = job
     if (this.#queue.delete(job) || thread?.takeBack(job) === true) {
-      this.#unfinished--
+      this.#countOut(job)
       return true
     }
     if (thread?.jobs.has(job.id) === true) this.#cancelOn(thread, job)
@@ -229,8 +267,13 @@ export class JobPool {
   }
 
   #end(job: PoolJob, status: 'ok' | 'failed', reply: Uint8Array): void {
-    this.#unfinished--
+    this.#countOut(job)
     if (!job.isAbandoned) job.onReply(status, reply)
+  }
+
+  #countOut(job: PoolJob): void {
+    this.#unfinished--
+    if (job.onRunMessage !== undefined) this.#executionCount--
   }
 
   #onModule(url: string): void {
@@ -285,7 +328,7 @@ export class JobPool {
     for (const thread of [...this.#threads]) {
       if (thread.hasProgressed) thread.progressAt = now
       thread.hasProgressed = false
-      thread.isStalled = thread.jobs.size > 0 && now - thread.progressAt > stalledMs
+      thread.isStalled = thread.owesAnswer && now - thread.progressAt > stalledMs
       if (thread.isStalled) this.#relieve(thread)
       if (thread.jobs.size === 0 && now - thread.progressAt > this.#options.idleMs) thread.end()
     }
@@ -298,12 +341,11 @@ export class JobPool {
     this.#cancelTick = this.#clock.after(delayMs, () => this.#onTick(), { background: true })
   }
 
-  /** Gives half of the jobs behind a long one to a free thread. */
+  /** Gives jobs behind a long one to a free thread. */
   #relieve(stalled: PoolThread): void {
     const free = stalled.jobs.size > 1 ? this.#roomiest() : undefined
-    if (free === undefined || free.jobs.size > 0) return
-    const latest = [...stalled.jobs.values()].slice(Math.floor(stalled.jobs.size / 2))
-    for (const job of latest) if (stalled.takeBack(job)) this.#give(free, job)
+    if (free === undefined || free.owesAnswer) return
+    for (const job of stalled.surplus) if (stalled.takeBack(job)) this.#give(free, job)
   }
 }
 

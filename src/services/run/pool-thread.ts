@@ -4,6 +4,7 @@
  * It counts withdrawn and cancelled jobs too, because they still take up room in the thread.
  */
 import { type Instant, instant } from '../../base/identifiers.ts'
+import { executionsMax } from '../../platform/durable/journal.ts'
 import { jobsPerWorkerMax } from '../../platform/workers.ts'
 import type { JobStatus, JobWorker, WorkerEvents, WorkerExit } from '../../platform/workers.ts'
 import { assert } from '../../base/assert.ts'
@@ -17,7 +18,7 @@ export const jobsPerThreadMax = 32
 /** Streams that a thread holds beyond its jobs. Their readers may be waiting for the next job, so it needs room. */
 const streamsMax = 256
 /** Withdrawn jobs that the thread has not acknowledged yet. Beyond this number it gets no more jobs. */
-const takenBackMax = jobsPerWorkerMax - jobsPerThreadMax - streamsMax
+const takenBackMax = jobsPerWorkerMax - jobsPerThreadMax - streamsMax - executionsMax
 /** Cancelled jobs that may still run in a thread before it is replaced because of them. */
 const abandonedMax = 16
 
@@ -43,6 +44,10 @@ export class PoolThread {
   #isEnding = false
   /** Jobs that have yielded an item. */
   readonly #streams = new Set<number>()
+  /** Jobs that execute durable runs. The pool limits their number, so they take no room here. */
+  #runCount = 0
+  /** Runs that have begun. They mostly wait inside their steps, so they do not make the thread busy. */
+  readonly #begunRuns = new Set<number>()
   #takenBack = 0
   #abandoned = 0
 
@@ -55,6 +60,12 @@ export class PoolThread {
         if (kind !== 'item' || this.#streams.has(id)) return
         this.#streams.add(id)
         events.onRoom()
+      },
+      onRunMessage: (id, message) => {
+        this.#begunRuns.add(id)
+        this.hasProgressed = true
+        const job = this.jobs.get(id)
+        if (job?.isAbandoned === false) job.onRunMessage?.(message)
       },
       onExit: (reason, detail) => events.onExit(reason, detail),
       onResult: (id, status, reply) => {
@@ -73,19 +84,38 @@ export class PoolThread {
   }
 
   get hasRoom(): boolean {
-    const jobs = this.jobs.size - Math.min(this.#streams.size, streamsMax)
+    const jobs = this.jobs.size - this.#runCount - Math.min(this.#streams.size, streamsMax)
     return jobs < jobsPerThreadMax && this.#takenBack < takenBackMax && !this.isSpent && !this.#isEnding
   }
 
-  /** The number of jobs, plus a penalty if none of them makes progress. */
+  /** The number of jobs, without the runs that have begun. */
+  get load(): number {
+    return this.jobs.size - this.#begunRuns.size
+  }
+
+  /** Whether the thread should be heard from soon. One that a step blocks does not even acknowledge withdrawals. */
+  get owesAnswer(): boolean {
+    return this.load > 0 || (this.#begunRuns.size > 0 && this.#takenBack > 0)
+  }
+
+  /** The jobs to give away if it stalls: the later half, or all that may be stuck behind a step. */
+  get surplus(): readonly PoolJob[] {
+    const jobs = [...this.jobs.values()]
+    if (this.#runCount > 0) return jobs.filter((job) => !this.#begunRuns.has(job.id))
+    return jobs.slice(Math.floor(jobs.length / 2))
+  }
+
+  /** The load, plus a penalty if no job makes progress. Runs that have begun only break ties. */
   get burden(): number {
-    return this.jobs.size + (this.isStalled ? jobsPerThreadMax : 0)
+    return this.load + this.#begunRuns.size / executionsMax + (this.isStalled ? jobsPerThreadMax : 0)
   }
 
   give(job: PoolJob): void {
-    if (this.jobs.size === 0) this.hasProgressed = true
+    const isRun = job.onRunMessage !== undefined
+    if (isRun) this.#runCount++
+    if (!this.owesAnswer) this.hasProgressed = true
     this.jobs.set(job.id, job)
-    this.worker.submit({ id: job.id, request: job.request, wanted: job.reader?.wanted })
+    this.worker.submit({ id: job.id, request: job.request, wanted: job.reader?.wanted, isRun })
   }
 
   /** Ends the thread. It takes no more jobs, but may need a while to exit. */
@@ -99,6 +129,7 @@ export class PoolThread {
   takeBack(job: PoolJob): boolean {
     if (!this.jobs.has(job.id) || !this.worker.withdraw(job.id)) return false
     this.#takenBack++
+    if (job.onRunMessage !== undefined) this.#runCount--
     this.jobs.delete(job.id)
     return true
   }
@@ -108,6 +139,10 @@ export class PoolThread {
     assert(job !== undefined, 'a worker answers only jobs that it has')
     this.jobs.delete(id)
     this.#streams.delete(id)
+    if (job.onRunMessage !== undefined) {
+      this.#runCount--
+      this.#begunRuns.delete(id)
+    }
     if (status === 'abandoned') this.#abandoned++
     if (status === 'outdated') this.#isOutdated = true
     return job

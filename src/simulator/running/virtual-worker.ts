@@ -8,6 +8,9 @@
  */
 import type { Job, JobRequest, JobStatus, JobWorker, WorkerEvents, WorkerExit } from '../../platform/workers.ts'
 import { jobsPerWorkerMax } from '../../platform/workers.ts'
+import type { RunHistory } from '../../platform/durable/journal.ts'
+import { Replayer } from '../../platform/durable/replayer.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import { assert } from '../../base/assert.ts'
 import { functionUnknown, moduleFailed } from '../../base/module-errors.ts'
 import { isGeneratorFunction } from '../../base/generator-call.ts'
@@ -31,6 +34,7 @@ interface ThreadJob extends Job {
   /** Whether the job has been answered or abandoned, so that a later result is ignored. */
   isOver: boolean
   readonly running: RunningJob
+  replayer?: Replayer
 }
 
 const nothing = new Uint8Array(0)
@@ -44,6 +48,7 @@ export class VirtualWorker implements JobWorker {
   readonly #jobs = new Map<number, ThreadJob>()
   #arrived: ThreadJob[] = []
   #cancelled: number[] = []
+  readonly #told: (readonly [id: number, message: Uint8Array])[] = []
   readonly #loaded = new Map<string, ModuleExports>()
   #outgoing: (() => void)[] = []
   #current: ThreadJob | undefined
@@ -66,19 +71,27 @@ export class VirtualWorker implements JobWorker {
         const job = this.#current?.running
         return (progress) => job?.report(progress)
       },
+      durableStep: () => {
+        const step = this.#current?.replayer?.step
+        if (step !== undefined) return step
+        throw new CardumenError(
+          'not-durable',
+          'durableStep() needs a run: call the function with start, and ask before its first await.',
+        )
+      },
       exit: (code) => this.end('exited', `it exited with code ${code}`),
     }
     this.#clock.after(options.startMs ?? 0, () => this.#onStarted(), { background: true })
   }
 
-  submit({ id, request, wanted }: Job): void {
+  submit({ id, request, wanted, isRun = false }: Job): void {
     assert(this.#jobs.size < jobsPerWorkerMax, 'a worker is given no more jobs than it has slots')
     const send = (kind: OutputKind, value: unknown): void => {
       const encoded = encode(value)
       this.#send(() => this.#events.onOutput(id, kind, encoded))
     }
     const running = new RunningJob(wanted && { clock: this.#clock, send })
-    const job: ThreadJob = { id, wanted, request: request.slice(), claim: 'waiting', isOver: false, running }
+    const job: ThreadJob = { id, wanted, isRun, request: request.slice(), claim: 'waiting', isOver: false, running }
     this.#jobs.set(id, job)
     this.#arrived.push(job)
     this.#turnSoon()
@@ -99,6 +112,11 @@ export class VirtualWorker implements JobWorker {
 
   grant(id: number): void {
     this.#clock.soon(() => this.#jobs.get(id)?.running.grant())
+  }
+
+  tell(id: number, message: Uint8Array): void {
+    this.#told.push([id, message])
+    this.#turnSoon()
   }
 
   terminate(): void {
@@ -130,6 +148,7 @@ export class VirtualWorker implements JobWorker {
     // The thread has become busy since this turn was scheduled; it takes a turn when it is free again.
     if (this.#computing > 0) return
     for (const id of this.#cancelled.splice(0)) this.#onCancel(id)
+    for (const [id, message] of this.#told.splice(0)) this.#jobs.get(id)?.replayer?.onMessage(message)
     // Answers are sent before the next job makes the thread busy.
     this.#flush()
     while (this.#computing === 0 && !this.#isEnded) {
@@ -143,6 +162,7 @@ export class VirtualWorker implements JobWorker {
     const job = this.#jobs.get(id)
     if (job?.claim !== 'begun' || job.isOver) return
     job.running.cancel()
+    job.replayer?.close()
     this.#answer(job, 'abandoned', nothing)
   }
 
@@ -222,17 +242,31 @@ export class VirtualWorker implements JobWorker {
     if (name === undefined) return this.#finish(job, okAnswer(functionsOf(exports)))
     const target = Object.hasOwn(exports, name) ? exports[name] : undefined
     if (typeof target !== 'function') return this.#finish(job, refusedAnswer(functionUnknown(url, name)))
-    if (job.wanted !== 'items' && isGeneratorFunction(target)) return this.#finish(job, generatorAnswer())
+    if (job.isRun !== true && job.wanted !== 'items' && isGeneratorFunction(target))
+      return this.#finish(job, generatorAnswer())
     this.#current = job
     try {
-      const result: unknown = Reflect.apply(target, undefined, args)
-      void this.#finishWith(job, job.wanted === 'items' ? job.running.stream(result) : result)
+      if (job.isRun === true) this.#replayerFor(job, exports, args[0] as RunHistory).start(target as () => unknown)
+      else {
+        const result: unknown = Reflect.apply(target, undefined, args)
+        void this.#finishWith(job, job.wanted === 'items' ? job.running.stream(result) : result)
+      }
     } catch (error) {
       this.#finish(job, thrownAnswer(error, job.running))
     } finally {
       this.#current = undefined
     }
     if (restMs > 0 && !this.#isEnded) this.#compute(restMs, () => undefined)
+  }
+
+  #replayerFor(job: ThreadJob, exports: ModuleExports, history: RunHistory): Replayer {
+    job.replayer = new Replayer(history, {
+      clock: this.#clock,
+      exportNameOf: (target) => functionsOf(exports).find((name) => exports[name] === target),
+      send: (message) => this.#send(() => this.#events.onRunMessage?.(job.id, message)),
+      onEnd: (end) => this.#finish(job, okAnswer(end)),
+    })
+    return job.replayer
   }
 
   async #finishWith(job: ThreadJob, result: unknown): Promise<void> {

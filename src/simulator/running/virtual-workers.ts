@@ -7,6 +7,7 @@
  * measured. A job that never returns or waits blocks the whole simulation. Use `endOne` to kill a thread.
  */
 import type { Clock } from '../../platform/clock.ts'
+import type { Step } from '../../platform/durable/step.ts'
 import type { JobWorker, WorkerEvents, WorkerExit, WorkerOptions, Workers } from '../../platform/workers.ts'
 import type { Random } from '../../base/random.ts'
 import type { Signal } from '../../base/signal.ts'
@@ -25,6 +26,8 @@ export interface ModuleSurroundings {
   readonly jobSignal: () => Signal | undefined
   /** Returns the job's `reportProgress`; call it before the job's first `await`. */
   readonly progressReporter?: () => (progress: unknown) => void
+  /** Returns the `step` of the current run, for modules that cannot import it; call it before the first `await`. */
+  readonly durableStep?: () => Step
   /** Ends the thread, like `process.exit` in a real one. */
   readonly exit: (code: number) => void
 }
@@ -61,6 +64,7 @@ export class VirtualWorkers implements Workers {
     const worker = new VirtualWorker(name, this.#options, {
       onResult: (id, status, reply) => events.onResult(id, status, reply),
       onOutput: (id, kind, value) => events.onOutput(id, kind, value),
+      onRunMessage: (id, message) => events.onRunMessage?.(id, message),
       onModule: (url) => events.onModule(url),
       onExit: (reason, detail) => {
         this.#live.delete(worker)

@@ -1,6 +1,6 @@
 /** Checks a value against a Standard Schema, and only creates a promise if the schema is asynchronous. */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { CardumenError, type Executed } from '../base/cardumen-error.ts'
+import { CardumenError, type Executed } from './cardumen-error.ts'
 
 export interface Refusal {
   readonly code: 'input-refused' | 'output-refused'

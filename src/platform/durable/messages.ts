@@ -1,0 +1,40 @@
+/**
+ * The messages of an execution. It is a job whose one argument is a `RunHistory` and whose result is a `ReplayEnd`.
+ *
+ *     member                          thread
+ *        <--------- begun -----------    the job can no longer move to another thread
+ *        <--------- entries ---------    a step has ended
+ *        ---------- recorded ------->    the next step's body may begin
+ *
+ * A thread in an endless loop runs no timers, so the member watches too: `timing` must be followed by `timed`, and
+ * `cancel` by `cancelling`.
+ */
+import { CardumenError } from '../../base/cardumen-error.ts'
+import type { Arrival, CancelReason, Entry, StepIdentity } from './journal.ts'
+
+export type ToReplayer =
+  | { readonly kind: 'recorded' | 'drain' }
+  | { readonly kind: 'arrival'; readonly arrival: Arrival }
+  | { readonly kind: 'cancel'; readonly reason: CancelReason }
+
+/** An attempt with a time limit is about to begin. */
+export interface Timing {
+  readonly kind: 'timing'
+  readonly id: string
+  readonly step: StepIdentity
+  readonly attempt: number
+  readonly timeoutMs: number
+  /** The pause before the next attempt. */
+  readonly pauseMs: number
+}
+
+export type FromReplayer =
+  | { readonly kind: 'begun' | 'cancelling' }
+  | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
+  | Timing
+  | { readonly kind: 'timed'; readonly id: string }
+
+export function attemptTimedOut({ step, attempt, timeoutMs }: Timing): CardumenError {
+  const message = `Attempt ${attempt} of step "${step.name}" did not end within ${timeoutMs} ms.`
+  return new CardumenError('timed-out', message, { executed: 'unknown' })
+}
