@@ -311,6 +311,11 @@ export class Member implements AsyncDisposable {
     return this.#names.onChanged(name, listener)
   }
 
+  /** See `Names.onceInUse`. */
+  onceInUse(feature: string, listener: () => void): void {
+    this.#names.onceInUse(feature, listener)
+  }
+
   names(): readonly string[] {
     return this.#names.names()
   }

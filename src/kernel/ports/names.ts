@@ -15,7 +15,7 @@ import { Capability } from '../capabilities/capability.ts'
 import { follow, type Following } from '../follow.ts'
 import { Listeners } from '../listeners.ts'
 import { isPortProof } from './port-proof.ts'
-import { decodeNameRow, nameKeyOf, namePrefix } from './server-rows.ts'
+import { decodeNameRow, inUsePrefix, nameKeyOf, namePrefix } from './server-rows.ts'
 import { Vanished } from './vanished.ts'
 import type { PortsOptions } from './ports.ts'
 
@@ -66,6 +66,8 @@ export class Names {
   /** Timers for names with a server that was set aside: they are then looked up again. */
   readonly #lookups = new Map<string, Cancel>()
   readonly #vanished: Vanished<string>
+  /** The keys of the features that are marked as in use. */
+  readonly #inUse = new Set<string>()
   #isClosed = false
   #following: Following | undefined
 
@@ -142,6 +144,12 @@ export class Names {
       stop()
       if (listeners.count === 0) this.#listeners.delete(name)
     }
+  }
+
+  /** Calls `listener` once, as soon as the feature is marked (`inUseMark`); at once if it is already. */
+  onceInUse(feature: string, listener: () => void): void {
+    if (this.#inUse.has(inUsePrefix + feature)) listener()
+    else this.onChanged(inUsePrefix + feature, listener)
   }
 
   /**
@@ -226,6 +234,10 @@ export class Names {
   }
 
   #put(key: string, value: Uint8Array): void {
+    if (key.startsWith(inUsePrefix) && !this.#inUse.has(key)) {
+      this.#inUse.add(key)
+      this.#announce(key)
+    }
     const row = decodeNameRow(value)
     if (row === undefined) return
     const { capability, address, proof, isKept } = row

@@ -14,10 +14,12 @@ import { fromHex, toHex } from '../../base/bytes.ts'
 import { type Address, memberOf, type Port } from '../../base/identifiers.ts'
 import { isName } from '../../base/name.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
+import type { Operation } from '../../platform/engine.ts'
 import { Capability } from '../capabilities/capability.ts'
 import { portProofBytes } from './port-proof.ts'
 
 export const namePrefix = 'name/'
+export const inUsePrefix = `${namePrefix}:`
 export const portPrefix = 'port/'
 const lifetimes = ['drawn', 'kept'] as const
 
@@ -39,6 +41,14 @@ export function portKeyOf(port: Port): string {
 
 export function nameKeyOf(name: string, port: Port): string {
   return `${namePrefix}${name}/${port}`
+}
+
+/**
+ * Records for good that the system uses a feature. The row lies among the names, which every member follows anyway, so
+ * a system that never uses the feature needs no read and no watch for it. No name contains a colon.
+ */
+export function inUseMark(feature: string): Operation {
+  return { kind: 'put', key: inUsePrefix + feature, value: new Uint8Array(0) }
 }
 
 export function encodePortRow({ address, proof, isKept, serial }: PortRow): Uint8Array {
