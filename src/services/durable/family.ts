@@ -1,0 +1,87 @@
+/**
+ * The changes between a run and the runs that it starts.
+ *
+ * A child is created in the transaction that records it in its parent's journal, and its outcome enters the parent's
+ * inbox in the transaction that ends it. So neither can be lost, and a parent that waits needs no process.
+ */
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { encode } from '../../base/codec.ts'
+import type { Entry } from '../../platform/durable/journal.ts'
+import type { Engine } from '../../platform/engine.ts'
+import type { Contents } from '../contents/client.ts'
+import {
+  deliveryOf,
+  firstRow,
+  isSameCall,
+  noChange,
+  retryOf,
+  type RunChange,
+  startOf,
+  unchanged,
+  updateOf,
+} from './changes.ts'
+import { cancelItem, type EndedState, hasEnded, readRun, type RunRow, runKeyOf, type StoredRun } from './rows.ts'
+
+export interface RunStores {
+  readonly engine: Engine
+  readonly contents: Contents
+}
+
+/**
+ * The change that goes with a `child` entry. If the child exists already, the parent is being retried, or has the key of
+ * a run that was removed. A child that has failed is then retried with it.
+ * @throws CardumenError `option-invalid` if another run has the key and no step awaits the outcome.
+ */
+export async function startOfChild(
+  stores: RunStores,
+  parent: StoredRun,
+  { key, functionName, value, type, atMs }: Extract<Entry, { kind: 'child' }>,
+): Promise<RunChange> {
+  const { module, retentionMs } = parent.row
+  const input = await stores.contents.store(value, runKeyOf(key))
+  const link = { key: parent.key, awaits: type === 'call' }
+  const spec = { module, functionName, input, startedAtMs: atMs, retentionMs, parent: link }
+  const child = await readRun(stores.engine, key)
+  if (child === undefined) return startOf(key, firstRow(spec))
+  if (!isSameCall(child.row, spec) || (child.row.parent ?? link).key !== parent.key) {
+    const message = `The run "${parent.key}" cannot start "${key}": a run with another function, input or parent has that key. Give the step another name.`
+    const error = new CardumenError('option-invalid', message)
+    if (!link.awaits) throw error
+    return await outcomeFor(stores, parent, key, { kind: 'failed', atMs, value: encode(error) })
+  }
+  const { state } = child.row
+  if (!link.awaits) return noChange
+  if (state.kind === 'done') return await outcomeFor(stores, parent, key, state)
+  if (hasEnded(state)) return retryOf({ ...child, row: { ...child.row, parent: link } }, atMs)
+  if (child.row.parent?.awaits === true) return { conditions: [unchanged(child)], then: [] }
+  // Rewriting the row fences an owner, so the child must be handed out again.
+  return updateOf(child, { parent: link, state: { kind: 'ready', sinceMs: atMs } })
+}
+
+/** The change that goes with the end of a run. */
+export async function reportToParent(stores: RunStores, key: string, row: RunRow, end: EndedState): Promise<RunChange> {
+  const parent = row.parent?.awaits === true ? await readRun(stores.engine, row.parent.key) : undefined
+  return parent === undefined ? noChange : await outcomeFor(stores, parent, key, end)
+}
+
+export async function cancellationOfChild(
+  engine: Engine,
+  parent: string,
+  key: string,
+  nowMs: number,
+): Promise<RunChange> {
+  const child = await readRun(engine, key)
+  return child?.row.parent?.key !== parent || hasEnded(child.row.state)
+    ? noChange
+    : deliveryOf(child, cancelItem, nowMs)
+}
+
+async function outcomeFor(
+  { contents }: RunStores,
+  parent: StoredRun,
+  key: string,
+  end: EndedState,
+): Promise<RunChange> {
+  const value = await contents.store(await contents.load(end.value), runKeyOf(parent.key))
+  return deliveryOf(parent, { kind: 'child', id: `child/${key}`, key, isFailure: end.kind !== 'done', value }, end.atMs)
+}

@@ -1,0 +1,45 @@
+/**
+ * The contract of a runner: a member that executes durable runs.
+ *
+ * The engine alone says what is true of a run, so these operations are only short cuts. A caller that gets no answer
+ * writes the run as ready and waits for its row. A runner has no name; its capability is in its row (`runners.ts`).
+ */
+import { checked, finiteNumber, listOf, objectOf, oneOf, optional, text, truth } from '../../kernel/schemas.ts'
+import { defineService } from '../../kernel/service.ts'
+import { isDigest } from '../../platform/content-files.ts'
+import { keyBytesMax } from '../../platform/engine.ts'
+import type { ContentReference, StoredValue } from '../contents/interface.ts'
+
+/** Members look for durable runs once this is marked as in use (`inUseMark`). */
+export const durableFeature = 'durable'
+export const runsPerOfferMax = 512
+
+const name = text(keyBytesMax)
+const keys = listOf(name, runsPerOfferMax)
+const storedValue = checked('bytes or a reference to them', (value): value is StoredValue => {
+  return value instanceof Uint8Array || isDigest((value as Partial<ContentReference> | undefined)?.digest)
+})
+
+const spec = objectOf({
+  module: name,
+  functionName: name,
+  input: storedValue,
+  startedAtMs: finiteNumber(),
+  deadlineAtMs: optional(finiteNumber()),
+  retentionMs: checked('a duration', (value): value is number => typeof value === 'number' && value >= 0),
+})
+
+export const Runner = defineService('runner', {
+  /** Creates a run that this member owns. False if the key is in use, or the member has no room or not the code. */
+  start: { right: 'create', input: objectOf({ key: name, spec }), output: truth() },
+  /** Answers when the run is no longer executed here: with its outcome, if it has just ended here. */
+  outcome: {
+    right: 'read',
+    input: name,
+    output: optional(
+      objectOf({ kind: oneOf('done', 'failed', 'cancelled'), atMs: finiteNumber(), value: storedValue }),
+    ),
+  },
+  /** Offers runs that are due or whose owner is gone. Returns those that still need a member. */
+  take: { right: 'create', input: keys, output: keys },
+})
