@@ -75,6 +75,21 @@ export class LiveSteps {
     else this.#children.set(arrival.key, arrival)
   }
 
+  /** A run may continue long after several of its waits have ended. In a race, the one that ended first must win. */
+  waitingByTime(): PendingStep[] {
+    const steps = [...this.waiting]
+    if (steps.length < 2) return steps
+    const timed = steps.map((step) => ({ step, endMs: this.#endMsOf(step) }))
+    return timed.toSorted((left, right) => left.endMs - right.endMs || 0).map(({ step }) => step)
+  }
+
+  #endMsOf(step: PendingStep): number {
+    const { type, name } = step.identity
+    if (type === 'sleep') return dueMsOf(step)
+    if (type !== 'receive') return -Infinity
+    return Math.min(dueMsOf(step), this.#messages.find((each) => each.name === name)?.atMs ?? Infinity)
+  }
+
   /** Does what a waiting step can do now. A spurious call is harmless. */
   advance(step: PendingStep, nowMs: number): void {
     const { request } = step
@@ -186,8 +201,9 @@ export class LiveSteps {
     const activity = this.#start(step)
     const refusal = { code: 'input-refused', executed: 'no', subject: `send("${step.identity.name}")` } as const
     try {
-      const accepted = await checked(schema, decode(value), refusal, (each) => each)
-      if (this.#stop(step, activity)) this.#succeed(step, accepted, { arrival: id })
+      await checked(schema, decode(value), refusal, (accepted) => {
+        if (this.#stop(step, activity)) this.#succeed(step, accepted, { arrival: id })
+      })
     } catch (error) {
       if (this.#stop(step, activity)) this.#fail(step, error, { arrival: id })
     }

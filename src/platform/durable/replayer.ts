@@ -22,7 +22,7 @@ import type { FromReplayer, ToReplayer } from './messages.ts'
 import { labelOf, type StepRequest, stepOver } from './step-requests.ts'
 import { sharedByCopies, type Step, stepScopeKey } from './step.ts'
 
-/** A run with a longer journal stays on its thread for 1 ms an entry, so that a busy loop of waits is not replayed in each round. */
+/** A longer journal keeps a waiting run on its thread for 1 ms an entry, so that a loop is not replayed in each round. */
 const cheapReplayEntriesMax = 32
 const lingerMsMax = 1_000
 /** The wall clock may be set, so a run that stays on its thread reads it this often. */
@@ -272,7 +272,7 @@ export class Replayer {
     const endedBefore = live.ended.size
     let wakeAtMs = Infinity
     let awaitsCommit = false
-    for (const step of [...live.waiting]) {
+    for (const step of live.waitingByTime()) {
       const { type } = step.request
       // Otherwise a loop that catches every error could never be cancelled.
       if (this.#isCleaningUp && (type === 'sleep' || type === 'receive')) return this.#endCancelled()
@@ -286,7 +286,7 @@ export class Replayer {
     if (live.ended.size > endedBefore) this.#turnSoon()
     const isBusy = awaitsCommit || live.running.size > 0 || this.#isTurnDue
     if (!isBusy && this.#isDraining) return this.#suspend(0)
-    this.#waitUntil(wakeAtMs, nowMs, isBusy)
+    this.#waitUntil(wakeAtMs, nowMs, isBusy || live.ended.size > 0)
   }
 
   #waitUntil(wakeAtMs: number, nowMs: number, isBusy: boolean): void {
