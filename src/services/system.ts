@@ -30,6 +30,9 @@ import { contentHandlers } from './contents/server.ts'
 import type { Directory } from './directory/client.ts'
 import { DirectoryHost } from './directory/host.ts'
 import { directoryIdentity } from './directory/interface.ts'
+import { Runners } from './durable/runners.ts'
+import { DurableServer } from './durable/server.ts'
+import { Versions } from './durable/versions.ts'
 import { capabilitySet, type CapabilitySet, rootName } from './environment.ts'
 import { serveMember, type ServeMemberOptions } from './member/server.ts'
 import { readRoot } from './root.ts'
@@ -87,10 +90,13 @@ export class System implements AsyncDisposable {
   readonly #runs: RunClient
   readonly #directories: DirectoryHost
   readonly #contents: Contents
+  readonly #runners: Runners
+  readonly #durableServer: DurableServer
   readonly #machine: SystemEnvironment
   #onStopAsked: (options: CloseOptions) => void = (options) =>
     void this.close(options).catch((error: unknown) => this.#warnOfClosing(error))
   readonly #offers: RunServer[] = []
+  #ownRun: Promise<RunServer> | undefined
   #directory: Directory | undefined
   #closed: Promise<void> | undefined
 
@@ -126,9 +132,16 @@ export class System implements AsyncDisposable {
     this.#machine = machine
     this.#contents = new Contents(member, machine.contentFiles)
     this.#directories = new DirectoryHost(member)
+    this.#runners = new Runners(member)
+    const versions = new Versions(member.engine, machine.project)
+    const durable = { contents: this.#contents, versions, runners: this.#runners }
+    this.#durableServer = new DurableServer(member, {
+      ...durable,
+      ownThreads: async () => (await this.#startOwnRun()).threads,
+    })
     this.#runs = new RunClient(member, {
       project: machine.project,
-      startLocal: () => this.#startRun({ isPublic: false }),
+      startLocal: () => this.#startOwnRun(),
     })
     void member.ended.then(() => this.close().catch(() => undefined))
     member.late.add((operations) => machine.warn(lateText(operations)))
@@ -265,7 +278,9 @@ export class System implements AsyncDisposable {
    * @param module - `new URL('./job.ts', import.meta.url)`
    */
   import<Module>(module: string | { readonly href: string }, options?: ImportOptions): RemoteModule<Module> {
-    return this.#runs.importModule<Module>(module, options)
+    const imported = this.#runs.importModule<Module>(module, options)
+    this.#durableServer.onImported(typeof module === 'string' ? module : module.href)
+    return imported
   }
 
   /**
@@ -356,6 +371,14 @@ export class System implements AsyncDisposable {
     }
   }
 
+  /** The threads for this member's own jobs and runs. If they fail to start, the next call tries again. */
+  #startOwnRun(): Promise<RunServer> {
+    if (this.#ownRun !== undefined) return this.#ownRun
+    this.#ownRun = this.#startRun({ isPublic: false })
+    this.#ownRun.catch(() => (this.#ownRun = undefined))
+    return this.#ownRun
+  }
+
   async #startRun(options: OfferOptions & { readonly isPublic: boolean }): Promise<RunServer> {
     const server = await RunServer.start(this.#member, {
       workers: this.#machine.workers,
@@ -367,6 +390,7 @@ export class System implements AsyncDisposable {
       isPublic: options.isPublic,
     })
     this.#offers.push(server)
+    if (options.isPublic) this.#durableServer.onOffered(server.threads)
     this.#contents.startUpkeep()
     return server
   }
@@ -374,7 +398,15 @@ export class System implements AsyncDisposable {
   /** Closes every part even if others fail, and throws the first error at the end. */
   async #close(drained: Promise<void>): Promise<void> {
     await drained
-    const parts = [this.#runs, ...this.#offers, this.#directories, this.#member, this.#member.engine]
+    const parts = [
+      this.#durableServer,
+      this.#runners,
+      this.#runs,
+      ...this.#offers,
+      this.#directories,
+      this.#member,
+      this.#member.engine,
+    ]
     const errors: unknown[] = []
     for (const part of parts) await part.close().catch((error: unknown) => errors.push(error))
     if (errors.length > 0) throw errors[0]

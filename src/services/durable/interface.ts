@@ -4,7 +4,17 @@
  * The engine alone says what is true of a run, so these operations are only short cuts. A caller that gets no answer
  * writes the run as ready and waits for its row. A runner has no name; its capability is in its row (`runners.ts`).
  */
-import { checked, finiteNumber, listOf, objectOf, oneOf, optional, text, truth } from '../../kernel/schemas.ts'
+import {
+  checked,
+  finiteNumber,
+  listOf,
+  objectOf,
+  oneOf,
+  optional,
+  text,
+  truth,
+  wholeNumber,
+} from '../../kernel/schemas.ts'
 import { defineService } from '../../kernel/service.ts'
 import { isDigest } from '../../platform/content-files.ts'
 import { keyBytesMax } from '../../platform/engine.ts'
@@ -15,7 +25,6 @@ export const durableFeature = 'durable'
 export const runsPerOfferMax = 512
 
 const name = text(keyBytesMax)
-const keys = listOf(name, runsPerOfferMax)
 const storedValue = checked('bytes or a reference to them', (value): value is StoredValue => {
   return value instanceof Uint8Array || isDigest((value as Partial<ContentReference> | undefined)?.digest)
 })
@@ -40,6 +49,6 @@ export const Runner = defineService('runner', {
       objectOf({ kind: oneOf('done', 'failed', 'cancelled'), atMs: finiteNumber(), value: storedValue }),
     ),
   },
-  /** Offers runs that are due or whose owner is gone. Returns those that still need a member. */
-  take: { right: 'create', input: keys, output: keys },
+  /** Offers runs that are due or whose owner is gone. Returns how many this member took. */
+  take: { right: 'create', input: listOf(name, runsPerOfferMax), output: wholeNumber() },
 })

@@ -7,12 +7,14 @@
  */
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { decode, encode } from '../../base/codec.ts'
+import { inUseMark } from '../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { noDigest, type Project } from '../../platform/project.ts'
 import { ExpectedVersion } from '../expected-version.ts'
+import { durableFeature } from './interface.ts'
 
 /** A module's row has this prefix and its identifier as the key. It is written only when the version changes. */
-export const modulePrefix = 'module/'
+export const modulePrefix = 'durable/module/'
 const format = 1
 const idCharactersMax = 1_000
 const expectedKeptMax = 256
@@ -63,10 +65,11 @@ export class Versions {
     const row = await this.#read(id)
     if (row?.digest === digest && (row.url === url || row.host !== host)) return
     const version = `${digest} ${url} ${id}`
+    const value = encode({ format, url, host, digest } satisfies ModuleRow)
     const written =
       this.#writes.get(version) ??
       this.#engine
-        .put(modulePrefix + id, encode({ format, url, host, digest } satisfies ModuleRow))
+        .transact({ then: [{ kind: 'put', key: modulePrefix + id, value }, inUseMark(durableFeature)] })
         .finally(() => this.#writes.delete(version))
     this.#writes.set(version, written)
     await written

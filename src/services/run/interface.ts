@@ -13,6 +13,8 @@
  * Each answer begins with the last kind, so a caller learns how busy the server is without asking. Programs are started
  * with `start`, which returns the capability of a process object.
  */
+import type { Signal } from '../../base/signal.ts'
+import type { Execute } from '../../platform/durable/journal.ts'
 import { defineService } from '../../kernel/service.ts'
 import {
   anyCapability,
@@ -30,6 +32,12 @@ import { capabilitiesMax } from '../environment.ts'
 
 /** The service name of members that offer to run functions and programs. */
 export const runName = 'run'
+
+/** The threads of a run server, for the durable runs of its member. */
+export interface Threads {
+  readonly execute: Execute
+  readonly closed: Signal
+}
 
 export const jobsPerMessageMax = 256
 export const argumentsMax = 1_024

@@ -14,12 +14,13 @@ import type { CallContext, Handlers } from '../../kernel/service.ts'
 import type { ObjectHooks } from '../../kernel/standard/standard-objects.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Instant } from '../../base/identifiers.ts'
+import { signalSource } from '../../base/signal.ts'
 import { decode, encode } from '../../base/codec.ts'
 import { type Parcel, parcel } from '../../base/parcels.ts'
 import type { JobReply, JobRequest } from '../../platform/workers.ts'
 import { capabilitiesText, capabilitiesVariable, capabilitySet } from '../environment.ts'
 import { differenceOf, moduleDiffers } from '../expected-version.ts'
-import { jobLabel, Process, processesListedMax, Run, runName } from './interface.ts'
+import { jobLabel, Process, processesListedMax, Run, runName, type Threads } from './interface.ts'
 import { JobBatch, runOne } from './job-messages.ts'
 import { JobPool } from './job-pool.ts'
 import { errorOfFailure } from '../../platform/job-replies.ts'
@@ -57,6 +58,7 @@ export class RunServer {
   readonly #pool: JobPool
   readonly #programs: ProgramTable
   readonly #closers: (() => Promise<void> | void)[] = []
+  readonly #closed = signalSource()
   #capability: Capability | undefined
   #cachedLoad: { readonly at: Instant; readonly bytes: Uint8Array } | undefined
   #processFor: (object: number) => Capability = () => this.capability
@@ -86,8 +88,14 @@ export class RunServer {
     return this.#capability
   }
 
+  /** @internal */
+  get threads(): Threads {
+    return { execute: (request, events) => this.#pool.execute(request, events), closed: this.#closed.signal }
+  }
+
   /** Ends its threads and programs. Their callers get an error. */
   async close(): Promise<void> {
+    this.#closed.abort()
     this.#pool.close()
     this.#programs.close()
     for (const close of this.#closers.splice(0)) await close()
