@@ -58,11 +58,28 @@ export type { Served, ServeOptions } from './kernel/serving.ts'
 export type { MemberEntry } from './kernel/membership.ts'
 export type { RunServer } from './services/run/server.ts'
 export type {
+  DurableFunction,
+  DurableModule,
   ImportOptions,
   RemoteCallOptions,
   RemoteFunction,
   RemoteGenerator,
   RemoteModule,
+  Startable,
 } from './services/run/remote-module.ts'
+export type {
+  CancelOptions,
+  RetryOptions,
+  RunCallOptions,
+  RunDescription,
+  RunFilter,
+  RunHandle,
+  Runs,
+  RunState,
+  RunSummary,
+  SendOptions,
+  StartOptions,
+  StepDescription,
+} from './services/durable/types.ts'
 export type { MapOptions, MapProgress, RemoteMap } from './services/run/remote-map.ts'
 export type { ProgramOptions, RemoteProgram } from './services/run/remote-program.ts'

@@ -74,6 +74,10 @@ export const errorCodes = {
   'not-durable': 'A step was reached outside of a durable run, or inside another step.',
   'step-interrupted': 'A step marked once was cut off; it may have taken effect, and does not run again.',
   'run-diverged': 'A durable function asked for other steps than it has recorded, with unchanged code.',
+  'run-exists': 'The key belongs to a run of another function, or with other arguments.',
+  'run-unknown': 'No run has this key: it was never started, or its retention has ended.',
+  'run-ended': 'The run has ended, and takes no more messages.',
+  'run-stopped': 'The run cannot continue with the current code, and waits for a retry.',
   'process-failed': 'A process could not be started, or its priority could not be changed.',
   'process-unknown': 'No running process has this identifier.',
   // Threads and processes of one host

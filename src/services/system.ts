@@ -30,14 +30,16 @@ import { contentHandlers } from './contents/server.ts'
 import type { Directory } from './directory/client.ts'
 import { DirectoryHost } from './directory/host.ts'
 import { directoryIdentity } from './directory/interface.ts'
+import { DurableClient } from './durable/client.ts'
 import { Runners } from './durable/runners.ts'
 import { DurableServer } from './durable/server.ts'
+import type { Runs } from './durable/types.ts'
 import { Versions } from './durable/versions.ts'
 import { capabilitySet, type CapabilitySet, rootName } from './environment.ts'
 import { serveMember, type ServeMemberOptions } from './member/server.ts'
 import { readRoot } from './root.ts'
 import { RunClient } from './run/client.ts'
-import type { ImportOptions, RemoteModule } from './run/remote-module.ts'
+import type { DurableModule, ImportOptions } from './run/remote-module.ts'
 import type { ProgramOptions, RemoteProgram } from './run/remote-program.ts'
 import { RunServer } from './run/server.ts'
 
@@ -91,6 +93,7 @@ export class System implements AsyncDisposable {
   readonly #directories: DirectoryHost
   readonly #contents: Contents
   readonly #runners: Runners
+  readonly #durable: DurableClient
   readonly #durableServer: DurableServer
   readonly #machine: SystemEnvironment
   #onStopAsked: (options: CloseOptions) => void = (options) =>
@@ -135,6 +138,7 @@ export class System implements AsyncDisposable {
     this.#runners = new Runners(member)
     const versions = new Versions(member.engine, machine.project)
     const durable = { contents: this.#contents, versions, runners: this.#runners }
+    this.#durable = new DurableClient({ member, ...durable })
     this.#durableServer = new DurableServer(member, {
       ...durable,
       ownThreads: async () => (await this.#startOwnRun()).threads,
@@ -142,6 +146,7 @@ export class System implements AsyncDisposable {
     this.#runs = new RunClient(member, {
       project: machine.project,
       startLocal: () => this.#startOwnRun(),
+      startRun: (...call) => this.#durable.start(...call),
     })
     void member.ended.then(() => this.close().catch(() => undefined))
     member.late.add((operations) => machine.warn(lateText(operations)))
@@ -277,10 +282,15 @@ export class System implements AsyncDisposable {
    * own.
    * @param module - `new URL('./job.ts', import.meta.url)`
    */
-  import<Module>(module: string | { readonly href: string }, options?: ImportOptions): RemoteModule<Module> {
+  import<Module>(module: string | { readonly href: string }, options?: ImportOptions): DurableModule<Module> {
     const imported = this.#runs.importModule<Module>(module, options)
     this.#durableServer.onImported(typeof module === 'string' ? module : module.href)
     return imported
+  }
+
+  /** The runs of durable functions, whichever process has started them. */
+  get runs(): Runs {
+    return this.#durable
   }
 
   /**

@@ -13,6 +13,7 @@ import { settlesWithin } from '../../kernel/sleep.ts'
 import { DueIndex } from './due-index.ts'
 import { runsPerOfferMax } from './interface.ts'
 import { endQuietly, patiently, pause } from './patiently.ts'
+import { removeExpiredRuns } from './retention.ts'
 import { livePrefix, livePrefixOf, readyPrefix, scoped, timerPrefix } from './rows.ts'
 import { type KnownRunner, runnerKeyOf, type Runners } from './runners.ts'
 
@@ -39,6 +40,7 @@ export class Dispatcher {
   constructor(member: Member, runners: Runners) {
     this.#member = member
     this.#runners = runners
+    void removeExpiredRuns(member, this.#closing.signal)
   }
 
   get closed(): Signal {

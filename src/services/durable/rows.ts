@@ -11,7 +11,7 @@
  *     durable/live/ADDRESS/KEY          running; the value is its module
  *     durable/ready/"MODULE"/TIME/KEY   ready since that time
  *     durable/timer/"MODULE"/TIME/KEY   waiting until that time
- *     durable/ended/TIME/KEY            ended, and kept until that time
+ *     durable/ended/TIME/KEY            ended or stopped, and kept until that time
  *
  * Quoted parts are JSON strings, so that none is a prefix of another. Values begin with the number of their format.
  * Within a format, fields may be added but never renamed.
@@ -94,6 +94,8 @@ export interface RunRow extends RunSpec {
   readonly received: number
   /** Executions that ended with their thread or member since the journal last grew. */
   readonly losses: number
+  /** Its retention is over and its journal is gone, so it cannot be retried. */
+  readonly isBeingRemoved?: true
 }
 
 export interface StoredRun {
@@ -139,7 +141,7 @@ export function indexKeyOf(key: string, { state, module, retentionMs }: RunRow):
   if (state.kind === 'running') return livePrefixOf(state.owner) + key
   if (state.kind === 'ready') return timedKey(scoped(readyPrefix, module), state.sinceMs, key)
   if (state.kind === 'waiting') return timedKey(scoped(timerPrefix, module), state.wakeAtMs, key)
-  return state.kind === 'stopped' ? undefined : timedKey(endedPrefix, state.atMs + retentionMs, key)
+  return timedKey(endedPrefix, state.kind === 'stopped' ? Number.POSITIVE_INFINITY : state.atMs + retentionMs, key)
 }
 
 function timedKey(prefix: string, atMs: number | undefined, key: string): string | undefined {

@@ -11,11 +11,13 @@ import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { farewells, refusalAfter } from '../../kernel/ending.ts'
 import type { Member } from '../../kernel/member.ts'
 import type { CallOptions } from '../../kernel/service.ts'
+import { assert } from '../../base/assert.ts'
 import { answerOf } from '../../base/call-site.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
 import { encode } from '../../base/codec.ts'
+import type { DurableClient, RunHandle } from '../durable/client.ts'
 import { capabilitySet } from '../environment.ts'
 import { ExpectedVersion } from '../expected-version.ts'
 import { Process } from './interface.ts'
@@ -24,7 +26,7 @@ import type { CallPlan, CallSites, Interruptions, Refusals } from './remote-call
 import { FunctionMap } from './remote-map.ts'
 import type { MapOptions, RemoteMap } from './remote-map.ts'
 import { remoteModule } from './remote-module.ts'
-import type { FunctionCaller, ImportOptions, Items, RemoteCallOptions, RemoteModule } from './remote-module.ts'
+import type { DurableModule, FunctionCaller, ImportOptions, Items, RemoteCallOptions } from './remote-module.ts'
 import { type ProgramOptions, RemoteProgram } from './remote-program.ts'
 import { doubt, loadTimeoutMs, Worksite, Worksites } from './worksites.ts'
 
@@ -46,6 +48,8 @@ export interface RunClientOptions {
    * Left out: calls then fail.
    */
   readonly startLocal?: () => Promise<LocalRun>
+  /** Left out: functions cannot be started as durable runs. */
+  readonly startRun?: DurableClient['start']
   /** Left out: versions of modules are not compared. */
   readonly project?: Project | undefined
 }
@@ -74,7 +78,7 @@ export class RunClient implements CallSites {
    * Returns a module as a remote object.
    * @param module - the URL or absolute path of a file; on other hosts, it is at the same place in the project.
    */
-  importModule<Module>(module: string | { readonly href: string }, options: ImportOptions = {}): RemoteModule<Module> {
+  importModule<Module>(module: string | { readonly href: string }, options: ImportOptions = {}): DurableModule<Module> {
     const url = typeof module === 'string' ? module : module.href
     if (!/^([a-z][a-z0-9+.-]*:|\/)/i.test(url)) {
       throw new CardumenError('option-invalid', `"${url}" is not the URL or the absolute path of a module.`, {
@@ -126,6 +130,11 @@ export class RunClient implements CallSites {
     } finally {
       site.inFlight--
     }
+  }
+
+  startRun(...call: Parameters<DurableClient['start']>): Promise<RunHandle> {
+    assert(this.#options.startRun !== undefined, 'the client of a system can start durable runs')
+    return this.#options.startRun(...call)
   }
 
   choose(
@@ -288,6 +297,16 @@ class ModuleCaller implements FunctionCaller {
         return this.#start(plan, [item])
       },
     })
+  }
+
+  async start(name: string, args: readonly unknown[]): Promise<RunHandle> {
+    const options = { ...this.#imported, ...this.#own }
+    const unfit = (['on', 'onProgress'] as const).find((option) => options[option] !== undefined)
+    if (unfit === undefined) return await this.#client.startRun(this.#module, name, args, options)
+    throw new CardumenError(
+      'option-invalid',
+      `${name}: a durable run is bound neither to one member nor to its caller; leave out the option "${unfit}".`,
+    )
   }
 
   with(options: RemoteCallOptions): FunctionCaller {

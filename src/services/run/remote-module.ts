@@ -8,6 +8,7 @@
 import { type GeneratorCall, type IfGenerator, type ItemOf, iterable } from '../../base/generator-call.ts'
 import { functionsByName, unlessPrinted } from '../../base/logged.ts'
 import type { Signal } from '../../base/signal.ts'
+import type { RunHandle, StartOptions } from '../durable/client.ts'
 import type { MapOptions, RemoteMap } from './remote-map.ts'
 
 type Callable = (...args: never[]) => unknown
@@ -31,6 +32,32 @@ export interface RemoteFunction<Function extends Callable> {
   map: MapOf<Function, Awaited<ReturnType<Function>>>
   /** The same function with other options. */
   with(options: RemoteCallOptions): RemoteFunction<Function>
+}
+
+/** What `system.import` returns. The functions of the module, other than generators, can also be started as durable runs. */
+export type DurableModule<Module> = {
+  readonly [Name in keyof Module as Module[Name] extends Callable
+    ? Name extends 'then'
+      ? never
+      : Name
+    : never]: Module[Name] extends Callable
+    ? unknown extends IfGenerator<ReturnType<Module[Name]>, true>
+      ? Startable<Module[Name]>
+      : unknown
+    : never
+} & RemoteModule<Module>
+
+export type DurableFunction<Function extends Callable> = Startable<Function> & RemoteFunction<Function>
+
+export interface Startable<Function extends Callable> {
+  /**
+   * Starts a run that outlives this process and the one that executes it. It is on disk when this resolves. If a run of
+   * this function with these arguments has the key already, that run is returned.
+   * @throws CardumenError `run-exists` if another run has the key; `name-invalid`, `cannot-travel`, `module-failed`.
+   */
+  start(...args: Parameters<Function>): Promise<RunHandle<Awaited<ReturnType<Function>>>>
+  /** For a start, `signal` and `timeoutMs` only limit the wait until the run is stored. */
+  with(options: RemoteCallOptions & StartOptions): DurableFunction<Function>
 }
 
 export interface RemoteGenerator<Function extends Callable> {
@@ -71,18 +98,20 @@ export interface ImportOptions extends Omit<RemoteCallOptions, 'idempotent' | 's
 export interface FunctionCaller {
   call(name: string, args: readonly unknown[]): Promise<unknown>
   map(name: string, items: Items<unknown>, options: MapOptions): RemoteMap<unknown>
+  start(name: string, args: readonly unknown[]): Promise<RunHandle>
   with(options: RemoteCallOptions): FunctionCaller
 }
 
 /** @param url - shown when the module is logged. */
-export function remoteModule<Module>(caller: FunctionCaller, url: string): RemoteModule<Module> {
-  return functionsByName(`remote module ${url}`, (name) => remoteFunction(caller, name)) as RemoteModule<Module>
+export function remoteModule<Module>(caller: FunctionCaller, url: string): DurableModule<Module> {
+  return functionsByName(`remote module ${url}`, (name) => remoteFunction(caller, name)) as DurableModule<Module>
 }
 
 function remoteFunction(caller: FunctionCaller, name: string): RemoteFunction<(...args: unknown[]) => unknown> {
   const call = unlessPrinted(name, (...args: unknown[]) => iterable(caller.call(name, args)))
   return Object.assign(call, {
     map: (items: Items<unknown>, options: MapOptions = {}) => caller.map(name, items, options),
+    start: (...args: unknown[]) => caller.start(name, args),
     with: (options: RemoteCallOptions) => remoteFunction(caller.with(options), name),
   })
 }

@@ -1,0 +1,71 @@
+/** Cancels and retries a run from outside, whether or not it has an owner. */
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { encode } from '../../base/codec.ts'
+import type { Member } from '../../kernel/member.ts'
+import type { Contents } from '../contents/client.ts'
+import { deliveryOf, retryOf, together, updateOf } from './changes.ts'
+import { reportToParent } from './family.ts'
+import { existingRun, type Progress, unknownRun } from './requests.ts'
+import { cancelItem, type EndedState, hasEnded, readJournal, readRun, type StoredRun } from './rows.ts'
+
+interface Parts {
+  readonly member: Member
+  readonly contents: Contents
+}
+
+/** A stopped run has no code that could clean up, so it always ends at once. */
+export async function cancelRun(parts: Parts, key: string, isForced: boolean, progress: Progress): Promise<boolean> {
+  const { engine, clock } = parts.member
+  for (let isOwnerTold = false; ; ) {
+    const run = await existingRun(engine, key)
+    const { state } = run.row
+    if (state.kind === 'cancelled') await cancelChildren(parts, run, isForced, progress)
+    if (hasEnded(state)) return state.kind === 'cancelled'
+    // Even with force an owner is told first. Otherwise its step would go on until the next write fails.
+    const asks: boolean = isForced ? state.kind === 'running' && !isOwnerTold : state.kind !== 'stopped'
+    if (asks) {
+      isOwnerTold = (await progress.transact(deliveryOf(run, cancelItem, clock.wallMs()))).succeeded
+      if (isOwnerTold && !isForced) return true
+    } else await endAtOnce(parts, run, progress)
+  }
+}
+
+async function endAtOnce(
+  { member: { engine, clock }, contents }: Parts,
+  run: StoredRun,
+  progress: Progress,
+): Promise<void> {
+  const message = `The run ${JSON.stringify(run.key)} was cancelled without cleaning up.`
+  const value = encode(new CardumenError('cancelled', message, { executed: 'unknown' }))
+  const state: EndedState = { kind: 'cancelled', atMs: clock.wallMs(), value }
+  const report = await reportToParent({ engine, contents }, run.key, run.row, state)
+  await progress.transact(together(updateOf(run, { state }), report))
+}
+
+/** Only after the parent has ended, which would otherwise take their cancellation for a failure and go on. */
+async function cancelChildren(parts: Parts, parent: StoredRun, isForced: boolean, progress: Progress): Promise<void> {
+  const { engine } = parts.member
+  for (const entry of await readJournal(engine, parent.key, parent.row)) {
+    const child = entry.kind === 'child' && entry.type === 'call' ? await readRun(engine, entry.key) : undefined
+    if (child?.row.parent?.key === parent.key) await cancelRun(parts, child.key, isForced, progress)
+  }
+}
+
+/** If the run has changed since it was read, it was continued or removed meanwhile. */
+export async function retryRun(
+  { engine, clock }: Member,
+  run: StoredRun,
+  skipsUnasked: boolean,
+  progress: Progress,
+): Promise<void> {
+  const { state, isBeingRemoved } = run.row
+  if (isBeingRemoved === true) throw unknownRun()
+  if (state.kind === 'running' || state.kind === 'ready') return
+  const nowMs = clock.wallMs()
+  const change =
+    state.kind === 'waiting'
+      ? updateOf(run, { state: { kind: 'ready', sinceMs: nowMs } })
+      : retryOf(run, nowMs, skipsUnasked)
+  if ((await progress.transact(change)).succeeded) return
+  if ((await existingRun(engine, run.key)).row.isBeingRemoved === true) throw unknownRun()
+}
