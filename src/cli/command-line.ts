@@ -32,6 +32,7 @@ import { tablesCommand } from './commands/tables.ts'
 import { threadsCommand } from './commands/threads.ts'
 import { traceCommand } from './commands/trace.ts'
 import { treeCommand } from './commands/tree.ts'
+import { workCommand } from './commands/work.ts'
 import { exitCode, exitCodeOf } from './exit-code.ts'
 import { printError, printFailure } from './failure.ts'
 import { wrapped } from './table.ts'
@@ -80,6 +81,7 @@ export const commands: readonly CommandDefinition[] = [
   runCommand,
   killCommand,
   callCommand,
+  workCommand,
   lsCommand,
   treeCommand,
   enterCommand,

@@ -9,7 +9,6 @@ import { isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { parseExactJson } from '../../base/exact-json.ts'
 import { isName } from '../../base/name.ts'
 import { messageOf } from '../../base/thrown.ts'
-import { Capability } from '../../kernel/capabilities/capability.ts'
 import { defineService } from '../../kernel/service.ts'
 import type { System } from '../../services/system.ts'
 import { argument, type CommandDefinition, option, type StandardOptions, timeOption } from '../command.ts'
@@ -17,6 +16,7 @@ import { exitCode } from '../exit-code.ts'
 import { usageError } from '../failure.ts'
 import { Interruption } from '../interruption.ts'
 import { joinRunning, namesOf } from '../joined.ts'
+import { plain } from '../plain-value.ts'
 import { clientTargetOf, targetHelp } from '../target.ts'
 import { print } from '../terminal.ts'
 import { readText } from '../text-file.ts'
@@ -92,31 +92,4 @@ function explained(error: unknown, system: System, name: string): unknown {
   }
   if (!isCardumenError(error, 'timed-out')) return error
   return restated(error, { hint: 'Wait longer with --timeout. If the operation returns a stream, add --stream.' })
-}
-
-/**
- * Converts a value from another member to one that JSON can represent. Types that JSON lacks are approximated.
- *
- * Bytes become base64, maps and sets become lists, large integers become strings. Capabilities are redacted, as in logs,
- * since output is often saved; their secret text is included only on request. The result is for reading and for scripts: it
- * cannot be converted back to the same value.
- */
-function plain(value: unknown, withSecrets: boolean): unknown {
-  const inner = (each: unknown): unknown => plain(each, withSecrets)
-  if (value === undefined) return null
-  if (typeof value === 'bigint') return value.toString()
-  if (typeof value === 'number' && !Number.isFinite(value)) return String(value)
-  if (value === null || typeof value !== 'object') return value
-  if (value instanceof Capability) return withSecrets ? Capability.toText(value) : value.toString()
-  if (value instanceof Uint8Array) return Buffer.from(value).toString('base64')
-  if (value instanceof Date) return Number.isNaN(value.getTime()) ? null : value.toISOString()
-  if (value instanceof Error) return { name: value.name, message: value.message }
-  if (value instanceof Map) return [...value].map(([key, each]) => [inner(key), inner(each)])
-  if (value instanceof Set) return [...value].map(inner)
-  if (Array.isArray(value)) return value.map(inner)
-  return Object.fromEntries(
-    Object.entries(value)
-      .filter(([, each]) => each !== undefined)
-      .map(([name, each]) => [name, inner(each)]),
-  )
 }

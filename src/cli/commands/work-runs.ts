@@ -1,0 +1,247 @@
+/** `cardumen work runs`: lists the runs of durable functions, shows one with its steps, and retries or cancels them. */
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import { headlineOf } from '../../base/thrown.ts'
+import { shellWord } from '../../node/simulation/command-word.ts'
+import {
+  type RunDescription,
+  type Runs,
+  type RunState,
+  runStates,
+  type RunSummary,
+  type StepDescription,
+} from '../../services/durable/types.ts'
+import { argument, type CommandDefinition, option, type StandardOptions, wholeNumber } from '../command.ts'
+import { exitCode } from '../exit-code.ts'
+import { usageError } from '../failure.ts'
+import { joinExisting } from '../joined.ts'
+import { plain } from '../plain-value.ts'
+import { type Column, tableOf } from '../table.ts'
+import { note, outputDrained, print } from '../terminal.ts'
+
+interface Options extends StandardOptions {
+  readonly state?: RunState
+  readonly function?: string
+  readonly prefix?: string
+  readonly stuck?: true
+  readonly after?: string
+  readonly limit?: number
+  readonly retry?: true
+  readonly skipUnasked?: true
+  readonly cancel?: true
+  readonly force?: true
+}
+
+const tableRowsDefault = 100
+const rowsPerPage = 1_000
+const changesAtOnce = 64
+const valueCharactersMax = 200
+
+export const runsCommand: CommandDefinition = {
+  name: 'runs',
+  summary: 'list, show, retry and cancel runs of durable functions',
+  description:
+    'Lists the runs in the order of their keys, or shows one with its steps.\n--retry and --cancel apply to the run with the key, or to all that match the filters.',
+  inputs: [
+    argument('[key]', 'the key of one run'),
+    option('--state <state>', 'only runs in this state').choices(runStates),
+    option('--function <name>', 'only runs of this function'),
+    option('--prefix <text>', 'only runs whose key begins with this'),
+    option('--stuck', 'only runs that are stopped, or that no live member can take'),
+    option('--after <key>', 'continue a list after this key'),
+    option(
+      '-n, --limit <n>',
+      `at most this many runs (default: ${tableRowsDefault} in a table, else all)`,
+      wholeNumber(1, 1e9),
+    ),
+    option(
+      '--retry',
+      "continue failed, cancelled and stuck runs; this host's code becomes the current version",
+    ).conflicts('cancel'),
+    option('--skip-unasked', 'with --retry: the code may leave out steps that were recorded'),
+    option('--cancel', 'cancel runs, and let them clean up'),
+    option('--force', 'with --cancel: end them at once, without their code'),
+    option('--json', 'print JSON, one line per run'),
+  ],
+  examples: [
+    ['cardumen work runs --stuck', 'the runs that need you'],
+    ['cardumen work runs order-42', 'one run and its steps'],
+    ['cardumen work runs order-42 --cancel', 'cancel it'],
+    ['cardumen work runs --state failed --retry', 'retry all that have failed'],
+  ],
+  exitCodes:
+    '0 done, 1 the run does not exist or its state does not allow the change, 2 wrong usage, 3 there is no system.',
+  async run(options: Options, key: string | undefined) {
+    checkUsage(options, key)
+    await using system = await joinExisting(options)
+    const { runs } = system
+    const isChange = options.retry ?? options.cancel ?? false
+    if (key === undefined) return await (isChange ? changeAll(runs, options) : list(runs, options))
+    if (isChange) return (await change(runs, key, options)) ? exitCode.ok : exitCode.failed
+    const run = await runs.get(key).describe()
+    return options.json === true ? print(JSON.stringify(plain(run, false, errorFacts))) : show(run)
+  },
+}
+
+function checkUsage(options: Options, key: string | undefined): void {
+  const hasFilter = [options.state, options.function, options.prefix, options.stuck].some(Boolean)
+  if (options.force && !options.cancel) throw usageError('--force needs --cancel.')
+  if (options.skipUnasked && !options.retry) throw usageError('--skip-unasked needs --retry.')
+  if (key !== undefined && (hasFilter || (options.after ?? options.limit) !== undefined))
+    throw usageError('Give either a key or the options of a list, not both.')
+  if (key === undefined && !hasFilter && (options.retry || options.cancel))
+    throw usageError('Say which runs to change: give a key, or a filter such as --state.')
+}
+
+async function* pagesOf(runs: Runs, options: Options, size: number): AsyncGenerator<readonly RunSummary[]> {
+  const { state, function: functionName, prefix, after, limit } = options
+  const page: RunSummary[] = []
+  let [count, last] = [0, '']
+  let hasMore = false
+  for await (const run of runs.list({ state, functionName, prefix, after })) {
+    if (options.stuck && run.problem === undefined) continue
+    hasMore = count++ === limit
+    if (hasMore) break
+    last = run.key
+    if (page.push(run) === size) yield page.splice(0)
+  }
+  if (page.length > 0) yield page
+  if (count === 0 && options.json !== true) note('There are no such runs.')
+  if (hasMore) note(`There are more: raise --limit, or continue with --after ${shellWord(last)}`)
+}
+
+async function list(runs: Runs, options: Options): Promise<void> {
+  const limited = options.json === true ? options : { ...options, limit: options.limit ?? tableRowsDefault }
+  const advice = new Set<string>()
+  let hasHeading = true
+  for await (const page of pagesOf(runs, limited, rowsPerPage)) {
+    print(
+      options.json === true
+        ? page.map((run) => JSON.stringify(run)).join('\n')
+        : tableOf(runColumns, page, { hasHeading }),
+    )
+    for (const run of page) if (run.problem !== undefined) advice.add(adviceFor(run, 'KEY'))
+    hasHeading = false
+    await outputDrained()
+  }
+  if (options.json !== true) for (const text of advice) note(text)
+}
+
+async function changeAll(runs: Runs, options: Options): Promise<void> {
+  const unlessRemoved = (error: unknown): void => {
+    if (!isCardumenError(error, 'run-unknown')) throw error
+  }
+  for await (const page of pagesOf(runs, options, changesAtOnce)) {
+    await Promise.all(page.map(({ key }) => change(runs, key, options).catch(unlessRemoved)))
+    await outputDrained()
+  }
+}
+
+async function change(runs: Runs, key: string, { retry, skipUnasked, force, json }: Options): Promise<boolean> {
+  const run = runs.get(key)
+  const isChanged = await (retry ? run.retry({ skipUnasked }) : run.cancel({ force }))
+  if (json === true) print(JSON.stringify({ key, [retry ? 'retried' : 'cancelled']: isChanged }))
+  else if (isChanged) print(`${oneLine(key)}: ${retry ? 'retried' : force ? 'cancelled' : 'asked to cancel'}`)
+  else
+    note(
+      `${oneLine(key)}: ${retry ? 'not retried, since it is done or under way' : 'not cancelled, since it has ended'}`,
+    )
+  return isChanged
+}
+
+function show(run: RunDescription): void {
+  const facts = Object.entries({
+    key: run.key,
+    function: `${run.functionName} in ${run.module}`,
+    state: run.isCancelling ? `${run.state}, asked to cancel` : run.state,
+    problem: run.problem,
+    member: run.member,
+    parent: run.parent,
+    started: timeText(run.startedAtMs),
+    wakes: timeText(run.wakeAtMs),
+    deadline: timeText(run.deadlineAtMs),
+    ended: timeText(run.endedAtMs),
+    versions: run.versions.join(', '),
+    ...valueTexts(run),
+  })
+  for (const { name, value } of run.messages) facts.push(['unread', `${name} ${valueText(value)}`])
+  for (const [title, text] of facts) if (text) print(`${title.padEnd(10)}${oneLine(text)}`)
+  if (run.steps.length > 0) print(`\n${tableOf(stepColumns, run.steps)}`)
+  if (run.problem !== undefined) note(adviceFor(run, shellWord(run.key)))
+}
+
+function adviceFor({ state }: RunSummary, key: string): string {
+  const command = `cardumen work runs ${key}`
+  const lines =
+    state === 'stopped'
+      ? [
+          'To continue a stopped run:',
+          `restore its function and steps, then: ${command} --retry`,
+          `or accept that recorded steps are gone: ${command} --retry --skip-unasked`,
+          `or give it up: ${command} --cancel`,
+        ]
+      : [
+          'To continue a run that no member can take:',
+          'start a member that has its code: cardumen up',
+          `or move it to the code on this host: ${command} --retry`,
+          `or give it up: ${command} --cancel --force`,
+        ]
+  return `\n${lines.join('\n  ')}`
+}
+
+const runColumns: readonly Column<RunSummary>[] = [
+  { title: 'KEY', isWhole: true, cell: ({ key }) => oneLine(key) },
+  { title: 'FUNCTION', cell: ({ functionName }) => oneLine(functionName) },
+  { title: 'STATE', cell: ({ state }) => state },
+  { title: 'STARTED', isWhole: true, cell: ({ startedAtMs }) => timeText(startedAtMs) },
+  {
+    title: 'DETAILS',
+    isProse: true,
+    cell: ({ problem, member, wakeAtMs }) => oneLine(problem ?? detailsText({ on: member, until: timeText(wakeAtMs) })),
+  },
+]
+
+const stepColumns: readonly Column<StepDescription>[] = [
+  { title: 'STEP', cell: ({ name }) => oneLine(name) },
+  { title: 'TYPE', cell: ({ type }) => type },
+  { title: 'STATE', cell: ({ state }) => state },
+  { title: 'ATTEMPT', align: 'right', cell: ({ attempt }) => String(attempt || '-') },
+  { title: 'MEMBER', cell: ({ member }) => member ?? '-' },
+  {
+    title: 'DETAILS',
+    isProse: true,
+    cell: (step) => oneLine(detailsText({ run: step.child, ...valueTexts(step), until: timeText(step.untilMs) })),
+  },
+]
+
+function detailsText(details: Readonly<Record<string, string | undefined>>): string {
+  return Object.entries(details)
+    .flatMap(([title, text]) => (text ? `${title} ${text}` : []))
+    .join('; ')
+}
+
+function valueTexts({ input, result, error }: RunDescription | StepDescription): Record<string, string> {
+  return { input: valueText(input), result: valueText(result), error: valueText(error) }
+}
+
+function valueText(value: unknown): string {
+  if (value === undefined) return ''
+  if (isCardumenError(value)) return `${value.code}: ${value.message}`
+  const text = value instanceof Error ? headlineOf(value) : JSON.stringify(plain(value, false))
+  return text.length > valueCharactersMax ? `${text.slice(0, valueCharactersMax)}…` : text
+}
+
+function errorFacts({ name, message, stack, cause, ...fields }: Error): object {
+  return { name, message, ...fields, stack, cause }
+}
+
+/** A sleep may end later than any date. */
+function timeText(ms: number | undefined): string {
+  if (ms === undefined) return ''
+  const date = new Date(ms)
+  return Number.isNaN(date.getTime()) ? 'never' : date.toISOString().replace(/\.\d+/, '')
+}
+
+/** Names and errors may contain a customer's input, which must not control the terminal. */
+function oneLine(text: string): string {
+  return text.replaceAll(/\p{Cc}+/gu, ' ')
+}
