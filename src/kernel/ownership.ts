@@ -197,7 +197,8 @@ export class Ownership {
   async #whenFree(key: string, signal: Signal): Promise<boolean> {
     const { engine } = this.#options
     const listing = await engine.list(key, { entriesMax: 1 })
-    if (listing.entries[0]?.key !== key) return !signal.aborted
+    const [row] = listing.entries
+    if (row?.key !== key || this.#abandoned.has(row)) return !signal.aborted
     for await (const { changes } of engine.watch(key, { from: revision(listing.revision + 1), signal }))
       if (changes.some((change) => change.key === key && change.kind === 'delete')) return true
     return false
