@@ -61,6 +61,7 @@ export const errorCodes = {
   'name-exists': 'The directory already has a row with this name.',
   'name-clash': 'A row was not as the change expected; nothing was changed.',
   'not-a-directory': 'A component of the path is not a directory.',
+  'wrong-kind': 'The path or capability leads to another kind of object, such as a semaphore instead of a lock.',
   'directory-not-empty': 'Only an empty directory can be destroyed.',
   'directory-full': 'The directory, or one of its rows, has reached its limit.',
   'access-refused': 'The capability of the directory grants access to no column of this row.',

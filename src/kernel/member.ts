@@ -22,6 +22,7 @@ import { limitsBetweenHosts } from '../protocols/rpc/state.ts'
 import { Audit } from './standard/audit.ts'
 import { Calls } from './calls/calls.ts'
 import { Capability } from './capabilities/capability.ts'
+import { type Issuer, issuerOf } from './capabilities/issuer.ts'
 import { Dispatch } from './calls/dispatch.ts'
 import { type Ending, farewells, refusalAfter } from './ending.ts'
 import { Hosting } from './ports/hosting.ts'
@@ -99,6 +100,7 @@ export class Member implements AsyncDisposable {
   readonly clock: Clock
   readonly random: Random
   readonly engine: Engine
+  readonly crypto: Crypto
   readonly ownership: Ownership
   readonly traces: Traces
   readonly audit: Audit
@@ -163,6 +165,7 @@ export class Member implements AsyncDisposable {
     this.clock = clock
     this.random = random
     this.engine = engine
+    this.crypto = crypto
     this.#signer = platform.signer ?? crypto.newSigner()
     this.#lease = lease
     const isRemote = engine.isRemote === true
@@ -279,9 +282,13 @@ export class Member implements AsyncDisposable {
     return await this.#hosting.serve(service, handlers, options)
   }
 
-  /** See `Hosting.keptCapability`. */
-  keptCapability(identity: string, object: number): Promise<Capability> {
-    return this.#hosting.keptCapability(identity, object)
+  /** Makes a capability with all rights for an object of a kept identity, whichever member serves it now. */
+  async keptCapability(identity: string, object: number): Promise<Capability> {
+    return await (await this.issuer(identity)).mint(object)
+  }
+
+  issuer(identity: string): Promise<Issuer> {
+    return issuerOf(this, identity, this.#signer.publicKey)
   }
 
   /**

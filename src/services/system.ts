@@ -12,7 +12,7 @@ import type { Processes } from '../platform/processes.ts'
 import type { Project } from '../platform/project.ts'
 import type { Workers } from '../platform/workers.ts'
 import type { AuditRecord } from '../kernel/standard/audit.ts'
-import type { Capability } from '../kernel/capabilities/capability.ts'
+import { Capability } from '../kernel/capabilities/capability.ts'
 import type { CloseOptions } from '../kernel/closing-time.ts'
 import { type Ending, refusalAfter, withCauseOf } from '../kernel/ending.ts'
 import type { Member } from '../kernel/member.ts'
@@ -21,6 +21,7 @@ import { type Client, clientOf, type Handlers, type Operations, type Service } f
 import type { Served, ServeOptions } from '../kernel/serving.ts'
 import { Standard, type StandardClient } from '../kernel/standard/standard-service.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
+import { checkName } from '../base/name.ts'
 import type { Random } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
 import { sleep } from '../kernel/sleep.ts'
@@ -37,6 +38,8 @@ import type { Runs } from './durable/types.ts'
 import { Versions } from './durable/versions.ts'
 import { capabilitySet, type CapabilitySet, rootName } from './environment.ts'
 import { serveMember, type ServeMemberOptions } from './member/server.ts'
+import { Places } from './places/client.ts'
+import { mayBePlace } from './places/rows.ts'
 import { readRoot } from './root.ts'
 import { RunClient } from './run/client.ts'
 import type { DurableModule, ImportOptions } from './run/remote-module.ts'
@@ -95,6 +98,7 @@ export class System implements AsyncDisposable {
   readonly #runners: Runners
   readonly #durable: DurableClient
   readonly #durableServer: DurableServer
+  readonly #places: Places
   readonly #machine: SystemEnvironment
   #onStopAsked: (options: CloseOptions) => void = (options) =>
     void this.close(options).catch((error: unknown) => this.#warnOfClosing(error))
@@ -134,7 +138,6 @@ export class System implements AsyncDisposable {
     this.environment = capabilities
     this.#machine = machine
     this.#contents = new Contents(member, machine.contentFiles)
-    this.#directories = new DirectoryHost(member)
     this.#runners = new Runners(member)
     const versions = new Versions(member.engine, machine.project)
     const durable = { contents: this.#contents, versions, runners: this.#runners }
@@ -143,6 +146,8 @@ export class System implements AsyncDisposable {
       ...durable,
       ownThreads: async () => (await this.#startOwnRun()).threads,
     })
+    this.#places = new Places(member, () => this.directory)
+    this.#directories = new DirectoryHost(member, (capability) => this.#places.ensureServed(capability))
     this.#runs = new RunClient(member, {
       project: machine.project,
       startLocal: () => this.#startOwnRun(),
@@ -165,6 +170,11 @@ export class System implements AsyncDisposable {
   /** @internal For Cardumen's own tools, like `member`. */
   get contents(): Contents {
     return this.#contents
+  }
+
+  /** @internal For Cardumen's own tools, like `member`. */
+  get places(): Places {
+    return this.#places
   }
 
   get name(): string {
@@ -216,6 +226,7 @@ export class System implements AsyncDisposable {
         'name-invalid',
         `The identity "${directoryIdentity}" is reserved for the system; choose another.`,
       )
+    if (options?.identity !== undefined) checkName(options.identity)
     return await this.#member.serve(service, handlers, options)
   }
 
@@ -226,11 +237,14 @@ export class System implements AsyncDisposable {
   open<Ops extends Operations>(service: Service<Ops>, ...given: readonly [target?: string | Capability]): Client<Ops> {
     // An `undefined` that is given, such as a missing capability, must not open a name.
     const target = given.length === 0 ? service.name : (given[0] as string | Capability)
-    if (typeof target !== 'string' || !target.startsWith('/')) return this.#member.open(service, target)
-    return this.#member.openFound(
-      service,
-      async (options) => (await this.directory.lookup(target, options)).capabilities,
-    )
+    const isFound =
+      target instanceof Capability ? mayBePlace(target) : typeof target === 'string' && target.startsWith('/')
+    if (!isFound) return this.#member.open(service, target)
+    return this.#member.openFound(service, async (options) => {
+      const found = typeof target === 'string' ? (await this.directory.lookup(target, options)).capabilities : [target]
+      for (const capability of found.filter(mayBePlace)) await this.#places.ensureServed(capability)
+      return found
+    })
   }
 
   /**

@@ -40,7 +40,8 @@ export function drawnIdentity(crypto: Crypto): Identity {
  * @throws CardumenError `name-invalid`, `engine-failed` (the row cannot be read), and what the engine throws.
  */
 export async function keptIdentity(engine: Engine, crypto: Crypto, name: string): Promise<Identity> {
-  checkName(name)
+  // Programs cannot choose a name that begins with "_", so those are free for the system.
+  if (!/^_[a-z]+$/.test(name)) checkName(name)
   const key = identityPrefix + name
   const drawn = drawnSecrets(crypto)
   const { succeeded, reads } = await engine.transact({

@@ -50,11 +50,12 @@ export class Revocations {
   /**
    * Reads the revocations of earlier servers of this identity. They can still change until the row of the port is
    * claimed, so call this after that and before serving.
+   * @param only - the one object that the caller will ask about.
    */
-  async load(keeping: Keeping): Promise<void> {
+  async load(keeping: Keeping, only?: number): Promise<void> {
     this.#keeping = keeping
-    await this.#each('generation', (name, value) => this.#generations.set(Number(name), value))
-    await this.#each('revoked', (name, value) => {
+    await this.#each('generation', only, (name, value) => this.#generations.set(Number(name), value))
+    await this.#each('revoked', only, (name, value) => {
       const [object = '', branch = ''] = name.split('/')
       this.#branchesOf(Number(object)).set(branch, value)
     })
@@ -139,10 +140,14 @@ export class Revocations {
     throw new CardumenError('lease-lost', 'Another server has taken over this identity; the revocation was not stored.')
   }
 
-  async #each(of: 'generation' | 'revoked', take: (name: string, value: number) => void): Promise<void> {
+  async #each(
+    of: 'generation' | 'revoked',
+    only: number | undefined,
+    take: (name: string, value: number) => void,
+  ): Promise<void> {
     const { engine, identity } = this.#keeping as Keeping
     const prefix = identityRows(identity, of)
-    for await (const { entries } of pagesOf(engine, prefix))
+    for await (const { entries } of pagesOf(engine, `${prefix}${only ?? ''}`))
       for (const { key, value } of entries) take(key.slice(prefix.length), numberIn(key, value))
   }
 }

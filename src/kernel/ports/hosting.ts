@@ -18,14 +18,10 @@ import { type Address, type Port, revision, type Revision } from '../../base/ide
 import { checkName } from '../../base/name.ts'
 import { defaultConcurrency, defaultMailbox, type Dispatch } from '../calls/dispatch.ts'
 import { type Audit, type AuditNote, recordBeside } from '../standard/audit.ts'
-import { Authority } from '../capabilities/authority.ts'
-import type { Capability } from '../capabilities/capability.ts'
 import { type CloseOptions, ClosingTime } from '../closing-time.ts'
 import { farewells, refusalAfter, withCauseOf } from '../ending.ts'
 import { drawnIdentity, type Identity, keptIdentity } from '../capabilities/identity.ts'
 import type { Refusals } from '../capabilities/refusals.ts'
-import { Revocations } from '../capabilities/revocations.ts'
-import { allRights } from '../capabilities/rights.ts'
 import { ServedService } from '../calls/served-service.ts'
 import type { Handlers, Operations, Service } from '../service.ts'
 import type { KernelServeOptions, Served } from '../serving.ts'
@@ -107,18 +103,6 @@ export class Hosting {
     } catch (cause) {
       throw this.#farewell === undefined ? cause : refusalAfter(this.#farewell, of.name, cause)
     }
-  }
-
-  /**
-   * Makes a capability with all rights for an object of a kept identity, whichever member serves it now. For processes
-   * that were not started by the system but can open the engine.
-   */
-  async keptCapability(name: string, object: number): Promise<Capability> {
-    const { engine, crypto, clock } = this.#options
-    const identity = await keptIdentity(engine, crypto, name)
-    const revocations = new Revocations(() => clock.wallMs())
-    await revocations.load({ engine, identity: name, port: identity.port, portRevision: noRevision })
-    return new Authority({ identity, systemId: engine.systemId, revocations }).mint(object, allRights)
   }
 
   /** Closes all services; those that handlers of the others may need are closed last. */

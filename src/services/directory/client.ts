@@ -35,6 +35,8 @@ import {
 } from './interface.ts'
 import { namesIn, namesToRow } from './paths.ts'
 
+export { namesToRow }
+
 type Sent = Parameters<DirectoryClient['install']>[0]['changes'][number]
 
 const againMsMin = 20

@@ -11,7 +11,7 @@ import type { Member } from '../../kernel/member.ts'
 import { portKeyOf } from '../../kernel/ports/server-rows.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { readRoot } from '../root.ts'
-import { DirectoryConnection } from './connection.ts'
+import { DirectoryConnection, type Ensure } from './connection.ts'
 import { Directory } from './client.ts'
 import { DirectoryServer } from './server.ts'
 
@@ -22,6 +22,7 @@ export class DirectoryHost implements AsyncDisposable {
   /** Shared by all directories that this member opens, whichever server they belong to. */
   readonly connection: DirectoryConnection
   readonly #member: Member
+  readonly #ensureOther: Ensure | undefined
   #server: DirectoryServer | undefined
   #starting: Promise<void> | undefined
   #root: Promise<Capability> | undefined
@@ -29,7 +30,9 @@ export class DirectoryHost implements AsyncDisposable {
   readonly #stopListening: (() => void)[] = []
   #isClosed = false
 
-  constructor(member: Member) {
+  /** @param ensureOther - for other objects that are served on demand, so that they can say that they are not directories. */
+  constructor(member: Member, ensureOther?: Ensure) {
+    this.#ensureOther = ensureOther
     this.#member = member
     this.connection = new DirectoryConnection(member, (capability) => this.#ensureFor(capability))
   }
@@ -107,7 +110,8 @@ export class DirectoryHost implements AsyncDisposable {
 
   /** Returns false if the capability belongs to another directory server, which serving here would not help. */
   async #ensureFor(capability: Capability): Promise<boolean> {
-    if (Capability.portOf(capability) !== Capability.portOf(await this.root())) return false
+    if (Capability.portOf(capability) !== Capability.portOf(await this.root()))
+      return this.#ensureOther?.(capability) ?? false
     await this.ensure()
     return true
   }

@@ -1,0 +1,43 @@
+/** Makes and checks the capabilities of a kept identity on a member that need not serve it, from the engine's rows. */
+import type { Clock } from '../../platform/clock.ts'
+import type { Crypto } from '../../platform/crypto.ts'
+import type { Engine } from '../../platform/engine.ts'
+import { type Port, revision } from '../../base/identifiers.ts'
+import { Authority, checkExpiry, type Grant } from './authority.ts'
+import { Capability } from './capability.ts'
+import { keptIdentity } from './identity.ts'
+import { Revocations } from './revocations.ts'
+import { allRights } from './rights.ts'
+
+export interface Issuer {
+  readonly port: Port
+  /** Makes a capability with all rights. */
+  mint(object: number): Promise<Capability>
+  /** @throws CardumenError `capability-refused`, `capability-revoked`, `capability-expired`. */
+  verify(capability: Capability): Promise<Grant>
+}
+
+/** @param publicKey - the key of the member that uses the capabilities. */
+export async function issuerOf(
+  { engine, crypto, clock }: { readonly engine: Engine; readonly crypto: Crypto; readonly clock: Clock },
+  name: string,
+  publicKey: Uint8Array,
+): Promise<Issuer> {
+  const identity = await keptIdentity(engine, crypto, name)
+  const { port } = identity
+  const wallMs = (): number => clock.wallMs()
+  const authorityFor = async (object: number): Promise<Authority> => {
+    const revocations = new Revocations(wallMs)
+    await revocations.load({ engine, identity: name, port, portRevision: revision(0) }, object)
+    return new Authority({ identity, systemId: engine.systemId, revocations })
+  }
+  return {
+    port,
+    mint: async (object) => (await authorityFor(object)).mint(object, allRights),
+    verify: async (capability) => {
+      const grant = (await authorityFor(Capability.partsOf(capability).object)).verify(capability, () => publicKey)
+      checkExpiry(grant, wallMs)
+      return grant
+    },
+  }
+}

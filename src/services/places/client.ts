@@ -1,0 +1,169 @@
+/**
+ * Finds the place of a path or a capability, and checks that this process may use it.
+ *
+ * The member checks the capability itself, since it also writes the rows of a lock itself. It trusts an answer for a
+ * second, so that a lock can be taken again without a message; a revocation or a new mask takes that long to apply.
+ */
+import { isTemporary } from '../../kernel/calls/call-failure.ts'
+import type { Grant } from '../../kernel/capabilities/authority.ts'
+import { Capability } from '../../kernel/capabilities/capability.ts'
+import type { Issuer } from '../../kernel/capabilities/issuer.ts'
+import { hasRights, rights, rightsText } from '../../kernel/capabilities/rights.ts'
+import { refusalAfter } from '../../kernel/ending.ts'
+import type { Member } from '../../kernel/member.ts'
+import { settlesWithin } from '../../kernel/sleep.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import type { Signal } from '../../base/signal.ts'
+import { type Directory, namesToRow } from '../directory/client.ts'
+import { untilAnswered } from '../until-answered.ts'
+import { createPlace } from './creation.ts'
+import { type Place, type PlaceKind, placesIdentity } from './interface.ts'
+import { mayBePlace, readPlace } from './rows.ts'
+import { servePlaces } from './server.ts'
+
+const trustedMs = 1_000
+const placesKnownMax = 4_096
+/** What each use is called in a capability that is limited to operations. */
+const operationOf = { modify: 'hold', read: 'observe' } as const
+
+export type PlaceTarget = string | Capability
+type PlaceRight = keyof typeof operationOf
+
+interface Known {
+  readonly place: Place
+  readonly grant: Grant
+  readonly untilMs: number
+}
+
+/** @throws CardumenError `option-invalid`, `name-invalid`, `too-large`. */
+export function checkTarget(target: PlaceTarget, kind: PlaceKind): void {
+  if (target instanceof Capability) return
+  if (typeof target === 'string' && target.startsWith('/')) return void namesToRow(target)
+  throw new CardumenError(
+    'option-invalid',
+    `A ${kind} is named by a capability or a path, such as "/${kind}s/reports".`,
+  )
+}
+
+export class Places {
+  readonly #member: Member
+  readonly #root: () => Directory
+  readonly #known = new Map<PlaceTarget, Known>()
+  readonly #finding = new Map<PlaceTarget, Promise<Known>>()
+  #issuer: Issuer | undefined
+  #serving: Promise<void> | undefined
+
+  constructor(member: Member, root: () => Directory) {
+    this.#member = member
+    this.#root = root
+  }
+
+  /** Answers from memory; undefined if `open` is needed. */
+  cached(target: PlaceTarget, kind: PlaceKind, right: PlaceRight): Place | undefined {
+    const known = this.#known.get(target)
+    const isValid = known?.place.kind === kind && this.#member.clock.now() < known.untilMs
+    return isValid && allows(known.grant, right) ? known.place : undefined
+  }
+
+  /**
+   * Creates the place if its path does not exist. Waits while the engine or the directory is unavailable.
+   * @throws CardumenError `wrong-kind`, `right-missing`, `object-unknown`, `timed-out`, `cancelled`, what refuses a
+   * capability, and what the directory throws.
+   */
+  async open(
+    target: PlaceTarget,
+    kind: PlaceKind,
+    right: PlaceRight,
+    { signal, timeoutMs }: { readonly signal?: Signal | undefined; readonly timeoutMs?: number | undefined } = {},
+  ): Promise<Place> {
+    checkTarget(target, kind)
+    const member = this.#member
+    const subject = subjectOf(target)
+    const { place, grant } = await untilAnswered(
+      { clock: member.clock, hasLeft: () => member.farewell !== undefined },
+      { mayRunTwice: true, signal, timeoutMs, isWorthAnother: isTemporary },
+      async ({ timeoutMs: leftMs = Infinity }) => {
+        if (member.farewell !== undefined) throw refusalAfter(member.farewell, subject)
+        const finding = signal?.aborted === true ? undefined : this.#findOnce(target, kind)
+        if (finding !== undefined && (await settlesWithin(member.clock, leftMs, finding, signal))) return await finding
+        if (signal?.aborted !== true) throw new CardumenError('timed-out', `${subject} could not be looked up in time.`)
+        throw new CardumenError('cancelled', `The wait for the ${kind} was cancelled.`, { cause: signal.reason })
+      },
+    ).catch((error: unknown) => {
+      // A name may have been created, but nothing was acquired.
+      throw isCardumenError(error) && error.executed !== 'no' ? restated(error, { executed: 'no' }) : error
+    })
+    if (place.kind !== kind) throw wrongKind(target, `a ${place.kind}, not a ${kind}`)
+    if (allows(grant, right)) return place
+    const missing = hasRights(grant.rights, rights[right])
+      ? `the operation "${operationOf[right]}", which the capability leaves out`
+      : `the right ${right}; you have ${rightsText(grant.rights)}`
+    throw new CardumenError('right-missing', `${subject}: to ${operationOf[right]} a ${kind} you need ${missing}.`)
+  }
+
+  /** Makes sure that a member answers calls with this capability. False if it is not that of a place. */
+  async ensureServed(capability: Capability): Promise<boolean> {
+    if (!(await this.#isPlace(capability))) return false
+    this.#serving ??= servePlaces(this.#member, Capability.portOf(capability)).finally(() => {
+      this.#serving = undefined
+    })
+    await this.#serving
+    return true
+  }
+
+  #findOnce(target: PlaceTarget, kind: PlaceKind): Promise<Known> {
+    const finding = this.#finding.get(target) ?? this.#find(target, kind).finally(() => this.#finding.delete(target))
+    this.#finding.set(target, finding)
+    return finding
+  }
+
+  async #find(target: PlaceTarget, kind: PlaceKind): Promise<Known> {
+    const { clock, engine } = this.#member
+    const untilMs = clock.now() + trustedMs
+    const capability = typeof target === 'string' ? await this.#lookUp(target, kind) : target
+    if (!(await this.#isPlace(capability))) throw wrongKind(target, `not a ${kind} of this system`)
+    const issuer = await this.#loadIssuer()
+    const [grant, row] = await Promise.all([
+      issuer.verify(capability),
+      readPlace(engine, Capability.partsOf(capability).object),
+    ])
+    if (row === undefined) throw new CardumenError('object-unknown', `${subjectOf(target)} was destroyed.`)
+    const expiryMs = clock.now() + grant.expiresAtMs - clock.wallMs()
+    const known = { place: { ...row, capability }, grant, untilMs: Math.min(untilMs, expiryMs) }
+    if (this.#known.size >= placesKnownMax) this.#known.clear()
+    this.#known.set(target, known)
+    return known
+  }
+
+  async #lookUp(path: string, kind: PlaceKind): Promise<Capability> {
+    const root = this.#root()
+    try {
+      return (await root.lookup(path)).capability
+    } catch (error) {
+      if (!isCardumenError(error, 'name-unknown')) throw error
+    }
+    await createPlace(this.#member, await this.#loadIssuer(), root, namesToRow(path), kind)
+    return (await root.lookup(path)).capability
+  }
+
+  async #isPlace(capability: Capability): Promise<boolean> {
+    return mayBePlace(capability) && Capability.portOf(capability) === (await this.#loadIssuer()).port
+  }
+
+  async #loadIssuer(): Promise<Issuer> {
+    return (this.#issuer ??= await this.#member.issuer(placesIdentity))
+  }
+}
+
+function allows(grant: Grant, right: PlaceRight): boolean {
+  return hasRights(grant.rights, rights[right]) && grant.operations?.includes(operationOf[right]) !== false
+}
+
+function subjectOf(target: PlaceTarget): string {
+  return typeof target === 'string' ? target : 'The object of this capability'
+}
+
+function wrongKind(target: PlaceTarget, what: string): CardumenError {
+  const hint = typeof target === 'string' ? 'Choose another path, or remove this one with "cardumen rm".' : undefined
+  return new CardumenError('wrong-kind', `${subjectOf(target)} is ${what}.`, { hint })
+}

@@ -1,0 +1,22 @@
+/**
+ * Places: locks, semaphores and leaderships as objects, so that the directory names them and capabilities guard them.
+ * A place only says what it is; its users keep their state in the engine, under its id.
+ */
+import type { Capability } from '../../kernel/capabilities/capability.ts'
+import { defineService } from '../../kernel/service.ts'
+
+export type PlaceKind = 'lock' | 'semaphore' | 'leader'
+
+export interface Place {
+  /** Hexadecimal. A place that is removed and created again under the same path has the same id. */
+  readonly id: string
+  readonly kind: PlaceKind
+  /** The path under which it was created, from the root directory of the process that did so. */
+  readonly path: string
+  readonly capability: Capability
+}
+
+export const placesIdentity = '_places'
+
+/** Has only the operations that every object has. */
+export const PlaceService = defineService('places', {})

@@ -1,0 +1,24 @@
+/** Answers the standard operations of places, such as `info`, `revoke` and `destroy`. Using a place needs no server. */
+import type { Member } from '../../kernel/member.ts'
+import { portKeyOf } from '../../kernel/ports/server-rows.ts'
+import type { ObjectHooks } from '../../kernel/standard/standard-objects.ts'
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import type { Port } from '../../base/identifiers.ts'
+import { PlaceService, placesIdentity } from './interface.ts'
+import { placeKeyOf, readPlace } from './rows.ts'
+
+/** Serves until the member leaves, unless a member serves already. */
+export async function servePlaces(member: Member, port: Port): Promise<void> {
+  const { engine } = member
+  if ((await engine.get(portKeyOf(port))) !== undefined) return
+  const objects: ObjectHooks = {
+    has: async (object) => (await readPlace(engine, object)) !== undefined,
+    info: async (object) => (await readPlace(engine, object))?.kind ?? 'destroyed',
+    destroy: async (object) => void (await engine.delete(placeKeyOf(object))),
+  }
+  try {
+    await member.serve(PlaceService, {}, { identity: placesIdentity, objects, speaksForItself: true, closesLast: true })
+  } catch (error) {
+    if (!isCardumenError(error, 'port-taken')) throw error
+  }
+}
