@@ -1,5 +1,5 @@
 /** `ContentFiles` in the state folder. The folder is created by the first write. */
-import { hash, randomUUID } from 'node:crypto'
+import { createHash, randomUUID } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -17,7 +17,7 @@ export class ContentFolder implements ContentFiles {
 
   /** Systems in etcd can share a state folder, and must not collect each other's files. */
   constructor(stateFolder: string, systemId: string) {
-    this.path = join(contentsPath(stateFolder), hash('sha256', systemId).slice(0, 16))
+    this.path = join(contentsPath(stateFolder), createHash('sha256').update(systemId).digest('hex').slice(0, 16))
   }
 
   isUsed(): boolean {
