@@ -81,6 +81,10 @@ function isRunning(pid: number): boolean {
   }
 }
 
+/** Another member ships the order, with the first receipt. */
+const orderSurvives =
+  /^order-42.*: (\S+) charged .*(receipt \d+).*\n {2}killed \1 .* SIGKILL.*\n {2}(?!\1 )\S+ took over .*\2/m
+
 describe('the main job', () => {
   it('loses a member half-way, retries its calls, and builds the same index as a single process', async () => {
     const { code, stdout, stderr, left } = await run([
@@ -104,6 +108,7 @@ describe('the main job', () => {
     assert.match(stdout, /the same index as in a single process/)
     assert.match(stdout, /"shoal" is in 250 files, most often in\n +1 /)
     assert.match(stdout, /"whale" is in no file/)
+    assert.match(stdout, orderSurvives)
     if (isThorough) assert.match(stdout, /speed-up: \d+\.\d\d on /)
   })
 
@@ -148,6 +153,7 @@ describe('the main job', () => {
     const { code, stdout, stderr } = await run([small, '--quick', '--members', '2'])
     assert.equal(code, 0, stdout + stderr)
     assert.match(stdout, /12 text files .* 24,012 words/)
+    assert.match(stdout, orderSurvives)
     assert.match(stdout, /the same index as in a single process/)
   })
 
@@ -210,6 +216,7 @@ describe('the main job over hosts', needing(missingForHosts()), () => {
     assert.match(stdout, /250 text files .* 2,250,250 words, 5,000 distinct/)
     assert.match(stdout, /batches per member: h1\.m1 [1-9]\d*, h2\.m1 [1-9]\d*, h3\.m1 \d+\n/)
     assert.match(stdout, /died: h3\.m1 \(on h3\), killed by this program/)
+    assert.match(stdout, orderSurvives)
     assert.match(stdout, /the same index as in a single process/)
   })
 

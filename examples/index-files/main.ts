@@ -2,7 +2,9 @@
  * The main example: four members index the words of all text files under a folder, and one of them is killed half-way.
  *
  * This process then builds the index alone, to check that it is identical and to measure how much faster the members
- * are. Results go to stdout and progress to stderr; `--help` lists the options.
+ * are. Last, an order survives the death of the member that runs it.
+ *
+ * Results go to stdout and progress to stderr; `--help` lists the options.
  */
 import { isCardumenError } from 'cardumen'
 import { BedError } from './hosts/program.ts'
@@ -16,6 +18,7 @@ import {
 } from './indexing.ts'
 import { isOnHost, LocalMembers, type Members, MembersOnHosts } from './members.ts'
 import { help, type Options, readOptions, WrongArguments } from './options.ts'
+import { orderWithADeath } from './ordering.ts'
 import { ProgressBar } from './progress-bar.ts'
 import {
   bad,
@@ -39,7 +42,7 @@ import type { WordIndex } from './word-index.ts'
 const exitCode = { right: 0, failed: 1, wrongArguments: 2, noMemberLeft: 3, interrupted: 130 } as const
 type ExitCode = (typeof exitCode)[keyof typeof exitCode]
 
-/** The two indexes are not the same. */
+/** A death has changed a result. */
 class Different extends Error {
   override readonly name = 'Different'
 }
@@ -94,6 +97,9 @@ async function run(options: Options, signal: AbortSignal): Promise<void> {
   print(describeComparison(proof.digest, aloneMs))
 
   if (!options.isQuick && members instanceof LocalMembers) print(...(await measure(members, proof, aloneMs)))
+
+  if (members instanceof LocalMembers && members.living().length < 2) await members.replenish()
+  if (!(await orderWithADeath(members, signal))) throw new Different('The order was charged twice.')
   print(`total time: ${seconds(performance.now() - startedMs)}`)
 }
 

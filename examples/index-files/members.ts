@@ -8,7 +8,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
 import { join as joinPath } from 'node:path'
-import { down, join, type MemberEntry, type System, up } from 'cardumen'
+import { down, isCardumenError, join, type MemberEntry, type System, up } from 'cardumen'
 
 /** Set for the process that `over-hosts.ts` starts on the first host. */
 export const onHostVariable = 'INDEX_FILES_ON_HOST'
@@ -47,6 +47,9 @@ export abstract class Members implements AsyncDisposable {
   /** Kills a member without warning and returns it, or returns undefined if none can be spared. */
   abstract killOne(): NamedProcess | undefined
 
+  /** Sends SIGKILL to a member, unless it is dead already. */
+  abstract kill(victim: NamedProcess): Promise<void> | boolean
+
   close(): Promise<void> {
     return this.system.close()
   }
@@ -79,12 +82,15 @@ export class LocalMembers extends Members {
 
   killOne(): NamedProcess | undefined {
     const victim = this.living().slice(1).at(-1)
+    return victim !== undefined && this.kill(victim) ? victim : undefined
+  }
+
+  /** Returns whether it was alive. */
+  kill({ pid }: NamedProcess): boolean {
     try {
-      if (victim !== undefined) process.kill(victim.pid, 'SIGKILL')
-      return victim
+      return process.kill(pid, 'SIGKILL')
     } catch {
-      // The process was already dead.
-      return undefined
+      return false
     }
   }
 
@@ -113,6 +119,15 @@ export class MembersOnHosts extends Members {
     this.#isOneOff = true
     process.send?.(victim.host)
     return victim
+  }
+
+  async kill({ name }: NamedProcess): Promise<void> {
+    const job = this.system.import<typeof import('./kill-member.ts')>(new URL('./kill-member.ts', import.meta.url))
+    try {
+      await job.killMember.with({ on: name })()
+    } catch (error) {
+      if (!isCardumenError(error, 'member-died')) throw error
+    }
   }
 }
 

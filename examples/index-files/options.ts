@@ -28,7 +28,8 @@ const hostsMin = 3
 const hostsMax = 7
 
 export const help = `Indexes every text file under a folder on several members, kills one of them half-way, and
-compares the index with that of a single process.
+compares the index with that of a single process. Then starts an order as a durable function and
+kills the member that runs it; another one finishes it.
 
 usage: npm start -- [folder] [options]
   folder           default: node_modules of this checkout
@@ -45,7 +46,7 @@ Links, binary files, files over 16 MiB and the folders .git and .cache are skipp
 yourself while it runs, with kill -9 and the process ids that it prints: as long as one is
 left, the index is the same.
 
-exit code: 0 the index is right; 1 it is not, or something failed; 2 wrong arguments;
+exit code: 0 index and order are right; 1 one is wrong, or something failed; 2 wrong arguments;
            3 all members were killed; 130 interrupted
 
 examples: npm start

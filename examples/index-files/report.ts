@@ -110,6 +110,20 @@ export function describeSpeedUp(measured: SpeedUp | undefined, members: number, 
   ]
 }
 
+export function describeCharge(key: string, member: string, receipt: number): string {
+  return `${strong(key)}, a durable function: ${member} charged the card (receipt ${receipt}) and began to ship`
+}
+
+export function describeOrderKill(victim: NamedProcess): string {
+  return `  killed ${victim.name} (${whereIs(victim)}) with SIGKILL in the middle of that step`
+}
+
+export function describeShipment(member: string, elapsedMs: number, receipt: number): string {
+  return good(
+    `  ${member} took over and shipped ${seconds(elapsedMs)} later, without charging again (receipt ${receipt})`,
+  )
+}
+
 function remarkOn(factor: number, cores: number): readonly string[] {
   if (factor > cores)
     return [

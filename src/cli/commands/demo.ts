@@ -25,7 +25,7 @@ export const demoCommand: CommandDefinition = {
   name: 'demo',
   summary: 'index your files on several members, and kill one',
   description:
-    'Indexes every text file under a folder on members that it starts, kills one of them half-way, and compares the index with that of a single process. It leaves nothing behind.',
+    'Indexes every text file under a folder on members that it starts, kills one of them half-way, and compares the index with that of a single process. Then it kills the member that runs an order, and another one finishes it. It leaves nothing behind.',
   inputs: [
     argument('[folder]', 'files to index (default: the installed packages)'),
     option('--query <word>', 'show the files that contain the word most often; may be repeated', addWord),
