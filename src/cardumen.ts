@@ -37,6 +37,13 @@ export type {
   RowChange,
   WatchOptions,
 } from './services/directory/changes.ts'
+export type {
+  AcquireOptions,
+  AcquireUnitsOptions,
+  Hold,
+  SystemLock,
+  SystemSemaphore,
+} from './services/locks/interface.ts'
 export { CardumenError, isCardumenError } from './base/cardumen-error.ts'
 export { errorCodes } from './base/error-codes.ts'
 export type { Executed } from './base/cardumen-error.ts'

@@ -12,7 +12,7 @@
 import type { Change, Engine, Entry } from '../platform/engine.ts'
 import type { Clock } from '../platform/clock.ts'
 import { isCardumenError } from '../base/cardumen-error.ts'
-import { revision } from '../base/identifiers.ts'
+import { revision, type Revision } from '../base/identifiers.ts'
 import { signalSource } from '../base/signal.ts'
 import { pagesOf } from './engine-rows.ts'
 import { sleep } from './sleep.ts'
@@ -20,7 +20,9 @@ import { sleep } from './sleep.ts'
 export interface Follower {
   /** All entries under the prefix: at the start, and again whenever changes were missed. */
   onListing(entries: readonly Entry[]): void
-  onChange(change: Change): void
+  onChange(change: Change, at: Revision): void
+  /** Called after a listing, and after the last change of each revision. */
+  onRevision?(reached: number): void
 }
 
 export interface Following {
@@ -45,8 +47,9 @@ export async function follow(engine: Engine, clock: Clock, prefix: string, follo
         if (!isListed) from = await listAll(engine, prefix, follower)
         isListed = true
         for await (const batch of engine.watch(prefix, { from: revision(from + 1), signal })) {
-          for (const change of batch.changes) follower.onChange(change)
+          for (const change of batch.changes) follower.onChange(change, batch.revision)
           from = batch.revision
+          follower.onRevision?.(from)
         }
         return
       } catch (error) {
@@ -83,5 +86,6 @@ async function listAll(engine: Engine, prefix: string, follower: Follower): Prom
     from ??= page.revision
   }
   follower.onListing(entries)
+  follower.onRevision?.(from ?? 0)
   return from ?? 0
 }

@@ -37,6 +37,8 @@ import { DurableServer } from './durable/server.ts'
 import type { Runs } from './durable/types.ts'
 import { Versions } from './durable/versions.ts'
 import { capabilitySet, type CapabilitySet, rootName } from './environment.ts'
+import { LockClient, type Locking, WaitQueues } from './locks/client.ts'
+import type { SystemLock, SystemSemaphore } from './locks/interface.ts'
 import { serveMember, type ServeMemberOptions } from './member/server.ts'
 import { Places } from './places/client.ts'
 import { mayBePlace } from './places/rows.ts'
@@ -105,6 +107,7 @@ export class System implements AsyncDisposable {
   readonly #offers: RunServer[] = []
   #ownRun: Promise<RunServer> | undefined
   #directory: Directory | undefined
+  #queues: WaitQueues | undefined
   #closed: Promise<void> | undefined
 
   /**
@@ -339,6 +342,19 @@ export class System implements AsyncDisposable {
     return this.#directories.directory(capability)
   }
 
+  /**
+   * A lock for all members, named by a path in the directory or by its capability. A path is created at first use.
+   * @throws CardumenError `name-invalid`, `option-invalid`.
+   */
+  lock(target: string | Capability): SystemLock {
+    return new LockClient(this.#locking, target, 'lock', 1)
+  }
+
+  /** Like `lock`, but with `units` that can be held at the same time. */
+  semaphore(target: string | Capability, units: number): SystemSemaphore {
+    return new LockClient(this.#locking, target, 'semaphore', units)
+  }
+
   /** The live members, as last seen. */
   members(): readonly MemberEntry[] {
     return this.#member.members()
@@ -383,6 +399,11 @@ export class System implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  get #locking(): Locking {
+    this.#queues ??= new WaitQueues(this.#member)
+    return { clock: this.clock, places: this.#places, queues: this.#queues }
   }
 
   async *#readAudit(options: Parameters<AuditReader['read']>[0]): AsyncGenerator<AuditRecord> {
