@@ -1,0 +1,40 @@
+/** The stored form of runs. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import fc from 'fast-check'
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import { encode } from '../../base/codec.ts'
+import { firstRow } from './changes.ts'
+import { decodeRow, inboxPrefixOf, indexKeyOf, parseTimedKey, readyPrefix, scoped } from './rows.ts'
+
+const awkward = fc.string({ unit: fc.constantFrom('a', '/', '"', '\\', '0'), maxLength: 4 })
+
+function readyKey(key: string, startedAtMs: number): string {
+  const spec = { module: './a.ts', functionName: 'f', input: encode([]), startedAtMs, retentionMs: 0 }
+  return indexKeyOf(key, firstRow(spec)) ?? ''
+}
+
+describe('the rows of runs', () => {
+  it('sort by time in an index, which gives back time and key', () => {
+    assert.equal(readyKey('k', 1.5), 'durable/ready/"./a.ts"/0000000000000002/k')
+    fc.assert(
+      fc.property(awkward, fc.maxSafeNat(), fc.maxSafeNat(), (key, atMs, otherMs) => {
+        assert.deepEqual(parseTimedKey(scoped(readyPrefix, './a.ts'), readyKey(key, atMs)), { atMs, key })
+        assert.equal(readyKey(key, atMs) < readyKey(key, otherMs), atMs < otherMs)
+      }),
+    )
+  })
+
+  it('of one run never lie under the prefix of another', () => {
+    fc.assert(fc.property(awkward, awkward, (key, more) => inboxPrefixOf(key + more).startsWith(inboxPrefixOf(key)) === (more === '')))
+  })
+
+  it('are refused by name if they are malformed or have a later format', () => {
+    assert.throws(() => decodeRow({ key: 'the-key', value: encode([2, {}]) }), { code: 'state-newer' })
+    fc.assert(
+      fc.property(fc.uint8Array(), (value) =>
+        assert.throws(() => decodeRow({ key: 'the-key', value }), (error) => isCardumenError(error) && error.message.includes('the-key')),
+      ),
+    )
+  })
+})
