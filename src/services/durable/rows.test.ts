@@ -26,14 +26,23 @@ describe('the rows of runs', () => {
   })
 
   it('of one run never lie under the prefix of another', () => {
-    fc.assert(fc.property(awkward, awkward, (key, more) => inboxPrefixOf(key + more).startsWith(inboxPrefixOf(key)) === (more === '')))
+    fc.assert(
+      fc.property(
+        awkward,
+        awkward,
+        (key, more) => inboxPrefixOf(key + more).startsWith(inboxPrefixOf(key)) === (more === ''),
+      ),
+    )
   })
 
   it('are refused by name if they are malformed or have a later format', () => {
     assert.throws(() => decodeRow({ key: 'the-key', value: encode([2, {}]) }), { code: 'state-newer' })
     fc.assert(
       fc.property(fc.uint8Array(), (value) =>
-        assert.throws(() => decodeRow({ key: 'the-key', value }), (error) => isCardumenError(error) && error.message.includes('the-key')),
+        assert.throws(
+          () => decodeRow({ key: 'the-key', value }),
+          (error) => isCardumenError(error) && error.message.includes('the-key'),
+        ),
       ),
     )
   })

@@ -9,6 +9,7 @@ import type { Step } from '../../platform/durable/step.ts'
 import { playOnHosts } from '../../simulator/members/fixtures/on-hosts.ts'
 import type { MemberProgram, World } from '../../simulator/members/world.ts'
 import type { ModuleFactory } from '../../simulator/running/virtual-workers.ts'
+import { Run, runName } from '../run/interface.ts'
 import { lossesMax } from './decisions.ts'
 import { readRun, runKeyOf } from './rows.ts'
 
@@ -26,7 +27,8 @@ interface Body {
 
 function moduleOf(bodies: Body[]): ModuleFactory {
   return ({ clock, name, durableStep, exit }) => {
-    const durable = (run: (step: Step, input: number) => Promise<unknown>) => (input: number) => run((durableStep as () => Step)(), input)
+    const durable = (run: (step: Step, input: number) => Promise<unknown>) => (input: number) =>
+      run((durableStep as () => Step)(), input)
     const work = (step: Step, label: string, ms: number): Promise<void> =>
       step(label, ({ key, signal }) => {
         bodies.push({ key, signal, member: name.slice(0, 2) })
@@ -60,10 +62,15 @@ function play(director: (world: World, bodies: readonly Body[]) => Promise<void>
   return playOnHosts((world) => director(world, bodies), { program, modules: { 'work.ts': moduleOf(bodies) } })
 }
 
-const only = (name: string): MemberProgram => (system, life) => (system.name === name ? offering(system, life) : undefined)
+const only =
+  (name: string): MemberProgram =>
+  (system, life) =>
+    system.name === name ? offering(system, life) : undefined
 
 const start = (world: World, name: Name, input: number, key = 'k'): Promise<unknown> =>
-  world.on('m4', (system) => system.import<Record<Name, (input: number) => unknown>>(url)[name].with({ key }).start(input))
+  world.on('m4', (system) =>
+    system.import<Record<Name, (input: number) => unknown>>(url)[name].with({ key }).start(input),
+  )
 const result = (world: World, key = 'k'): Promise<unknown> => world.on('m4', (system) => system.runs.get(key).result())
 const stateOf = (world: World, key = 'k'): Promise<string | undefined> =>
   world.on('m4', async ({ member }) => (await readRun(member.engine, key))?.row.state.kind)
@@ -95,6 +102,21 @@ describe('a runner', () => {
       assert.notEqual(bodies[1]?.member, member)
     }))
 
+  it('keeps a thread ready for as long as another member executes a run', () =>
+    play(async (world, bodies) => {
+      await midStep(world, bodies, 30_000)
+      const threads = (): Promise<number[]> =>
+        world.on('m4', ({ member }) =>
+          Promise.all(
+            member.servers(runName).map(async ({ capability }) => (await member.open(Run, capability).load()).threads),
+          ),
+        )
+      await world.sleep(25_000)
+      assert.deepEqual(await threads(), [1, 1, 1])
+      await world.sleep(25_000)
+      assert.deepEqual(await threads(), [0, 0, 0])
+    }))
+
   it('gives its runs up when only its offer of threads ends', () =>
     play(async (world, bodies) => {
       const offer = await world.on('m1', (system) => system.offerRun())
@@ -102,7 +124,10 @@ describe('a runner', () => {
       await midStep(world, bodies, 2_000)
       await world.on('m1', () => offer.close())
       await result(world)
-      assert.deepEqual(bodies.map(({ member }) => member), ['m1', 'm4', 'm4'])
+      assert.deepEqual(
+        bodies.map(({ member }) => member),
+        ['m1', 'm4', 'm4'],
+      )
     }, only('none')))
 
   it('aborts its step before another member repeats it, if it is cut off from the engine', () =>
@@ -133,7 +158,8 @@ describe('a runner', () => {
       assert.deepEqual([bodies.length, await rowsUnder(world, 'ready/')], [executionsMax, 20])
       await Promise.all(keys.map((key) => result(world, key)))
       assert.equal(bodies.length, 2 * keys.length)
-    }, only('m1')))
+    }, only('m1')),
+  )
 
   it('keeps the row of a long run small, and replays the journal from its pages', () =>
     play(async (world, bodies) => {
@@ -164,7 +190,10 @@ describe('the dispatcher', () => {
       assert.equal(bodies.length, 10)
       world.crash('m1')
       await Promise.all(keys.map((key) => result(world, key)))
-      assert.deepEqual(['m1', 'm2', 'm3'].map((name) => bodies.filter(({ member }) => member === name).length), [10, 10, 10])
+      assert.deepEqual(
+        ['m1', 'm2', 'm3'].map((name) => bodies.filter(({ member }) => member === name).length),
+        [10, 10, 10],
+      )
       assert.equal(await rowsUnder(world, 'live/'), 0)
     }, only('m1')))
 

@@ -14,11 +14,12 @@ import type { Contents } from '../contents/client.ts'
 import { runName, type Threads } from '../run/interface.ts'
 import { Dispatcher, dispatcherAmong } from './dispatcher.ts'
 import { durableFeature, Runner } from './interface.ts'
-import type { Code } from './owned-run.ts'
+import type { Code, RunSurroundings } from './owned-run.ts'
 import { endQuietly, patiently } from './patiently.ts'
 import { bellPrefixOf, encodeRow } from './rows.ts'
 import { RunTable } from './run-table.ts'
 import { runnerKeyOf, type RunnerRow, type Runners } from './runners.ts'
+import { standBy } from './standby.ts'
 import { modulePrefix, type Versions } from './versions.ts'
 
 /** How often a member looks whether the files of a version that it lacks have arrived. */
@@ -37,6 +38,7 @@ export interface DurableServerOptions {
 export class DurableServer {
   readonly #member: Member
   readonly #options: DurableServerOptions
+  readonly #around: RunSurroundings
   readonly #table: RunTable
   readonly #closing = signalSource()
   readonly #offered = new Set<Threads>()
@@ -59,14 +61,15 @@ export class DurableServer {
   constructor(member: Member, options: DurableServerOptions) {
     this.#member = member
     this.#options = options
-    this.#table = new RunTable({
+    this.#around = {
       member,
       engine: member.engine,
       contents: options.contents,
       closed: this.#closing.signal,
       execute: (request, events) => this.#threads?.execute(request, events),
       codeOf: (module) => this.#codeOf(module),
-    })
+    }
+    this.#table = new RunTable(this.#around)
     member.onceInUse(durableFeature, () => {
       this.#isInUse = true
       member.onServersChanged(runName, () => this.#review())
@@ -161,7 +164,7 @@ export class DurableServer {
     const table = this.#table
     await this.#options.runners.start()
     this.#bells ??= await this.#followKeys(bellPrefixOf(this.#member.address), (key) => table.ring(key))
-    return await this.#member.serve(
+    const served = await this.#member.serve(
       Runner,
       {
         start: ({ key, spec }) => table.start(key, spec),
@@ -170,6 +173,8 @@ export class DurableServer {
       },
       { concurrency: callsMax, onClosing: () => this.#handOver() },
     )
+    standBy(this.#around, this.#options.runners, (url) => this.#threads?.load(url)).catch(endQuietly)
+    return served
   }
 
   #handOver(): Promise<void> {

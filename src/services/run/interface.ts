@@ -36,6 +36,8 @@ export const runName = 'run'
 /** The threads of a run server, for the durable runs of its member. */
 export interface Threads {
   readonly execute: Execute
+  /** Loads the module on one thread, whose idle time begins again. False if the module fails to load. */
+  load(url: string): Promise<boolean>
   readonly closed: Signal
 }
 

@@ -90,7 +90,11 @@ export class RunServer {
 
   /** @internal */
   get threads(): Threads {
-    return { execute: (request, events) => this.#pool.execute(request, events), closed: this.#closed.signal }
+    return {
+      execute: (request, events) => this.#pool.execute(request, events),
+      load: (url) => this.#keepLoaded(url),
+      closed: this.#closed.signal,
+    }
   }
 
   /** Ends its threads and programs. Their callers get an error. */
@@ -203,6 +207,14 @@ export class RunServer {
     const [failed, result] = decode(first ?? encode([0, []])) as JobReply
     if (failed === 1) throw errorOfFailure(result, module, this.#member.id)
     return result as readonly string[]
+  }
+
+  async #keepLoaded(module: string): Promise<boolean> {
+    // A busy pool keeps its threads anyway, and would start one more for this job.
+    if (this.#pool.unfinished > 0 && this.#pool.modules.includes(module)) return true
+    const request: JobRequest = [module, undefined, []]
+    const reply = await this.#runAlone(encode(request)).catch(() => undefined)
+    return reply === undefined || (decode(reply) as JobReply)[0] === 0
   }
 
   #runAlone(request: Uint8Array): Promise<Uint8Array> {
