@@ -4,10 +4,11 @@
  * It starts the process, gives it orders, keeps what it reports without being asked, and never leaves it behind.
  */
 import assert from 'node:assert/strict'
-import { fork, type ChildProcess } from 'node:child_process'
+import { fork, type ChildProcess, type ForkOptions, spawnSync } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
 import { within } from '../conformance/engine-assertions.ts'
 
 export type Order =
@@ -16,6 +17,7 @@ export type Order =
   | { readonly kind: 'is-live'; readonly lease: string }
   | { readonly kind: 'busy'; readonly forMs: number }
   | { readonly kind: 'write-pairs' }
+  | { readonly kind: 'append'; readonly guard: string }
   | { readonly kind: 'close' }
 
 export interface Reply {
@@ -27,7 +29,15 @@ export interface Reply {
 
 type Message = Reply | { readonly opened: true } | { readonly ended: string } | { readonly acknowledged: number }
 
+/** strace sends the signal when a thread first makes this system call. */
+interface Trap {
+  readonly call: string
+  readonly signal: string
+}
+
 export class EngineProcess {
+  /** Resolves when the signal of the trap has taken effect. */
+  readonly signalled: Promise<void>
   readonly #child: ChildProcess
   readonly #waiting = new Map<number, (reply: Reply) => void>()
   readonly #endedLeases = new Set<string>()
@@ -38,8 +48,14 @@ export class EngineProcess {
   acknowledged = 0
 
   /** @param address - of a system in etcd; by default, the embedded engine is opened. */
-  constructor(folder: string, address = '') {
-    this.#child = fork(new URL('./fixtures/engine-holder.ts', import.meta.url), [folder, address], { execArgv: [] })
+  constructor(folder: string, address = '', trap?: Trap) {
+    this.#child = fork(new URL('./fixtures/engine-holder.ts', import.meta.url), [folder, address], optionsFor(trap))
+    this.signalled = new Promise((resolve) => {
+      if (this.#child.stderr === null) return
+      createInterface(this.#child.stderr).on('line', (line) => {
+        if (/(stopped|killed) by/.test(line)) resolve()
+      })
+    })
     this.#exited = new Promise((resolve) => this.#child.once('exit', () => resolve()))
     this.#opened = new Promise((resolve) => {
       this.#child.on('message', (message: Message) => {
@@ -49,8 +65,8 @@ export class EngineProcess {
     })
   }
 
-  static async start(folder: string, address?: string): Promise<EngineProcess> {
-    const started = new EngineProcess(folder, address)
+  static async start(folder: string, address?: string, trap?: Trap): Promise<EngineProcess> {
+    const started = new EngineProcess(folder, address, trap)
     await within(started.#opened, 'a process that opens the engine')
     return started
   }
@@ -102,6 +118,20 @@ export class EngineProcess {
       this.#waiting.delete(message.id)
     }
   }
+}
+
+function optionsFor(trap: Trap | undefined): ForkOptions {
+  if (trap === undefined) return { execArgv: [] }
+  const filters = ['-e', `trace=${trap.call}`, '-e', `inject=${trap.call}:signal=${trap.signal}:when=1`]
+  // The compile cache renames files too.
+  const env = { ...process.env, NODE_COMPILE_CACHE: undefined, NODE_OPTIONS: undefined }
+  return { execPath: 'strace', execArgv: ['-D', '-f', '-q', ...filters, process.execPath], env, silent: true }
+}
+
+/** The reason to skip a test that needs strace, or false. */
+export function missingStrace(): string | false {
+  const { status } = spawnSync('strace', ['-qq', '-o', '/dev/null', 'true'])
+  return status !== 0 && 'needs strace, and the right to trace: apt-get install strace'
 }
 
 export interface TemporaryFolder {

@@ -1,6 +1,6 @@
 /** Disks that fail: strace answers system calls of one member with an error, as Linux does when a block cannot be written. */
 import assert from 'node:assert/strict'
-import { type ChildProcess, fork, spawnSync } from 'node:child_process'
+import { type ChildProcess, fork } from 'node:child_process'
 import { on } from 'node:events'
 import { existsSync } from 'node:fs'
 import { join as joinPath } from 'node:path'
@@ -10,13 +10,13 @@ import { join } from '../../src/cardumen.ts'
 import { openSqliteEngine } from '../../src/engines/sqlite/sqlite-engine.ts'
 import { stateFiles } from '../../src/engines/sqlite/state-folder.ts'
 import { within } from '../conformance/engine-assertions.ts'
-import { temporaryFolder } from './engine-process.ts'
+import { missingStrace, temporaryFolder } from './engine-process.ts'
 import type { Seen } from './fixtures/member-on-failing-disk.ts'
 import { slow } from '../effort.ts'
 
 const program = fileURLToPath(new URL('./fixtures/member-on-failing-disk.ts', import.meta.url))
 
-describe('a disk', { skip: !hasStrace() && 'needs strace, and the right to trace: apt-get install strace' }, () => {
+describe('a disk', { skip: missingStrace() }, () => {
   it('that fails to sync ends every member with engine-failed, and loses nothing that was acknowledged', async () => {
     await using home = await temporaryFolder()
     const folder = joinPath(home.path, 'main')
@@ -96,8 +96,4 @@ class MemberOnFailingDisk implements Disposable {
   [Symbol.dispose](): void {
     this.#child.kill('SIGKILL')
   }
-}
-
-function hasStrace(): boolean {
-  return spawnSync('strace', ['-qq', '-o', '/dev/null', 'true']).status === 0
 }

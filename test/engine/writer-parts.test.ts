@@ -11,27 +11,32 @@ import { LeaseWatch } from '../../src/engines/sqlite/lease-watch.ts'
 import { Leases } from '../../src/engines/sqlite/leases.ts'
 import { noLifeHandle } from '../../src/engines/life-file.ts'
 import { Room } from '../../src/engines/sqlite/room.ts'
-import { openForWriting } from '../../src/engines/sqlite/schema.ts'
+import { Connection } from '../../src/engines/sqlite/connection.ts'
 import { makeStateFolder, stateFiles } from '../../src/engines/sqlite/state-folder.ts'
 import { Turn } from '../../src/engines/sqlite/turn.ts'
 import { Writer } from '../../src/engines/sqlite/writer.ts'
 import { temporaryFolder } from './engine-process.ts'
 
-function partsIn(folder: string): { database: DatabaseSync; leases: Leases; writer: Writer } {
+function partsIn(folder: string): { connection: Connection; database: DatabaseSync; leases: Leases; writer: Writer } {
   const files = stateFiles(folder)
   makeStateFolder(files)
-  const database = openForWriting(files.database)
-  const leases = new Leases(database, { ...ownIdentity(), lifeHandle: noLifeHandle }, () => undefined)
-  return { database, leases, writer: new Writer(database, leases, new Turn(files.turn), files) }
+  const connection = new Connection(files, 'write')
+  const leases = new Leases(connection, { ...ownIdentity(), lifeHandle: noLifeHandle }, () => undefined)
+  return {
+    connection,
+    database: connection.database,
+    leases,
+    writer: new Writer(connection, leases, new Turn(files.turn)),
+  }
 }
 
 describe('the watch over leases', () => {
   it('treats a file that another process has locked as unchanged, and retries soon', async () => {
     await using folder = await temporaryFolder()
-    const { database, leases } = partsIn(folder.path)
+    const { connection, database, leases } = partsIn(folder.path)
     // Without WAL an exclusive lock keeps readers out, as the repair after a crash does with it.
     database.exec('PRAGMA journal_mode = DELETE')
-    const watch = new LeaseWatch(database, leases, () => undefined)
+    const watch = new LeaseWatch(connection, leases, () => undefined)
     assert.equal(watch.hasNews(), true)
     const other = new DatabaseSync(join(folder.path, 'state.db'))
     other.exec('BEGIN EXCLUSIVE; UPDATE counters SET log_bytes = log_bytes + 1')

@@ -14,10 +14,12 @@ import { messageOf } from '../../base/thrown.ts'
 import { errorOf } from '../engine-thread.ts'
 import { type CopyOptions, revisionAfterLoss, type Snapshot, throwIfCopyCancelled } from '../snapshot.ts'
 import { openWaitMsDefault } from './bounds.ts'
+import type { Connection } from './connection.ts'
+import { currentPath, generationFiles, generationOf, removeDatabase, removeSuperseded } from './generations.ts'
 import { backup, DatabaseSync } from './node-sqlite.ts'
 import { openState } from './open-state.ts'
 import { formatVersion, isRecognised, markMoved, type Moved, movedOf } from './schema.ts'
-import { failureOf, isBusy, isDamaged, isDiskFull, isInputOutput, openFailureOf } from './sqlite-failure.ts'
+import { failureOf, hasCode, isBusy, isDamaged, isDiskFull, isInputOutput, openFailureOf } from './sqlite-failure.ts'
 import { makeStateFolder, stateFiles, type StateFiles, syncFolder } from './state-folder.ts'
 import { type Counters, countersOf, hasContents, snapshotOf, writeSnapshot } from './state-snapshot.ts'
 
@@ -66,7 +68,7 @@ export const anotherBackup = 'Use another file that "cardumen backup" wrote.'
 export async function backUpState(folder: string, file: string, options: BackupOptions = {}): Promise<BackedUp> {
   const files = stateFiles(folder)
   using source = await opened(files)
-  return await writeBackup(files.database, file, options, (partial) => copy(source, partial, options))
+  return await writeBackup(files.database, file, options, (partial) => copy(source.database, partial, options))
 }
 
 /** Like `backUpState`, for the state of another engine. */
@@ -99,7 +101,7 @@ async function writeBackup(
   } catch (error) {
     throw explained(error, from, file)
   } finally {
-    removePartial(partial)
+    removeDatabase(partial)
   }
 }
 
@@ -123,15 +125,14 @@ export async function restoreState(file: string, folder: string, options: Restor
     const revision = Math.max(least, revisionOf(present, own.systemId))
     resetHistory(partial, revision)
     const replaced = keepExisting(files, present)
-    renameSync(partial, files.database)
-    syncFolder(files.folder)
+    replaceState(files, () => renameSync(partial, files.database))
     return { folder: files.folder, revision, replaced }
   } catch (error) {
     throw explained(error, file, files.folder, anotherBackup)
   } finally {
     source.close()
     present?.close()
-    removePartial(partial)
+    removeDatabase(partial)
   }
 }
 
@@ -177,12 +178,14 @@ export async function setAsideIfMoved(folder: string): Promise<void> {
   const files = stateFiles(folder)
   if (!existsSync(files.database)) return
   using database = await lockExisting(files)
-  if (database !== undefined && movedOf(database) !== undefined) renameSync(files.database, replacedPath(folder))
+  if (database === undefined || movedOf(database) === undefined) return
+  keepExisting(files, database)
+  replaceState(files, () => rmSync(files.database))
 }
 
 export async function lastRevision(folder: string): Promise<number> {
-  using database = await opened(stateFiles(folder))
-  return countersOf(database).revision
+  using connection = await opened(stateFiles(folder))
+  return countersOf(connection.database).revision
 }
 
 /** Where a state is kept that is replaced now. */
@@ -190,9 +193,9 @@ export function replacedPath(folder: string): string {
   return join(folder, `state-replaced-${new Date().toISOString().replaceAll(':', '-')}.db`)
 }
 
-async function opened(files: StateFiles): Promise<DatabaseSync> {
+async function opened(files: StateFiles): Promise<Connection> {
   try {
-    return (await openState(files, openWaitMsDefault)).database
+    return (await openState(files, openWaitMsDefault)).connection
   } catch (error) {
     throw errorOf(openFailureOf(error, files.database))
   }
@@ -205,11 +208,6 @@ function isState(database: DatabaseSync, path: string): boolean {
 /** In a container, a repeated command has the process number of the one that was killed. */
 function partialOf(path: string): string {
   return `${path}.${process.pid}-${randomBytes(4).toString('hex')}.partial`
-}
-
-/** Also removes the files that SQLite leaves beside it when the disk is full. */
-function removePartial(path: string): void {
-  for (const ending of ['', '-journal', '-wal', '-shm']) rmSync(path + ending, { force: true })
 }
 
 /** Creates a file that only this user can access, since the state contains the keys of servers. */
@@ -315,10 +313,22 @@ function resetHistory(path: string, revision: number): void {
 function keepExisting(files: StateFiles, present: DatabaseSync | undefined): string | undefined {
   if (statSync(files.database).size === 0) return undefined
   const path = replacedPath(files.folder)
-  linkSync(files.database, path)
+  const existing = currentPath(files) ?? files.database
+  linkSync(existing, path)
   // Only a damaged state still has a log, which SQLite would otherwise apply to the new state.
-  if (present === undefined && existsSync(`${files.database}-wal`)) renameSync(`${files.database}-wal`, `${path}-wal`)
+  if (present === undefined && existsSync(`${existing}-wal`)) renameSync(`${existing}-wal`, `${path}-wal`)
   return path
+}
+
+/** Leaves nothing of the old state's generations: no log that SQLite would apply, and no way for a stopped process to follow. */
+function replaceState(files: StateFiles, replace: () => void): void {
+  const existing = currentPath(files) ?? files.database
+  if (generationOf(existing) > 0) removeSuperseded(files, existing)
+  const generations = generationFiles(files)
+  rmSync(files.alarm, { force: true })
+  replace()
+  syncFolder(files.folder)
+  for (const path of generations) rmSync(path, { force: true })
 }
 
 export function explained(error: unknown, from: string, to: string, hintOfDamage?: string): unknown {
@@ -333,8 +343,4 @@ export function explained(error: unknown, from: string, to: string, hintOfDamage
   if (!isDamaged(error) && !isCardumenError(error, 'state-damaged')) return error
   const message = `${from} is damaged: ${messageOf(error)}`
   return errorOf({ code: 'state-damaged', message, executed: 'no', hint: hintOfDamage })
-}
-
-function hasCode(error: unknown, code: string): boolean {
-  return error instanceof Error && 'code' in error && error.code === code
 }

@@ -52,6 +52,17 @@ export const watchPollMs = 10
 
 /** How long to wait for the file's write lock. No process holds it for longer, unless it is stopped or the disk hangs. */
 export const lockWaitMsMax = 10_000
+/**
+ * If the lock is held this long without a commit, the state is copied (`rescue.ts`). The shorter time applies if the holder
+ * of a lease is seen to be stopped, or half of a lease's time has passed.
+ */
+export const blockedMsMin = 200
+export const blockedMsMax = 3_000
+export const blockedCheckMs = 25
+/** A copy that was not written to for this long may belong to a process that died or is stopped. */
+export const copyIdleMsMax = 500
+/** After a switch to a copy, the processes that were blocked have this long to renew their leases. */
+export const switchHoldMs = 400
 export const openWaitMsDefault = 10_000
 /** A waiting mark that was not refreshed for this long belongs to a process that died or is stopped. */
 export const waitingMarkMsMax = 30
@@ -65,6 +76,8 @@ export const walPagesCopied = 1_000
 export const walBytesMax = 32 * mebibyte
 export const logFileWaitMsMax = 50
 export const emptyingPauseMs = 1_000
+/** A process that is stopped in a read or a checkpoint keeps the log from being emptied. Above this, the state is copied. */
+export const pinnedWalBytesMax = 128 * mebibyte
 
 /**
  * The writer thread's niceness. At 0, a main thread that puts at full speed was up to twice as late on 2 cores. Above this

@@ -7,11 +7,11 @@
  * While another process repairs the file after a crash, it cannot be read: that counts as no news, and it is tried again
  * soon.
  */
-import type { DatabaseSync, StatementSync } from 'node:sqlite'
 import type { LeaseId } from '../../platform/engine.ts'
 import { ProcessProbe } from '../../workers/process-life.ts'
 import { monotonicMs } from '../monotonic.ts'
 import { pollingTickMs, stalledMs, tickMs, tickMsMin } from './bounds.ts'
+import type { Connection } from './connection.ts'
 import { DeathWatch } from '../death-watch.ts'
 import type { LeaseRow, Leases } from './leases.ts'
 import { isBusy } from './sqlite-failure.ts'
@@ -23,7 +23,7 @@ const suspicionDelaysMs = [0, 1, 3, 8, 20, 40]
 export class LeaseWatch {
   readonly #leases: Leases
   readonly #deaths: DeathWatch
-  readonly #dataVersion: StatementSync
+  readonly #connection: Connection
   #seenVersion: unknown
   #isFileLocked = false
   #rows: readonly LeaseRow[] = []
@@ -31,10 +31,10 @@ export class LeaseWatch {
   readonly #timers = new Set<NodeJS.Timeout>()
 
   /** @param onSign - called when a process may have died; then tick immediately. */
-  constructor(database: DatabaseSync, leases: Leases, onSign: () => void) {
+  constructor(connection: Connection, leases: Leases, onSign: () => void) {
     this.#leases = leases
     this.#deaths = new DeathWatch(leases.own, onSign)
-    this.#dataVersion = database.prepare('PRAGMA data_version')
+    this.#connection = connection
   }
 
   /** True if other processes have committed since the last call that returned true. */
@@ -101,11 +101,13 @@ export class LeaseWatch {
   }
 
   #look(): boolean {
-    const version = this.#dataVersion.get()?.['data_version']
-    const isNews = version !== this.#seenVersion
-    if (isNews) this.#readTable()
+    const version = this.#connection.version()
+    if (version === this.#seenVersion) return false
+    const rows = this.#leases.rows()
+    if (!this.#connection.isCurrent()) return false
+    this.#onRows(rows)
     this.#seenVersion = version
-    return isNews
+    return true
   }
 
   /** Undefined while another process has locked the file. */
@@ -121,8 +123,8 @@ export class LeaseWatch {
     }
   }
 
-  #readTable(): void {
-    this.#rows = this.#leases.rows()
+  #onRows(rows: readonly LeaseRow[]): void {
+    this.#rows = rows
     this.#deaths.setHolders(this.#rows)
     const existing = new Set(this.#rows.map((row) => row.id))
     for (const id of this.#leases.heldIds) if (!existing.has(id)) this.#leases.onEnded(id)

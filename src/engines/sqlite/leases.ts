@@ -6,10 +6,10 @@
  * ended its lease; its own `isLive()`, which follows the clock, was false in the meantime.
  * Times are from the monotonic clock of one boot; a row from another boot is dead immediately.
  */
-import type { DatabaseSync, StatementSync } from 'node:sqlite'
 import type { LeaseId } from '../../platform/engine.ts'
 import { isSameProcess } from '../../workers/process-life.ts'
 import { expiryHoldMs, leasesMax } from './bounds.ts'
+import type { Connection } from './connection.ts'
 import type { WatchedHolder } from '../death-watch.ts'
 import type { Store } from './store.ts'
 
@@ -29,29 +29,34 @@ interface OwnLease {
   isRenewalAsked: boolean
 }
 
+const columns = `id, ttl_ms AS ttlMs, expires_ms AS expiresMs, pid, start_time AS startTime, pid_namespace AS pidNamespace,
+  boot_id AS bootId, life_handle AS lifeHandle`
+
+const sql = {
+  count: 'SELECT count(*) AS count FROM leases',
+  // A grant is repeated after a switch to a copy, which may already have it.
+  insert: 'INSERT OR REPLACE INTO leases VALUES (?, ?, ?, ?, ?, ?, ?, ?)',
+  renew: 'UPDATE leases SET expires_ms = ? WHERE id = ?',
+  select: `SELECT ${columns} FROM leases WHERE id = ?`,
+  selectAll: `SELECT ${columns} FROM leases`,
+  remove: 'DELETE FROM leases WHERE id = ?',
+}
+
+export function leaseRows(connection: Connection): readonly LeaseRow[] {
+  return connection.statement(sql.selectAll).all() as unknown as LeaseRow[]
+}
+
 export class Leases {
   readonly own: WatchedHolder
   readonly #held = new Map<LeaseId, OwnLease>()
   readonly #onEnded: (id: LeaseId) => void
   #noExpiryBeforeMs = 0
-  readonly #count: StatementSync
-  readonly #insert: StatementSync
-  readonly #renew: StatementSync
-  readonly #select: StatementSync
-  readonly #selectAll: StatementSync
-  readonly #remove: StatementSync
+  readonly #connection: Connection
 
-  constructor(database: DatabaseSync, own: WatchedHolder, onEnded: (id: LeaseId) => void) {
+  constructor(connection: Connection, own: WatchedHolder, onEnded: (id: LeaseId) => void) {
     this.own = own
     this.#onEnded = onEnded
-    const columns = `id, ttl_ms AS ttlMs, expires_ms AS expiresMs, pid, start_time AS startTime, pid_namespace AS pidNamespace,
-      boot_id AS bootId, life_handle AS lifeHandle`
-    this.#count = database.prepare('SELECT count(*) AS count FROM leases')
-    this.#insert = database.prepare('INSERT INTO leases VALUES (?, ?, ?, ?, ?, ?, ?, ?)')
-    this.#renew = database.prepare('UPDATE leases SET expires_ms = ? WHERE id = ?')
-    this.#select = database.prepare(`SELECT ${columns} FROM leases WHERE id = ?`)
-    this.#selectAll = database.prepare(`SELECT ${columns} FROM leases`)
-    this.#remove = database.prepare('DELETE FROM leases WHERE id = ?')
+    this.#connection = connection
   }
 
   get heldIds(): readonly LeaseId[] {
@@ -59,30 +64,32 @@ export class Leases {
   }
 
   rows(): readonly LeaseRow[] {
-    return this.#selectAll.all() as unknown as LeaseRow[]
+    return leaseRows(this.#connection)
   }
 
   row(id: LeaseId): LeaseRow | undefined {
-    return this.#select.get(id) as unknown as LeaseRow | undefined
+    return this.#connection.statement(sql.select).get(id) as unknown as LeaseRow | undefined
   }
 
   /** Call this and the methods down to `end` inside the writer's transaction. False if the system has too many leases. */
   grant(id: LeaseId, ttlMs: number, nowMs: number): boolean {
-    if (Number(this.#count.get()?.['count']) >= leasesMax) return false
+    if (Number(this.#connection.statement(sql.count).get()?.['count']) >= leasesMax) return false
     const { pid, startTime, pidNamespace, bootId, lifeHandle } = this.own
-    this.#insert.run(id, ttlMs, nowMs + ttlMs, pid, startTime, pidNamespace, bootId, lifeHandle)
+    this.#connection
+      .statement(sql.insert)
+      .run(id, ttlMs, nowMs + ttlMs, pid, startTime, pidNamespace, bootId, lifeHandle)
     return true
   }
 
   /** False if the lease has ended. */
   renew(id: LeaseId, nowMs: number): boolean {
     const lease = this.#held.get(id)
-    return lease !== undefined && this.#renew.run(nowMs + lease.ttlMs, id).changes === 1
+    return lease !== undefined && this.#connection.statement(sql.renew).run(nowMs + lease.ttlMs, id).changes === 1
   }
 
   /** Deletes the lease and its keys, as a separate transaction. */
   end(id: LeaseId, store: Store): void {
-    if (this.#remove.run(id).changes === 1 && store.deleteLeased(id) > 0) store.advance()
+    if (this.#connection.statement(sql.remove).run(id).changes === 1 && store.deleteLeased(id) > 0) store.advance()
   }
 
   /** Check this again inside the transaction: the holder may just have renewed the lease. */
@@ -148,8 +155,8 @@ export class Leases {
   }
 
   /** This process, or the disk, was blocked. Other processes may have been blocked too, and get time to renew. */
-  onStalled(nowMs: number): void {
-    this.#noExpiryBeforeMs = nowMs + expiryHoldMs
+  onStalled(nowMs: number, holdMs = expiryHoldMs): void {
+    this.#noExpiryBeforeMs = Math.max(this.#noExpiryBeforeMs, nowMs + holdMs)
   }
 
   isOwn(row: LeaseRow): boolean {

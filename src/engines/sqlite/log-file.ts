@@ -6,9 +6,9 @@
  * time, or when the disk is full.
  */
 import { statSync, truncateSync } from 'node:fs'
-import type { StatementSync } from 'node:sqlite'
 import { monotonicMs } from '../monotonic.ts'
-import { emptyingPauseMs, walBytesMax, walPagesCopied } from './bounds.ts'
+import { emptyingPauseMs, pinnedWalBytesMax, walBytesMax, walPagesCopied } from './bounds.ts'
+import type { Connection } from './connection.ts'
 import { DatabaseSync } from './node-sqlite.ts'
 
 /** Header sizes of the file and of each frame in it; see https://sqlite.org/fileformat2.html#the_write_ahead_log */
@@ -16,31 +16,21 @@ const fileHeaderBytes = 32
 const frameHeaderBytes = 24
 
 export class LogFile {
-  readonly #database: DatabaseSync
-  readonly #databasePath: string
-  readonly #path: string
-  readonly #pageBytes: number
-  readonly #measure: StatementSync
-  readonly #copy: StatementSync
+  readonly #connection: Connection
   #nextEmptyingMs = 0
 
-  constructor(database: DatabaseSync, databasePath: string) {
-    this.#database = database
-    this.#databasePath = databasePath
-    this.#path = `${databasePath}-wal`
-    this.#pageBytes = Number(database.prepare('PRAGMA page_size').get()?.['page_size'])
-    this.#measure = database.prepare('PRAGMA wal_checkpoint(NOOP)')
-    this.#copy = database.prepare('PRAGMA wal_checkpoint(PASSIVE)')
+  constructor(connection: Connection) {
+    this.#connection = connection
   }
 
   /** Cheap enough to check after each commit: it takes about a microsecond. */
   isLong(): boolean {
-    return Number(this.#measure.get()?.['log']) >= walPagesCopied
+    return Number(this.#connection.statement('PRAGMA wal_checkpoint(NOOP)').get()?.['log']) >= walPagesCopied
   }
 
   /** Copies as much to the state file as other processes allow. */
   copy(): void {
-    this.#copy.get()
+    this.#connection.statement('PRAGMA wal_checkpoint(PASSIVE)').get()
   }
 
   /** Whether to empty the log now. False for a while after a failed attempt, since a reader may block it for long. */
@@ -48,9 +38,14 @@ export class LogFile {
     return this.#sizeBytes() > walBytesMax && monotonicMs() >= this.#nextEmptyingMs
   }
 
+  /** Whether a log that cannot be emptied has grown so large that a copy of the state costs less. */
+  isWorthLeaving(): boolean {
+    return this.#sizeBytes() > Math.max(pinnedWalBytesMax, statSync(this.#connection.path).size)
+  }
+
   /** Copies the whole log to the state file and empties it. False if other processes are using it: try again. */
   tryEmpty(): boolean {
-    const isEmptied = this.#database.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get()?.['busy'] === 0
+    const isEmptied = this.#connection.statement('PRAGMA wal_checkpoint(TRUNCATE)').get()?.['busy'] === 0
     this.#nextEmptyingMs = isEmptied ? 0 : monotonicMs() + emptyingPauseMs
     return isEmptied
   }
@@ -60,10 +55,15 @@ export class LogFile {
    * up all the space, including what SQLite needs to empty the file. Call it under the write lock.
    */
   cutTail(): void {
-    using second = new DatabaseSync(this.#databasePath, { timeout: 0 })
+    using second = new DatabaseSync(this.#connection.path, { timeout: 0 })
     const frames = Number(second.prepare('PRAGMA wal_checkpoint(NOOP)').get()?.['log'])
-    const endBytes = frames > 0 ? fileHeaderBytes + frames * (frameHeaderBytes + this.#pageBytes) : 0
+    const pageBytes = Number(second.prepare('PRAGMA page_size').get()?.['page_size'])
+    const endBytes = frames > 0 ? fileHeaderBytes + frames * (frameHeaderBytes + pageBytes) : 0
     if (frames >= 0 && this.#sizeBytes() > endBytes) truncateSync(this.#path, endBytes)
+  }
+
+  get #path(): string {
+    return `${this.#connection.path}-wal`
   }
 
   #sizeBytes(): number {

@@ -4,16 +4,16 @@
  * A read takes a few microseconds, less than a message to another thread. It sees everything that any process committed
  * before it began. Since writes are acknowledged after their commit, a process always reads its own writes.
  */
-import type { DatabaseSync, StatementSync } from 'node:sqlite'
 import type { Change, Entry, LeaseId, Listing, ListOptions, WatchBatch } from '../../platform/engine.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { type Revision, revision as revisionOf } from '../../base/identifiers.ts'
 import { errorOf } from '../engine-thread.ts'
 import { passedChangesMax, pulledBytesMax, pulledChangesMax } from './bounds.ts'
+import { Connection } from './connection.ts'
 import { type KeyRange, prefixRange } from './key-range.ts'
-import { openForReading } from './schema.ts'
 import { failureOf, isBusy } from './sqlite-failure.ts'
-import { countersOf, entryOf, selectCounters, selectEntry } from './store.ts'
+import type { StateFiles } from './state-folder.ts'
+import { countersOf, entryOf, selectEntry } from './store.ts'
 
 /** A reader has to wait only while another process repairs the file after a crash, which takes a few milliseconds. */
 const attemptsMax = 50
@@ -27,51 +27,38 @@ export interface Pull {
   readonly atEnd: boolean
 }
 
-export class Reader {
-  readonly #database: DatabaseSync
-  readonly #select: StatementSync
-  readonly #list: StatementSync
-  readonly #counters: StatementSync
-  readonly #firstOf: StatementSync
-  readonly #changes: StatementSync
-  readonly #keys: StatementSync
-  readonly #sleeper = new Int32Array(new SharedArrayBuffer(4))
+const sql = {
+  list: 'SELECT key, value, revision, created_revision AS createdRevision, lease FROM kv WHERE key >= ? AND key < ? ORDER BY key LIMIT ?',
+  firstOf: 'SELECT sequence FROM changes WHERE sequence >= ? AND revision >= ? ORDER BY sequence LIMIT 1',
+  keys: `SELECT min(sequence) AS first, json_group_array(key) AS keys
+    FROM (SELECT sequence, key FROM changes WHERE sequence >= ? ORDER BY sequence LIMIT ${passedChangesMax})`,
+  changes: `SELECT sequence, revision, size, key, lease, value FROM changes
+    WHERE sequence >= ? AND sequence < ? AND key >= ? AND key < ? ORDER BY sequence`,
+}
 
-  constructor(path: string) {
-    this.#database = openForReading(path)
-    // The first `prepare` reads the schema, and may have to wait; the others find it in memory.
-    this.#select = this.#retrying(() => this.#database.prepare(selectEntry))
-    this.#list = this.#database.prepare(
-      'SELECT key, value, revision, created_revision AS createdRevision, lease FROM kv WHERE key >= ? AND key < ? ORDER BY key LIMIT ?',
-    )
-    this.#counters = this.#database.prepare(selectCounters)
-    this.#firstOf = this.#database.prepare(
-      'SELECT sequence FROM changes WHERE sequence >= ? AND revision >= ? ORDER BY sequence LIMIT 1',
-    )
-    this.#keys = this.#database.prepare(
-      `SELECT min(sequence) AS first, json_group_array(key) AS keys
-       FROM (SELECT sequence, key FROM changes WHERE sequence >= ? ORDER BY sequence LIMIT ${passedChangesMax})`,
-    )
-    this.#changes = this.#database.prepare(
-      `SELECT sequence, revision, size, key, lease, value FROM changes
-       WHERE sequence >= ? AND sequence < ? AND key >= ? AND key < ? ORDER BY sequence`,
-    )
+export class Reader {
+  readonly #connection: Connection
+  readonly #sleeper = new Int32Array(new SharedArrayBuffer(4))
+  readonly #lastRevision = (): number => countersOf(this.#connection).revision
+
+  constructor(files: StateFiles) {
+    this.#connection = this.#retrying(() => new Connection(files, 'read'))
   }
 
   get(key: string): Entry | undefined {
-    return this.#retrying(() => entryOf(this.#select.get(key)))
+    return this.#read(() => entryOf(this.#connection.statement(selectEntry).get(key)))
   }
 
   list(prefix: string, options: ListOptions): Listing {
     const { low, high } = prefixRange(prefix, options.after)
     const countMax = options.entriesMax ?? Number.MAX_SAFE_INTEGER - 1
     return this.#inSnapshot(() => {
-      const rows = this.#list.all(low, high, countMax + 1)
+      const rows = this.#connection.statement(sql.list).all(low, high, countMax + 1)
       const more = rows.length > countMax
       if (more) rows.pop()
       return {
         entries: rows.map((row) => entryOf(row) as Entry),
-        revision: revisionOf(countersOf(this.#counters).revision),
+        revision: revisionOf(countersOf(this.#connection).revision),
         more,
       }
     })
@@ -79,7 +66,7 @@ export class Reader {
 
   /** The sequence number of the last change, whatever its key. */
   lastSequence(): number {
-    return this.#retrying(() => countersOf(this.#counters).sequence)
+    return this.#read(() => countersOf(this.#connection).sequence)
   }
 
   /**
@@ -88,7 +75,7 @@ export class Reader {
    */
   sequenceOf(from: Revision): number {
     return this.#inSnapshot(() => {
-      const counters = countersOf(this.#counters)
+      const counters = countersOf(this.#connection)
       if (from > counters.revision) return counters.sequence + 1
       if (counters.compactedRevision > 0 && from <= counters.compactedRevision) throw compacted()
       return this.#searchFirst(from, counters.compactedSequence + 1, counters.sequence + 1)
@@ -101,7 +88,7 @@ export class Reader {
    */
   pull(from: number, range: KeyRange): Pull {
     return this.#inSnapshot(() => {
-      const counters = countersOf(this.#counters)
+      const counters = countersOf(this.#connection)
       if (from <= counters.compactedSequence) throw compacted()
       const { batches, next } = this.#collect(from, this.#endOfSpan(from, counters.sequence), range)
       return { batches, next, atEnd: next > counters.sequence }
@@ -110,27 +97,29 @@ export class Reader {
 
   /** The key of each change from this sequence number on. Undefined if there are too many, or some are no longer kept. */
   keysFrom(from: number): readonly string[] | undefined {
-    const row = this.#retrying(() => this.#keys.get(from))
+    const row = this.#read(() => this.#connection.statement(sql.keys).get(from))
     const keys = JSON.parse(String(row?.['keys'])) as string[]
     return (row?.['first'] ?? from) === from && keys.length < passedChangesMax ? keys : undefined
   }
 
   close(): void {
-    if (this.#database.isOpen) this.#database.close()
+    this.#connection.close()
   }
 
   /** Exclusive, and always between two transactions. */
   #endOfSpan(from: number, last: number): number {
     const far = from + passedChangesMax
     if (far > last) return last + 1
-    return Number(this.#firstOf.get(far, this.#revisionAt(far - 1) + 1)?.['sequence'] ?? last + 1)
+    return Number(
+      this.#connection.statement(sql.firstOf).get(far, this.#revisionAt(far - 1) + 1)?.['sequence'] ?? last + 1,
+    )
   }
 
   #collect(from: number, end: number, range: KeyRange): Omit<Pull, 'atEnd'> {
     const batches: { revision: Revision; changes: Change[] }[] = []
     let count = 0
     let bytes = 0
-    for (const row of this.#changes.iterate(from, end, range.low, range.high)) {
+    for (const row of this.#connection.statement(sql.changes).iterate(from, end, range.low, range.high)) {
       const revision = row['revision'] as Revision
       let batch = batches.at(-1)
       if (batch?.revision !== revision) {
@@ -158,20 +147,26 @@ export class Reader {
   }
 
   #revisionAt(sequence: number): number {
-    const found = this.#changes.get(sequence, sequence + 1, '', new Uint8Array(0))?.['revision']
+    const found = this.#connection.statement(sql.changes).get(sequence, sequence + 1, '', new Uint8Array(0))?.[
+      'revision'
+    ]
     if (found === undefined) throw new CardumenError('engine-failed', `change ${sequence} is missing from the log`)
     return found as number
   }
 
   #inSnapshot<Result>(read: () => Result): Result {
-    return this.#retrying(() => {
-      this.#database.exec('BEGIN')
+    return this.#read(() => {
+      this.#connection.statement('BEGIN').run()
       try {
         return read()
       } finally {
-        this.#database.exec('COMMIT')
+        this.#connection.statement('COMMIT').run()
       }
     })
+  }
+
+  #read<Result>(read: () => Result): Result {
+    return this.#retrying(() => this.#connection.read(read, this.#lastRevision))
   }
 
   #retrying<Result>(read: () => Result): Result {

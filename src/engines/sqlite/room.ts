@@ -36,6 +36,12 @@ export class Room {
     return true
   }
 
+  /** Whether a file of this size would leave the reserved space free. */
+  fits(sizeBytes: number): boolean {
+    const { free, total } = this.#space()
+    return free - sizeBytes >= Math.min(freeBytesReserved, total * freeShareReserved)
+  }
+
   /** Whether the disk is full. Ask after an I/O error, which may have that cause. */
   isUsedUp(): boolean {
     return this.#space().free === 0 || this.#isQuotaUsedUp()

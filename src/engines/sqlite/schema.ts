@@ -131,6 +131,17 @@ export function createTables(database: DatabaseSync, systemId: string, revision:
   database.exec(`PRAGMA application_id = ${applicationId}; PRAGMA user_version = ${formatVersion}`)
 }
 
+/** Records in a copy with which revision the copied generation ends, and returns that revision. */
+export function recordSwitch(copy: DatabaseSync, generation: number): number {
+  copy.exec(`BEGIN; CREATE TABLE IF NOT EXISTS generations (generation INTEGER PRIMARY KEY, revision INTEGER NOT NULL);
+    INSERT OR REPLACE INTO generations SELECT ${generation}, revision FROM counters; COMMIT`)
+  return lastRevisionOf(copy, generation)
+}
+
+export function lastRevisionOf(database: DatabaseSync, generation: number): number {
+  return numberOf(database, `SELECT revision FROM generations WHERE generation = ${generation}`)
+}
+
 export function movedOf(database: DatabaseSync): Moved | undefined {
   const { application, version } = identify(database)
   if (application !== applicationId || version !== movedVersion) return undefined

@@ -15,6 +15,7 @@ import { siblingModule } from '../../workers/sibling-module.ts'
 import { EngineThread, errorOf } from '../engine-thread.ts'
 import { ThreadedEngine } from '../threaded-engine.ts'
 import { openWaitMsDefault } from './bounds.ts'
+import { followerMark } from './generations.ts'
 import { Reader } from './reader.ts'
 import { openFailureOf } from './sqlite-failure.ts'
 import { stateFiles, type StateFiles } from './state-folder.ts'
@@ -65,7 +66,7 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
   /** Use `openSqliteEngine`. */
   constructor(systemId: string, files: StateFiles, thread: EngineThread) {
     // Opened first: if it fails, the thread must not report to an engine that is half made.
-    const reader = new Reader(files.database)
+    const reader = new Reader(files)
     super(systemId, thread)
     this.#reader = reader
     this.#watches = new Watches(reader, files.bell)
@@ -99,7 +100,7 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
   }
 
   protected drawLeaseId(): LeaseId {
-    return randomBytes(16).toString('hex')
+    return followerMark + randomBytes(16).toString('hex')
   }
 
   protected async finish(): Promise<void> {

@@ -29,6 +29,16 @@ export function isBusy(error: unknown): boolean {
   return busyCodes.has(sqliteCode(error))
 }
 
+/** Undefined while another process has locked the file. */
+export function unlessBusy<Result>(use: () => Result): Result | undefined {
+  try {
+    return use()
+  } catch (error) {
+    if (isBusy(error)) return undefined
+    throw error
+  }
+}
+
 export function isDiskFull(error: unknown): boolean {
   return sqliteCode(error) === diskFullCode
 }
@@ -44,6 +54,11 @@ export function isInputOutput(error: unknown): boolean {
 
 export function isFailedSync(error: unknown): boolean {
   return failedSyncCodes.has(extendedCode(error))
+}
+
+/** For the errors of Node's own file functions. */
+export function hasCode(error: unknown, code: string): boolean {
+  return error instanceof Error && 'code' in error && error.code === code
 }
 
 export function failureOf(error: unknown, executed: Executed): Failure {

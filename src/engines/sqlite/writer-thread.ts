@@ -7,19 +7,19 @@
  */
 import * as nodeModule from 'node:module'
 import { setPriority } from 'node:os'
-import type { DatabaseSync } from 'node:sqlite'
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
 import { ownIdentity } from '../../workers/process-life.ts'
 import type { Failure, Report, Request, RequestedTask } from '../engine-thread.ts'
 import { monotonicMs } from '../monotonic.ts'
-import { groupBytesMax, groupRequestsMax, pollingTickMs, writerNiceness } from './bounds.ts'
+import { fileCheckMs, groupBytesMax, groupRequestsMax, pollingTickMs, writerNiceness } from './bounds.ts'
+import type { Connection } from './connection.ts'
 import { Doorbell, listenToDoorbell } from './doorbell.ts'
 import { closeWithoutCopying, isFailedSyncMarked, markFailedSync, syncFailure } from './failed-sync.ts'
 import { LeaseWatch } from './lease-watch.ts'
 import { Leases } from './leases.ts'
 import { closeLifeFile, openLifeFile } from '../life-file.ts'
 import { openFailureOf } from './sqlite-failure.ts'
-import { type OpenFile, openState, type OpenState } from './open-state.ts'
+import { openState, type OpenState } from './open-state.ts'
 import { makeStateFolder, stateFiles, type StateFiles } from './state-folder.ts'
 import { Turn } from './turn.ts'
 import { type Task, Writer } from './writer.ts'
@@ -31,7 +31,7 @@ export interface WriterData {
 
 class WriterThread {
   readonly #port: MessagePort
-  readonly #database: DatabaseSync
+  readonly #connection: Connection
   readonly #writer: Writer
   readonly #leases: Leases
   readonly #leaseWatch: LeaseWatch
@@ -41,7 +41,7 @@ class WriterThread {
   readonly #stopListening: () => void
   readonly #lifeHandle: number
   readonly #files: StateFiles
-  readonly #file: OpenFile
+  #fileCheckedMs = monotonicMs()
   #ticker: NodeJS.Timeout | undefined
   /** Limited by how many requests the main thread may have unanswered. */
   #requested: RequestedTask[] = []
@@ -51,19 +51,18 @@ class WriterThread {
   #isClosing = false
   #isClosed = false
 
-  constructor(port: MessagePort, { database, systemId, file }: OpenState, files: StateFiles) {
+  constructor(port: MessagePort, { connection, systemId }: OpenState, files: StateFiles) {
     this.#port = port
-    this.#database = database
+    this.#connection = connection
     this.#files = files
-    this.#file = file
     this.#turn = new Turn(files.turn)
     this.#bell = new Doorbell(files.bell)
     this.#leaseBell = new Doorbell(files.leaseBell)
     this.#lifeHandle = openLifeFile(files.folder)
     const own = { ...ownIdentity(), lifeHandle: this.#lifeHandle }
-    this.#leases = new Leases(database, own, (id) => this.#report({ kind: 'lease-ended', id }))
-    this.#writer = new Writer(database, this.#leases, this.#turn, files)
-    this.#leaseWatch = new LeaseWatch(database, this.#leases, () => this.#tick())
+    this.#leases = new Leases(connection, own, (id) => this.#report({ kind: 'lease-ended', id }))
+    this.#writer = new Writer(connection, this.#leases, this.#turn)
+    this.#leaseWatch = new LeaseWatch(connection, this.#leases, () => this.#tick())
     this.#stopListening = listenToDoorbell(files.leaseBell, () => this.#tick(), pollingTickMs)
     port.on('message', (requests: readonly Request[]) => this.#onRequests(requests))
     this.#report({ kind: 'ready', systemId })
@@ -82,8 +81,10 @@ class WriterThread {
   /** Runs at regular intervals, and immediately when leases have changed or a process may have died. */
   #tick(): void {
     if (this.#isClosed) return
-    if (this.#file.isLost()) return this.#giveUp(this.#file.failure)
+    if (this.#isFileLost()) return this.#giveUp(this.#connection.loss)
     if (isFailedSyncMarked(this.#files)) return this.#onFailedSync()
+    const unreachable = this.#writer.catchUp()
+    if (unreachable !== undefined) return this.#giveUp(unreachable)
     if (this.#leaseWatch.hasNews()) this.#report({ kind: 'news' })
     const due = this.#leases.takeDue(monotonicMs())
     if (due.length > 0) this.#writer.renew(due)
@@ -93,6 +94,13 @@ class WriterThread {
     if (failure !== undefined && this.#leases.isOverdue(monotonicMs())) return this.#giveUp(failure)
     this.#addOwn(this.#leaseWatch.dueEndings())
     this.#scheduleTick()
+  }
+
+  #isFileLost(): boolean {
+    const nowMs = monotonicMs()
+    if (nowMs - this.#fileCheckedMs < fileCheckMs) return false
+    this.#fileCheckedMs = nowMs
+    return this.#connection.isLost()
   }
 
   #scheduleTick(): void {
@@ -190,7 +198,7 @@ class WriterThread {
   #onFailedSync(): void {
     markFailedSync(this.#files)
     this.#leaseBell.ring()
-    closeWithoutCopying(this.#database, this.#files.database)
+    closeWithoutCopying(this.#connection.database, this.#files.database)
     this.#giveUp(syncFailure(this.#files.database))
   }
 
@@ -209,7 +217,7 @@ class WriterThread {
     this.#bell.close()
     this.#turn.close()
     closeLifeFile(this.#lifeHandle)
-    if (this.#database.isOpen) this.#database.close()
+    this.#connection.close()
     this.#port.close()
   }
 

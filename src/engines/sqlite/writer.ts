@@ -3,21 +3,22 @@
  *
  * It puts all pending tasks into one SQLite transaction, each with its own revision, and commits once with full sync:
  * this makes many durable writes per second possible. A task is answered only after the commit that contains it. If the
- * commit fails, every task in it fails with the same error.
+ * commit fails, every task in it fails with the same error. If the others have meanwhile switched to a copy of the file
+ * that lacks the commit, the tasks are carried out again there, and their conditions are checked again.
  */
-import type { DatabaseSync } from 'node:sqlite'
 import { carryOut, putsAnything } from '../../platform/carried-out.ts'
 import type { LeaseId } from '../../platform/engine.ts'
 import { isSameProcess, type ProcessIdentity } from '../../workers/process-life.ts'
 import { monotonicMs } from '../monotonic.ts'
 import type { Answer, Failure, RequestedTask } from '../engine-thread.ts'
-import { lockWaitMsMax, logFileWaitMsMax, stalledMs } from './bounds.ts'
+import { lockWaitMsMax, logFileWaitMsMax, stalledMs, switchHoldMs } from './bounds.ts'
+import type { Connection } from './connection.ts'
 import { syncFailure } from './failed-sync.ts'
 import type { Leases } from './leases.ts'
 import { LogFile } from './log-file.ts'
-import { diskFull, failureOf, isBusy, isFailedSync, isInputOutput, refusal } from './sqlite-failure.ts'
+import { diskFull, failureOf, isBusy, isFailedSync, isInputOutput, refusal, unlessBusy } from './sqlite-failure.ts'
+import { Rescue } from './rescue.ts'
 import { Room } from './room.ts'
-import type { StateFiles } from './state-folder.ts'
 import { Store } from './store.ts'
 import type { Turn } from './turn.ts'
 
@@ -38,31 +39,30 @@ export interface Committed {
   readonly changed: boolean
 }
 
-const lockHeld = refusal('engine-failed', `another process held the state file for over ${lockWaitMsMax} ms`)
 const tooManyLeases = refusal('try-again', 'the system has too many leases')
 const leaseLost = refusal('lease-lost', 'the lease has ended')
 
 export class Writer {
-  readonly #database: DatabaseSync
+  readonly #connection: Connection
   readonly #store: Store
   readonly #leases: Leases
   readonly #turn: Turn
   readonly #room: Room
   readonly #logFile: LogFile
-  readonly #path: string
+  readonly #rescue: Rescue
   /** The connection's current mode; undefined if unknown. */
   #synchronous: Synchronous | undefined
   #hasFailedSync = false
   #failure: Failure | undefined
 
-  constructor(database: DatabaseSync, leases: Leases, turn: Turn, files: StateFiles) {
-    this.#database = database
-    this.#store = new Store(database)
+  constructor(connection: Connection, leases: Leases, turn: Turn) {
+    this.#connection = connection
+    this.#store = new Store(connection)
     this.#leases = leases
     this.#turn = turn
-    this.#room = new Room(files.folder, files.ballast)
-    this.#logFile = new LogFile(database, files.database)
-    this.#path = files.database
+    this.#room = new Room(connection.files.folder, connection.files.ballast)
+    this.#logFile = new LogFile(connection)
+    this.#rescue = new Rescue(connection, leases.own, this.#room)
   }
 
   /** Why the last commit failed, if the file itself was at fault, and not a full disk or another process. */
@@ -89,6 +89,16 @@ export class Writer {
     this.#commit(tasks, () => [], 'NORMAL')
   }
 
+  /** Follows a switch to a copy, if there was one. Returns a failure if the copy cannot be used. */
+  catchUp(): Failure | undefined {
+    try {
+      if (this.#connection.isSuperseded()) this.#follow()
+    } catch (error) {
+      if (!isBusy(error)) return failureOf(error, 'no')
+    }
+    return undefined
+  }
+
   #commit(first: readonly Task[], more: () => readonly Task[], synchronous: Synchronous): Committed {
     const startedMs = monotonicMs()
     const tasks = [...first]
@@ -103,33 +113,79 @@ export class Writer {
   /** Adds the tasks from `more` to `tasks`. */
   #attempt(tasks: Task[], more: () => readonly Task[], synchronous: Synchronous): Committed | Failure {
     try {
-      this.#setSynchronous(synchronous)
-      if (!this.#turn.take(() => this.#tryBegin(), lockWaitMsMax)) return lockHeld
-      tasks.push(...more())
-      return this.#carryOutAll(tasks)
+      for (let isFirst = true; ; isFirst = false) {
+        if (!this.#begin(synchronous)) return lockHeld(this.#rescue.obstacle)
+        if (isFirst) tasks.push(...more())
+        const outcome = this.#carryOutAll(tasks)
+        if (outcome !== undefined) return outcome
+      }
     } catch (error) {
       return this.#rollBack(this.#explain(error, 'no'))
     }
+  }
+
+  /** Waits for the write lock of the current generation. False if it did not get it in time. */
+  #begin(synchronous: Synchronous): boolean {
+    this.#rescue.onWaiting()
+    return this.#turn.take(() => {
+      if (this.#connection.isSuperseded() && this.#tryFollow() === undefined) return false
+      this.#setSynchronous(synchronous)
+      if (this.#tryBegin()) return true
+      if (this.#rescue.isDue()) this.#rescue.attempt(() => this.#follow())
+      return false
+    }, lockWaitMsMax)
+  }
+
+  #follow(): number {
+    const revision = this.#connection.follow()
+    this.#synchronous = undefined
+    this.#leases.onStalled(monotonicMs(), switchHoldMs)
+    return revision
+  }
+
+  #tryFollow(): number | undefined {
+    return unlessBusy(() => this.#follow())
+  }
+
+  /**
+   * Whether the last commit is part of the state for good. One that changed no key cannot be recognised in a copy, but is
+   * safe to repeat.
+   */
+  #isKept(changed: boolean): boolean {
+    if (this.#connection.isCurrent()) return true
+    let copied: number | undefined
+    this.#turn.take(() => {
+      copied = this.#tryFollow()
+      return copied !== undefined
+    }, lockWaitMsMax)
+    copied ??= this.#follow()
+    return changed && copied >= this.#store.revision
   }
 
   /** Called before every commit, so that each uses the right mode, whatever failed before. */
   #setSynchronous(synchronous: Synchronous): void {
     if (this.#synchronous === synchronous) return
     this.#synchronous = undefined
-    this.#database.exec(`PRAGMA synchronous = ${synchronous}`)
+    this.#connection.database.exec(`PRAGMA synchronous = ${synchronous}`)
     this.#synchronous = synchronous
   }
 
-  #carryOutAll(tasks: readonly Task[]): Committed | Failure {
+  /** Undefined if the tasks have to be carried out again. */
+  #carryOutAll(tasks: readonly Task[]): Committed | Failure | undefined {
     const nowMs = monotonicMs()
     const hasRoom = this.#room.isEnough()
     this.#store.begin()
     const answers = tasks.map((task) => this.#carryOut(task, nowMs, hasRoom))
     const changed = this.#store.finish()
     try {
-      this.#database.exec('COMMIT')
+      this.#connection.statement('COMMIT').run()
     } catch (error) {
       return this.#rollBack(this.#explain(error, 'unknown'))
+    }
+    try {
+      if (!this.#isKept(changed)) return undefined
+    } catch (error) {
+      return { ...failureOf(error, 'unknown'), code: 'engine-failed', executed: 'unknown' }
     }
     this.#failure = undefined
     tasks.forEach((task, index) => this.#onCommitted(task, answers[index], nowMs))
@@ -142,10 +198,18 @@ export class Writer {
     try {
       if (!this.#logFile.isLong()) return
       this.#logFile.copy()
-      if (this.#logFile.isTooLarge()) this.#turn.take(() => this.#logFile.tryEmpty(), logFileWaitMsMax)
+      if (!this.#logFile.isTooLarge() || this.#turn.take(() => this.#logFile.tryEmpty(), logFileWaitMsMax)) return
+      if (this.#logFile.isWorthLeaving()) this.#leaveLogFile()
     } catch (error) {
       this.#explain(error, 'no')
     }
+  }
+
+  /** Holds the write lock, so that the copy stays complete. */
+  #leaveLogFile(): void {
+    if (!this.#turn.take(() => this.#tryBegin(), logFileWaitMsMax)) return
+    this.#rescue.attempt(() => this.#follow())
+    if (this.#connection.database.isTransaction) this.#connection.database.exec('ROLLBACK')
   }
 
   #carryOut(task: Task, nowMs: number, hasRoom: boolean): Answer {
@@ -192,18 +256,12 @@ export class Writer {
   }
 
   #tryBegin(): boolean {
-    try {
-      this.#database.exec('BEGIN IMMEDIATE')
-      return true
-    } catch (error) {
-      if (isBusy(error)) return false
-      throw error
-    }
+    return unlessBusy(() => this.#connection.statement('BEGIN IMMEDIATE').run()) !== undefined
   }
 
   #rollBack(failure: Failure): Failure {
     try {
-      if (this.#database.isTransaction) this.#database.exec('ROLLBACK')
+      if (this.#connection.database.isTransaction) this.#connection.database.exec('ROLLBACK')
       if (failure.code === 'disk-full' && this.#tryBegin()) this.#freeLogFile()
     } catch {
       // Report the failure that led here, not this one.
@@ -215,7 +273,7 @@ export class Writer {
     try {
       this.#logFile.cutTail()
     } finally {
-      this.#database.exec('ROLLBACK')
+      this.#connection.database.exec('ROLLBACK')
     }
     this.#logFile.tryEmpty()
   }
@@ -223,10 +281,16 @@ export class Writer {
   #explain(error: unknown, executed: 'no' | 'unknown'): Failure {
     if (isFailedSync(error)) {
       this.#hasFailedSync = true
-      return syncFailure(this.#path)
+      return syncFailure(this.#connection.files.database)
     }
     const failure = isInputOutput(error) && this.#room.isUsedUp() ? diskFull : failureOf(error, executed)
     this.#failure = failure.code === 'disk-full' ? undefined : failure
     return failure
   }
+}
+
+function lockHeld(obstacle: string | undefined): Failure {
+  const reason = obstacle === undefined ? '' : `, and the system cannot continue in a copy: ${obstacle}`
+  const hint = 'If a process of the system is stopped, continue it ("kill -CONT") or end it.'
+  return refusal('engine-failed', `another process held the state file for over ${lockWaitMsMax} ms${reason}`, hint)
 }
