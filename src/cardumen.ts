@@ -59,6 +59,7 @@ export type {
   Semantics,
   Service,
 } from './kernel/service.ts'
+export type { Leader, LeadOptions, Term } from './services/leaders/interface.ts'
 export type { Ending } from './kernel/ending.ts'
 export type { CloseOptions } from './kernel/closing-time.ts'
 export type { Served, ServeOptions } from './kernel/serving.ts'

@@ -5,6 +5,7 @@ import { capabilityMutants } from './capability-mutants.ts'
 import { directoryMutants } from './directory-mutants.ts'
 import { hostMutants } from './host-mutants.ts'
 import { kernelMutants } from './kernel-mutants.ts'
+import { leaderMutants } from './leader-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { protocolMutants } from './protocol-mutants.ts'
 import { serverMutants } from './server-mutants.ts'
@@ -15,5 +16,6 @@ export const mutants: readonly Mutant[] = [
   ...capabilityMutants,
   ...serverMutants,
   ...directoryMutants,
+  ...leaderMutants,
   ...hostMutants,
 ]

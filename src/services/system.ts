@@ -37,6 +37,8 @@ import { DurableServer } from './durable/server.ts'
 import type { Runs } from './durable/types.ts'
 import { Versions } from './durable/versions.ts'
 import { capabilitySet, type CapabilitySet, rootName } from './environment.ts'
+import { Leaders } from './leaders/client.ts'
+import type { Leader, LeadOptions, Term } from './leaders/interface.ts'
 import { LockClient, type Locking, WaitQueues } from './locks/client.ts'
 import type { SystemLock, SystemSemaphore } from './locks/interface.ts'
 import { serveMember, type ServeMemberOptions } from './member/server.ts'
@@ -108,6 +110,7 @@ export class System implements AsyncDisposable {
   #ownRun: Promise<RunServer> | undefined
   #directory: Directory | undefined
   #queues: WaitQueues | undefined
+  #leaders: Leaders | undefined
   #closed: Promise<void> | undefined
 
   /**
@@ -355,6 +358,33 @@ export class System implements AsyncDisposable {
     return new LockClient(this.#locking, target, 'semaphore', units)
   }
 
+  /**
+   * Runs `work` when this member is the leader, and again after each term that was cut short. Resolves to its result if
+   * it ends by itself; to undefined when the signal has aborted or the system closes.
+   * @throws what `work` throws; CardumenError `lease-lost` if this member was taken for dead, `option-invalid`,
+   * `right-missing`, `wrong-kind`, and errors of the directory.
+   */
+  lead<Result>(
+    target: string | Capability,
+    options: LeadOptions,
+    work: (term: Term) => Result | Promise<Result>,
+  ): Promise<Result | undefined> {
+    return this.#leading.lead(target, options, work)
+  }
+
+  /** The leader, as last seen; undefined if there is none, or it is making way for a higher priority. */
+  leader(target: string | Capability, options: { readonly signal?: Signal } = {}): Promise<Leader | undefined> {
+    return this.#leading.current(target, options.signal)
+  }
+
+  /** Yields what `leader` would return, now and after each change, until the signal aborts or the system closes. */
+  watchLeader(
+    target: string | Capability,
+    options: { readonly signal?: Signal } = {},
+  ): AsyncIterable<Leader | undefined> {
+    return this.#leading.watch(target, options.signal)
+  }
+
   /** The live members, as last seen. */
   members(): readonly MemberEntry[] {
     return this.#member.members()
@@ -393,12 +423,19 @@ export class System implements AsyncDisposable {
    */
   async close(options: CloseOptions = {}): Promise<void> {
     const drained = this.#member.drain(options)
-    this.#closed ??= this.#close(drained)
+    const withdrawn = this.#leaders?.close(options)
+    this.#closed ??= this.#close(withdrawn?.then(() => drained) ?? drained)
     await this.#closed
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  get #leading(): Leaders {
+    this.#leaders ??= new Leaders(this.#member, this.#places, this.#locking.queues)
+    if (this.#closed !== undefined) void this.#leaders.close({})
+    return this.#leaders
   }
 
   get #locking(): Locking {

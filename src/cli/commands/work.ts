@@ -1,11 +1,16 @@
 /** `cardumen work`: the commands for work that outlives its process. */
 import type { CommandDefinition } from '../command.ts'
+import { leadersCommand, locksCommand } from './work-queues.ts'
 import { runsCommand } from './work-runs.ts'
 
 export const workCommand: CommandDefinition = {
   name: 'work',
   summary: 'show durable runs, locks and leaders',
   description: 'Shows and steers the work that outlives its process.',
-  examples: [['cardumen work runs', 'list the runs of durable functions']],
-  parts: [runsCommand],
+  examples: [
+    ['cardumen work runs', 'list the runs of durable functions'],
+    ['cardumen work locks', 'who holds which lock'],
+    ['cardumen work leaders', 'who leads what'],
+  ],
+  parts: [runsCommand, locksCommand, leadersCommand],
 }

@@ -7,7 +7,7 @@ import type { AcquireUnitsOptions, SystemSemaphore } from './interface.ts'
 import type { WaitQueues } from './wait-queues.ts'
 import { answerMsMax, describe } from './waiter.ts'
 
-export { type ListedQueue, listQueues, type Ticket } from './tickets.ts'
+export { isOutranked, type ListedQueue, listQueues, type Ticket } from './tickets.ts'
 export { WaitQueues } from './wait-queues.ts'
 
 export interface Locking {
@@ -83,7 +83,7 @@ function checkCount(name: string, count: number, countMax: number): void {
     throw invalidOption(name, count, `a whole number from 1 to ${countMax}`)
 }
 
-function checkWait({ signal, timeoutMs }: AcquireUnitsOptions): void {
+export function checkWait({ signal, timeoutMs }: AcquireUnitsOptions): void {
   if (timeoutMs !== undefined && !(typeof timeoutMs === 'number' && timeoutMs >= 0))
     throw invalidOption('timeoutMs', timeoutMs, 'a number of milliseconds, 0 or more')
   if (signal !== undefined && !('addEventListener' in Object(signal)))

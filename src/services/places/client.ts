@@ -98,7 +98,15 @@ export class Places {
     const missing = hasRights(grant.rights, rights[right])
       ? `the operation "${operationOf[right]}", which the capability leaves out`
       : `the right ${right}; you have ${rightsText(grant.rights)}`
-    throw new CardumenError('right-missing', `${subject}: to ${operationOf[right]} a ${kind} you need ${missing}.`)
+    throw new CardumenError('right-missing', `${subject} is a ${kind}, and this use of it needs ${missing}.`)
+  }
+
+  /** Finds a place without creating it. @throws CardumenError `name-unknown`, `wrong-kind`. */
+  async existing(path: string, kinds: readonly PlaceKind[]): Promise<Place> {
+    const expected = kinds.join(' or ')
+    const { place } = await this.#verify(path, (await this.#root().lookup(path)).capability, expected)
+    if (kinds.includes(place.kind)) return place
+    throw wrongKind(path, `a ${place.kind}, not a ${expected}`)
   }
 
   /** Makes sure that a member answers calls with this capability. False if it is not that of a place. */
@@ -118,21 +126,24 @@ export class Places {
   }
 
   async #find(target: PlaceTarget, kind: PlaceKind): Promise<Known> {
-    const { clock, engine } = this.#member
+    const { clock } = this.#member
     const untilMs = clock.now() + trustedMs
     const capability = typeof target === 'string' ? await this.#lookUp(target, kind) : target
-    if (!(await this.#isPlace(capability))) throw wrongKind(target, `not a ${kind} of this system`)
-    const issuer = await this.#loadIssuer()
-    const [grant, row] = await Promise.all([
-      issuer.verify(capability),
-      readPlace(engine, Capability.partsOf(capability).object),
-    ])
-    if (row === undefined) throw new CardumenError('object-unknown', `${subjectOf(target)} was destroyed.`)
+    const { place, grant } = await this.#verify(target, capability, kind)
     const expiryMs = clock.now() + grant.expiresAtMs - clock.wallMs()
-    const known = { place: { ...row, capability }, grant, untilMs: Math.min(untilMs, expiryMs) }
+    const known = { place, grant, untilMs: Math.min(untilMs, expiryMs) }
     if (this.#known.size >= placesKnownMax) this.#known.clear()
     this.#known.set(target, known)
     return known
+  }
+
+  async #verify(target: PlaceTarget, capability: Capability, expected: string): Promise<Omit<Known, 'untilMs'>> {
+    if (!(await this.#isPlace(capability))) throw wrongKind(target, `not a ${expected} of this system`)
+    const issuer = await this.#loadIssuer()
+    const { object } = Capability.partsOf(capability)
+    const [grant, row] = await Promise.all([issuer.verify(capability), readPlace(this.#member.engine, object)])
+    if (row === undefined) throw new CardumenError('object-unknown', `${subjectOf(target)} was destroyed.`)
+    return { place: { ...row, capability }, grant }
   }
 
   async #lookUp(path: string, kind: PlaceKind): Promise<Capability> {
@@ -164,6 +175,7 @@ function subjectOf(target: PlaceTarget): string {
 }
 
 function wrongKind(target: PlaceTarget, what: string): CardumenError {
-  const hint = typeof target === 'string' ? 'Choose another path, or remove this one with "cardumen rm".' : undefined
-  return new CardumenError('wrong-kind', `${subjectOf(target)} is ${what}.`, { hint })
+  return new CardumenError('wrong-kind', `${subjectOf(target)} is ${what}.`, {
+    hint: 'Each kind needs a path of its own; "cardumen ls -l" shows what each one is.',
+  })
 }

@@ -11,6 +11,7 @@ import { engineScenario } from './engine.ts'
 import { firstCallsScenario } from './first-calls.ts'
 import { forgeriesScenario } from './forgeries.ts'
 import { hostsScenario } from './hosts.ts'
+import { leadersScenario } from './leaders.ts'
 import { leaseLockScenario } from './lease-lock.ts'
 import { locateScenario } from './locate.ts'
 import { movingScenario } from './moving.ts'
@@ -36,6 +37,7 @@ export const productScenarios: readonly Scenario[] = [
   revokingScenario(),
   deathsScenario(),
   hostsScenario(),
+  leadersScenario(),
   leaseLockScenario(),
   runScenario(),
   engineScenario(),
