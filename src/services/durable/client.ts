@@ -46,7 +46,7 @@ export type { RunHandle, StartOptions } from './types.ts'
 
 const keyCharactersMax = 200
 /** For the keys of children, and the names and keys of messages. */
-const nameCharactersMax = 255
+const nameCharactersMax = 256
 const retentionMsDefault = 7 * 86_400_000
 const shortCut = { timeoutMs: 1_000 }
 /** Half of the calls that can be in flight to one member, so that waiting for results holds up no other call. */

@@ -20,7 +20,16 @@ import {
   unchanged,
   updateOf,
 } from './changes.ts'
-import { cancelItem, type EndedState, hasEnded, readRun, type RunRow, runKeyOf, type StoredRun } from './rows.ts'
+import {
+  cancelItem,
+  type EndedState,
+  hasEnded,
+  inboxPrefixOf,
+  readRun,
+  type RunRow,
+  runKeyOf,
+  type StoredRun,
+} from './rows.ts'
 
 export interface RunStores {
   readonly engine: Engine
@@ -64,6 +73,16 @@ export async function reportToParent(stores: RunStores, key: string, row: RunRow
   return parent === undefined ? noChange : await outcomeFor(stores, parent, key, end)
 }
 
+/** The change that goes with the retry of a run: a parent that has not read its outcome yet waits for the new one. */
+export function withdrawalFromParent({ key, row: { parent } }: StoredRun): RunChange {
+  if (parent?.awaits !== true) return noChange
+  return { conditions: [], then: [{ kind: 'delete', key: inboxPrefixOf(parent.key) + outcomeIdOf(key) }] }
+}
+
+function outcomeIdOf(child: string): string {
+  return `child/${child}`
+}
+
 export async function cancellationOfChild(
   engine: Engine,
   parent: string,
@@ -83,5 +102,9 @@ async function outcomeFor(
   end: EndedState,
 ): Promise<RunChange> {
   const value = await contents.store(await contents.load(end.value), runKeyOf(parent.key))
-  return deliveryOf(parent, { kind: 'child', id: `child/${key}`, key, isFailure: end.kind !== 'done', value }, end.atMs)
+  return deliveryOf(
+    parent,
+    { kind: 'child', id: outcomeIdOf(key), key, isFailure: end.kind !== 'done', value },
+    end.atMs,
+  )
 }

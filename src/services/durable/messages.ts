@@ -38,7 +38,7 @@ export async function storeMessage(
   for (let value: StoredValue | undefined; ; ) {
     const [run, counter] = await Promise.all([existingRun(engine, key), engine.get(counterKey)])
     const sent = counter === undefined ? 0 : (decodeRow(counter) as { readonly sent: number }).sent
-    const refusal = await refusalOf(engine, run, sent, message.bytes.length)
+    const refusal = await refusalOf(engine, run, sent, message)
     if (refusal !== undefined) {
       // An earlier attempt may be what ended the run or filled its inbox.
       if ((await engine.get(receiptKey)) !== undefined) return
@@ -67,10 +67,12 @@ async function refusalOf(
   engine: Engine,
   { key, row }: StoredRun,
   sent: number,
-  sizeBytes: number,
+  { name, bytes: { length: sizeBytes } }: Message,
 ): Promise<CardumenError | undefined> {
   if (hasEnded(row.state))
     return new CardumenError('run-ended', `The run has ended (${row.state.kind}) and takes no more messages.`)
+  // Messages that the run never asks for must not keep out the one that it waits for.
+  if (row.state.kind === 'waiting' && row.state.messages?.includes(name) === true) return undefined
   if (sent - row.received >= unreadMessagesMax) return inboxFull(`${unreadMessagesMax} messages`)
   if (sizeBytes <= inlineBytesMax) return undefined
   let unreadBytes = 0

@@ -2,9 +2,11 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec.ts'
 import type { Member } from '../../kernel/member.ts'
+import { idOf } from '../../platform/durable/backlog.ts'
+import type { Engine } from '../../platform/engine.ts'
 import type { Contents } from '../contents/client.ts'
 import { deliveryOf, retryOf, together, updateOf } from './changes.ts'
-import { reportToParent } from './family.ts'
+import { reportToParent, withdrawalFromParent } from './family.ts'
 import { existingRun, type Progress, unknownRun } from './requests.ts'
 import { cancelItem, type EndedState, hasEnded, readJournal, readRun, type StoredRun } from './rows.ts'
 
@@ -19,7 +21,9 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, pr
   for (let isOwnerTold = false; ; ) {
     const run = await existingRun(engine, key)
     const { state } = run.row
-    if (state.kind === 'cancelled') await cancelChildren(parts, run, isForced, progress)
+    // Children come after their parent, which would otherwise take their cancellation for a failure and go on.
+    if (state.kind === 'cancelled')
+      for await (const child of awaitedChildren(engine, run)) await cancelRun(parts, child.key, isForced, progress)
     if (hasEnded(state)) return state.kind === 'cancelled'
     // Even with force an owner is told first. Otherwise its step would go on until the next write fails.
     const asks: boolean = isForced ? state.kind === 'running' && !isOwnerTold : state.kind !== 'stopped'
@@ -42,30 +46,39 @@ async function endAtOnce(
   await progress.transact(together(updateOf(run, { state }), report))
 }
 
-/** Only after the parent has ended, which would otherwise take their cancellation for a failure and go on. */
-async function cancelChildren(parts: Parts, parent: StoredRun, isForced: boolean, progress: Progress): Promise<void> {
-  const { engine } = parts.member
+/** The children whose outcome the run has not recorded. */
+async function* awaitedChildren(engine: Engine, parent: StoredRun): AsyncGenerator<StoredRun> {
+  const keys = new Map<string, string>()
   for (const entry of await readJournal(engine, parent.key, parent.row)) {
-    const child = entry.kind === 'child' && entry.type === 'call' ? await readRun(engine, entry.key) : undefined
-    if (child?.row.parent?.key === parent.key) await cancelRun(parts, child.key, isForced, progress)
+    if (entry.kind === 'child' && entry.type === 'call') keys.set(idOf(entry), entry.key)
+    else if (entry.kind === 'done' || entry.kind === 'failed') keys.delete(idOf(entry))
+  }
+  for (const key of keys.values()) {
+    const child = await readRun(engine, key)
+    if (child?.row.parent?.key === parent.key) yield child
   }
 }
 
 /** If the run has changed since it was read, it was continued or removed meanwhile. */
 export async function retryRun(
-  { engine, clock }: Member,
+  member: Member,
   run: StoredRun,
   skipsUnasked: boolean,
   progress: Progress,
 ): Promise<void> {
+  const { engine, clock } = member
   const { state, isBeingRemoved } = run.row
   if (isBeingRemoved === true) throw unknownRun()
   if (state.kind === 'running' || state.kind === 'ready') return
+  // Children that were cancelled with it come first, or it would fail with their error at once.
+  if (hasEnded(state))
+    for await (const child of awaitedChildren(engine, run))
+      if (child.row.state.kind === 'cancelled') await retryRun(member, child, skipsUnasked, progress)
   const nowMs = clock.wallMs()
   const change =
     state.kind === 'waiting'
       ? updateOf(run, { state: { kind: 'ready', sinceMs: nowMs } })
-      : retryOf(run, nowMs, skipsUnasked)
+      : together(retryOf(run, nowMs, skipsUnasked), withdrawalFromParent(run))
   if ((await progress.transact(change)).succeeded) return
   if ((await existingRun(engine, run.key)).row.isBeingRemoved === true) throw unknownRun()
 }
