@@ -14,7 +14,9 @@ describe('a command', () => {
       const exported = (await import(new URL(file, folder).href)) as Record<string, unknown>
       for (const [name, value] of Object.entries(exported))
         assert.ok(
-          commands.some((command) => command === value),
+          commands.some(
+            (command) => command === value || ('parts' in command && command.parts.some((part) => part === value)),
+          ),
           `Add ${name} of ${file} to src/cli/command-line.ts.`,
         )
     }

@@ -47,7 +47,8 @@ export type { RunHandle, StartOptions } from './types.ts'
 const keyCharactersMax = 200
 /** For the keys of children, and the names and keys of messages. */
 const nameCharactersMax = 256
-const retentionMsDefault = 7 * 86_400_000
+const retentionDaysDefault = 7
+const retentionMsDefault = retentionDaysDefault * 86_400_000
 const shortCut = { timeoutMs: 1_000 }
 /** Half of the calls that can be in flight to one member, so that waiting for results holds up no other call. */
 const outcomeCallsMax = 512

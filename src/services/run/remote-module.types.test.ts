@@ -50,6 +50,37 @@ export async function jobs(system: System): Promise<void> {
   void [text, now, awaited, texts, other]
 }
 
+export async function durableRuns(system: System): Promise<number> {
+  type Module = typeof import('./fixtures/typed-jobs.ts') & { count(): AsyncGenerator<number> }
+  const remote = system.import<Module>('file:///typed-jobs.ts')
+  const run = await remote.add.with({ timeoutMs: 5 }).with({ key: 'sum' }).start(1, 2)
+  // @ts-expect-error an argument of another type
+  await remote.add.start('1', 2)
+  // @ts-expect-error a result of another type
+  const text: string = await run.result()
+  // @ts-expect-error a generator cannot be a durable run
+  void [text, remote.count.start]
+  return await run.result()
+}
+
+export function importInGenericCode<Module>(system: System): RemoteModule<Module> {
+  return system.import('file:///typed-jobs.ts')
+}
+
+export async function callInGenericCode<Result>(system: System): Promise<Result[]> {
+  const { work } = system.import<{ work(this: void, item: number): Result }>('file:///typed-jobs.ts')
+  return [await work(1), await work.with({ on: 'a' })(1), ...(await work.map([2]))]
+}
+
+export function inferredFromUse(system: System): RemoteModule<{ work(item: number): string }> {
+  return system.import('file:///typed-jobs.ts')
+}
+
+export function inferredFromImport(system: System): PromiseLike<number[]>[] {
+  const remote = system.import<{ work(this: void, item: number): number }>('file:///typed-jobs.ts')
+  return [genericCalls(remote), mapOfGenericItems(remote.work, [1])]
+}
+
 export async function genericCalls<Result>(remote: RemoteModule<{ work(item: number): Result }>): Promise<Result[]> {
   return [await remote.work(1), ...(await remote.work.map([2]))]
 }

@@ -1,0 +1,105 @@
+/** `cardumen work runs`, against a member that executes a module which the test edits. */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { it } from 'node:test'
+import type { RunDescription, RunHandle } from '../../src/cardumen.ts'
+import { slow } from '../effort.ts'
+import { Sandbox, until } from './fixtures/sandbox.ts'
+
+interface Shop {
+  order(input: unknown): Promise<string>
+  broken(): Promise<void>
+}
+
+function writeShop(box: Sandbox, firstStep = "await step('charge', () => 12n)"): string {
+  const path = join(box.folder, 'shop.mjs')
+  writeFileSync(
+    path,
+    `import { step } from '${new URL('../../src/cardumen.ts', import.meta.url).href}'
+    const anything = { '~standard': { version: 1, validate: (value) => ({ value }) } }
+    export async function order() { ${firstStep}; return await step.receive('go', anything) }
+    export const broken = () => step('ship', () => { throw new RangeError('no\\x1b[2J stock') }, { attempts: 2 })`,
+  )
+  return path
+}
+
+async function workRuns(box: Sandbox, words: string, expectedCode = 0): Promise<string> {
+  const { code, stdout, stderr } = await box.run(['work', 'runs', ...words.split(' ').filter(Boolean)])
+  assert.equal(code, expectedCode, stderr)
+  return stdout + stderr
+}
+
+function untilWaiting(run: RunHandle): Promise<void> {
+  return until('the run waits', async () => (await run.describe()).state === 'waiting')
+}
+
+it('lists, filters, shows, retries and cancels runs', slow, async () => {
+  await using box = new Sandbox()
+  const system = await box.member('m1')
+  const shop = system.import<Shop>(writeShop(box))
+  const order = await shop.order.with({ key: 'a' }).start(system.environment['root'])
+  await assert.rejects((await shop.broken.with({ key: 'b' }).start()).result())
+  await untilWaiting(order)
+
+  assert.match(await workRuns(box, '--limit 1'), /^KEY.*\na +order +waiting.*\nThere are more.*--after a\n$/)
+  assert.match(await workRuns(box, 'b'), /^ship +step +failed +2 +m1 +error RangeError: no \[2J stock$/m)
+  const { input, steps } = await box.json<RunDescription>(['work', 'runs', 'a'])
+  assert.deepEqual(input, [String(system.environment['root'])])
+  assert.partialDeepStrictEqual(steps, [
+    { name: 'charge', result: '12', attempt: 1, member: 'm1' },
+    { name: 'go', state: 'pending' },
+  ])
+  assert.partialDeepStrictEqual(await box.json(['work', 'runs', 'b']), {
+    error: { code: 'handler-failed', cause: { name: 'RangeError' } },
+  })
+
+  assert.equal(await workRuns(box, '--state failed --retry --json'), '{"key":"b","retried":true}\n')
+  assert.match(await workRuns(box, 'a --retry', 1), /not retried/)
+  await workRuns(box, 'a --cancel')
+  await assert.rejects(order.result(), { code: 'cancelled' })
+  assert.match(await workRuns(box, 'c', 1), /run-unknown/)
+})
+
+it('refuses options that do not go together, and a change of all runs without a filter', async () => {
+  await using box = new Sandbox()
+  for (const words of [
+    '--cancel',
+    '--cancel --prefix=',
+    'a --force',
+    'a --skip-unasked',
+    'a --stuck',
+    'a --retry --cancel',
+    '--state odd',
+  ])
+    await workRuns(box, words, 2)
+  await workRuns(box, '', 3)
+})
+
+it('shows stuck runs, and each command that it suggests works', slow, async () => {
+  await using box = new Sandbox()
+  const system = await box.member('m1')
+  const shop = system.import<Shop>(writeShop(box))
+  const start = (key: string): Promise<RunHandle> => shop.order.with({ key }).start(0)
+  const runs = await Promise.all([start('skipped'), start('restored'), start('dropped'), start('forced')])
+  const [skipped, restored, dropped, forced] = runs
+  await Promise.all(runs.map(untilWaiting))
+  await assert.rejects(system.import<Shop>(join(box.folder, 'absent.mjs')).broken.start(), { code: 'module-failed' })
+
+  writeShop(box, '')
+  for (const run of runs) await run.send('go', 'sent')
+  assert.match(await workRuns(box, '--stuck'), /No live member can take it. The last start used version[^]*KEY --retry/)
+  await workRuns(box, 'forced --cancel --force')
+  await workRuns(box, 'skipped --retry')
+  for (const run of [skipped, restored, dropped]) await assert.rejects(run.result(), { code: 'run-stopped' })
+  assert.match(await workRuns(box, 'skipped'), /problem .*charge[^]*runs skipped --retry --skip-unasked/)
+  await workRuns(box, 'skipped --retry --skip-unasked')
+  assert.equal(await skipped.result(), 'sent')
+  await workRuns(box, 'dropped --cancel')
+  for (const run of [dropped, forced]) await assert.rejects(run.result(), { code: 'cancelled' })
+
+  writeShop(box)
+  await workRuns(box, '--stuck --retry')
+  assert.equal(await restored.result(), 'sent')
+  assert.equal(new Set((await restored.describe()).versions).size, 2)
+})
