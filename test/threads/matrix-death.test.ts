@@ -45,13 +45,23 @@ for (const [seed, isFair, fairSemaphore] of [
     const random = seededRandom(seed)
     const made = makeThings()
     const things = fairSemaphore ? { ...made, semaphore: new Semaphore(2, { fair: true }) } : made
+    const failures: Outcome[] = []
     const start = async (own: number): Promise<Actor> => {
       const actor = await Actor.start(things)
-      void actor.try('exercise', 'churn', own, isFair).catch(() => undefined)
+      void actor.try('exercise', 'churn', own, isFair).then(
+        (outcome) => failures.push(outcome),
+        () => undefined,
+      )
       return actor
     }
     const actors = await Promise.all(Array.from({ length: crew }, (_, own) => start(own)))
-    const roundsOf = (own: number): number => Atomics.load(things.cells.view, own)
+    const roundsOf = (own: number): number => {
+      assert.deepEqual(
+        failures.filter((outcome) => !('code' in outcome && outcome.code === 'killed')),
+        [],
+      )
+      return Atomics.load(things.cells.view, own)
+    }
     try {
       for (let death = 0; death < deaths; death++) {
         const own = random.below(crew)

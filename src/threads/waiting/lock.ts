@@ -191,7 +191,7 @@ export class Lock extends Primitive {
 
   /** Takes the lock if it is this waiter's turn. Otherwise marks it, so that the releasing thread wakes a waiter. */
   #attempt(me: number, row: number, isSignalled: boolean): boolean {
-    if (isSignalled && isGranted(row)) return awaitOwner(this.#words, this.#at, me)
+    if (isSignalled && isGranted(row)) return awaitOwner(this.#site.place, me)
     for (;;) {
       this.#site.assertOpen()
       const seen = Atomics.load(this.#words, this.#at)
@@ -325,7 +325,7 @@ export function recoverLock(index: number, dead: number, left: readonly LeftWait
   // The thread that was closing the lock may have died before it finished.
   if (Atomics.load(words, at) === closed) return closeLock(place)
   const isUntouched = left.some(({ state }) => state === waitState.granted)
-  if (isUntouched) awaitOwner(words, at, dead)
+  if (isUntouched) awaitOwner(place, dead)
   const seen = Atomics.load(words, at)
   if (seen === closed || (seen & ownerMask) !== dead) return
   if (!isUntouched) reportDeadHolder(index, at + word.abandonedBy, dead)

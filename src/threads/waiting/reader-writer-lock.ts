@@ -207,7 +207,7 @@ export class RWLock extends Primitive {
         settleShares(place.index)
         if (!isGranted(row)) return false
       }
-      if (wanted === mode.write) awaitOwner(words, at, party)
+      if (wanted === mode.write) awaitOwner(place, party)
       const taken = waitRow(row) + wait.isTaken
       // Two plain writes with no call between them: a thread that died between them would have its share counted twice.
       if (wanted === mode.read) words[slot] = (words[slot] ?? 0) + 1
@@ -394,7 +394,7 @@ export function recoverShares(index: number, dead: number, left: readonly LeftWa
   const { words } = arena()
   const at = ownWordsAt(index)
   const isWriter = left.some(({ state, mode: wanted }) => state === waitState.granted && wanted === mode.write)
-  if (isWriter) awaitOwner(words, at, dead)
+  if (isWriter) awaitOwner(placeAt(index), dead)
   const handed = takeHanded(dead, index)
   const shares = takeHolding(dead, placeAt(index)) + sumGranted(left, (wanted) => (wanted === mode.read ? 1 : 0))
   const writes = (Atomics.load(words, at) & writerMask) === dead

@@ -32,6 +32,7 @@ import {
   writeText,
 } from '../memory/arena.ts'
 import { party as partyWords, setPartyWord } from '../memory/parties.ts'
+import { isOpen, ownWordsAt, type Place } from '../memory/primitives.ts'
 
 /** Words of a wait's row. */
 export const wait = {
@@ -252,12 +253,23 @@ export function grantedWord(word: number): number {
 
 /** The bits of a lock's word that name the party that owns it. */
 export const ownerMask = 0x3ff
-/** Far more than the gap between two writes takes; bounds the loop if the second write never comes. */
-const spinsMax = 10_000_000
+const spinsBeforeSleep = 10_000
+/** Bounds the wait if the owner's party has released the lock already, from a task that never acquired it. */
+const sleepsMax = 10_000
 
-/** Spins until a lock's word names the owner: a thread that grants a lock updates the wait first and the word next. */
-export function awaitOwner(words: Int32Array<SharedArrayBuffer>, at: number, owner: number): true {
-  for (let spins = 0; spins < spinsMax && (Atomics.load(words, at) & ownerMask) !== owner; spins++) Atomics.pause()
+/**
+ * Waits until a lock's word names the owner: a thread that grants a lock updates the wait first and the word next. On a
+ * busy machine it can lose its core between the two for a long time.
+ */
+export function awaitOwner(place: Place, owner: number): true {
+  const { words } = arena()
+  const at = ownWordsAt(place.index)
+  for (let looks = 0; looks < spinsBeforeSleep + sleepsMax; looks++) {
+    const seen = Atomics.load(words, at)
+    if ((seen & ownerMask) === owner || !isOpen(place)) break
+    if (looks < spinsBeforeSleep) Atomics.pause()
+    else Atomics.wait(words, at, seen, 1)
+  }
   return true
 }
 
