@@ -14,6 +14,7 @@ import { callsSuite } from './calls/suite.ts'
 import { capabilitiesSuite } from './capabilities/suite.ts'
 import { dataSuite } from './data/suite.ts'
 import { deadlockSuite } from './deadlock/suite.ts'
+import { durableSuite } from './durable/suite.ts'
 import { engineSuite } from './engine/suite.ts'
 import { floodsSuite } from './floods/suite.ts'
 import { growthSuite } from './growth/suite.ts'
@@ -32,7 +33,7 @@ import { startSuite } from './start/suite.ts'
 import { tasksSuite } from './tasks/suite.ts'
 
 const SUITES: readonly Suite[] = [
-  ...[callsSuite, bulkSuite, tasksSuite, engineSuite, startSuite, growthSuite, jobSuite, hostsSuite],
+  ...[callsSuite, bulkSuite, tasksSuite, engineSuite, startSuite, growthSuite, jobSuite, hostsSuite, durableSuite],
   ...[simSuite, floodsSuite, capabilitiesSuite, locksSuite, dataSuite, poolsSuite, processesSuite, deadlockSuite],
 ]
 
@@ -61,7 +62,7 @@ async function main(): Promise<number> {
 function chooseSuites(names: readonly string[]): readonly Suite[] {
   if (names.length === 0) return SUITES
   return names.map((name) => {
-    const suite = SUITES.find((one) => one.name === name)
+    const suite = SUITES.flatMap((one) => [one, ...(one.parts ?? [])]).find((one) => one.name === name)
     if (suite === undefined) throw new TypeError(`there is no suite "${name}"`)
     return suite
   })

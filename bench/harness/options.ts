@@ -65,6 +65,7 @@ Options:
 Examples:
   npm run bench -- calls
   npm run bench -- --quick calls tasks
+  npm run bench -- durable/functions
   npm run bench -- --json figures.json
 `
 }

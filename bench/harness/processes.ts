@@ -6,6 +6,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
+import type { Readable } from 'node:stream'
 
 export const canObserve: boolean = process.platform === 'linux'
 
@@ -37,4 +38,15 @@ export async function stop(child: ChildProcess): Promise<void> {
   const ended = once(child, 'exit')
   child.kill('SIGKILL')
   await ended
+}
+
+/** Resolves when a server has written `text`, and discards its output from then on. */
+export async function untilOutput(output: Readable, text: string): Promise<void> {
+  let seen = ''
+  for await (const chunk of output.iterator({ destroyOnReturn: false })) {
+    seen += String(chunk)
+    if (seen.includes(text)) break
+  }
+  if (!seen.includes(text)) throw new Error(`a server ended before it was ready:\n${seen}`)
+  output.resume()
 }

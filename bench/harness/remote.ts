@@ -20,6 +20,8 @@ export type Reply = { readonly id: number; readonly value?: unknown; readonly er
 export interface ChildOptions {
   /** Run the child, and all that it starts, on this core alone. */
   readonly core?: number | undefined
+  /** A command that runs the child's, such as `unshare`. */
+  readonly under?: readonly string[]
   readonly environment?: Readonly<Record<string, string>>
 }
 
@@ -38,7 +40,7 @@ export class Remote<M extends Methods> {
   constructor(module: URL, argument: unknown, options: ChildOptions = {}) {
     const script = fileURLToPath(module)
     this.#label = script
-    const node = [process.execPath, ...process.execArgv, script, JSON.stringify(argument)]
+    const node = [...(options.under ?? []), process.execPath, ...process.execArgv, script, JSON.stringify(argument)]
     const [command = '', ...rest] = options.core === undefined ? node : ['taskset', '-c', String(options.core), ...node]
     this.#child = spawn(command, rest, {
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],

@@ -46,7 +46,26 @@ export interface Context {
 export interface Suite {
   readonly name: string
   readonly about: string
+  /** Suites of their own, named `suite/part`. */
+  readonly parts?: readonly Suite[]
   run(context: Context): Promise<SuiteResult>
+}
+
+export function inParts(name: string, about: string, measures: Readonly<Record<string, Suite['run']>>): Suite {
+  return {
+    name,
+    about,
+    parts: Object.entries(measures).map(([part, run]) => ({ name: `${name}/${part}`, about, run })),
+    async run(context) {
+      const results = new Map<string, SuiteResult>()
+      for (const [part, measure] of Object.entries(measures)) results.set(part, await measure(context))
+      return {
+        rows: [...results.values()].flatMap(({ rows }) => rows),
+        skipped: [...results.values()].flatMap(({ skipped }) => skipped),
+        raw: Object.fromEntries(Array.from(results, ([part, { raw }]) => [part, raw])),
+      }
+    },
+  }
 }
 
 export type Verdict = 'pass' | 'MISS' | ''

@@ -1,0 +1,102 @@
+/**
+ * Functions of two steps, from the start to the result: four members, four DBOS executors on PostgreSQL, and one Restate
+ * server. All sync their commits, and have the same number of runs in flight.
+ */
+import { execFileSync, spawnSync } from 'node:child_process'
+import { join } from 'node:path'
+import { Remote } from '../harness/remote.ts'
+import { interleave, pick } from '../harness/rounds.ts'
+import { median, medianRatio } from '../harness/statistics.ts'
+import type { Context, Row, SuiteResult } from '../harness/suite.ts'
+import type { ContenderMethods } from './contender.ts'
+import { startMembers } from './members.ts'
+import { postgresMissing, startPostgres } from './postgres.ts'
+
+type Processes = readonly Pick<Remote<ContenderMethods>, 'request'>[]
+
+const PROCESSES = 4
+const IN_FLIGHT = 512
+/** Each run makes at least four changes, and the engine's log keeps 100,000. */
+const RUNS_TO_FILL_LOG = 25_000
+const PEERS = { DBOS: 10, Restate: 6 }
+/** Restate's server tries an outside connection when it starts. */
+const LOOPBACK_ONLY = ['unshare', '-rn', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'] as const
+
+export async function measureFunctions(context: Context): Promise<SuiteResult> {
+  const { effort, progress, diskFolder } = context
+  await using stack = new AsyncDisposableStack()
+  progress.say('filling the log')
+  const ours = await startMembers(stack, join(diskFolder, 'functions'), PROCESSES)
+  for (let runs = 0; runs < RUNS_TO_FILL_LOG; ) runs += (await load(ours, 1_000)).runs
+  progress.say('starting the peers')
+  const contenders = new Map<string, Processes>([['Cardumen', ours]])
+  const skipped: string[] = []
+  for (const [name, start] of Object.entries({ DBOS: startDbos, Restate: startRestate })) {
+    const started = await start(stack, context)
+    if (typeof started === 'string') skipped.push(`${name}: ${started}`)
+    else await load(started, 4 * effort.warmUpMs).then(() => contenders.set(name, started))
+  }
+  const rounds = await interleave([...contenders.keys()], effort.rounds, progress, async (name) => {
+    const processes = contenders.get(name) ?? []
+    const alone = await processes[0]?.request('latency', { durationMs: effort.latencyMs })
+    return { aloneMs: (alone?.medianUs ?? NaN) / 1_000, ...(await load(processes, 3 * effort.throughputMs)) }
+  })
+  const rates = (name: string): number[] => pick(rounds, name, ({ perSecond }) => perSecond)
+  const aloneMs = (name: string): number => median(pick(rounds, name, (round) => round.aloneMs))
+  const rows: Row[] = [
+    {
+      what: 'two-step functions, four members',
+      value: median(rates('Cardumen')),
+      unit: '/s',
+      bound: { atLeast: 3_000 },
+    },
+    { what: 'one alone, median', value: aloneMs('Cardumen'), unit: 'ms', bound: { atMost: 3 } },
+  ]
+  for (const [name, atLeast] of Object.entries(PEERS).filter(([peer]) => contenders.has(peer)))
+    rows.push(
+      { what: `${name}: two-step functions`, value: median(rates(name)), unit: '/s' },
+      { what: `${name}: one alone, median`, value: aloneMs(name), unit: 'ms' },
+      { what: `rate / ${name}`, value: medianRatio(rates('Cardumen'), rates(name)), unit: 'x', bound: { atLeast } },
+    )
+  return { rows, skipped, raw: Object.fromEntries(rounds) }
+}
+
+async function load(processes: Processes, durationMs: number): Promise<{ runs: number; perSecond: number }> {
+  const startMs = performance.now()
+  const argument = { durationMs, inFlight: IN_FLIGHT / processes.length }
+  const results = await Promise.all(processes.map((one) => one.request('throughput', argument)))
+  const runs = results.reduce((sum, { calls }) => sum + calls, 0)
+  return { runs, perSecond: (1_000 * runs) / (performance.now() - startMs) }
+}
+
+/** Resolves to the reason if the peer cannot run here. */
+async function startDbos(stack: AsyncDisposableStack, context: Context): Promise<Processes | string> {
+  const postgres = stack.use(await startPostgres(context))
+  if (postgres === undefined) return postgresMissing
+  const executors: Remote<ContenderMethods>[] = []
+  // One after another, because the first creates the tables.
+  while (executors.length < PROCESSES) {
+    const executor = stack.use(
+      new Remote<ContenderMethods>(new URL('./dbos-process.ts', import.meta.url), postgres.url, {
+        environment: { NODE_NO_WARNINGS: '1' },
+      }),
+    )
+    await executor.request('latency', { durationMs: 50 })
+    executors.push(executor)
+  }
+  return executors
+}
+
+async function startRestate(stack: AsyncDisposableStack, { diskFolder }: Context): Promise<Processes | string> {
+  if (spawnSync(LOOPBACK_ONLY[0], [...LOOPBACK_ONLY.slice(1), 'true']).status !== 0)
+    return 'it needs a network namespace (Linux, with unshare and ip)'
+  execFileSync(process.execPath, [
+    join(import.meta.dirname, '../../scripts/install.mjs'),
+    'bench/durable/restate-server',
+  ])
+  const packages = join(import.meta.dirname, 'restate-server/node_modules/@restatedev')
+  const program = join(packages, `restate-server-linux-${process.arch}/bin/restate-server`)
+  const argument = { program, folder: join(diskFolder, 'restate') }
+  const options = { under: LOOPBACK_ONLY, environment: { RESTATE_LOGGING: 'ERROR' } }
+  return [stack.use(new Remote<ContenderMethods>(new URL('./restate-process.ts', import.meta.url), argument, options))]
+}

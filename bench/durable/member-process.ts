@@ -1,0 +1,41 @@
+/** A member with one job thread, which also starts runs. */
+import { join } from '../../src/cardumen.ts'
+import { answer, childArgument } from '../harness/answer.ts'
+import { type ContenderMethods, contenderMethods } from './contender.ts'
+
+export type MemberMethods = ContenderMethods & {
+  joined(argument: null): boolean
+  loadModule(argument: null): Promise<void>
+  /** Resolves to the keys when all runs are inside a step that never ends here. */
+  startStuck(count: number): Promise<string[]>
+  startSleepers(count: number): Promise<void>
+}
+
+const STARTS_IN_FLIGHT = 50
+
+const system = await join({ home: childArgument<string>() })
+await system.offerRun({ threads: 1 })
+const work = system.import<typeof import('./work.ts')>(new URL('./work.ts', import.meta.url))
+
+const methods: MemberMethods = {
+  ...contenderMethods(async (key, input) => (await work.twoSteps.with({ key }).start(input)).result()),
+  joined: () => true,
+  loadModule: () => work.load.with({ on: system.name })(),
+  async startStuck(count) {
+    const stuck = Promise.withResolvers<void>()
+    let left = count
+    new BroadcastChannel('stuck').addEventListener('message', () => --left === 0 && stuck.resolve())
+    const runs = await Promise.all(Array.from({ length: count }, () => work.stuckIn.start(process.pid)))
+    await stuck.promise
+    return runs.map(({ key }) => key)
+  },
+  async startSleepers(count) {
+    let left = count
+    const loop = async (): Promise<void> => {
+      while (left-- > 0) await work.sleepForADay.start()
+    }
+    await Promise.all(Array.from({ length: STARTS_IN_FLIGHT }, loop))
+  },
+}
+
+answer(methods, () => system.close())

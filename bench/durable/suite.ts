@@ -1,0 +1,11 @@
+/** Suite `durable`: work that outlives its process, on the SQLite engine, synced. */
+import { inParts, type Suite } from '../harness/suite.ts'
+import { measureFunctions } from './functions.ts'
+import { measureSleepers } from './sleepers.ts'
+import { measureTakeOver } from './take-over.ts'
+
+export const durableSuite: Suite = inParts('durable', 'durable functions and locks, beside DBOS and Restate', {
+  functions: measureFunctions,
+  'take-over': measureTakeOver,
+  sleepers: measureSleepers,
+})
