@@ -14,6 +14,8 @@ export class LoadedCode extends FileDigests {
   /** Grows whenever `importsOf` has something new. */
   importCount = 0
   readonly #imports = new Map<string, Set<string>>()
+  /** Of a linked copy of Cardumen only the entry point is recorded; otherwise each check would cover hundreds of files. */
+  readonly #ownFiles = new Set<string>()
 
   /** From now on, records every file from which a module is loaded. */
   constructor() {
@@ -21,7 +23,11 @@ export class LoadedCode extends FileDigests {
     nodeModule.registerHooks({
       resolve: (specifier, context, next) => {
         const found = next(specifier, context)
-        if (found.url.startsWith('file:')) this.#note(specifier, context.parentURL ?? '', fileURLToPath(found.url))
+        const parentUrl = context.parentURL ?? ''
+        const isInternal = this.#ownFiles.has(parentUrl) && specifier.startsWith('.')
+        if (isInternal || ownPackage.test(specifier)) this.#ownFiles.add(found.url)
+        if (found.url.startsWith('file:') && !isInternal)
+          this.#note(specifier, parentUrl, fileURLToPath(found.url))
         return found
       },
     })
