@@ -26,8 +26,7 @@ export class LoadedCode extends FileDigests {
         const parentUrl = context.parentURL ?? ''
         const isInternal = this.#ownFiles.has(parentUrl) && specifier.startsWith('.')
         if (isInternal || ownPackage.test(specifier)) this.#ownFiles.add(found.url)
-        if (found.url.startsWith('file:') && !isInternal)
-          this.#note(specifier, parentUrl, fileURLToPath(found.url))
+        if (found.url.startsWith('file:') && !isInternal) this.#note(specifier, parentUrl, fileURLToPath(found.url))
         return found
       },
     })

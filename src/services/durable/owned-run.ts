@@ -112,7 +112,6 @@ export class OwnedRun {
   async #requestFor(code: Code): Promise<ExecutionRequest> {
     const record = this.#record
     const { functionName, deadlineAtMs, versions } = record.row
-    const terms = code.expected.terms()
     const { input, journal } = await record.history()
     record.version = code.digest
     this.#knewOfCancel = record.isCancelAsked
@@ -120,7 +119,7 @@ export class OwnedRun {
       key: this.#key,
       moduleUrl: code.url,
       functionName,
-      terms,
+      terms: code.terms,
       deadlineAtMs,
       input,
       journal,

@@ -162,11 +162,11 @@ export class RunRecord {
 
   async #commit({ conditions, then }: RunChange): Promise<boolean> {
     const key = runnerKeyOf(this.#around.member.address)
-    const { succeeded, reads } = await this.owned.commit(
-      { conditions: [{ kind: 'present', key }, ...conditions], then, otherwise: [{ kind: 'get', key }] },
+    const { succeeded } = await this.owned.commit(
+      { conditions: [{ kind: 'present', key }, ...conditions], then },
       this.#around.closed,
     )
-    if (succeeded || reads[0] !== undefined) return succeeded
+    if (succeeded || (await this.#around.engine.get(key)) !== undefined) return succeeded
     throw new CardumenError('lease-lost', `This member's lease has ended, so it no longer owns the run "${this.#key}".`)
   }
 

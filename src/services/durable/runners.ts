@@ -16,8 +16,6 @@ import { Runner } from './interface.ts'
 import { decodeRow } from './rows.ts'
 
 const runnerPrefix = 'durable/runner/'
-/** Starts of one turn go to one member, up to this number, so that they share messages and commits. */
-const startsTogetherMax = 16
 
 export interface RunnerRow {
   readonly capability: Capability
@@ -41,7 +39,6 @@ export class Runners {
   readonly #known = new Map<string, KnownRunner>()
   #following: Promise<Following> | undefined
   #turn: number
-  #startsTogether = 0
 
   constructor(member: Member) {
     this.#member = member
@@ -80,10 +77,8 @@ export class Runners {
 
   /** The member for a new run: each that can take it and is not silent, in turn. */
   choose(module: string): KnownRunner | undefined {
-    if (this.#startsTogether === 0) this.#member.clock.soon(() => (this.#startsTogether = 0))
-    if (this.#startsTogether++ % startsTogetherMax === 0) this.#turn++
     const able = this.of(module).filter(({ address }) => !this.#member.isSilent(address))
-    return able[this.#turn % able.length]
+    return able[this.#turn++ % able.length]
   }
 
   async close(): Promise<void> {

@@ -17,7 +17,7 @@ import { durableFeature } from './interface.ts'
 export const modulePrefix = 'durable/module/'
 const format = 1
 const idCharactersMax = 1_000
-const expectedKeptMax = 256
+const modulesKeptMax = 256
 
 interface ModuleRow {
   readonly format: number
@@ -29,8 +29,14 @@ interface ModuleRow {
 }
 
 export type CurrentCode =
-  /** `expected` gives the terms for the thread, and judges an execution that ends as `differs`. */
-  | { readonly kind: 'here'; readonly url: string; readonly digest: string; readonly expected: ExpectedVersion }
+  /** `terms` are for the thread; `expected` judges an execution that ends as `differs`. */
+  | {
+      readonly kind: 'here'
+      readonly url: string
+      readonly digest: string
+      readonly terms: string
+      readonly expected: ExpectedVersion
+    }
   /** This member cannot take runs of the module. */
   | { readonly kind: 'missing'; readonly digest: string; readonly reason: string }
 
@@ -40,6 +46,7 @@ export class Versions {
   /** Reads that have not been sent yet, so that calls made together share one. */
   readonly #reads = new Map<string, Promise<ModuleRow | undefined>>()
   readonly #writes = new Map<string, Promise<unknown>>()
+  readonly #ids = new Map<string, string>()
   readonly #expected = new Map<string, ExpectedVersion>()
 
   constructor(engine: Engine, project: Project | undefined) {
@@ -48,7 +55,10 @@ export class Versions {
   }
 
   idOf(url: string): string {
-    return this.#project?.placeOf(url) ?? url
+    const id = this.#ids.get(url) ?? this.#project?.placeOf(url) ?? url
+    if (this.#ids.size > modulesKeptMax) this.#ids.clear()
+    this.#ids.set(url, id)
+    return id
   }
 
   /**
@@ -87,7 +97,10 @@ export class Versions {
     const digest = row?.digest ?? ''
     const urls = this.#urlsOf(id, row)
     const url = urls.find((each) => this.#digestOf(each) === digest)
-    if (url !== undefined) return { kind: 'here', url, digest, expected: this.#expectedOf(url) }
+    if (url !== undefined) {
+      const expected = this.#expectedOf(url)
+      return { kind: 'here', url, digest, terms: expected.terms(), expected }
+    }
     const found = urls.map((each) => this.#digestOf(each)).find((each) => each !== undefined)
     const where = this.#project?.host === undefined ? 'this machine' : `host ${this.#project.host}`
     const has = found === undefined ? 'no such file' : `version ${found}`
@@ -113,7 +126,7 @@ export class Versions {
 
   #expectedOf(url: string): ExpectedVersion {
     const expected = this.#expected.get(url) ?? new ExpectedVersion(this.#project, url)
-    if (this.#expected.size > expectedKeptMax) this.#expected.clear()
+    if (this.#expected.size > modulesKeptMax) this.#expected.clear()
     this.#expected.set(url, expected)
     return expected
   }
