@@ -15,7 +15,9 @@ const STARTS_IN_FLIGHT = 50
 
 const system = await join({ home: childArgument<string>() })
 await system.offerRun({ threads: 1 })
-const work = system.import<typeof import('./work.ts')>(new URL('./work.ts', import.meta.url))
+const work = system.import<typeof import('../../test/durable/fixtures/measured.ts')>(
+  new URL('../../test/durable/fixtures/measured.ts', import.meta.url),
+)
 
 const methods: MemberMethods = {
   ...contenderMethods(async (key, input) => (await work.twoSteps.with({ key }).start(input)).result()),
