@@ -7,6 +7,7 @@ import { callsScenario } from './calls.ts'
 import { deathsScenario } from './deaths.ts'
 import { directoryWatchScenario } from './directory-watch.ts'
 import { directoryScenario } from './directory.ts'
+import { durableScenario } from './durable.ts'
 import { engineScenario } from './engine.ts'
 import { firstCallsScenario } from './first-calls.ts'
 import { forgeriesScenario } from './forgeries.ts'
@@ -40,5 +41,6 @@ export const productScenarios: readonly Scenario[] = [
   leadersScenario(),
   leaseLockScenario(),
   runScenario(),
+  durableScenario(),
   engineScenario(),
 ]
