@@ -8,8 +8,13 @@ export async function fakeClock(host: Host, which: 'date' | 'monotonic'): Promis
   const file = `${disk}/clock`
   if (which === 'monotonic')
     return { NODE_OPTIONS: `--import=${import.meta.resolve('./shifted-monotonic.ts')}`, MONOTONIC_SHIFT_FILE: file }
+  return faketimeVariables(await host.namespaces.shell('faketime -m -f +0 printenv LD_PRELOAD'), file)
+}
+
+/** The environment of a process whose date is shifted by what `file` says. */
+export function faketimeVariables(library: string, file: string): Record<string, string> {
   return {
-    LD_PRELOAD: (await host.namespaces.shell('faketime -m -f +0 printenv LD_PRELOAD')).trim(),
+    LD_PRELOAD: library.trim(),
     FAKETIME_TIMESTAMP_FILE: file,
     FAKETIME_NO_CACHE: '1',
     FAKETIME_DONT_FAKE_MONOTONIC: '1',

@@ -1,0 +1,102 @@
+/** Runs while the disk is full, the engine is away, or the clock is wrong. */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, it } from 'node:test'
+import { needing, slow } from '../effort.ts'
+import { isInstalled, slowWithEtcd } from '../engine/fixtures/etcd.ts'
+import { canMount, smallDisk } from '../engine/small-disk.ts'
+import { faketimeVariables } from '../hosts/bed/fake-clock.ts'
+import { type Orders, ordersUrl, patiently, Shop, untilState } from './fixtures/shop.ts'
+
+describe('runs', { ...slow, concurrency: true }, () => {
+  it('wait while the disk is full, and continue without repeating a step', {
+    skip: !canMount() && 'needs root',
+  }, async () => {
+    using disk = smallDisk(32)
+    await using shop = new Shop({ home: disk.path })
+    const owner = await shop.addMember()
+    const caller = await shop.join()
+    const orders = caller.import<Orders>(ordersUrl)
+    const unblock = shop.block('pack', owner)
+    await shop.start(owner, 'o')
+    await shop.untilNoted('o/pack')
+    disk.fill()
+    // SQLite's files may have room left.
+    await assert.rejects(
+      async () => {
+        for (let row = 0; row < 10_000; row++) await caller.member.engine.put(`filler/${row}`, new Uint8Array(1))
+      },
+      { code: 'disk-full' },
+    )
+    unblock()
+    const startNext = () => orders.order.with({ key: 'next' }).start(shop.folder)
+    await assert.rejects(startNext(), { code: 'disk-full' })
+    await assert.rejects(caller.runs.get('o').result({ timeoutMs: 1_000 }), { code: 'timed-out' })
+    assert.deepEqual(shop.pidsOf('o/ship'), [], 'a step began before the last was recorded')
+    disk.free()
+    for (const run of [caller.runs.get('o'), await startNext()]) {
+      await run.result(patiently)
+      for (const step of ['charge', 'pack', 'ship']) assert.equal(shop.pidsOf(`${run.key}/${step}`).length, 1)
+    }
+  })
+
+  it(
+    'continue after the engine was away for a minute, and a waiting caller gets its result',
+    slowWithEtcd,
+    async () => {
+      await using shop = await Shop.on('etcd')
+      const node = await shop.etcd?.leader()
+      const owner = await shop.addMember({ leaseTtlMs: 10_000 })
+      const caller = await shop.join()
+      const unblock = shop.block('pack', owner)
+      await shop.start(owner, 'o')
+      await shop.untilNoted('o/pack')
+      await shop.start(owner, 'sleeper', { functionName: 'nap', args: [shop.folder, 20_000] })
+      await untilState(caller.runs.get('sleeper'), 'waiting')
+      const results = Promise.all(['o', 'sleeper'].map((key) => caller.runs.get(key).result({ timeoutMs: 200_000 })))
+      await node?.kill()
+      const late = caller.import<Orders>(ordersUrl).order.with({ key: 'late', timeoutMs: 60_000 })
+      await assert.rejects(late.start(shop.folder), { code: 'timed-out' })
+      await shop.untilNoted('aborted o/pack')
+      unblock()
+      await node?.start()
+      await results
+      await (await late.start(shop.folder)).result(patiently)
+      for (const step of ['o/charge', 'o/ship', 'sleeper/wake', 'late/ship']) assert.equal(shop.pidsOf(step).length, 1)
+    },
+  )
+
+  const needsFaketime = needing(isInstalled('faketime') ? undefined : 'needs faketime: sudo apt-get install faketime')
+
+  it('continue, sleep and wake after the clock was set back a day', needsFaketime, async () => {
+    await using shop = new Shop()
+    const file = join(shop.folder, 'clock')
+    const shiftClock = (shift: string): void => {
+      writeFileSync(`${file}.new`, `${shift}\n`)
+      renameSync(`${file}.new`, file)
+    }
+    shiftClock('+0')
+    const library = execFileSync('faketime', ['-m', '-f', '+0', 'printenv', 'LD_PRELOAD'], { encoding: 'utf8' })
+    const owner = await shop.addMember({ env: faketimeVariables(library, file) })
+    const { runs } = await shop.join()
+    const nap = (key: string, ms: number) => shop.start(owner, key, { functionName: 'nap', args: [shop.folder, ms] })
+    const unblock = shop.block('pack', owner)
+    await Promise.all([shop.start(owner, 'o'), nap('before', 500), nap('across', 3_600_000)])
+    await runs.get('before').result(patiently)
+    await untilState(runs.get('across'), 'waiting')
+
+    shiftClock('-1d')
+    unblock()
+    await nap('after', 500)
+    for (const key of ['o', 'after']) await runs.get(key).result(patiently)
+    const [after, across] = [await runs.get('after').describe(), await runs.get('across').describe()]
+    assert.ok(after.startedAtMs < across.startedAtMs, 'the clock was not set back')
+    assert.equal(across.state, 'waiting')
+
+    shiftClock('+2h')
+    await runs.get('across').result(patiently)
+    for (const step of ['o/pack', 'before/wake', 'across/wake', 'after/wake']) assert.equal(shop.pidsOf(step).length, 1)
+  })
+})
