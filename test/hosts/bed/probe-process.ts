@@ -21,13 +21,17 @@ import {
 } from '../../../src/cardumen.ts'
 import { monotonicMs } from '../../../src/engines/monotonic.ts'
 import { text } from '../../../src/kernel/schemas.ts'
+import type { Values, Work as Durable } from '../../../src/simulator/scenarios/durable-work.ts'
 import { casOf } from '../../../src/simulator/scenarios/register-service.ts'
+import type { WitnessedTask } from './witnessed-work.ts'
 
 export interface ProbeSettings {
   readonly name: string
   readonly leaseTtlMs?: number
   /** The process watches the registers from this revision on. */
   readonly watchFrom?: number | undefined
+  /** The member offers so many threads for functions. */
+  readonly threads?: number
   /** Plants a bug for each checker of the campaign. */
   readonly isFaulty?: boolean
 }
@@ -47,6 +51,7 @@ const Work = defineService('work', {
   once: { input: text(100), output: text(100) },
   who: { output: text(100), idempotent: true },
 })
+const workUrl = new URL('./witnessed-work.ts', import.meta.url)
 const registers = 'register/'
 const callTimeoutMs = 5_000
 const lookMs = 20
@@ -87,6 +92,8 @@ function operationsOf(system: System, served: Served) {
   return {
     address: (): string => system.member.address,
     members: (): readonly string[] => system.members().map(({ id }) => id),
+    processes: () => Object.fromEntries(system.members().map(({ address, host, pid }) => [address, `${host}:${pid}`])),
+    close: () => system.close(),
     agents: async () => (await engine.list('agent/')).entries.map(({ key }) => key),
     lastEnding: () => lastEnding,
     monotonicMs,
@@ -123,6 +130,23 @@ function operationsOf(system: System, served: Served) {
       const send = (): Promise<string> => system.open(Work, target).once(call, { timeoutMs: callTimeoutMs })
       if (isFaulty) await send()
       return await send()
+    },
+
+    start: async (task: WitnessedTask) => {
+      if (isFaulty && task.parts.length === 2) return
+      await system.import<{ work: Durable }>(workUrl).work.with({ key: task.run }).start(task)
+    },
+    send: (run: string, note: string) => system.runs.get(run).send('note', note, { key: note }),
+    result: async (run: string): Promise<Values> => {
+      const values = (await system.runs.get(run).result({ timeoutMs: 4 * callTimeoutMs })) as Values
+      return isFaulty ? { ...values, last: 'never returned' } : values
+    },
+    hold: async (durationMs: number) => {
+      await using hold = await system.lock('/locks/campaign').holdAsync({ timeoutMs: callTimeoutMs })
+      const fromMs = monotonicMs()
+      await delay(durationMs)
+      const untilMs = hold.signal.aborted ? fromMs : monotonicMs()
+      return { holder: system.member.address, token: isFaulty ? 1 : hold.token, fromMs, untilMs }
     },
 
     /** Fails with `port-taken` while another member is the owner. */
@@ -164,6 +188,7 @@ async function watch({ member: { engine } }: System): Promise<void> {
 async function live(): Promise<void> {
   await using system = await join(settings)
   await system.serve(Work, handlers, { name: 'any' })
+  if (settings.threads !== undefined) await system.offerRun({ threads: settings.threads })
   operations = operationsOf(system, await system.serve(Work, handlers, { name }))
   const [ending] = await Promise.all([system.ended, watch(system)])
   lastEnding = ending
@@ -187,7 +212,9 @@ function report(what: Report): void {
 }
 
 setInterval(look, lookMs)
-createInterface(process.stdin).on('line', (line) => void onRequest(line))
+createInterface(process.stdin)
+  .on('line', (line) => void onRequest(line))
+  .on('close', () => process.exit())
 for (;;) {
   await live().catch((error: unknown) => {
     if (!isCardumenError(error)) throw error

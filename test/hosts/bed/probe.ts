@@ -15,8 +15,11 @@ import type { Operations, ProbeSettings, Report } from './probe-process.ts'
 const script = fileURLToPath(new URL('./probe-process.ts', import.meta.url))
 const answerMsMax = 120_000
 
-export class Probe implements AsyncDisposable {
-  readonly host: Host
+/** Starts the process of a probe. */
+export type Launcher = Pick<Host, 'name' | 'start'>
+
+export class Probe<On extends Launcher = Host> implements AsyncDisposable {
+  readonly host: On
   readonly name: string
   /** The calls that it ran, once for each execution. */
   readonly executed: string[] = []
@@ -30,7 +33,7 @@ export class Probe implements AsyncDisposable {
   #program: Program
   #requests = 0
 
-  constructor(host: Host, settings: ProbeSettings, env: ProgramOptions['env'] = {}) {
+  constructor(host: On, settings: ProbeSettings, env: ProgramOptions['env'] = {}) {
     this.host = host
     this.name = settings.name
     this.#settings = settings

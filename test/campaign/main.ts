@@ -1,24 +1,24 @@
-/** `npm run campaign -- --hosts`: reads the options, runs a campaign, and prints operations, faults and violations. */
+/** `npm run campaign`: reads the options, runs a campaign, and prints operations, faults and violations. */
 import { randomInt } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { BedError } from '../../../examples/index-files/hosts/program.ts'
-import { root } from '../../../scripts/tools.ts'
-import { messageOf } from '../../../src/base/thrown.ts'
-import type { Counts } from '../../../src/simulator/counts.ts'
-import { missingForFaults } from '../bed/needs.ts'
+import { BedError } from '../../examples/index-files/hosts/program.ts'
+import { root } from '../../scripts/tools.ts'
+import { messageOf } from '../../src/base/thrown.ts'
+import type { Counts } from '../../src/simulator/counts.ts'
+import { missingForFaults } from '../hosts/bed/needs.ts'
 import { type CampaignResult, runCampaign } from './campaign.ts'
 import { type Judgement, workloads } from './clients.ts'
-import { faultKinds } from './schedule.ts'
 
 /** The records of all rounds stay in memory. */
 const minutesMax = 120
 const seeds = 2 ** 32
-const help = `Runs clients on four hosts on this machine, injects faults, and checks what the clients saw.
+const help = `Runs clients on four members, kills and stops them at random, and checks what the clients saw.
 
-usage: npm run campaign -- --hosts [options]
-  --hosts        real hosts in network namespaces; "npm run soak" runs simulated ones
+usage: npm run campaign -- [options]
+  --hosts        four hosts in network namespaces, with etcd, and faults of networks and disks
+                 (default: four processes with SQLite)
   --minutes N    how long to run, at most ${minutesMax} (default 10)
   --seed N       decides the faults (default: random)
   --plant        plant bugs in one member, to see that the checkers find them
@@ -40,19 +40,24 @@ async function main(): Promise<number> {
     console.log(help)
     return 0
   }
-  const missing = missingForFaults()
+  const missing = options.hasHosts ? missingForFaults() : undefined
   if (missing !== undefined) return refuse(missing)
-  const { seed, minutes, isPlanted, out } = options
-  console.log(`npm run campaign -- --hosts --minutes ${minutes} --seed ${seed}${isPlanted ? ' --plant' : ''}`)
+  const { seed, minutes, hasHosts, isPlanted, out } = options
+  console.log(
+    `npm run campaign --${hasHosts ? ' --hosts' : ''} --minutes ${minutes} --seed ${seed}${isPlanted ? ' --plant' : ''}`,
+  )
   const interruption = new AbortController()
   process.once('SIGINT', () => {
     console.error('ending after this round')
     interruption.abort()
+    process.once('SIGINT', () => process.exit(130))
   })
+  for (const name of ['SIGTERM', 'SIGHUP']) process.once(name, () => process.exit(130))
   try {
     const { signal } = interruption
     const result = await runCampaign({
       seed,
+      hasHosts,
       durationMs: minutes * 60_000,
       isPlanted,
       signal,
@@ -82,13 +87,12 @@ function readOptions() {
     },
   })
   if (values.help) return undefined
-  if (!values.hosts) throw new Error('Add --hosts, or use "npm run soak" for simulated systems')
   const [minutes, seed] = [Number(values.minutes), Number(values.seed)]
   if (!(minutes > 0 && minutes <= minutesMax))
     throw new Error(`--minutes is ${values.minutes}; use a number above 0 and up to ${minutesMax}`)
   if (!/^\d+$/.test(values.seed) || seed >= seeds)
     throw new Error(`--seed is ${values.seed}; use a whole number from 0 to ${seeds - 1}`)
-  return { minutes, seed, isPlanted: values.plant, out: values.out }
+  return { minutes, seed, hasHosts: values.hosts, isPlanted: values.plant, out: values.out }
 }
 
 function printTotals({ outcomes, errors, faults, recoveriesMs, watched, tenures }: CampaignResult): void {
@@ -105,7 +109,7 @@ function printTotals({ outcomes, errors, faults, recoveriesMs, watched, tenures 
   console.log(`errors: ${[...errors].map(([code, count]) => `${code} ${count}`).join(', ') || 'none'}`)
   console.log(`changes seen by watches: ${watched}; owners: ${tenures}`)
   console.log(`faults: ${sum(faults)}`)
-  for (const kind of faultKinds) row(`  ${kind}`, [faults.get(kind) ?? 0])
+  for (const [kind, count] of faults) row(`  ${kind}`, [count])
   const longestSeconds = (Math.max(0, ...recoveriesMs) / 1_000).toFixed(1)
   console.log(`recoveries: ${recoveriesMs.length}; the longest took ${longestSeconds} s`)
 }

@@ -4,24 +4,28 @@
  * This one process records every invocation and completion, so their order needs no agreement between clocks.
  */
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { CardumenError, type Executed, isCardumenError } from '../../../src/base/cardumen-error.ts'
-import type { Random } from '../../../src/base/random.ts'
-import { messageOf } from '../../../src/base/thrown.ts'
-import { checkDurability, type WriteRecord } from '../../../src/simulator/checkers/durability.ts'
-import { checkExclusion, type StoreWrite } from '../../../src/simulator/checkers/exclusion.ts'
-import { checkExecutions } from '../../../src/simulator/checkers/executions.ts'
-import { HistoryRecorder } from '../../../src/simulator/checkers/history-recorder.ts'
-import { type HistoryEvent, pairEvents } from '../../../src/simulator/checkers/history.ts'
-import { checkLinearizable } from '../../../src/simulator/checkers/linearizable.ts'
-import { kv } from '../../../src/simulator/checkers/models/kv.ts'
-import { checkOrderedDelivery } from '../../../src/simulator/checkers/ordered-delivery.ts'
-import { held, type Verdict, violated } from '../../../src/simulator/checkers/verdict.ts'
-import { countIn, type Counts } from '../../../src/simulator/counts.ts'
-import { eventually } from '../bed/eventually.ts'
-import type { Probe } from '../bed/probe.ts'
+import { CardumenError, type Executed, isCardumenError } from '../../src/base/cardumen-error.ts'
+import type { Random } from '../../src/base/random.ts'
+import { messageOf } from '../../src/base/thrown.ts'
+import { checkDurability, type WriteRecord } from '../../src/simulator/checkers/durability.ts'
+import { checkExclusion, type StoreWrite } from '../../src/simulator/checkers/exclusion.ts'
+import { checkExecutions } from '../../src/simulator/checkers/executions.ts'
+import { HistoryRecorder } from '../../src/simulator/checkers/history-recorder.ts'
+import { type HistoryEvent, pairEvents } from '../../src/simulator/checkers/history.ts'
+import { checkLinearizable } from '../../src/simulator/checkers/linearizable.ts'
+import { kv } from '../../src/simulator/checkers/models/kv.ts'
+import { checkOrderedDelivery } from '../../src/simulator/checkers/ordered-delivery.ts'
+import { held, type Verdict, violated } from '../../src/simulator/checkers/verdict.ts'
+import { countIn, type Counts } from '../../src/simulator/counts.ts'
+import { eventually } from '../hosts/bed/eventually.ts'
+import type { Launcher, Probe as ProbeAt } from '../hosts/bed/probe.ts'
+import { WorkClients } from './work-clients.ts'
 
-export const workloads = ['registers', 'directory', 'calls', 'owner'] as const
+type Probe = ProbeAt<Launcher>
+
+export const workloads = ['registers', 'directory', 'calls', 'owner', 'runs', 'locks'] as const
 type Workload = (typeof workloads)[number]
 
 export interface Judgement {
@@ -32,6 +36,8 @@ export interface Judgement {
 
 /** Refusals that a healthy system gives too. */
 const answers = new Set(['name-exists', 'name-unknown', 'name-clash', 'port-taken'])
+/** The clients of each probe. A run takes about a second, so several clients start runs. */
+const clientsOfProbe = [...workloads, 'runs', 'runs', 'runs'] as const
 const gapMsMax = 100
 const keysPerRound = 3
 /** Operations of each client on the directory before the faults of a round begin. */
@@ -48,20 +54,29 @@ export class Clients {
   readonly #told = new Map<string, Executed>()
   readonly #fencedWrites: StoreWrite[] = []
   readonly #lastSeen = new Map<string, string | null>()
+  readonly #folder: string
+  #workOfRound: WorkClients | undefined
   #histories = newHistories()
   #bug: Verdict = held
   #round = 0
   #numbers = 0
 
-  constructor(probes: readonly Probe[], random: Random) {
+  constructor(probes: readonly Probe[], random: Random, folder: string) {
+    this.#folder = folder
     this.#probes = probes
     this.#random = random
   }
 
-  /** Runs one client for each probe and workload until the signal aborts. Each round has new keys and histories. */
-  async runRound(signal: AbortSignal): Promise<void> {
+  /** Each round has new keys and histories. */
+  async beginRound(): Promise<void> {
     this.#round++
     this.#histories = newHistories()
+    const processes = await eventually(() => this.#pick(this.#probes).ask('processes'))
+    this.#workOfRound = new WorkClients(join(this.#folder, `steps-${this.#round}`), this.#random, processes)
+  }
+
+  /** Runs the clients until the signal aborts. */
+  async runRound(signal: AbortSignal): Promise<void> {
     const client = async (probe: Probe, workload: Workload): Promise<void> => {
       while (!signal.aborted) {
         const outcome = await this.#operate(probe, workload).then(
@@ -72,7 +87,7 @@ export class Clients {
         await delay(this.#random.below(gapMsMax) + (outcome === 'answered' ? 0 : gapMsMax))
       }
     }
-    await Promise.all(this.#probes.flatMap((probe) => workloads.map((workload) => client(probe, workload))))
+    await Promise.all(this.#probes.flatMap((probe) => clientsOfProbe.map((workload) => client(probe, workload))))
   }
 
   async makeOwner(probe: Probe): Promise<void> {
@@ -87,22 +102,20 @@ export class Clients {
     return eventually(() => assert.ok(this.#histories.directory.events.length >= events, 'The clients are stuck.'))
   }
 
-  /** Resolves when every probe can write, look up a name and call every other one, and its host's agent and daemon are back. */
+  /** Resolves when every probe can write, look up a name and call every other one. */
   async untilRecovered(): Promise<void> {
     const recover = async (probe: Probe): Promise<void> => {
       await this.#write(`v${++this.#numbers}`, (value) => probe.ask('put', 'recovered', value))
       await probe.ask('lookup', '/recovered')
       for (const { name } of this.#probes) await probe.ask('who', name)
-      const host = probe.host.name
-      assert.ok((await probe.ask('agents')).includes(`agent/${host}`), `The agent of ${host} has not come back.`)
-      assert.ok((await probe.ask('members')).includes(`${host}.m1`), `The daemon of ${host} has not come back.`)
     }
     await Promise.all(this.#probes.map((probe) => eventually(() => recover(probe))))
   }
 
-  /** After a round: resolves when the object could get a new owner, and every watch has delivered a last write. */
+  /** After a round: resolves when all runs have ended, the object could get a new owner, and every watch has delivered a last write. */
   async untilSettled(): Promise<void> {
     const probe = this.#probes[this.#round % this.#probes.length] as Probe
+    await this.#work.untilSettled(probe)
     await this.makeOwner(probe)
     for (const each of [probe, ...this.#probes]) await eventually(() => this.#writeAsOwner(each))
     const last = await eventually(() => this.#write(`v${++this.#numbers}`, (value) => probe.ask('put', 'last', value)))
@@ -133,8 +146,14 @@ export class Clients {
       { subject: 'calls', verdict: checkExecutions('at-most-once', calls) },
       { subject: 'one owner', verdict: checkExclusion({ tenures }) },
       { subject: 'fencing', verdict: checkExclusion({ tenures, writes }) },
+      ...this.#work.judge(),
       { subject: 'errors', verdict: this.#bug },
     ]
+  }
+
+  get #work(): WorkClients {
+    assert.ok(this.#workOfRound, 'No round has begun.')
+    return this.#workOfRound
   }
 
   #operate(probe: Probe, workload: Workload): Promise<unknown> {
@@ -147,6 +166,10 @@ export class Clients {
         return this.#useName(probe, key, number)
       case 'calls':
         return this.#call(probe, `call ${number} of ${probe.name}`)
+      case 'runs':
+        return this.#work.useRun(probe, `run-${number}`)
+      case 'locks':
+        return this.#work.useLock(probe)
       case 'owner':
         // Seldom released, so that most faults find the owner that they are aimed at.
         if (this.#random.below(200) === 0) return probe.ask('release')

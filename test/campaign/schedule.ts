@@ -1,7 +1,8 @@
 /** The faults of a campaign as plain data. They follow from the seed alone; the timing of real processes does not. */
-import { type Random, seededRandom } from '../../../src/base/random.ts'
+import { type Random, seededRandom } from '../../src/base/random.ts'
 
-export const faultKinds = [
+export const machineFaultKinds = ['killed-member', 'stopped-member', 'closed-member'] as const
+export const hostFaultKinds = [
   'cut',
   'one-way-cut',
   'bridge',
@@ -14,10 +15,11 @@ export const faultKinds = [
   'full-disk',
   'slow-disk',
 ] as const
-export type FaultKind = (typeof faultKinds)[number]
+export type FaultKind = (typeof machineFaultKinds | typeof hostFaultKinds)[number]
 
 export interface Fault {
   readonly kind: FaultKind
+  /** On one machine, the member. */
   readonly host: string
   /** From 0 to 1: decides the rate, the delay, the direction or the second host. */
   readonly degree: number
@@ -31,14 +33,17 @@ export interface Round {
   readonly durationMs: number
 }
 
-export const hosts = ['h1', 'h2', 'h3', 'h4']
 /** The last host has no etcd of its own. */
 export const engines = 3
 /** Short, so that many faults outlast it. */
 export const leaseTtlMs = 4_000
 
 /** Draws kinds like cards from a deck, so that even a short campaign has many of them. */
-export function* roundsOf(seed: number): Generator<Round, never> {
+export function* roundsOf(
+  seed: number,
+  faultKinds: readonly FaultKind[],
+  hosts: readonly string[],
+): Generator<Round, never> {
   const random = seededRandom(seed)
   const deck: FaultKind[] = []
   for (;;) {

@@ -1,4 +1,4 @@
-/** `npm run campaign -- --hosts`: a short campaign finds no violation, and finds the bugs that are planted for it. */
+/** `npm run campaign`: a short campaign finds no violation, and finds the bugs that are planted for it. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdtempDisposableSync, readFileSync } from 'node:fs'
@@ -10,10 +10,11 @@ import { readHistory } from '../../src/simulator/checkers/history.ts'
 import { checkLinearizable } from '../../src/simulator/checkers/linearizable.ts'
 import { kv } from '../../src/simulator/checkers/models/kv.ts'
 import { slow } from '../effort.ts'
-import { slowWithFaults } from './bed/needs.ts'
-import { faultKinds, roundsOf } from './campaign/schedule.ts'
+import { slowWithFaults } from '../hosts/bed/needs.ts'
+import { workloads } from './clients.ts'
+import { hostFaultKinds as faultKinds, roundsOf } from './schedule.ts'
 
-const script = fileURLToPath(new URL('./campaign/main.ts', import.meta.url))
+const script = fileURLToPath(new URL('./main.ts', import.meta.url))
 
 function campaign(list: readonly string[], signal: AbortSignal): Promise<{ code: unknown; output: string }> {
   return new Promise((resolve) => {
@@ -23,9 +24,10 @@ function campaign(list: readonly string[], signal: AbortSignal): Promise<{ code:
   })
 }
 
-describe('a campaign over hosts', () => {
+describe('a campaign', () => {
   it('draws its faults from the seed, and every kind before any comes twice', () => {
-    const draw = (seed: number) => roundsOf(seed).take(faultKinds.length).toArray()
+    const draw = (seed: number) =>
+      roundsOf(seed, faultKinds, ['h1', 'h2', 'h3', 'h4']).take(faultKinds.length).toArray()
     assert.deepEqual(draw(1), draw(1))
     assert.notDeepEqual(draw(1), draw(2))
     const kinds = draw(3).flatMap(({ faults }) => faults.map(({ kind }) => kind))
@@ -34,7 +36,6 @@ describe('a campaign over hosts', () => {
 
   it('refuses wrong arguments', slow, async ({ signal }) => {
     for (const [list, says] of [
-      [[], /Add --hosts/],
       [['--hosts', '--minutes', 'ten'], /--minutes is ten; use/],
       [['--hosts', '--seed', '1.5'], /--seed is 1.5; use/],
     ] as const) {
@@ -44,21 +45,28 @@ describe('a campaign over hosts', () => {
     }
   })
 
-  it('finds no violation in a minute and a half', { ...slowWithFaults(), timeout: 600_000 }, async (test) => {
-    const { code, output } = await campaign(['--hosts', '--minutes', '1.5', '--seed', '1'], test.signal)
-    assert.equal(code, 0, output)
-    assert.match(output, /registers +[1-9].*\n +directory +[1-9].*\n +calls +[1-9].*\n +owner +[1-9]/)
-    assert.match(output, /faults: [1-9][\s\S]*violations: 0\n$/)
-    test.diagnostic(output.slice(output.indexOf('operations:')))
-  })
+  for (const [where, needs, list] of [
+    ['on one machine', slow, ['--minutes', '0.4']],
+    ['over hosts', slowWithFaults(), ['--hosts', '--minutes', '1.5']],
+  ] as const)
+    it(`finds no violation ${where}`, { ...needs, timeout: 600_000 }, async (test) => {
+      const { code, output } = await campaign([...list, '--seed', '1'], test.signal)
+      assert.equal(code, 0, output)
+      for (const workload of workloads) assert.match(output, new RegExp(`${workload} +[1-9]`))
+      assert.match(output, /faults: [1-9][\s\S]*violations: 0\n$/)
+      test.diagnostic(output.slice(output.indexOf('operations:')))
+    })
 
   it('finds a planted bug with each checker, and saves the histories', slowWithFaults(), async ({ signal }) => {
     using out = mkdtempDisposableSync(join(tmpdir(), 'cardumen-campaign-'))
     const { code, output } = await campaign(['--hosts', '--plant', '--seed', '2', '--out', out.path], signal)
     assert.equal(code, 1, output)
     assert.deepEqual(
-      [...output.matchAll(/^VIOLATED: (.+) \(/gm)].map(([, subject]) => subject),
-      ['registers', 'directory', 'order of watches', 'writes in watches', 'calls', 'one owner', 'fencing'],
+      [...new Set(output.match(/(?<=^VIOLATED: ).+(?= \()/gm))],
+      [
+        ...['registers', 'directory', 'order of watches', 'writes in watches', 'calls', 'one owner', 'fencing'],
+        ...['starts', 'steps', 'one holder', 'tokens'],
+      ],
       output,
     )
     const saved = readFileSync(join(out.path, '2', 'registers.jsonl'), 'utf8')
