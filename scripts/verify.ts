@@ -19,9 +19,12 @@ type Step = {
   readonly run: () => Promise<string>
 }
 
+/** It writes the declarations that an import of 'cardumen' resolves to, so other checks of types wait for it. */
+const built = checkTypes(root)
+
 const steps: readonly Step[] = [
-  { title: 'types of every layer (tsc -b)', run: () => clean(checkTypes(root)) },
-  { title: 'types of the benches (tsc -p bench)', run: () => clean(checkBenchTypes(root)) },
+  { title: 'types of every layer (tsc -b)', run: () => clean(built) },
+  { title: 'types of the benches (tsc -p bench)', run: () => clean(built.then(() => checkBenchTypes(root))) },
   { title: 'lint, with types (oxlint)', run: () => clean(lint(root)) },
   { title: 'imports between the layers (boundaries)', run: () => clean(checkBoundaries(root)) },
   { title: 'format (biome)', run: () => clean(checkFormat(root)) },
