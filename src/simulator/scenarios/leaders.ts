@@ -3,7 +3,7 @@
  * higher priority, and remove the name from the directory.
  *
  * A leader acts whenever its signal has not aborted. Terms may overlap only under faults that keep a member from noticing
- * the end of its lease in time; tokens must order them in any case.
+ * the end of its lease in time; their tokens differ in any case.
  */
 import { signalSource } from '../../base/signal.ts'
 import type { Leader, Term } from '../../services/leaders/interface.ts'
@@ -71,9 +71,20 @@ class LeadersRun extends SystemRun {
       )
     const tokens = new Set(this.#terms.map(({ token }) => token))
     world.expect(tokens.size === this.#terms.length, 'tokens', 'two terms have the same token')
-    if (world.faults.some(({ kind }) => blinding.includes(kind))) return
-    this.count('exclusion checked')
-    world.check(checkExclusion({ tenures: this.#terms }))
+    const calmMs = world.nowMs
+    await this.#cutOffLeader()
+    const mayOverlap = world.faults.some(({ kind }) => blinding.includes(kind))
+    if (!mayOverlap) this.count('exclusion checked')
+    world.check(checkExclusion({ tenures: this.#terms.filter(({ untilMs }) => !mayOverlap || untilMs > calmMs) }))
+  }
+
+  /** Few drawn faults keep a leader from the engine for a whole lease. */
+  async #cutOffLeader(): Promise<void> {
+    const { world } = this
+    const heal = world.inject({ kind: 'engine-unreachable', member: preferred, atMs: 0 })
+    await world.sleep(settleMs)
+    world.expect(this.#terms.at(-1)?.holder !== preferred, 'progress', 'a leader that is cut off was not replaced')
+    heal()
   }
 
   async #disturb(system: System): Promise<void> {
