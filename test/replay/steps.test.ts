@@ -243,6 +243,23 @@ describe('a retried run', () => {
     assert.deepEqual(ran, ['handled', 'ship', 'alert', 'ship'])
   })
 
+  for (const once of [false, true])
+    it(`${once ? 'does not repeat once steps' : 'also repeats the steps'} that failed during its cleanup`, async () => {
+      let isDown = true
+      const run = new VirtualRun((work) =>
+        Promise.all([1, 2, 3].map((id) => step('ship', () => (isDown ? refuse() : id), { once }))).catch(
+          (error: Error) => step('tidy', () => work(5, 0)).then(() => Promise.reject(error)),
+        ),
+      )
+      for (const _ of [1, 2]) {
+        assert.equal((await run.finish())?.kind, 'failed')
+        run.journal.push({ kind: 'retried', atMs: 0 })
+      }
+      isDown = false
+      if (once) assert.match(errorOf(await run.finish()).message, /number 3/)
+      else assert.deepEqual(resultOf(await run.finish()), [1, 2, 3])
+    })
+
   it('continues where it was cancelled', async () => {
     const run = new VirtualRun(() =>
       step.sleep('rest', 10).then(
@@ -290,6 +307,29 @@ describe('a function that no longer fits its journal', () => {
           }),
         )
     assert.deepEqual(resultOf(await (await rewritten(branches(false), branches(true))).finish(changed)), [30, 10, 20])
+  })
+
+  it('keeps branches apart that had overtaken each other after the place of an inserted step', async () => {
+    const branches =
+      (isNew: boolean): Main =>
+      (work) =>
+        Promise.all(
+          [30, 10, 20].map(async (id) => {
+            if (isNew) await step('check', () => work(id, 0))
+            await step('fetch', () => (isNew ? refuse() : work(id, 0)))
+            return await step('send', () => id)
+          }),
+        )
+    const run = await rewritten(branches(false), branches(true))
+    for (const _ of [1, 2]) assert.deepEqual(resultOf(await run.finish(changed)), [30, 10, 20])
+  })
+
+  it('may take steps one by one that it took concurrently', async () => {
+    const run = await rewritten(
+      (work) => Promise.all([30, 10].map((id) => step('fetch', () => work(id, id)))),
+      async () => [await step('fetch', refuse), await step('fetch', refuse)],
+    )
+    assert.deepEqual(resultOf(await run.finish(changed)), [30, 10])
   })
 
   it('stops for a record that it never asks for, until that is skipped', async () => {

@@ -58,7 +58,7 @@ export type Entry =
       readonly children: readonly string[]
     }
   /**
-   * Appended from outside to retry a run: the failure or cancellation that ended it no longer counts. With
+   * Appended to retry a run: the failure or cancellation that ended it no longer counts. With
    * `skipsUnasked`, the code need not ask for the steps that were recorded so far.
    */
   | { readonly kind: 'retried'; readonly atMs: number; readonly skipsUnasked?: boolean }

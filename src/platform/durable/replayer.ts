@@ -14,7 +14,7 @@ import { isGeneratorFunction } from '../../base/generator-call.ts'
 import { asError, fieldOf, isError, messageOf } from '../../base/thrown.ts'
 import type { Cancel, Clock } from '../clock.ts'
 import { overtimeMs } from '../running-job.ts'
-import { Backlog, idOf } from './backlog.ts'
+import { Backlog, idOf, isCoveredByRetry } from './backlog.ts'
 import { JournalWriter } from './journal-writer.ts'
 import { type CancelReason, entriesMax, type ReplayEnd, type RunHistory, type StepIdentity } from './journal.ts'
 import { dueMsOf, LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
@@ -149,7 +149,7 @@ export class Replayer {
         isInherited: false,
       }
       this.#pending.set(step.id, step)
-      this.#live.waiting.add(step)
+      if (!this.#backlog.holdsBack(step.id)) this.#live.waiting.add(step)
     })
     this.#turnSoon()
     return result
@@ -187,6 +187,7 @@ export class Replayer {
       if (entry.kind === 'began' || entry.kind === 'child' || entry.kind === 'attempt') {
         step.latest = entry
         step.isInherited = true
+        if (!this.#backlog.holdsBack(step.id)) this.#live.waiting.add(step)
       } else {
         this.#live.waiting.delete(step)
         this.#settle(step, entry)
@@ -337,8 +338,16 @@ export class Replayer {
   }
 
   #onThrown(error: unknown): void {
-    const step = this.#stepThatCaused(error) ?? this.#justFailed
-    if (step !== undefined) this.#writer.append({ kind: 'threw', ...step, atMs: this.#thread.clock.wallMs() })
+    const { journal } = this.#history
+    const atMs = this.#thread.clock.wallMs()
+    const isOnlyReplayed = this.#writer.length === journal.length
+    const cause = this.#stepThatCaused(error)
+    const step = cause ?? this.#justFailed
+    if (step !== undefined) this.#writer.append({ kind: 'threw', ...step, atMs })
+    if (isOnlyReplayed && cause !== undefined && isCoveredByRetry(journal, cause)) {
+      this.#writer.append({ kind: 'retried', atMs })
+      return this.#suspend(0)
+    }
     const message = `The run "${this.#history.key}" failed${step === undefined ? '' : ` at ${labelOf(step)}`}: ${messageOf(error)}`
     this.#fail(new CardumenError('handler-failed', message, { executed: 'yes', cause: asError(error) }))
   }
