@@ -96,7 +96,10 @@ export function deliveryOf(run: StoredRun, item: InboxItem, nowMs: number): RunC
       conditions: [{ kind: 'present', key: livePrefixOf(state.owner) + run.key }],
       then: [put, { kind: 'put', key: bellPrefixOf(state.owner) + run.key, value: empty }],
     }
-  const wakes = state.kind === 'waiting' && (item.kind !== 'message' || (state.messages?.includes(item.name) ?? true))
+  const wakes =
+    state.kind === 'waiting'
+      ? item.kind !== 'message' || (state.messages?.includes(item.name) ?? true)
+      : state.kind === 'stopped' && item.kind === 'cancel'
   const waking = wakes ? updateOf(run, { state: { kind: 'ready', sinceMs: nowMs } }).then : []
   return { conditions: [unchanged(run)], then: [put, ...waking] }
 }

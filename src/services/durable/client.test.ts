@@ -3,13 +3,16 @@ import assert from 'node:assert/strict'
 import { describe, it, mock } from 'node:test'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { finiteNumber } from '../../kernel/schemas.ts'
+import type { StepContext } from '../../platform/durable/step.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { memberScenario } from '../../simulator/members/member-scenario.ts'
 import type { World } from '../../simulator/members/world.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-workers.ts'
 import type { DurableModule } from '../run/remote-module.ts'
 import type { System } from '../system.ts'
+import { updateOf } from './changes.ts'
 import { unreadMessagesMax } from './messages.ts'
+import { existingRun } from './requests.ts'
 import { sweepEveryMs } from './retention.ts'
 import type { RunFilter, RunHandle, RunState } from './types.ts'
 
@@ -17,6 +20,10 @@ const url = 'file:///shop.ts'
 
 function shopModule({ durableStep }: ModuleSurroundings, log: string[]) {
   assert.ok(durableStep)
+  const hang = ({ signal }: StepContext): Promise<never> => {
+    log.push('began')
+    return new Promise(() => signal.addEventListener('abort', () => log.push('aborted')))
+  }
   const shop = {
     echo: (value: unknown) => durableStep()('echo', ({ key }) => log.push(key) && value),
     async collect(this: void, count: number) {
@@ -29,16 +36,17 @@ function shopModule({ durableStep }: ModuleSurroundings, log: string[]) {
         throw error
       }
     },
-    async failUntil(calls: number) {
+    async failUntil(this: void, calls: number) {
       const step = durableStep()
       await step('first', () => 'fine')
       return await step('second', ({ key }) => (log.push(key) < calls ? assert.fail('not yet') : 'at last'))
     },
-    hang: () =>
-      durableStep()('hang', ({ signal }) => {
-        log.push('began')
-        return new Promise(() => signal.addEventListener('abort', () => log.push('aborted')))
-      }),
+    hang: () => durableStep()('hang', hang),
+    hangInCleanup() {
+      const step = durableStep()
+      return step.sleep('rest', 60_000).catch(() => step('undo', hang))
+    },
+    awaitFailing: (calls: number): Promise<string> => durableStep().call('child', shop.failUntil, calls),
     parent: (): Promise<number[]> => durableStep().call('child', shop.collect, 1),
   }
   return shop
@@ -256,6 +264,44 @@ describe('cancel and retry', () => {
     assert.equal((await run.describe()).state, 'cancelled')
     await world.until(() => log.includes('aborted'), { withinMs: 5_000 })
   })
+
+  play('force aborts a cleanup that hangs, however slow the caller is', async ({ world, engine, shop, log }) => {
+    const run = await shop.hangInCleanup.start()
+    await run.cancel()
+    await world.until(() => log.includes('began'), { withinMs: 5_000 })
+    const transact = engine.transact.bind(engine)
+    engine.transact = (transaction) => world.sleep(200).then(() => transact(transaction))
+    await run.cancel({ force: true })
+    await world.until(() => log.includes('aborted'), { withinMs: 5_000 })
+    await world.sleep(2_000)
+    assert.deepEqual((await engine.list('durable/bell/')).entries, [])
+  })
+
+  for (const [which, key, fields] of [
+    ['that is stopped', 'k/child', { state: { kind: 'stopped', atMs: 0, message: 'Its code has changed.' } }],
+    ['whose parent cannot be executed', 'k', { functionName: 'removed' }],
+  ] as const)
+    play(`a child ${which} is cancelled with its parent`, async ({ system, engine, shop, reach }) => {
+      const runs = [await shop.parent.with({ key: 'k' }).start(), system.runs.get('k/child')] as const
+      for (const run of runs) await reach(run, 'waiting')
+      await engine.transact(updateOf(await existingRun(engine, key), fields))
+      await runs[0].cancel()
+      for (const run of runs) await assert.rejects(run.result({ timeoutMs: 5_000 }), { code: 'cancelled' })
+    })
+
+  for (const calls of [2, 3])
+    play(
+      `a retried parent gets the latest outcome of a child whose own retry ${calls === 2 ? 'succeeded' : 'failed'}`,
+      async ({ system, shop, log }) => {
+        const [run, child] = [await shop.awaitFailing.with({ key: 'k' }).start(calls), system.runs.get('k/child')]
+        await assert.rejects(run.result(), { code: 'handler-failed' })
+        await child.retry()
+        await Promise.allSettled([child.result()])
+        await run.retry()
+        assert.equal(await run.result(), 'at last')
+        assert.equal(log.length, calls)
+      },
+    )
 
   for (const force of [false, true])
     play(

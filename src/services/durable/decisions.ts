@@ -7,6 +7,7 @@ import {
   encodeRow,
   type InboxItem,
   inboxPrefixOf,
+  outcomeIdOf,
   pageKeyOf,
   type RunRow,
   type StoredEntry,
@@ -71,8 +72,9 @@ export function appended(
   return { row: { ...before, versions, pages, tail, received, losses: 0 }, writes }
 }
 
-/** The id of the inbox item that the entry consumes. */
+/** The id of the inbox item that the entry consumes. Starting a child discards any outcome that it had before. */
 export function arrivalOf(entry: StoredEntry): string | undefined {
+  if (entry.kind === 'child') return outcomeIdOf(entry.key)
   return entry.kind === 'done' || entry.kind === 'failed' ? entry.arrival : undefined
 }
 

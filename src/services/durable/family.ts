@@ -6,6 +6,7 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec.ts'
+import { idOf } from '../../platform/durable/backlog.ts'
 import type { Entry } from '../../platform/durable/journal.ts'
 import type { Engine } from '../../platform/engine.ts'
 import type { Contents } from '../contents/client.ts'
@@ -25,6 +26,8 @@ import {
   type EndedState,
   hasEnded,
   inboxPrefixOf,
+  outcomeIdOf,
+  readJournal,
   readRun,
   type RunRow,
   runKeyOf,
@@ -79,8 +82,20 @@ export function withdrawalFromParent({ key, row: { parent } }: StoredRun): RunCh
   return { conditions: [], then: [{ kind: 'delete', key: inboxPrefixOf(parent.key) + outcomeIdOf(key) }] }
 }
 
-function outcomeIdOf(child: string): string {
-  return `child/${child}`
+/** The children whose outcome the run has not recorded. */
+export async function* awaitedChildren(
+  engine: Engine,
+  parent: Pick<StoredRun, 'key' | 'row'>,
+): AsyncGenerator<StoredRun> {
+  const keys = new Map<string, string>()
+  for (const entry of await readJournal(engine, parent.key, parent.row)) {
+    if (entry.kind === 'child' && entry.type === 'call') keys.set(idOf(entry), entry.key)
+    else if (entry.kind === 'done' || entry.kind === 'failed') keys.delete(idOf(entry))
+  }
+  for (const key of keys.values()) {
+    const child = await readRun(engine, key)
+    if (child?.row.parent?.key === parent.key) yield child
+  }
 }
 
 export async function cancellationOfChild(

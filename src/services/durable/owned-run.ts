@@ -188,7 +188,10 @@ export class OwnedRun {
   async #suspend(suspension: Suspension): Promise<void> {
     const record = this.#record
     for (let { entries } = suspension; ; entries = []) {
-      if ((record.isCancelAsked && !this.#knewOfCancel) || awaitsAny(suspension, record.inbox.values())) {
+      if (
+        (record.isCancelAsked && !this.#knewOfCancel) ||
+        awaitsAny({ ...suspension, entries }, record.inbox.values())
+      ) {
         if (entries.length > 0) await record.write(entries)
         return
       }

@@ -124,6 +124,10 @@ export function inboxPrefixOf(key: string): string {
   return scoped('durable/inbox/', key)
 }
 
+export function outcomeIdOf(child: string): string {
+  return `child/${child}`
+}
+
 export function bellPrefixOf(owner: Address): string {
   return `durable/bell/${owner}/`
 }

@@ -12,7 +12,7 @@ import type { Arrival, Entry, RunHistory } from '../../platform/durable/journal.
 import type { StoredValue } from '../contents/interface.ts'
 import { type RunChange, together, writesOf } from './changes.ts'
 import { appended, arrivalOf, commitsOf } from './decisions.ts'
-import { cancellationOfChild, reportToParent, type RunStores, startOfChild } from './family.ts'
+import { awaitedChildren, cancellationOfChild, reportToParent, type RunStores, startOfChild } from './family.ts'
 import { patiently } from './patiently.ts'
 import {
   bellPrefixOf,
@@ -109,6 +109,9 @@ export class RunRecord {
   }
 
   async end(entries: readonly Entry[], kind: EndedState['kind'], result: Uint8Array): Promise<void> {
+    // A function that is gone, or no longer fits its journal, has not cancelled its children.
+    if (kind === 'cancelled' && !entries.some((entry) => entry.kind === 'cancelled'))
+      await this.#patiently(() => this.#cancelAwaited())
     const value = await this.#store(result)
     await this.write(entries, { state: { kind, atMs: this.#around.member.clock.wallMs(), value } })
   }
@@ -141,6 +144,11 @@ export class RunRecord {
       await Promise.all(entry.children.slice(from, from + cancellationsAtOnce).map((key) => this.#cancelChild(key)))
     // The list can be larger than a row, and a replay does not need it.
     return { ...entry, member, children: [] }
+  }
+
+  async #cancelAwaited(): Promise<void> {
+    for await (const { key, row } of awaitedChildren(this.#around.engine, { key: this.#key, row: this.#row }))
+      if (!hasEnded(row.state)) await this.#cancelChild(key)
   }
 
   async #cancelChild(child: string): Promise<void> {

@@ -2,13 +2,11 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec.ts'
 import type { Member } from '../../kernel/member.ts'
-import { idOf } from '../../platform/durable/backlog.ts'
-import type { Engine } from '../../platform/engine.ts'
 import type { Contents } from '../contents/client.ts'
 import { deliveryOf, retryOf, together, updateOf } from './changes.ts'
-import { reportToParent, withdrawalFromParent } from './family.ts'
+import { awaitedChildren, reportToParent, withdrawalFromParent } from './family.ts'
 import { existingRun, type Progress, unknownRun } from './requests.ts'
-import { cancelItem, type EndedState, hasEnded, readJournal, readRun, type StoredRun } from './rows.ts'
+import { bellPrefixOf, cancelItem, type EndedState, hasEnded, type StoredRun } from './rows.ts'
 
 interface Parts {
   readonly member: Member
@@ -18,24 +16,20 @@ interface Parts {
 /** A stopped run has no code that could clean up, so it always ends at once. */
 export async function cancelRun(parts: Parts, key: string, isForced: boolean, progress: Progress): Promise<boolean> {
   const { engine, clock } = parts.member
-  for (let isOwnerTold = false; ; ) {
+  for (;;) {
     const run = await existingRun(engine, key)
     const { state } = run.row
     // Children come after their parent, which would otherwise take their cancellation for a failure and go on.
     if (state.kind === 'cancelled')
       for await (const child of awaitedChildren(engine, run)) await cancelRun(parts, child.key, isForced, progress)
     if (hasEnded(state)) return state.kind === 'cancelled'
-    // Even with force an owner is told first. Otherwise its step would go on until the next write fails.
-    const asks: boolean = isForced ? state.kind === 'running' && !isOwnerTold : state.kind !== 'stopped'
-    if (asks) {
-      isOwnerTold = (await progress.transact(deliveryOf(run, cancelItem, clock.wallMs()))).succeeded
-      if (isOwnerTold && !isForced) return true
-    } else await endAtOnce(parts, run, progress)
+    if (isForced || state.kind === 'stopped') await endAtOnce(parts, run, progress)
+    else if ((await progress.transact(deliveryOf(run, cancelItem, clock.wallMs()))).succeeded) return true
   }
 }
 
 async function endAtOnce(
-  { member: { engine, clock }, contents }: Parts,
+  { member: { engine, clock, ownership }, contents }: Parts,
   run: StoredRun,
   progress: Progress,
 ): Promise<void> {
@@ -43,20 +37,13 @@ async function endAtOnce(
   const value = encode(new CardumenError('cancelled', message, { executed: 'unknown' }))
   const state: EndedState = { kind: 'cancelled', atMs: clock.wallMs(), value }
   const report = await reportToParent({ engine, contents }, run.key, run.row, state)
-  await progress.transact(together(updateOf(run, { state }), report))
-}
-
-/** The children whose outcome the run has not recorded. */
-async function* awaitedChildren(engine: Engine, parent: StoredRun): AsyncGenerator<StoredRun> {
-  const keys = new Map<string, string>()
-  for (const entry of await readJournal(engine, parent.key, parent.row)) {
-    if (entry.kind === 'child' && entry.type === 'call') keys.set(idOf(entry), entry.key)
-    else if (entry.kind === 'done' || entry.kind === 'failed') keys.delete(idOf(entry))
-  }
-  for (const key of keys.values()) {
-    const child = await readRun(engine, key)
-    if (child?.row.parent?.key === parent.key) yield child
-  }
+  const { conditions, then } = together(updateOf(run, { state }), report)
+  if (run.row.state.kind !== 'running') return void (await progress.transact({ conditions, then }))
+  // The bell makes the owner check its fence and abort its steps. It can no longer clear the bell, so this member does.
+  const key = bellPrefixOf(run.row.state.owner) + run.key
+  const ring = { kind: 'put', key, value: new Uint8Array(0), lease: ownership.leaseId } as const
+  const { succeeded, revision } = await progress.transact({ conditions, then: [...then, ring] })
+  if (succeeded) ownership.removeLater({ kind: 'revision', key, equals: revision }, [key])
 }
 
 /** If the run has changed since it was read, it was continued or removed meanwhile. */
