@@ -55,6 +55,8 @@ export async function startOfChild(
   const spec = { module, functionName, input, startedAtMs: atMs, retentionMs, parent: link }
   const child = await readRun(stores.engine, key)
   if (child === undefined) return startOf(key, firstRow(spec))
+  if (child.row.isBeingRemoved === true)
+    throw new CardumenError('try-again', `An earlier run with the key "${key}" is being removed.`)
   if (!isSameCall(child.row, spec) || (child.row.parent ?? link).key !== parent.key) {
     const message = `The run "${parent.key}" cannot start "${key}": a run with another function, input or parent has that key. Give the step another name.`
     const error = new CardumenError('option-invalid', message)

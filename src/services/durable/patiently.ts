@@ -14,6 +14,7 @@ const passing = new Set<ErrorCode>([
   'disk-full',
   'disk-failed',
   'unreachable',
+  'try-again',
 ])
 
 /** @throws CardumenError `cancelled` when the signal aborts, and errors that waiting does not solve. */
