@@ -26,7 +26,7 @@ import {
   type RunSpec,
   type StoredRun,
 } from './rows.ts'
-import type { KnownRunner, Runners } from './runners.ts'
+import type { FirstOwner, Runners } from './runners.ts'
 import { cancelRun, retryRun } from './steering.ts'
 import type {
   RetryOptions,
@@ -49,7 +49,6 @@ const keyCharactersMax = 200
 const nameCharactersMax = 256
 const retentionDaysDefault = 7
 const retentionMsDefault = retentionDaysDefault * 86_400_000
-const shortCut = { timeoutMs: 1_000 }
 /** Half of the calls that can be in flight to one member, so that waiting for results holds up no other call. */
 const outcomeCallsMax = 512
 const runsPerPage = 200
@@ -94,10 +93,7 @@ export class DurableClient implements Runs {
         const input = await contents.store(bytes, runKeyOf(key))
         const spec = { module, functionName, input, startedAtMs, deadlineAtMs, retentionMs }
         const runner = runners.choose(module)
-        if (
-          runner !== undefined &&
-          (await progress.write(() => runner.client.start({ key, spec }, shortCut)).catch(asNoAnswer))
-        )
+        if (runner !== undefined && (await progress.write(() => runner.start(key, spec)).catch(asNoAnswer)))
           return runner
         const { succeeded, reads } = await progress.transact({
           ...startOf(key, firstRow(spec)),
@@ -135,7 +131,7 @@ export class DurableClient implements Runs {
     }
   }
 
-  #handleOf(key: string, firstOwner: KnownRunner | undefined): RunHandle {
+  #handleOf(key: string, firstOwner: FirstOwner | undefined): RunHandle {
     const parts = this.#parts
     return {
       key,
@@ -150,7 +146,7 @@ export class DurableClient implements Runs {
     }
   }
 
-  async #result(key: string, firstOwner: KnownRunner | undefined, options: RunCallOptions): Promise<unknown> {
+  async #result(key: string, firstOwner: FirstOwner | undefined, options: RunCallOptions): Promise<unknown> {
     const { member, contents } = this.#parts
     const { signal, timeoutMs = Number.POSITIVE_INFINITY } = options
     const asked = { ...about('result of', key, { signal, timeoutMs }), executedIfGivenUp: 'unknown' } as const
@@ -166,11 +162,11 @@ export class DurableClient implements Runs {
     throw showCallSite(decode(bytes))
   }
 
-  async #askOutcome(key: string, owner: KnownRunner | undefined): Promise<FinalState | undefined> {
+  async #askOutcome(key: string, owner: FirstOwner | undefined): Promise<FinalState | undefined> {
     if (owner === undefined || this.#outcomeCalls >= outcomeCallsMax) return undefined
     this.#outcomeCalls++
     try {
-      return await owner.client.outcome(key, shortCut).catch(asNoAnswer)
+      return await owner.outcome(key)?.catch(asNoAnswer)
     } finally {
       this.#outcomeCalls--
     }

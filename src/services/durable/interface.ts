@@ -4,17 +4,7 @@
  * The engine alone says what is true of a run, so these operations are only short cuts. A caller that gets no answer
  * writes the run as ready and waits for its row. A runner has no name; its capability is in its row (`runners.ts`).
  */
-import {
-  checked,
-  finiteNumber,
-  listOf,
-  objectOf,
-  oneOf,
-  optional,
-  text,
-  truth,
-  wholeNumber,
-} from '../../kernel/schemas.ts'
+import { checked, finiteNumber, listOf, objectOf, oneOf, optional, text, wholeNumber } from '../../kernel/schemas.ts'
 import { defineService } from '../../kernel/service.ts'
 import { isDigest } from '../../platform/content-files.ts'
 import { keyBytesMax } from '../../platform/engine.ts'
@@ -39,8 +29,11 @@ const spec = objectOf({
 })
 
 export const Runner = defineService('runner', {
-  /** Creates a run that this member owns. False if the key is in use, or the member has no room or not the code. */
-  start: { right: 'create', input: objectOf({ key: name, spec }), output: truth() },
+  /**
+   * Creates a run that this member owns, and returns how many it owns now. Undefined if the key is in use, or the member
+   * has no room or not the code.
+   */
+  start: { right: 'create', input: objectOf({ key: name, spec }), output: optional(wholeNumber()) },
   /** Answers when the run is no longer executed here: with its outcome, if it has just ended here. */
   outcome: {
     right: 'read',

@@ -37,6 +37,10 @@ export class RunTable {
     this.#around = around
   }
 
+  get size(): number {
+    return this.#slots.size
+  }
+
   start(key: string, spec: RunSpec): Promise<boolean> {
     return this.#admit(key, true, async () => {
       const code = await this.#around.codeOf(spec.module)

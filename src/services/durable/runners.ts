@@ -13,9 +13,19 @@ import type { Member } from '../../kernel/member.ts'
 import type { Client } from '../../kernel/service.ts'
 import type { Entry } from '../../platform/engine.ts'
 import { Runner } from './interface.ts'
-import { decodeRow } from './rows.ts'
+import { decodeRow, type EndedState, type RunSpec } from './rows.ts'
 
 const runnerPrefix = 'durable/runner/'
+const shortCut = { timeoutMs: 1_000 }
+/** A busy peer still gets a start this often, to report its load. A much older report does not count. */
+const loadAskedMs = 50
+const loadTrustedMs = 1_000
+
+/** The member that a new run goes to. See `Runner`. */
+export interface FirstOwner {
+  start(key: string, spec: RunSpec): Promise<boolean>
+  outcome(key: string): Promise<EndedState | undefined> | undefined
+}
 
 export interface RunnerRow {
   readonly capability: Capability
@@ -27,6 +37,8 @@ export interface KnownRunner {
   readonly address: Address
   readonly modules: ReadonlySet<string>
   readonly client: Client<(typeof Runner)['operations']>
+  /** How many runs it had when it last answered a start, and when it was last sent one. */
+  readonly load: { runs: number; askedAtMs: number }
 }
 
 export function runnerKeyOf(address: Address): string {
@@ -35,6 +47,8 @@ export function runnerKeyOf(address: Address): string {
 
 export class Runners {
   readonly changed: Listeners<void>
+  /** This member's own runs, which need no call. */
+  own: (FirstOwner & { readonly size: number }) | undefined
   readonly #member: Member
   readonly #known = new Map<string, KnownRunner>()
   #following: Promise<Following> | undefined
@@ -75,10 +89,30 @@ export class Runners {
     return this.all().filter((runner) => runner.modules.has(module))
   }
 
-  /** The member for a new run: each that can take it and is not silent, in turn. */
-  choose(module: string): KnownRunner | undefined {
+  /**
+   * The member for a new run: each that can take it and is not silent, in turn. A run costs less on the member that starts
+   * it, so it stays here unless this member has more than twice as many as the other.
+   */
+  choose(module: string): FirstOwner | undefined {
+    const { address: self, clock } = this.#member
     const able = this.of(module).filter(({ address }) => !this.#member.isSilent(address))
-    return able[this.#turn++ % able.length]
+    const next = able[this.#turn++ % able.length]
+    if (next === undefined) return undefined
+    const { load, client } = next
+    const ageMs = clock.now() - load.askedAtMs
+    if (ageMs > loadTrustedMs) load.runs = 0
+    const keptMax = next.address === self ? Infinity : ageMs > loadAskedMs ? 0 : 2 * load.runs
+    if (this.own !== undefined && this.own.size <= keptMax && able.some(({ address }) => address === self))
+      return this.own
+    load.askedAtMs += ageMs
+    return {
+      start: async (key, spec) => {
+        const runs = await client.start({ key, spec }, shortCut)
+        load.runs = runs ?? load.runs
+        return runs !== undefined
+      },
+      outcome: (key) => client.outcome(key, shortCut),
+    }
   }
 
   async close(): Promise<void> {
@@ -91,7 +125,7 @@ export class Runners {
       const { capability, modules } = decodeRow(entry) as RunnerRow
       const client = this.#known.get(entry.key)?.client ?? this.#member.open(Runner, capability)
       const address = entry.key.slice(runnerPrefix.length) as Address
-      this.#known.set(entry.key, { address, modules: new Set(modules), client })
+      this.#known.set(entry.key, { address, modules: new Set(modules), client, load: { runs: 0, askedAtMs: 0 } })
     } catch (error) {
       if (!isCardumenError(error)) throw error
     }

@@ -102,6 +102,21 @@ describe('a runner', () => {
       assert.notEqual(bodies[1]?.member, member)
     }))
 
+  it('keeps the runs that it starts one by one, and shares those that it starts together', () =>
+    play(async (world, bodies) => {
+      await world.on('m4', (system) => system.offerRun())
+      await start(world, 'nap', 1)
+      await world.sleep(1_000)
+      for (const key of ['a', 'b']) await start(world, 'twoSteps', 1, key).then(() => world.sleep(1_000))
+      assert.deepEqual(
+        bodies.map(({ member }) => member),
+        ['m4', 'm4', 'm4', 'm4'],
+      )
+      await Promise.all(range(8).map((key) => start(world, 'twoSteps', 5_000, String(key))))
+      await world.sleep(1_000)
+      assert.equal(new Set(bodies.slice(4).map(({ member }) => member)).size, 4)
+    }))
+
   it('keeps a thread ready for as long as another member executes a run', () =>
     play(async (world, bodies) => {
       await midStep(world, bodies, 30_000)

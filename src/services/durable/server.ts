@@ -70,6 +70,7 @@ export class DurableServer {
       codeOf: (module) => this.#codeOf(module),
     }
     this.#table = new RunTable(this.#around)
+    options.runners.own = this.#table
     member.onceInUse(durableFeature, () => {
       this.#isInUse = true
       member.onServersChanged(runName, () => this.#review())
@@ -167,7 +168,7 @@ export class DurableServer {
     const served = await this.#member.serve(
       Runner,
       {
-        start: ({ key, spec }) => table.start(key, spec),
+        start: async ({ key, spec }) => ((await table.start(key, spec)) ? table.size : undefined),
         outcome: (key) => table.outcome(key),
         take: async (keys) => (await Promise.all(keys.map((key) => table.take(key)))).filter(Boolean).length,
       },
