@@ -47,6 +47,13 @@ function shopModule({ durableStep }: ModuleSurroundings, log: string[]) {
       return step.sleep('rest', 60_000).catch(() => step('undo', hang))
     },
     awaitFailing: (calls: number): Promise<string> => durableStep().call('child', shop.failUntil, calls),
+    async undoSlowly(this: void) {
+      const step = durableStep()
+      const undo = () =>
+        step('undo', ({ attempt }) => assert.equal(attempt, 2), { attempts: 2, backoff: { initialMs: 5_000 } })
+      return await step.receive('number', finiteNumber()).catch(undo)
+    },
+    parentOfSlow: (): Promise<unknown> => durableStep().call('child', shop.undoSlowly),
     parent: (): Promise<number[]> => durableStep().call('child', shop.collect, 1),
   }
   return shop
@@ -318,6 +325,17 @@ describe('cancel and retry', () => {
         assert.deepEqual(await run.result(), [5])
       },
     )
+
+  play('the retry of a parent waits for a child that is still cleaning up', async ({ system, shop, reach }) => {
+    const [run, child] = [await shop.parentOfSlow.with({ key: 'k' }).start(), system.runs.get('k/child')]
+    for (const each of [run, child]) await reach(each, 'waiting')
+    await run.cancel()
+    await reach(run, 'cancelled')
+    await assert.rejects(run.retry({ timeoutMs: 1_000 }), { code: 'timed-out', hint: /"k\/child" is still cleaning/ })
+    assert.equal(await run.retry(), true)
+    await child.send('number', 5)
+    assert.equal(await run.result(), 5)
+  })
 
   play('a parent learns that its child was ended by force', async ({ system, shop, reach }) => {
     const run = await shop.parent.with({ key: 'k' }).start()

@@ -198,7 +198,7 @@ export class DurableClient implements Runs {
       const hasFailed = state.kind === 'failed' || state.kind === 'cancelled'
       if (!hasFailed && (await this.#problemOf(run.row)) === undefined) return false
       await progress.write(() => versions.adopt(module))
-      await retryRun(member, run, options.skipUnasked === true, progress)
+      await retryRun(member, this.#endings, run, options.skipUnasked === true, progress)
       return true
     })
   }

@@ -21,6 +21,8 @@ export interface Request extends RunCallOptions {
 
 /** Keeps a request from writing after its caller has given up, and knows whether it may have written before. */
 export class Progress {
+  /** What the request is waiting for; the hint of its error if the time is up. */
+  obstacle: string | undefined
   readonly #engine: Engine
   /** Not counting those that have failed without effect. */
   #writes = 0
@@ -88,7 +90,7 @@ export async function request<Answer>(
       () => attempt(progress),
     )
     const isInTime = await settlesWithin(clock, timeoutMs, answer, signal)
-    return isInTime ? await answer : progress.giveUp(givenUp(signal, timeoutMs))
+    return isInTime ? await answer : progress.giveUp(givenUp(signal, timeoutMs, progress.obstacle))
   } catch (thrown) {
     if (!isCardumenError(thrown)) throw thrown
     const error = (thrown.code === 'closed' && member.farewell) || thrown
@@ -102,10 +104,10 @@ function isWorthAnother({ code }: CardumenError): boolean {
   return code === 'engine-failed' || code === 'unreachable'
 }
 
-function givenUp(signal: Signal | undefined, timeoutMs: number): CardumenError {
+function givenUp(signal: Signal | undefined, timeoutMs: number, hint?: string): CardumenError {
   return signal?.aborted === true
     ? new CardumenError('cancelled', 'The caller stopped waiting.', { cause: signal.reason })
-    : new CardumenError('timed-out', `No answer came within ${timeoutMs} ms.`)
+    : new CardumenError('timed-out', `No answer came within ${timeoutMs} ms.`, { hint })
 }
 
 export async function existingRun(engine: Engine, key: string): Promise<StoredRun> {

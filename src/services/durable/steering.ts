@@ -2,11 +2,13 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec.ts'
 import type { Member } from '../../kernel/member.ts'
+import type { Engine } from '../../platform/engine.ts'
 import type { Contents } from '../contents/client.ts'
 import { deliveryOf, retryOf, together, updateOf } from './changes.ts'
+import type { Endings } from './endings.ts'
 import { awaitedChildren, reportToParent, withdrawalFromParent } from './family.ts'
 import { existingRun, type Progress, unknownRun } from './requests.ts'
-import { bellPrefixOf, cancelItem, type EndedState, hasEnded, type StoredRun } from './rows.ts'
+import { bellPrefixOf, cancelItem, type EndedState, hasEnded, inboxPrefixOf, type StoredRun } from './rows.ts'
 
 interface Parts {
   readonly member: Member
@@ -49,6 +51,7 @@ async function endAtOnce(
 /** If the run has changed since it was read, it was continued or removed meanwhile. */
 export async function retryRun(
   member: Member,
+  endings: Endings,
   run: StoredRun,
   skipsUnasked: boolean,
   progress: Progress,
@@ -59,8 +62,10 @@ export async function retryRun(
   if (state.kind === 'running' || state.kind === 'ready') return
   // Children that were cancelled with it come first, or it would fail with their error at once.
   if (hasEnded(state))
-    for await (const child of awaitedChildren(engine, run))
-      if (child.row.state.kind === 'cancelled') await retryRun(member, child, skipsUnasked, progress)
+    for await (const child of awaitedChildren(engine, run)) {
+      const settled = await afterCleanup(engine, endings, child, progress)
+      if (settled.row.state.kind === 'cancelled') await retryRun(member, endings, settled, skipsUnasked, progress)
+    }
   const nowMs = clock.wallMs()
   const change =
     state.kind === 'waiting'
@@ -68,4 +73,19 @@ export async function retryRun(
       : together(retryOf(run, nowMs, skipsUnasked), withdrawalFromParent(run))
   if ((await progress.transact(change)).succeeded) return
   if ((await existingRun(engine, run.key)).row.isBeingRemoved === true) throw unknownRun()
+}
+
+/** A cancelled parent does not wait for its children, so they may still be cleaning up. */
+async function afterCleanup(
+  engine: Engine,
+  endings: Endings,
+  child: StoredRun,
+  progress: Progress,
+): Promise<StoredRun> {
+  const { key, row } = child
+  if (hasEnded(row.state) || (await engine.get(inboxPrefixOf(key) + cancelItem.id)) === undefined) return child
+  progress.obstacle = `The run ${JSON.stringify(key)} is still cleaning up: try again later, or cancel it with force.`
+  await endings.wait(key, progress.signal)
+  progress.obstacle = undefined
+  return await existingRun(engine, key)
 }
