@@ -8,7 +8,7 @@ import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { toUtf8 } from '../../base/text.ts'
 import { textOf } from '../../base/thrown.ts'
 import type { StepIdentity } from './journal.ts'
-import type { Step, StepContext, StepOptions } from './step.ts'
+import type { ReceiveOptions, Step, StepContext, StepOptions } from './step.ts'
 
 const nameLengthMax = 256
 /** The usual limit for idempotency keys. */
@@ -60,7 +60,7 @@ export function stepOver(taker: StepTaker): Step {
   }
   const step: Step = (name, body, options) => ask(name, () => bodyRequest(name, body, options ?? {}))
   step.sleep = (name, durationMs) => ask(name, () => sleepRequest(name, durationMs))
-  step.receive = (name, schema, options) => ask(name, () => receiveRequest(name, schema, options?.timeoutMs))
+  step.receive = (name, schema, options) => ask(name, () => receiveRequest(name, schema, options ?? {}))
   step.call = (name, target, ...args) => ask(name, () => childRequest('call', name, target, args, taker))
   step.start = (name, target, ...args) => ask(name, () => childRequest('start', name, target, args, taker))
   return step
@@ -89,7 +89,7 @@ function checkName(name: unknown): void {
 
 function bodyRequest(name: string, body: BodyRequest['body'], options: StepOptions): BodyRequest {
   if (typeof body !== 'function') throw invalid(name, 'The body', `of type ${typeof body}`, 'a function')
-  if (typeof options !== 'object') throw invalid(name, 'The last argument', options, 'an object of options')
+  checkOptions(name, options, ['attempts', 'backoff', 'timeoutMs', 'once'])
   const { attempts = 1, backoff = {}, once = false } = options
   if (!(Number.isInteger(attempts) || attempts === Infinity) || attempts < 1)
     throw invalid(name, 'attempts', attempts, 'a whole number from 1, or Infinity')
@@ -97,6 +97,7 @@ function bodyRequest(name: string, body: BodyRequest['body'], options: StepOptio
   if (once && attempts > 1) throw invalid(name, 'attempts', attempts, '1 for a step that runs once')
   if (typeof backoff !== 'object' || backoff === null)
     throw invalid(name, 'backoff', backoff, 'an object with initialMs, factor or maxMs')
+  checkOptions(name, backoff, ['initialMs', 'factor', 'maxMs'])
   const { initialMs = 100, factor = 2, maxMs = Math.max(initialMs, 60_000) } = backoff
   checkDuration(name, 'backoff.initialMs', initialMs)
   checkDuration(name, 'backoff.maxMs', maxMs)
@@ -112,14 +113,11 @@ function sleepRequest(name: string, durationMs: number): StepRequest {
   return { type: 'sleep', durationMs: Math.max(0, durationMs) }
 }
 
-function receiveRequest(
-  name: string,
-  schema: StandardSchemaV1 | undefined,
-  timeoutMs: number | undefined,
-): ReceiveRequest {
+function receiveRequest(name: string, schema: StandardSchemaV1 | undefined, options: ReceiveOptions): ReceiveRequest {
   if (typeof schema?.['~standard']?.validate !== 'function')
     throw invalid(name, 'The schema', schema, 'a Standard Schema, such as one of zod')
-  return { type: 'receive', schema, timeoutMs: timeoutOf(name, timeoutMs) }
+  checkOptions(name, options, ['timeoutMs'])
+  return { type: 'receive', schema, timeoutMs: timeoutOf(name, options.timeoutMs) }
 }
 
 function childRequest(
@@ -136,6 +134,13 @@ function childRequest(
       `The function of step.${type} "${name}" is not an export of the run's module: export or re-export it there.`,
     )
   return { type, functionName, value: taker.encode(args, `The arguments of step.${type} "${name}"`) }
+}
+
+/** Node runs TypeScript unchecked, and a misspelt option would show only when the step first fails. */
+function checkOptions(name: string, options: object, known: readonly string[]): void {
+  if (typeof options !== 'object') throw invalid(name, 'The last argument', options, 'an object of options')
+  const unknown = Object.keys(options).find((option) => !known.includes(option))
+  if (unknown !== undefined) throw invalid(name, 'An option', `"${unknown}"`, `one of: ${known.join(', ')}`)
 }
 
 function timeoutOf(name: string, timeoutMs: number | undefined): number | undefined {

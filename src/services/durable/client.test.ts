@@ -126,6 +126,8 @@ describe('a start', () => {
       await assert.rejects(shop.echo.with({ key }).start(1), { code: 'name-invalid' })
     for (const options of [{ deadlineMs: -1 }, { retentionMs: Number.NaN }, { timeoutMs: '1' as never }, { on: 'm1' }])
       await assert.rejects(shop.echo.with(options).start(1), { code: 'option-invalid' })
+    for (const options of [{ id: 'k' }, 'k'])
+      await assert.rejects(shop.echo.with(options as never).start(1), { message: /has no option.*\{ key/ })
     await assert.rejects(shop.echo.start({ call: () => 1 }), {
       code: 'cannot-travel',
       message: /^echo: args\[0\]\.call/,

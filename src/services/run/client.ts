@@ -30,6 +30,16 @@ import type { DurableModule, FunctionCaller, ImportOptions, Items, RemoteCallOpt
 import { type ProgramOptions, RemoteProgram } from './remote-program.ts'
 import { doubt, loadTimeoutMs, Worksite, Worksites } from './worksites.ts'
 
+const optionsOfWith = new Set([
+  'key',
+  'deadlineMs',
+  'retentionMs',
+  'timeoutMs',
+  'signal',
+  'idempotent',
+  'on',
+  'onProgress',
+])
 /** Jobs often take long, so their default timeout is longer than that of other calls. */
 export const jobTimeoutMsDefault = 300_000
 const programStartTimeoutMs = 30_000
@@ -302,6 +312,13 @@ class ModuleCaller implements FunctionCaller {
   async start(name: string, args: readonly unknown[]): Promise<RunHandle> {
     const options = { ...this.#imported, ...this.#own }
     const unfit = (['on', 'onProgress'] as const).find((option) => options[option] !== undefined)
+    // With a misspelt key, a repeated start would do the work twice.
+    const unknown = Object.keys(this.#own).find((option) => !optionsOfWith.has(option))
+    if (unknown !== undefined)
+      throw new CardumenError(
+        'option-invalid',
+        `${name}: a start has no option "${unknown}"; use with({ key, deadlineMs, retentionMs, timeoutMs, signal }).`,
+      )
     if (unfit === undefined) return await this.#client.startRun(this.#module, name, args, options)
     throw new CardumenError(
       'option-invalid',
