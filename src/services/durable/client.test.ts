@@ -232,7 +232,8 @@ describe('messages', () => {
     }
     assert.deepEqual(await run.result(), [1, 2, 3])
     await run.send('number', 1, { key: 'first' })
-    await assert.rejects(run.send('number', 4), { code: 'run-ended', executed: 'no' })
+    const sendLate = async (): Promise<void> => await run.send('number', 4)
+    await assert.rejects(sendLate, { code: 'run-ended', executed: 'no', stack: /sendLate/ })
   })
 
   play(

@@ -185,7 +185,11 @@ export class DurableClient implements Runs {
       () => this.#sending.get(key) === turn && this.#sending.delete(key),
     )
     this.#sending.set(key, turn)
-    await sent
+    try {
+      await sent
+    } catch (error) {
+      throw showCallSite(error)
+    }
   }
 
   #retry(key: string, options: RetryOptions): Promise<boolean> {
