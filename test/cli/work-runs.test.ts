@@ -19,7 +19,7 @@ function writeShop(box: Sandbox, firstStep = "await step('charge', () => 12n)"):
     `import { step } from '${new URL('../../src/cardumen.ts', import.meta.url).href}'
     const anything = { '~standard': { version: 1, validate: (value) => ({ value }) } }
     export async function order() { ${firstStep}; return await step.receive('go', anything) }
-    export const broken = () => step('ship', () => { throw new RangeError('no\\x1b[2J stock') }, { attempts: 2 })`,
+    export const broken = () => step('ship', () => { throw new RangeError('no\\u202e\\x1b[2J stock') }, { attempts: 2 })`,
   )
   return path
 }

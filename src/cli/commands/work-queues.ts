@@ -24,7 +24,7 @@ export const locksCommand: CommandDefinition = {
   name: 'locks',
   summary: 'show who holds locks and semaphores, and who waits',
   description:
-    'Lists the locks and semaphores in use. Requests of one member for a lock can share one entry, and a member keeps a\nreleased lock for about a second if no other asks. To free a lock, stop the member that holds it.',
+    'Lists the locks and semaphores in use.\nRequests of one member for a lock can share one entry, and a member keeps a released lock for about a second if no other asks.\nTo free a lock, stop the member that holds it.',
   inputs,
   examples: [
     ['cardumen work locks', 'all that are held'],

@@ -17,6 +17,7 @@ import { joinExisting } from '../joined.ts'
 import { plain } from '../plain-value.ts'
 import { type Column, tableOf } from '../table.ts'
 import { note, outputDrained, print } from '../terminal.ts'
+import { duration } from '../units.ts'
 
 interface Options extends StandardOptions {
   readonly state?: RunState
@@ -176,7 +177,7 @@ function adviceFor({ state }: RunSummary, key: string): string {
       ? [
           'To continue a stopped run:',
           `restore its function and steps, then: ${command} --retry`,
-          `or accept that recorded steps are gone: ${command} --retry --skip-unasked`,
+          `or drop the missing steps: ${command} --retry --skip-unasked`,
           `or give it up: ${command} --cancel`,
         ]
       : [
@@ -192,7 +193,7 @@ const runColumns: readonly Column<RunSummary>[] = [
   { title: 'KEY', isWhole: true, cell: ({ key }) => oneLine(key) },
   { title: 'FUNCTION', cell: ({ functionName }) => oneLine(functionName) },
   { title: 'STATE', cell: ({ state }) => state },
-  { title: 'STARTED', isWhole: true, cell: ({ startedAtMs }) => timeText(startedAtMs) },
+  { title: 'AGE', align: 'right', cell: ({ startedAtMs }) => duration(Date.now() - startedAtMs) },
   {
     title: 'DETAILS',
     isProse: true,
@@ -243,5 +244,5 @@ function timeText(ms: number | undefined): string {
 
 /** Names and errors may contain a customer's input, which must not control the terminal. */
 function oneLine(text: string): string {
-  return text.replaceAll(/\p{Cc}+/gu, ' ')
+  return text.replaceAll(/[\p{Cc}\p{Bidi_Control}]+/gu, ' ')
 }
