@@ -34,6 +34,7 @@ import { directoryIdentity } from './directory/interface.ts'
 import { DurableClient } from './durable/client.ts'
 import { Runners } from './durable/runners.ts'
 import { DurableServer } from './durable/server.ts'
+import { StuckWarnings } from './durable/stuck-warnings.ts'
 import type { Runs } from './durable/types.ts'
 import { Versions } from './durable/versions.ts'
 import { capabilitySet, type CapabilitySet, rootName } from './environment.ts'
@@ -146,7 +147,10 @@ export class System implements AsyncDisposable {
     this.#contents = new Contents(member, machine.contentFiles)
     this.#runners = new Runners(member)
     const versions = new Versions(member.engine, machine.project)
-    const durable = { contents: this.#contents, versions, runners: this.#runners }
+    // A simulation has no project, and counts a warning as a failure.
+    const warnings =
+      machine.project && new StuckWarnings({ member, versions, runners: this.#runners }, (text) => machine.warn(text))
+    const durable = { contents: this.#contents, versions, runners: this.#runners, warnings }
     this.#durable = new DurableClient({ member, ...durable })
     this.#durableServer = new DurableServer(member, {
       ...durable,

@@ -1,9 +1,10 @@
 /** `cardumen work runs`, against a member that executes a module which the test edits. */
 import assert from 'node:assert/strict'
+import { on } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
-import type { RunDescription, RunHandle } from '../../src/cardumen.ts'
+import { join as joinSystem, type RunDescription, type RunHandle } from '../../src/cardumen.ts'
 import { slow } from '../effort.ts'
 import { Sandbox, until } from './fixtures/sandbox.ts'
 
@@ -102,4 +103,25 @@ it('shows stuck runs, and each command that it suggests works', slow, async () =
   await workRuns(box, '--stuck --retry')
   assert.equal(await restored.result(), 'sent')
   assert.equal(new Set((await restored.describe()).versions).size, 2)
+})
+
+async function warning(pattern: RegExp): Promise<void> {
+  for await (const [each] of on(process, 'warning', { signal: AbortSignal.timeout(60_000) }))
+    if (pattern.test(String(each))) return
+}
+
+it('is suggested by a warning when a restarted program cannot take its runs', slow, async () => {
+  await using box = new Sandbox()
+  const first = await box.member('m1')
+  await untilWaiting(await first.import<Shop>(writeShop(box)).order.with({ key: 'a' }).start(0))
+  await first.close()
+
+  await using second = await joinSystem({ home: box.home })
+  await second.runs.get('a').send('go', 'sent')
+  const result = second.runs.get('a').result()
+  await warning(/shop\.mjs wait.*system\.import/)
+  second.import<Shop>(writeShop(box, "await step('charge', () => 1)"))
+  await warning(/The last start used version.*work runs --stuck --retry/)
+  await workRuns(box, '--stuck --retry')
+  assert.equal(await result, 'sent')
 })

@@ -28,6 +28,7 @@ import {
 } from './rows.ts'
 import type { FirstOwner, Runners } from './runners.ts'
 import { cancelRun, retryRun } from './steering.ts'
+import type { StuckWarnings } from './stuck-warnings.ts'
 import type {
   RetryOptions,
   RunCallOptions,
@@ -58,6 +59,7 @@ export interface DurableParts {
   readonly contents: Contents
   readonly versions: Versions
   readonly runners: Runners
+  readonly warnings: StuckWarnings | undefined
 }
 
 export class DurableClient implements Runs {
@@ -151,7 +153,9 @@ export class DurableClient implements Runs {
     const { signal, timeoutMs = Number.POSITIVE_INFINITY } = options
     const asked = { ...about('result of', key, { signal, timeoutMs }), executedIfGivenUp: 'unknown' } as const
     const { kind, bytes } = await request(member, asked, async (progress) => {
-      const end = (await this.#askOutcome(key, firstOwner)) ?? (await this.#endings.wait(key, progress.signal))
+      const told = await this.#askOutcome(key, firstOwner)
+      if (told === undefined) this.#parts.warnings?.onAwaited(key)
+      const end = told ?? (await this.#endings.wait(key, progress.signal))
       if (end.kind !== 'stopped') return { kind: end.kind, bytes: await contents.load(end.value) }
       throw new CardumenError('run-stopped', end.message, {
         executed: 'unknown',

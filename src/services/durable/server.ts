@@ -20,6 +20,7 @@ import { bellPrefixOf, encodeRow } from './rows.ts'
 import { RunTable } from './run-table.ts'
 import { runnerKeyOf, type RunnerRow, type Runners } from './runners.ts'
 import { standBy } from './standby.ts'
+import type { StuckWarnings } from './stuck-warnings.ts'
 import { modulePrefix, type Versions } from './versions.ts'
 
 /** How often a member looks whether the files of a version that it lacks have arrived. */
@@ -31,6 +32,7 @@ export interface DurableServerOptions {
   readonly contents: Contents
   readonly versions: Versions
   readonly runners: Runners
+  readonly warnings: StuckWarnings | undefined
   /** The threads that the member has for its own jobs. */
   ownThreads(): Promise<Threads>
 }
@@ -148,6 +150,7 @@ export class DurableServer {
     )
     const here = wanted.filter((_, index) => codes[index]?.kind === 'here')
     this.#cancelLook?.()
+    for (const module of wanted) if (!here.includes(module)) this.#options.warnings?.onMissing(module)
     if (here.length < wanted.length)
       this.#cancelLook = this.#member.clock.after(filesLookMs, () => this.#review(), { background: true })
     return here
