@@ -42,6 +42,11 @@ export function isSameProcess(left: ProcessIdentity, right: ProcessIdentity): bo
   )
 }
 
+/** False if either process could not read `/proc`, and so does not know its boot. */
+export function isOfAnotherBoot(left: ProcessIdentity, right: ProcessIdentity): boolean {
+  return left.bootId !== right.bootId && left.bootId !== '' && right.bootId !== ''
+}
+
 /**
  * Checks one process, as often as needed until it is closed. Its file is opened once: it keeps referring to this process,
  * even if another one gets its number. A zombie and an exiting process count as dead; a stopped one does not.
@@ -65,7 +70,7 @@ export class ProcessProbe {
 
   look(): Liveness {
     if (this.#isDead) return 'dead'
-    if (this.identity.bootId !== this.#own.bootId) return this.#becomeDead()
+    if (isOfAnotherBoot(this.identity, this.#own)) return this.#becomeDead()
     if (!this.isWithinSight) return 'unknowable'
     if (this.identity.startTime !== '') return this.#lookIntoProc()
     return isNumberFree(this.identity.pid) ? this.#becomeDead() : 'alive'

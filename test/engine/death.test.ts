@@ -7,7 +7,7 @@ import { describe, it } from 'node:test'
 import type { Engine } from '../../src/platform/engine.ts'
 import { openSqliteEngine } from '../../src/engines/sqlite/sqlite-engine.ts'
 import { fromUtf8 } from '../../src/base/text.ts'
-import { until } from '../conformance/engine-assertions.ts'
+import { keysUnder, until } from '../conformance/engine-assertions.ts'
 import { EngineProcess, temporaryFolder } from './engine-process.ts'
 import { isThorough } from '../effort.ts'
 
@@ -78,24 +78,28 @@ describe('a lease', () => {
   it('ends at once for each of several processes that die together', async () => {
     await using folder = await temporaryFolder()
     await using engine = await openSqliteEngine({ folder: folder.path })
-    const holders = await Promise.all(Array.from({ length: 4 }, () => EngineProcess.start(folder.path)))
-    await Promise.all(holders.map((holder, index) => holder.grantWithKey(longTtlMs, `held/${index}`)))
+    await using stack = new AsyncDisposableStack()
+    const holders = await startHolders(stack, engine, folder.path)
     for (const holder of holders.slice(0, 3)) holder.signal('SIGKILL')
     await until(async () => (await engine.list('held/')).entries.length === 1, 'the end of three leases')
     assert.notEqual(await engine.get('held/3'), undefined)
-    await Promise.all(holders.map((holder) => holder[Symbol.asyncDispose]()))
   })
 
   it('ends at once although the process that watches its holder is stopped', async () => {
     await using folder = await temporaryFolder()
     await using engine = await openSqliteEngine({ folder: folder.path })
-    const holders = await Promise.all(Array.from({ length: 4 }, () => EngineProcess.start(folder.path)))
-    await Promise.all(holders.map((holder, index) => holder.grantWithKey(longTtlMs, `held/${index}`)))
+    await using stack = new AsyncDisposableStack()
+    const holders = await startHolders(stack, engine, folder.path)
     for (const stopped of [0, 1, 2]) holders[stopped]?.signal('SIGSTOP')
     holders[3]?.signal('SIGKILL')
     await untilGone(engine, 'held/3')
-    assert.equal((await engine.list('held/')).entries.length, 3)
-    await Promise.all(holders.map((holder) => holder[Symbol.asyncDispose]()))
+    const left = await keysUnder(engine, 'held/')
+    for (const holder of holders.slice(0, 3)) {
+      holder.signal('SIGCONT')
+      const killed = holder.exited.then(() => assert.fail(`something else has killed process ${holder.pid}`))
+      await Promise.race([killed, holder.order({ kind: 'busy', forMs: 0 })])
+    }
+    assert.deepEqual(left, ['held/0', 'held/1', 'held/2'])
   })
 
   it('ends at a suspicion that is true, and outlives one that is false', async () => {
@@ -172,6 +176,13 @@ describe('a lease', () => {
     await untilGone(later, 'held')
   })
 })
+
+async function startHolders(stack: AsyncDisposableStack, engine: Engine, folder: string): Promise<EngineProcess[]> {
+  const holders = await Promise.all(Array.from({ length: 4 }, async () => stack.use(await EngineProcess.start(folder))))
+  await Promise.all(holders.map((holder, index) => holder.grantWithKey(longTtlMs, `held/${index}`)))
+  assert.equal((await keysUnder(engine, 'held/')).length, holders.length)
+  return holders
+}
 
 async function untilGone(engine: Engine, key: string): Promise<void> {
   await until(async () => (await engine.get(key)) === undefined, `the end of ${key}`)

@@ -10,6 +10,7 @@ import { ownIdentity } from '../../src/workers/process-life.ts'
 import { LeaseWatch } from '../../src/engines/sqlite/lease-watch.ts'
 import { Leases } from '../../src/engines/sqlite/leases.ts'
 import { noLifeHandle } from '../../src/engines/life-file.ts'
+import { monotonicMs } from '../../src/engines/monotonic.ts'
 import { Room } from '../../src/engines/sqlite/room.ts'
 import { Connection } from '../../src/engines/sqlite/connection.ts'
 import { makeStateFolder, stateFiles } from '../../src/engines/sqlite/state-folder.ts'
@@ -31,6 +32,21 @@ function partsIn(folder: string): { connection: Connection; database: DatabaseSy
 }
 
 describe('the watch over leases', () => {
+  it('ends no lease because its holder, or this process, could not read its own identity', async () => {
+    await using folder = await temporaryFolder()
+    const { connection, leases } = partsIn(folder.path)
+    const unknown = { ...leases.own, startTime: '', pidNamespace: '', bootId: '' }
+    const both = [leases, new Leases(connection, unknown, () => undefined)]
+    for (const [index, each] of both.entries()) each.grant(String(index), 600_000, monotonicMs())
+    for (const each of both) {
+      const watch = new LeaseWatch(connection, each, () => undefined)
+      assert.equal(watch.hasNews(), true)
+      assert.deepEqual(watch.dueEndings(), [])
+      watch.close()
+    }
+    connection.close()
+  })
+
   it('treats a file that another process has locked as unchanged, and retries soon', async () => {
     await using folder = await temporaryFolder()
     const { connection, database, leases } = partsIn(folder.path)

@@ -7,7 +7,7 @@
  * Times are from the monotonic clock of one boot; a row from another boot is dead immediately.
  */
 import type { LeaseId } from '../../platform/engine.ts'
-import { isSameProcess } from '../../workers/process-life.ts'
+import { isOfAnotherBoot, isSameProcess } from '../../workers/process-life.ts'
 import { expiryHoldMs, leasesMax } from './bounds.ts'
 import type { Connection } from './connection.ts'
 import type { WatchedHolder } from '../death-watch.ts'
@@ -94,7 +94,7 @@ export class Leases {
 
   /** Check this again inside the transaction: the holder may just have renewed the lease. */
   mayExpire(row: LeaseRow, nowMs: number): boolean {
-    if (row.bootId !== this.own.bootId) return true
+    if (isOfAnotherBoot(row, this.own)) return true
     // An expiry further ahead than the lease's full time means that the clock has restarted since.
     return nowMs >= this.#noExpiryBeforeMs && (row.expiresMs <= nowMs || row.expiresMs > nowMs + row.ttlMs + 1)
   }
