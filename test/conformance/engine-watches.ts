@@ -35,6 +35,20 @@ export function describeWatches(makeEngines: MakeEngines): void {
       await watch.stop()
     })
 
+    it('watches that wait together each get their own changes, whether prefixes are equal, nested or unusual', async () => {
+      await using engines = await makeEngines()
+      const [watcher, writer] = [await engines.open(), await engines.open()]
+      const keys = ['w/a', 'v', 'w/"\\\n', 'w/a/b', 'w/\0z', 'w/\u{1f41f}', 'w/b', 'w/a']
+      const watching = ['w/', ...keys].map(async (prefix) => {
+        const expected = keys.filter((key) => key.startsWith(prefix))
+        const watch = new WatchReader(watcher.watch(prefix, { from: revision(0) }))
+        assert.deepEqual(await watch.takeKeys(expected.length), expected)
+        await watch.stop()
+      })
+      for (const key of keys) await writer.put(key, bytes('x'))
+      await Promise.all(watching)
+    })
+
     it('the changes of one transaction come together, with its revision', async () => {
       await using engines = await makeEngines()
       const engine = await engines.open()
