@@ -2,10 +2,12 @@
 import { inParts, type Suite } from '../harness/suite.ts'
 import { measureFunctions } from './functions.ts'
 import { measureSleepers } from './sleepers.ts'
+import { measureStopped } from './stopped.ts'
 import { measureTakeOver } from './take-over.ts'
 
 export const durableSuite: Suite = inParts('durable', 'durable functions and locks, beside DBOS and Restate', {
   functions: measureFunctions,
   'take-over': measureTakeOver,
   sleepers: measureSleepers,
+  stopped: measureStopped,
 })
