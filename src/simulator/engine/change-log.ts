@@ -52,7 +52,7 @@ export class ChangeLog {
 
   /** Returns the first transaction from revision `from` to `last` that changed a key with this prefix. */
   pull(prefix: string, from: number, last: number): Pull {
-    const start = this.#rows.first?.revision ?? 0
+    const start = this.#rows.first?.revision ?? 1
     let next = Math.max(from, start)
     for (; next <= last; next++) {
       const row = this.#rows.at(next - start)
