@@ -18,6 +18,11 @@ const seenAt = 8
 const nameAt = 16
 const markBytes = 24
 
+/** A process sleeps for a share of the time that it has waited, since waking up takes a core from the one that commits. */
+const sleepShareOfNext = 1 / 64
+const sleepShareOfOthers = 1 / 4
+const sleepMsMax = 1
+
 export class Turn {
   readonly #handle: number
   readonly #name: bigint
@@ -38,14 +43,15 @@ export class Turn {
     for (let now = since; now - since <= waitMsMax; now = monotonicMs()) {
       const standing = this.#standing(now)
       const isOthers = standing !== undefined && standing.name !== this.#name
-      if (!isOthers || standing.since >= since) {
+      const isNext = !isOthers || standing.since >= since
+      if (isNext) {
         if (tryIt()) {
           if (standing?.name === this.#name) this.#clear()
           return true
         }
         this.#leave(since, now)
       }
-      this.#sleepBriefly()
+      this.#sleep((now - since) * (isNext ? sleepShareOfNext : sleepShareOfOthers))
     }
     return false
   }
@@ -81,8 +87,8 @@ export class Turn {
     }
   }
 
-  /** Sleeps for a random 0.1 to 0.3 ms, so that two processes do not retry in step. */
-  #sleepBriefly(): void {
-    Atomics.wait(this.#sleeper, 0, 0, 0.1 + Math.random() * 0.2)
+  /** Adds a random 0.1 to 0.3 ms, so that two processes do not retry in step. */
+  #sleep(durationMs: number): void {
+    Atomics.wait(this.#sleeper, 0, 0, Math.min(durationMs, sleepMsMax) + 0.1 + Math.random() * 0.2)
   }
 }

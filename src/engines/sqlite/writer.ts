@@ -256,7 +256,14 @@ export class Writer {
   }
 
   #tryBegin(): boolean {
-    return unlessBusy(() => this.#connection.statement('BEGIN IMMEDIATE').run()) !== undefined
+    // Capturing the stack would be most of the cost of a refused attempt.
+    const { stackTraceLimit } = Error
+    Error.stackTraceLimit = 0
+    try {
+      return unlessBusy(() => this.#connection.statement('BEGIN IMMEDIATE').run()) !== undefined
+    } finally {
+      Error.stackTraceLimit = stackTraceLimit
+    }
   }
 
   #rollBack(failure: Failure): Failure {
