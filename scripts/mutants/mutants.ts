@@ -3,6 +3,7 @@
  */
 import { capabilityMutants } from './capability-mutants.ts'
 import { directoryMutants } from './directory-mutants.ts'
+import { durableMutants } from './durable-mutants.ts'
 import { hostMutants } from './host-mutants.ts'
 import { kernelMutants } from './kernel-mutants.ts'
 import { leaderMutants } from './leader-mutants.ts'
@@ -16,6 +17,7 @@ export const mutants: readonly Mutant[] = [
   ...capabilityMutants,
   ...serverMutants,
   ...directoryMutants,
+  ...durableMutants,
   ...leaderMutants,
   ...hostMutants,
 ]

@@ -46,7 +46,7 @@ const atOnce = 2
 const seedsDefault = { machine: 200, members: 40 } as const
 const ofMembers: ReadonlySet<string> = new Set([
   ...['calls', 'first-calls', 'forgeries', 'names', 'moving', 'deaths', 'leaders', 'lease-lock', 'run'],
-  ...['directory', 'directory-watch', 'revoking', 'hosts'],
+  ...['directory', 'directory-watch', 'revoking', 'durable', 'hosts'],
 ])
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))))
 

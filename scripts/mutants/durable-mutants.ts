@@ -1,0 +1,141 @@
+/** Planted bugs of durable runs; `mutant.ts` explains the fields. */
+import type { Mutant } from './mutant.ts'
+
+const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
+  {
+    name: 'durable-start-told-before-written',
+    breaks: 'A start is acknowledged before it is committed.',
+    file: 'src/services/durable/run-table.ts',
+    find: 'return (await claiming) !== undefined',
+    replace: 'return isNew || (await claiming) !== undefined',
+  },
+  {
+    name: 'durable-start-in-doubt-acknowledged',
+    breaks: 'A start whose owner did not answer is acknowledged.',
+    file: 'src/services/durable/client.ts',
+    find: 'spec }, shortCut)).catch(asNoAnswer)',
+    replace: 'spec }, shortCut)).catch(() => true)',
+  },
+  {
+    name: 'durable-start-overwrites',
+    breaks: 'A second start under a key begins the run again.',
+    file: 'src/services/durable/changes.ts',
+    find: "{ kind: 'absent', key: runKey }, ",
+    replace: '',
+  },
+  {
+    name: 'durable-claim-unconditional',
+    breaks: 'Two members can claim the same run.',
+    file: 'src/services/durable/changes.ts',
+    find: 'conditions: [unchanged(run)], then: writesOf',
+    replace: 'conditions: [], then: writesOf',
+  },
+  {
+    name: 'durable-claim-in-doubt-dropped',
+    breaks: 'A member owns a run without knowing it, because the answer to its claim was lost.',
+    file: 'src/services/durable/run-table.ts',
+    find: "if (!isCardumenError(error) || error.executed === 'no') throw error",
+    replace: 'throw error',
+  },
+  {
+    name: 'durable-taken-from-the-living',
+    breaks: 'A run is taken from an owner whose lease has not ended.',
+    file: 'src/services/durable/run-table.ts',
+    find: "[{ kind: 'absent', key: runnerKeyOf(owner) }]",
+    replace: '[]',
+  },
+  {
+    name: 'durable-write-unfenced',
+    breaks: 'A former owner can still write to a run.',
+    file: 'src/services/durable/run-record.ts',
+    find: "this.owned.commit(\n      { conditions: [{ kind: 'present', key }, ...conditions]",
+    replace: 'this.#around.member.ownership.transact(\n      { conditions',
+  },
+  {
+    name: 'durable-orphans-offered-once',
+    breaks: 'A run whose take-over failed is not offered again.',
+    file: 'src/services/durable/dispatcher.ts',
+    find: 'if (found > 0) this.#mustSearch = true',
+    replace: '',
+  },
+  {
+    name: 'durable-recorded-before-written',
+    breaks: 'The next step begins before the last is committed.',
+    file: 'src/services/durable/owned-run.ts',
+    find: 'reported.entries = undefined',
+    replace: 'reported.entries = undefined\n          execution.recorded()',
+  },
+  {
+    name: 'durable-body-before-record',
+    breaks: 'A body does not wait for the records before it.',
+    file: 'src/platform/durable/live-steps.ts',
+    find: 'step.needsLength <= this.#around.writer.durableLength',
+    replace: 'true',
+  },
+  {
+    name: 'durable-once-repeated',
+    breaks: 'A step marked "once" runs again after it was cut off.',
+    file: 'src/platform/durable/replayer.ts',
+    find: 'step.isInherited = true',
+    replace: 'step.isInherited = false',
+  },
+  {
+    name: 'durable-replayed-by-name',
+    breaks: 'Records are replayed in the order of asking, so branches swap their results.',
+    file: 'src/platform/durable/backlog.ts',
+    find: 'oldest.id === cancellationId || pending.has(oldest.id) ? oldest : this.#oldestOf(pending.keys())',
+    replace:
+      '[...pending.keys(), cancellationId].flatMap((id) => this.#records.filter((each) => each.id === id && !each.isTaken))[0]',
+  },
+  {
+    name: 'durable-key-shared',
+    breaks: 'Steps of one name get the same key.',
+    file: 'src/platform/durable/live-steps.ts',
+    find: 'key: stepKey(this.#key, step.identity),',
+    replace: 'key: stepKey(this.#key, { ...step.identity, occurrence: 0 }),',
+  },
+  {
+    name: 'durable-page-forgotten',
+    breaks: 'The part of a journal that no longer fits into its row is lost.',
+    file: 'src/services/durable/decisions.ts',
+    find: 'pages++',
+    replace: 'pages',
+  },
+  {
+    name: 'durable-bell-ignored',
+    breaks: 'A run is suspended although a message has just come.',
+    file: 'src/services/durable/run-record.ts',
+    find: "needsQuiet ? [{ kind: 'absent', key: this.#bellKey }] : []",
+    replace: '[]',
+  },
+  {
+    name: 'durable-inbox-ignored',
+    breaks: 'A run is suspended although its owner has read the awaited message.',
+    file: 'src/services/durable/owned-run.ts',
+    find: 'awaitsAny(suspension, record.inbox.values())',
+    replace: 'false',
+  },
+  {
+    name: 'durable-message-kept',
+    breaks: 'A received message stays in the inbox.',
+    file: 'src/services/durable/decisions.ts',
+    find: "writes.push({ kind: 'delete', key: inboxPrefixOf(key) + arrival })",
+    replace: '',
+  },
+  {
+    name: 'durable-message-stored-twice',
+    breaks: 'A message that is sent again with its key is stored again.',
+    file: 'src/services/durable/messages.ts',
+    find: "{ kind: 'absent', key: receiptKey },",
+    replace: '',
+  },
+  {
+    name: 'durable-cancel-not-passed-on',
+    breaks: 'A cancellation does not reach a running step.',
+    file: 'src/services/durable/owned-run.ts',
+    find: "if (this.#record.isCancelAsked) execution.cancel('cancelled')",
+    replace: '',
+  },
+]
+
+export const durableMutants: readonly Mutant[] = bugs.map((bug) => ({ ...bug, scenarios: ['durable'] }))
