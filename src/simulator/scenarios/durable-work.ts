@@ -51,6 +51,8 @@ interface Surroundings<Input extends Task> {
 /** What a run with the part `messages` must be sent, under the name `note` and in this order. */
 export const notes = ['first note', 'second note']
 export const attemptsNeeded = 3
+/** One result fills a page of the journal, and one needs a file. */
+const resultLengths: Readonly<Record<string, number>> = { plain: 3_000, large: inlineBytesMax + 1 }
 const bodyMsMax = 600
 const dayMs = 86_400_000
 
@@ -80,7 +82,7 @@ export async function perform<Input extends Task>(task: Input, surroundings: Sur
           witness(signal.aborted ? 'aborted' : 'ended', body)
         }
         if (label === 'retried' && attempt < attemptsNeeded) throw new Error(`Attempt ${attempt} fails.`)
-        return label === 'large' ? value.padStart(inlineBytesMax + 1) : value
+        return value.padStart(resultLengths[label] ?? 0)
       },
       options,
     )

@@ -7,7 +7,7 @@ import { assertHolds } from './fixtures/swarm.ts'
 
 it('runs of every shape end with their own results while members fail', async () => {
   const counts = new Map<string, number>()
-  await assertHolds(durableScenario(counts), 2, counts, [...parts, 'cancelled'])
+  await assertHolds(durableScenario(counts), 2, counts, [...parts, 'cancelled', 'ended by force'])
 })
 
 it('runs survive every kind of fault, and every way of losing their owner', slow, async () => {

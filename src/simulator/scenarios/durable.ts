@@ -8,13 +8,14 @@
 import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
+import { Runners } from '../../services/durable/runners.ts'
 import type { System } from '../../services/system.ts'
 import type { Counts } from '../counts.ts'
 import type { ModuleSurroundings } from '../running/virtual-workers.ts'
 import type { Scenario } from '../scenario.ts'
 import { checkRuns, type Sighting } from './durable-checks.ts'
 import { type Body, drawTask, type Moment, notes, perform, type Task, type Values, type Work } from './durable-work.ts'
-import { persistently, SystemRun, systemScenario } from './system-run.ts'
+import { persistently, SystemRun, systemScenario, tolerate } from './system-run.ts'
 
 const workUrl = 'file:///simulated/work.ts'
 const againMs = 300
@@ -66,6 +67,8 @@ class DurableRun extends SystemRun {
   protected async direct(): Promise<void> {
     const { world } = this
     const clients: Promise<void>[] = []
+    // Not with every seed, since such offers also rescue a run that the dispatcher has forgotten.
+    if (world.random.below(3) === 0) clients.push(world.on('m1', (system) => this.#offerToAll(system)).catch(tolerate))
     await this.runClients({ perMember: 1, gapMsMax: 3_000 }, async () => void clients.push(this.#use(this.#drawTask())))
     await world.calm()
     if (await this.#expectEnd(clients)) await this.#removeOwner()
@@ -81,6 +84,17 @@ class DurableRun extends SystemRun {
     }
     const work: Work = (task) => perform(task, { step: durableStep(), work, clock, random, witness })
     return { work }
+  }
+
+  /** Plays a second dispatcher with an outdated view, which must be harmless. */
+  async #offerToAll(system: System): Promise<void> {
+    const runners = new Runners(system.member)
+    await runners.start()
+    while (this.world.nowMs < this.world.durationMs) {
+      for (const { client } of runners.all()) client.take([...this.#open.keys()], { timeoutMs: 1_000 }).catch(tolerate)
+      await system.sleep(system.random.below(againMs))
+    }
+    await runners.close()
   }
 
   #drawTask(): Task {
@@ -102,6 +116,7 @@ class DurableRun extends SystemRun {
       await world.sleep(world.random.below(3_000))
       return await this.#cancel(run)
     }
+    if (world.random.below(10) === 0 && (await this.#endByForce(run))) return
     await this.#awaitResult(task)
     if (world.random.below(4) > 0) return
     await this.#start(task)
@@ -134,6 +149,20 @@ class DurableRun extends SystemRun {
       )
     })
     this.count('cancelled')
+  }
+
+  /** Takes the run from an owner that is still a member, so only the fence stops its writes. False if it was done. */
+  async #endByForce(run: string): Promise<boolean> {
+    if (!(await this.#insist(run, 'cancel', ({ runs }) => runs.get(run).cancel({ force: true })))) return false
+    await this.world.sleep(2_000)
+    const { state } = await this.#insist(run, 'describe', ({ runs }) => runs.get(run).describe())
+    this.world.expect(
+      state === 'cancelled',
+      'fenced',
+      `${run} was ended by force, but its former owner made it ${state}`,
+    )
+    this.count('ended by force')
+    return true
   }
 
   /** Repeats an operation on one member after another until it succeeds. `#expectEnd` sets the limit. */
@@ -180,6 +209,7 @@ class DurableRun extends SystemRun {
     const owner = this.systems().find(({ member }) => member.address === first)
     if (owner === undefined) return
     const clients = Array.from({ length: bystanders }, () => this.#use(this.#drawTask()))
+    if (world.random.below(2) === 0) clients.push(this.#interruptEngine(owner.name))
     await world.sleep(world.random.next() ** 2 * 800)
     const loss = this.pick(losses)
     const heal = await this.#lose(owner.name, loss)
@@ -192,6 +222,16 @@ class DurableRun extends SystemRun {
     heal?.()
     if (await this.#expectEnd([...clients, this.#cancel('moved')]))
       await this.#expectEndless('aborted', (process) => process === second)
+  }
+
+  /** Many short interruptions, which leave the claims and records of the owner's heirs in doubt. */
+  async #interruptEngine(owner: string): Promise<void> {
+    const { world } = this
+    const heirs = world.names.filter((name) => name !== owner)
+    for (const untilMs = world.nowMs + 1_000; world.nowMs < untilMs; ) {
+      await world.sleep(world.random.next() * 10)
+      world.inject({ kind: 'engine-unreachable', member: this.pick(heirs), atMs: 0, untilMs: 1 })
+    }
   }
 
   async #lose(member: string, loss: (typeof losses)[number]): Promise<(() => void) | undefined> {
