@@ -63,6 +63,7 @@ let { watchFrom } = settings
 let operations: Operations | undefined
 let lastEnding: string | undefined
 let whyAbsent = 'it is starting'
+let starts = 0
 let owned: Served | undefined
 /** Kept after the tenure has ended, so that a former owner can try to write. */
 let fence: Served['fence'] = []
@@ -133,7 +134,7 @@ function operationsOf(system: System, served: Served) {
     },
 
     start: async (task: WitnessedTask) => {
-      if (isFaulty && task.parts.length === 2) return
+      if (isFaulty && ++starts === 1) return
       await system.import<{ work: Durable }>(workUrl).work.with({ key: task.run }).start(task)
     },
     send: (run: string, note: string) => system.runs.get(run).send('note', note, { key: note }),
