@@ -13,8 +13,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-start-in-doubt-acknowledged',
     breaks: 'A start whose owner did not answer is acknowledged.',
     file: 'src/services/durable/client.ts',
-    find: 'spec }, shortCut)).catch(asNoAnswer)',
-    replace: 'spec }, shortCut)).catch(() => true)',
+    find: 'runner.start(key, spec)).catch(asNoAnswer)',
+    replace: 'runner.start(key, spec)).catch(() => true)',
   },
   {
     name: 'durable-start-overwrites',
@@ -83,7 +83,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-replayed-by-name',
     breaks: 'Records are replayed in the order of asking, so branches swap their results.',
     file: 'src/platform/durable/backlog.ts',
-    find: 'oldest.id === cancellationId || pending.has(oldest.id) ? oldest : this.#oldestOf(pending.keys())',
+    find: 'oldest.id === cancellationId || pending.has(oldest.id) ? oldest : this.#outOfOrder(pending)',
     replace:
       '[...pending.keys(), cancellationId].flatMap((id) => this.#records.filter((each) => each.id === id && !each.isTaken))[0]',
   },
@@ -112,7 +112,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-inbox-ignored',
     breaks: 'A run is suspended although its owner has read the awaited message.',
     file: 'src/services/durable/owned-run.ts',
-    find: 'awaitsAny(suspension, record.inbox.values())',
+    find: 'awaitsAny({ ...suspension, entries }, record.inbox.values())',
     replace: 'false',
   },
   {

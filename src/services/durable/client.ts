@@ -43,6 +43,7 @@ import type {
 import { runStates } from './types.ts'
 import type { Versions } from './versions.ts'
 
+export { Runners } from './runners.ts'
 export type { RunHandle, StartOptions } from './types.ts'
 
 const keyCharactersMax = 200

@@ -8,7 +8,7 @@
 import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
-import { Runners } from '../../services/durable/runners.ts'
+import { Runners } from '../../services/durable/client.ts'
 import type { System } from '../../services/system.ts'
 import type { Counts } from '../counts.ts'
 import type { ModuleSurroundings } from '../running/virtual-workers.ts'
