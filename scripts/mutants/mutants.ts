@@ -7,6 +7,7 @@ import { durableMutants } from './durable-mutants.ts'
 import { hostMutants } from './host-mutants.ts'
 import { kernelMutants } from './kernel-mutants.ts'
 import { leaderMutants } from './leader-mutants.ts'
+import { lockMutants } from './lock-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { protocolMutants } from './protocol-mutants.ts'
 import { serverMutants } from './server-mutants.ts'
@@ -19,5 +20,6 @@ export const mutants: readonly Mutant[] = [
   ...directoryMutants,
   ...durableMutants,
   ...leaderMutants,
+  ...lockMutants,
   ...hostMutants,
 ]

@@ -45,7 +45,7 @@ const atOnce = 2
 /** Scenarios with whole members take longer than those with machines alone. */
 const seedsDefault = { machine: 200, members: 40 } as const
 const ofMembers: ReadonlySet<string> = new Set([
-  ...['calls', 'first-calls', 'forgeries', 'names', 'moving', 'deaths', 'leaders', 'lease-lock', 'run'],
+  ...['calls', 'first-calls', 'forgeries', 'names', 'moving', 'deaths', 'leaders', 'lease-lock', 'locks', 'run'],
   ...['directory', 'directory-watch', 'revoking', 'durable', 'hosts'],
 ])
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))))

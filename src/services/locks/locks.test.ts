@@ -1,6 +1,8 @@
 /** Locks and semaphores of whole members in virtual time, where order and cost are exact. */
 import assert from 'node:assert/strict'
 import { describe, it, mock } from 'node:test'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import type { Transaction } from '../../platform/engine.ts'
 import { playOnHosts } from '../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../simulator/members/world.ts'
 import { listQueues, WaitQueues } from './client.ts'
@@ -144,6 +146,23 @@ describe('a lock', () => {
       hold.release()
       await assert.rejects(lock(world, 'm3', { timeoutMs: 0 }), { code: 'timed-out' })
       assert.ok((await lock(world, 'm2')).token > hold.token)
+    }))
+
+  it('is not granted on a write whose answer was lost, since the repeated write goes to the back', () =>
+    playOnHosts(async (world) => {
+      await lock(world, 'm3').then((hold) => hold.release())
+      const { engine } = world.system('m1').member
+      const transact = engine.transact.bind(engine)
+      const losing = mock.method(engine, 'transact', async (transaction: Transaction) => {
+        const result = await transact(transaction)
+        if (transaction.then[0]?.key.startsWith('lock-ticket/') !== true) return result
+        losing.mock.restore()
+        await world.sleep(3 * settleMs)
+        throw new CardumenError('engine-failed', 'The answer was lost.', { executed: 'unknown' })
+      })
+      const doubted = assert.rejects(lock(world, 'm1', { timeoutMs: 2_000 }), { code: 'timed-out' })
+      await world.sleep(settleMs)
+      await Promise.all([doubted, lock(world, 'm2', { timeoutMs: 1_000 })])
     }))
 
   it('is not released by a second release of an earlier hold', () =>

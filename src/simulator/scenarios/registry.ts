@@ -15,6 +15,7 @@ import { hostsScenario } from './hosts.ts'
 import { leadersScenario } from './leaders.ts'
 import { leaseLockScenario } from './lease-lock.ts'
 import { locateScenario } from './locate.ts'
+import { locksScenario } from './locks.ts'
 import { movingScenario } from './moving.ts'
 import { namesScenario } from './names.ts'
 import { registerScenario } from './register.ts'
@@ -39,6 +40,7 @@ export const productScenarios: readonly Scenario[] = [
   deathsScenario(),
   hostsScenario(),
   leadersScenario(),
+  locksScenario(),
   leaseLockScenario(),
   runScenario(),
   durableScenario(),
