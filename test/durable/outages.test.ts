@@ -83,7 +83,9 @@ describe('runs', { ...slow, concurrency: true }, () => {
     const { runs } = await shop.join()
     const nap = (key: string, ms: number) => shop.start(owner, key, { functionName: 'nap', args: [shop.folder, ms] })
     const unblock = shop.block('pack', owner)
-    await Promise.all([shop.start(owner, 'o'), nap('before', 500), nap('across', 3_600_000)])
+    await shop.start(owner, 'o')
+    await nap('before', 500)
+    await nap('across', 3_600_000)
     await runs.get('before').result(patiently)
     await untilState(runs.get('across'), 'waiting')
 
