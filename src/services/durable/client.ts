@@ -44,7 +44,7 @@ import { runStates } from './types.ts'
 import type { Versions } from './versions.ts'
 
 export { Runners } from './runners.ts'
-export type { RunHandle, StartOptions } from './types.ts'
+export type { RunCallOptions, RunHandle, StartOptions } from './types.ts'
 
 const keyCharactersMax = 200
 /** For the keys of children, and the names and keys of messages. */
