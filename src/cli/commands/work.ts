@@ -1,6 +1,6 @@
 /** `cardumen work`: the commands for work that outlives its process. */
 import type { CommandDefinition } from '../command.ts'
-import { leadersCommand, locksCommand } from './work-queues.ts'
+import { leadersCommand, locksCommand } from './work-locks.ts'
 import { runsCommand } from './work-runs.ts'
 
 export const workCommand: CommandDefinition = {
