@@ -17,17 +17,24 @@ import type { Signal } from '../../base/signal.ts'
 import { type Directory, namesToRow } from '../directory/client.ts'
 import { untilAnswered } from '../until-answered.ts'
 import { createPlace } from './creation.ts'
-import { type Place, type PlaceKind, placesIdentity } from './interface.ts'
+import { type Place, type PlaceKind, placesIdentity, type Removers } from './interface.ts'
 import { mayBePlace, readPlace } from './rows.ts'
 import { servePlaces } from './server.ts'
 
 const trustedMs = 1_000
 const placesKnownMax = 4_096
-/** What each use is called in a capability that is limited to operations. */
-const operationOf = { modify: 'hold', read: 'observe' } as const
+const lockUses = {
+  modify: { rights: rights.modify, operation: 'hold' },
+  read: { rights: rights.read, operation: 'observe' },
+} as const
 
 export type PlaceTarget = string | Capability
-type PlaceRight = keyof typeof operationOf
+/** The rights that a use needs, and what it is called in a capability that is limited to operations. */
+export interface PlaceUse {
+  readonly rights: number
+  readonly operation: string
+}
+type PlaceRight = keyof typeof lockUses | PlaceUse
 
 interface Known {
   readonly place: Place
@@ -41,21 +48,23 @@ export function checkTarget(target: PlaceTarget, kind: PlaceKind): void {
   if (typeof target === 'string' && target.startsWith('/')) return void namesToRow(target)
   throw new CardumenError(
     'option-invalid',
-    `A ${kind} is named by a capability or a path, such as "/${kind}s/reports".`,
+    `Each ${kind} is named by a capability or a path, such as "/${kind}s/reports".`,
   )
 }
 
 export class Places {
   readonly #member: Member
   readonly #root: () => Directory
+  readonly #removers: Removers
   readonly #known = new Map<PlaceTarget, Known>()
   readonly #finding = new Map<PlaceTarget, Promise<Known>>()
   #issuer: Issuer | undefined
   #serving: Promise<void> | undefined
 
-  constructor(member: Member, root: () => Directory) {
+  constructor(member: Member, root: () => Directory, removers: Removers = {}) {
     this.#member = member
     this.#root = root
+    this.#removers = removers
   }
 
   /** Answers from memory; undefined if `open` is needed. */
@@ -93,12 +102,13 @@ export class Places {
       // A name may have been created, but nothing was acquired.
       throw isCardumenError(error) && error.executed !== 'no' ? restated(error, { executed: 'no' }) : error
     })
-    if (place.kind !== kind) throw wrongKind(target, `a ${place.kind}, not a ${kind}`)
+    if (place.kind !== kind) throw wrongKind(target, `${withArticle(place.kind)}, not ${withArticle(kind)}`)
     if (allows(grant, right)) return place
-    const missing = hasRights(grant.rights, rights[right])
-      ? `the operation "${operationOf[right]}", which the capability leaves out`
-      : `the right ${right}; you have ${rightsText(grant.rights)}`
-    throw new CardumenError('right-missing', `${subject} is a ${kind}, and this use of it needs ${missing}.`)
+    const use = useOf(right)
+    const missing = hasRights(grant.rights, use.rights)
+      ? `the operation "${use.operation}", which the capability leaves out`
+      : `the right ${rightsText(use.rights)}; you have ${rightsText(grant.rights)}`
+    throw new CardumenError('right-missing', `${subject} is ${withArticle(kind)}, and this use of it needs ${missing}.`)
   }
 
   /** Finds a place without creating it. @throws CardumenError `name-unknown`, `wrong-kind`. */
@@ -106,13 +116,13 @@ export class Places {
     const expected = kinds.join(' or ')
     const { place } = await this.#verify(path, (await this.#root().lookup(path)).capability, expected)
     if (kinds.includes(place.kind)) return place
-    throw wrongKind(path, `a ${place.kind}, not a ${expected}`)
+    throw wrongKind(path, `${withArticle(place.kind)}, not ${withArticle(expected)}`)
   }
 
   /** Makes sure that a member answers calls with this capability. False if it is not that of a place. */
   async ensureServed(capability: Capability): Promise<boolean> {
     if (!(await this.#isPlace(capability))) return false
-    this.#serving ??= servePlaces(this.#member, Capability.portOf(capability)).finally(() => {
+    this.#serving ??= servePlaces(this.#member, Capability.portOf(capability), this.#removers).finally(() => {
       this.#serving = undefined
     })
     await this.#serving
@@ -138,7 +148,7 @@ export class Places {
   }
 
   async #verify(target: PlaceTarget, capability: Capability, expected: string): Promise<Omit<Known, 'untilMs'>> {
-    if (!(await this.#isPlace(capability))) throw wrongKind(target, `not a ${expected} of this system`)
+    if (!(await this.#isPlace(capability))) throw wrongKind(target, `not ${withArticle(expected)} of this system`)
     const issuer = await this.#loadIssuer()
     const { object } = Capability.partsOf(capability)
     const [grant, row] = await Promise.all([issuer.verify(capability), readPlace(this.#member.engine, object)])
@@ -167,7 +177,16 @@ export class Places {
 }
 
 function allows(grant: Grant, right: PlaceRight): boolean {
-  return hasRights(grant.rights, rights[right]) && grant.operations?.includes(operationOf[right]) !== false
+  const use = useOf(right)
+  return hasRights(grant.rights, use.rights) && grant.operations?.includes(use.operation) !== false
+}
+
+function useOf(right: PlaceRight): PlaceUse {
+  return typeof right === 'string' ? lockUses[right] : right
+}
+
+function withArticle(kind: string): string {
+  return kind === 'object' ? 'a durable object' : `a ${kind}`
 }
 
 function subjectOf(target: PlaceTarget): string {

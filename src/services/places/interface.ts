@@ -1,11 +1,14 @@
 /**
- * Places: locks, semaphores and leaderships as objects, so that the directory names them and capabilities guard them.
+ * Places: locks, queues, topics and the like as objects, so that the directory names them and capabilities guard them.
  * A place only says what it is; its users keep their state in the engine, under its id.
  */
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { defineService } from '../../kernel/service.ts'
 
-export type PlaceKind = 'lock' | 'semaphore' | 'leader'
+export type PlaceKind = 'lock' | 'semaphore' | 'leader' | 'object' | 'queue' | 'schedule' | 'topic'
+
+/** For each kind that stores data: deletes that of a place that is being destroyed. Must be safe to repeat. */
+export type Removers = { readonly [Kind in PlaceKind]?: (id: string) => Promise<unknown> }
 
 export interface Place {
   /** Hexadecimal. A place that is removed and created again under the same path has the same id. */

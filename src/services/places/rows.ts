@@ -67,5 +67,5 @@ async function putIfAbsent(engine: Engine, key: string, fields: readonly string[
 function fieldsOf(value: Uint8Array): readonly unknown[] {
   const fields = decode(value)
   if (Array.isArray(fields) && fields[0] === formatVersion) return fields.slice(1)
-  throw new CardumenError('state-newer', 'This lock, semaphore or leader was created by a newer version of Cardumen.')
+  throw new CardumenError('state-newer', 'This object was created by a newer version of Cardumen.')
 }

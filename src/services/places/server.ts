@@ -4,17 +4,22 @@ import { portKeyOf } from '../../kernel/ports/server-rows.ts'
 import type { ObjectHooks } from '../../kernel/standard/standard-objects.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Port } from '../../base/identifiers.ts'
-import { PlaceService, placesIdentity } from './interface.ts'
+import { PlaceService, placesIdentity, type Removers } from './interface.ts'
 import { placeKeyOf, readPlace } from './rows.ts'
 
 /** Serves until the member leaves, unless a member serves already. */
-export async function servePlaces(member: Member, port: Port): Promise<void> {
+export async function servePlaces(member: Member, port: Port, removers: Removers): Promise<void> {
   const { engine } = member
   if ((await engine.get(portKeyOf(port))) !== undefined) return
   const objects: ObjectHooks = {
     has: async (object) => (await readPlace(engine, object)) !== undefined,
     info: async (object) => (await readPlace(engine, object))?.kind ?? 'destroyed',
-    destroy: async (object) => void (await engine.delete(placeKeyOf(object))),
+    destroy: async (object) => {
+      // The data goes first, so that a call that fails half-way can be repeated.
+      const place = await readPlace(engine, object)
+      if (place !== undefined) await removers[place.kind]?.(place.id)
+      await engine.delete(placeKeyOf(object))
+    },
   }
   try {
     await member.serve(PlaceService, {}, { identity: placesIdentity, objects, speaksForItself: true, closesLast: true })
