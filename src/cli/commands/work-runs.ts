@@ -1,6 +1,5 @@
 /** `cardumen work runs`: lists the runs of durable functions, shows one with its steps, and retries or cancels them. */
 import { isCardumenError } from '../../base/cardumen-error.ts'
-import { headlineOf } from '../../base/thrown.ts'
 import { shellWord } from '../../node/simulation/command-word.ts'
 import {
   type RunDescription,
@@ -12,6 +11,7 @@ import {
 } from '../../services/durable/types.ts'
 import { argument, type CommandDefinition, option, type StandardOptions, wholeNumber } from '../command.ts'
 import { exitCode } from '../exit-code.ts'
+import { errorFacts, oneLine, printFacts, timeText, valueText } from '../facts.ts'
 import { usageError } from '../failure.ts'
 import { joinExisting } from '../joined.ts'
 import { plain } from '../plain-value.ts'
@@ -35,7 +35,6 @@ interface Options extends StandardOptions {
 const tableRowsDefault = 100
 const rowsPerPage = 1_000
 const changesAtOnce = 64
-const valueCharactersMax = 200
 
 export const runsCommand: CommandDefinition = {
   name: 'runs',
@@ -165,7 +164,7 @@ function show(run: RunDescription): void {
     ...valueTexts(run),
   })
   for (const { name, value } of run.messages) facts.push(['unread', `${name} ${valueText(value)}`])
-  for (const [title, text] of facts) if (text) print(`${title.padEnd(10)}${oneLine(text)}`)
+  printFacts(facts)
   if (run.steps.length > 0) print(`\n${tableOf(stepColumns, run.steps)}`)
   if (run.problem !== undefined) note(adviceFor(run, shellWord(run.key)))
 }
@@ -222,27 +221,4 @@ function detailsText(details: Readonly<Record<string, string | undefined>>): str
 
 function valueTexts({ input, result, error }: RunDescription | StepDescription): Record<string, string> {
   return { input: valueText(input), result: valueText(result), error: valueText(error) }
-}
-
-function valueText(value: unknown): string {
-  if (value === undefined) return ''
-  if (isCardumenError(value)) return `${value.code}: ${value.message}`
-  const text = value instanceof Error ? headlineOf(value) : JSON.stringify(plain(value, false))
-  return text.length > valueCharactersMax ? `${text.slice(0, valueCharactersMax)}…` : text
-}
-
-function errorFacts({ name, message, stack, cause, ...fields }: Error): object {
-  return { name, message, ...fields, stack, cause }
-}
-
-/** A sleep may end later than any date. */
-function timeText(ms: number | undefined): string {
-  if (ms === undefined) return ''
-  const date = new Date(ms)
-  return Number.isNaN(date.getTime()) ? 'never' : date.toISOString().replace(/\.\d+/, '')
-}
-
-/** Names and errors may contain a customer's input, which must not control the terminal. */
-function oneLine(text: string): string {
-  return text.replaceAll(/[\p{Cc}\p{Bidi_Control}]+/gu, ' ')
 }
