@@ -151,9 +151,14 @@ export class System implements AsyncDisposable {
     const warnings =
       machine.project && new StuckWarnings({ member, versions, runners: this.#runners }, (text) => machine.warn(text))
     const durable = { contents: this.#contents, versions, runners: this.#runners, warnings }
-    this.#durable = new DurableClient({ member, ...durable })
+    this.#durable = new DurableClient({
+      member,
+      ...durable,
+      queueIdOf: async (queue, options) => (await this.#places.open(queue as string, 'queue', 'modify', options)).id,
+    })
     this.#durableServer = new DurableServer(member, {
       ...durable,
+      starts: this.#durable.starts,
       ownThreads: async () => (await this.#startOwnRun()).threads,
     })
     this.#places = new Places(member, () => this.directory)

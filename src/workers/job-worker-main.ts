@@ -202,6 +202,7 @@ function execute(
       send(parcel(slot, fromWorker.runMessage, message))
       if (isUrgent) flush()
     },
+    abortJob: () => job.cancel(),
     onEnd: (ending) => answer(slot, job, okAnswer(ending)),
   })
   runs.set(slot, replayer)

@@ -15,6 +15,10 @@ step.sleep = (name, durationMs) => inRun(name, (own) => own.sleep(name, duration
 step.receive = (name, schema, options) => inRun(name, (own) => own.receive(name, schema, options))
 step.call = (name, target, ...args) => inRun(name, (own) => own.call(name, target, ...args))
 step.start = (name, target, ...args) => inRun(name, (own) => own.start(name, target, ...args))
+step.with = (options) => ({
+  call: (name, target, ...args) => inRun(name, (own) => own.with(options).call(name, target, ...args)),
+  start: (name, target, ...args) => inRun(name, (own) => own.with(options).start(name, target, ...args)),
+})
 
 function inRun<Result>(name: string, ask: (own: Step) => Promise<Result>): Promise<Result> {
   const current = scope.getStore()

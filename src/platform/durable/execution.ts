@@ -56,7 +56,16 @@ export class JobExecution implements Execution {
     this.#deadlineAtMs = deadlineAtMs
     const leftMs = (deadlineAtMs ?? Infinity) - clock.wallMs()
     const cancel = request.cancel ?? (leftMs > 0 ? undefined : 'timed-out')
-    const history: RunHistory = { key, input, journal, inbox, isCodeChanged, valueBytesMax, cancel }
+    const history: RunHistory = {
+      key,
+      input,
+      journal,
+      inbox,
+      isCodeChanged,
+      valueBytesMax,
+      cancel,
+      isUnclaimed: request.isUnclaimed,
+    }
     const job: JobRequest =
       terms === undefined ? [moduleUrl, functionName, [history]] : [moduleUrl, functionName, [history], terms]
     this.#job = submit(
@@ -72,6 +81,10 @@ export class JobExecution implements Execution {
 
   recorded(): void {
     this.#tell({ kind: 'recorded' })
+  }
+
+  claimed(): void {
+    this.#tell({ kind: 'claimed' })
   }
 
   deliver(arrival: Arrival): void {
@@ -108,6 +121,8 @@ export class JobExecution implements Execution {
         this.#held = undefined
         return held?.forEach((each) => this.#tell(each))
       }
+      case 'claim':
+        return this.#events.onClaimNeeded?.()
       case 'entries':
         return this.#events.onEntries(message.entries)
       case 'timing':

@@ -9,6 +9,7 @@
  */
 import type { FoundCode } from '../project.ts'
 import type { JobFailure } from '../workers.ts'
+import type { JobSettings } from './job-options.ts'
 
 /** Executions that one member can have at a time. */
 export const executionsMax = 2_048
@@ -34,7 +35,14 @@ export type StepEntry = StepIdentity & { readonly atMs: number } & (
      * With this entry the owner starts the run `key` of a function of the same module; `value` is the list of arguments.
      * For a `call` it later delivers the child's outcome, also if the child exists already or cannot be started.
      */
-    | { readonly kind: 'child'; readonly key: string; readonly functionName: string; readonly value: Uint8Array }
+    | {
+        readonly kind: 'child'
+        readonly key: string
+        readonly functionName: string
+        readonly value: Uint8Array
+        /** The queue is named by its path. */
+        readonly settings?: JobSettings
+      }
     /** An attempt failed. If the step has attempts left, the next is due at `untilMs`. */
     | { readonly kind: 'attempt'; readonly attempt: number; readonly untilMs: number; readonly value: Uint8Array }
     /** The step's outcome. With this entry the owner removes `arrival` from the inbox. */
@@ -81,6 +89,8 @@ export interface RunHistory {
   readonly isCodeChanged: boolean
   /** Set if the run is to be cancelled, whether or not the journal says so yet. */
   readonly cancel?: CancelReason | undefined
+  /** A queued job that has no owner yet. No step begins before `Execution.claimed`. */
+  readonly isUnclaimed?: boolean | undefined
   /** A larger result fails its step or run with `too-large`. */
   readonly valueBytesMax: number
 }
@@ -97,7 +107,12 @@ export interface ExecutionRequest extends RunHistory {
 /** How the function's thread ended an execution. `entries` follow those of all earlier batches. */
 export type ReplayEnd = { readonly entries: readonly Entry[] } & (
   | /** `value` is the result, or the CardumenError for those who await it. A missed deadline is `failed`. */
-  { readonly kind: 'done' | 'failed' | 'cancelled'; readonly value: Uint8Array }
+  {
+      readonly kind: 'done' | 'failed' | 'cancelled'
+      readonly value: Uint8Array
+      /** The function threw, and another attempt would repeat no step that is marked `once`. */
+      readonly mayRepeat?: boolean
+    }
   /** Execute it again at `wakeAtMs` (0: at once), or when the inbox has one of `messages` or the outcome of one of `children`. */
   | {
       readonly kind: 'suspended'
@@ -119,6 +134,8 @@ export type ExecutionEnd =
 export interface ExecutionEvents {
   /** Append these, then call `recorded`. No other batch comes before that, but `onEnd` may. */
   onEntries(entries: readonly Entry[]): void
+  /** An unclaimed run has reached its first step. */
+  onClaimNeeded?(): void
   /** The last event. */
   onEnd(end: ExecutionEnd): void
 }
@@ -127,6 +144,7 @@ export interface ExecutionEvents {
 export interface Execution {
   /** The last batch is durable. No step's body begins until all entries before it are. */
   recorded(): void
+  claimed(): void
   deliver(arrival: Arrival): void
   /** Rejects the pending steps and lets the function clean up. */
   cancel(reason: CancelReason): void

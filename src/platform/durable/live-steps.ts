@@ -209,10 +209,18 @@ export class LiveSteps {
     }
   }
 
-  #advanceChild(step: PendingStep, { type, functionName, value }: ChildRequest, atMs: number): void {
+  #advanceChild(step: PendingStep, { type, functionName, value, settings }: ChildRequest, atMs: number): void {
     const key = step.latest?.kind === 'child' ? step.latest.key : stepKey(this.#key, step.identity)
     if (step.latest === undefined) {
-      this.#record(step, { kind: 'child', ...step.identity, atMs, key, functionName, value })
+      this.#record(step, {
+        kind: 'child',
+        ...step.identity,
+        atMs,
+        key,
+        functionName,
+        value,
+        ...(settings && { settings }),
+      })
       // An outcome that precedes the call is from before a retry. The owner delivers it again if it still counts.
       this.#arrivedIds.delete(this.#children.get(key)?.id ?? '')
       this.#children.delete(key)

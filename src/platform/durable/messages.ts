@@ -13,7 +13,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Arrival, CancelReason, Entry, StepIdentity } from './journal.ts'
 
 export type ToReplayer =
-  | { readonly kind: 'recorded' | 'drain' }
+  | { readonly kind: 'recorded' | 'claimed' | 'drain' }
   | { readonly kind: 'arrival'; readonly arrival: Arrival }
   | { readonly kind: 'cancel'; readonly reason: CancelReason }
 
@@ -29,10 +29,15 @@ export interface Timing {
 }
 
 export type FromReplayer =
-  | { readonly kind: 'begun' | 'cancelling' }
+  | { readonly kind: 'begun' | 'claim' | 'cancelling' }
   | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
   | Timing
   | { readonly kind: 'timed'; readonly id: string }
+
+export function cancellationOf(key: string, reason: CancelReason): CardumenError {
+  const message = `The run "${key}" ${reason === 'cancelled' ? 'was cancelled' : 'has missed its deadline'}.`
+  return new CardumenError(reason, message, { executed: 'unknown' })
+}
 
 export function attemptTimedOut({ step, attempt, timeoutMs }: Timing): CardumenError {
   const message = `Attempt ${attempt} of step "${step.name}" did not end within ${timeoutMs} ms.`

@@ -18,7 +18,7 @@ import { Backlog, idOf, isCoveredByRetry } from './backlog.ts'
 import { JournalWriter } from './journal-writer.ts'
 import { type CancelReason, entriesMax, type ReplayEnd, type RunHistory, type StepIdentity } from './journal.ts'
 import { dueMsOf, LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
-import type { FromReplayer, ToReplayer } from './messages.ts'
+import { cancellationOf, type FromReplayer, type ToReplayer } from './messages.ts'
 import { labelOf, type StepRequest, stepOver } from './step-requests.ts'
 import { sharedByCopies, type Step, stepScopeKey } from './step.ts'
 
@@ -35,6 +35,8 @@ export interface ReplayThread {
   exportNameOf(target: unknown): string | undefined
   /** An urgent message must leave now, because a body that may never return follows. */
   send(message: Uint8Array, isUrgent: boolean): void
+  /** Aborts what `jobSignal` returns. */
+  abortJob(): void
   onEnd(end: ReplayEnd): void
 }
 
@@ -57,6 +59,9 @@ export class Replayer {
   #cancelReason: CancelReason | undefined
   #isCleaningUp = false
   #cancelTimer: Cancel | undefined
+  #onceSteps: WeakSet<StepIdentity> | undefined
+  #isUnclaimed: boolean
+  #isJobAborted = false
   #isDraining = false
   #isTurnDue = false
   #isEnded = false
@@ -66,6 +71,7 @@ export class Replayer {
     this.#history = history
     this.#thread = thread
     this.#cancelReason = history.cancel
+    this.#isUnclaimed = history.isUnclaimed === true
     this.#backlog = new Backlog(history.journal, history.isCodeChanged)
     this.#writer = new JournalWriter(history.journal.length, send)
     this.#live = new LiveSteps(history, {
@@ -93,6 +99,9 @@ export class Replayer {
     switch (message.kind) {
       case 'recorded':
         this.#writer.onRecorded()
+        break
+      case 'claimed':
+        this.#isUnclaimed = false
         break
       case 'arrival':
         this.#live.onArrival(message.arrival)
@@ -132,6 +141,7 @@ export class Replayer {
     const occurrence = this.#occurrences.get(name) ?? 0
     this.#occurrences.set(name, occurrence + 1)
     const identity = { type: request.type, name, occurrence }
+    if (request.type === 'step' && request.once) (this.#onceSteps ??= new WeakSet()).add(identity)
     const result = new Promise((resolve, fail) => {
       const reject = (error: Error): void => {
         // The function may await the step later, or never. An unhandled rejection would end the thread with all its runs.
@@ -168,6 +178,7 @@ export class Replayer {
     if (this.#replayNext()) return this.#turnSoon()
     if (this.#returned !== undefined) return this.#conclude(this.#returned)
     if (this.#pending.size === 0) return this.#awaitFunction()
+    if (this.#isUnclaimed) return this.#send({ kind: 'claim' })
     const unasked = this.#backlog.isStrict ? this.#backlog.unasked : undefined
     if (unasked !== undefined) return this.#diverge(unasked)
     if (this.#deliverNext() || this.#cancelIfAsked()) return this.#turnSoon()
@@ -257,10 +268,15 @@ export class Replayer {
 
   /** The function awaits something that is not a step. */
   #awaitFunction(): void {
-    if (this.#isDraining) return this.#suspend(0)
+    // A function without steps does its work here. It may finish like a step, and has only its job's signal.
+    const hasSteps = this.#occurrences.size > 0
+    if (this.#isDraining && hasSteps) return this.#suspend(0)
     this.#writer.flush()
-    if (this.#cancelReason !== undefined)
-      this.#cancelTimer = this.#thread.clock.after(overtimeMs / 2, () => this.#isTurnDue || this.#endCancelled())
+    if (this.#cancelReason === undefined) return
+    this.#cancelTimer = this.#thread.clock.after(overtimeMs / 2, () => this.#isTurnDue || this.#endCancelled())
+    if (hasSteps) return
+    this.#isJobAborted = true
+    this.#thread.abortJob()
   }
 
   #advance(): void {
@@ -327,7 +343,7 @@ export class Replayer {
     for (const step of this.#live.waiting)
       if (step.request.type === 'start') this.#live.advance(step, this.#thread.clock.wallMs())
     if (this.#isCleaningUp) return this.#endCancelled()
-    if ('error' in returned) return this.#onThrown(returned.error)
+    if ('error' in returned) return this.#isJobAborted ? this.#endCancelled() : this.#onThrown(returned.error)
     let value: Uint8Array
     try {
       value = this.#live.encode(returned.result, () => `The result of the run "${this.#history.key}"`, 'yes')
@@ -349,7 +365,9 @@ export class Replayer {
       return this.#suspend(0)
     }
     const message = `The run "${this.#history.key}" failed${step === undefined ? '' : ` at ${labelOf(step)}`}: ${messageOf(error)}`
-    this.#fail(new CardumenError('handler-failed', message, { executed: 'yes', cause: asError(error) }))
+    const value = encode(new CardumenError('handler-failed', message, { executed: 'yes', cause: asError(error) }))
+    const mayRepeat = step === undefined || this.#onceSteps?.has(step) !== true
+    this.#end({ kind: 'failed', entries: this.#writer.takeUnsent(), value, mayRepeat })
   }
 
   #stepThatCaused(error: unknown, depth = 0): StepIdentity | undefined {
@@ -378,9 +396,7 @@ export class Replayer {
   }
 
   #cancellation(): CardumenError {
-    const reason = this.#cancelReason ?? 'cancelled'
-    const message = `The run "${this.#history.key}" ${reason === 'cancelled' ? 'was cancelled' : 'has missed its deadline'}.`
-    return new CardumenError(reason, message, { executed: 'unknown' })
+    return cancellationOf(this.#history.key, this.#cancelReason ?? 'cancelled')
   }
 
   #endCancelled(): void {

@@ -7,14 +7,22 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { toUtf8 } from '../../base/text.ts'
 import { textOf } from '../../base/thrown.ts'
+import {
+  checkDelay,
+  checkOptions,
+  jobOptionNames,
+  type JobSettings,
+  jobSettingsOf,
+  pauseMsAfter,
+  type Refusal,
+  retriesOf,
+} from './job-options.ts'
 import type { StepIdentity } from './journal.ts'
-import type { ReceiveOptions, Step, StepContext, StepOptions } from './step.ts'
+import type { ChildOptions, ReceiveOptions, Step, StepContext, StepOptions } from './step.ts'
 
 const nameLengthMax = 256
 /** The usual limit for idempotency keys. */
 const keyLengthMax = 255
-/** A hundred years. */
-const durationMsMax = 3_155_760_000_000
 
 export interface BodyRequest {
   readonly type: 'step'
@@ -35,6 +43,7 @@ export interface ChildRequest {
   readonly type: 'call' | 'start'
   readonly functionName: string
   readonly value: Uint8Array
+  readonly settings?: JobSettings
 }
 
 export type StepRequest =
@@ -63,6 +72,16 @@ export function stepOver(taker: StepTaker): Step {
   step.receive = (name, schema, options) => ask(name, () => receiveRequest(name, schema, options ?? {}))
   step.call = (name, target, ...args) => ask(name, () => childRequest('call', name, target, args, taker))
   step.start = (name, target, ...args) => ask(name, () => childRequest('start', name, target, args, taker))
+  step.with = (options) => {
+    const child =
+      (type: ChildRequest['type']) =>
+      (name: string, target: unknown, ...args: readonly unknown[]) =>
+        ask(name, () => ({
+          ...childRequest(type, name, target, args, taker),
+          settings: settingsOf(name, options ?? {}),
+        }))
+    return { call: child('call'), start: child('start') }
+  }
   return step
 }
 
@@ -88,35 +107,28 @@ function checkName(name: unknown): void {
 }
 
 function bodyRequest(name: string, body: BodyRequest['body'], options: StepOptions): BodyRequest {
-  if (typeof body !== 'function') throw invalid(name, 'The body', `of type ${typeof body}`, 'a function')
-  checkOptions(name, options, ['attempts', 'backoff', 'timeoutMs', 'once'])
-  const { attempts = 1, backoff = {}, once = false } = options
-  if (!(Number.isInteger(attempts) || attempts === Infinity) || attempts < 1)
-    throw invalid(name, 'attempts', attempts, 'a whole number from 1, or Infinity')
-  if (typeof once !== 'boolean') throw invalid(name, 'once', once, 'true or false')
-  if (once && attempts > 1) throw invalid(name, 'attempts', attempts, '1 for a step that runs once')
-  if (typeof backoff !== 'object' || backoff === null)
-    throw invalid(name, 'backoff', backoff, 'an object with initialMs, factor or maxMs')
-  checkOptions(name, backoff, ['initialMs', 'factor', 'maxMs'])
-  const { initialMs = 100, factor = 2, maxMs = Math.max(initialMs, 60_000) } = backoff
-  checkDuration(name, 'backoff.initialMs', initialMs)
-  checkDuration(name, 'backoff.maxMs', maxMs)
-  if (!Number.isFinite(factor) || factor < 1) throw invalid(name, 'backoff.factor', factor, 'at least 1')
-  const pauseMsAfter = (attempt: number): number =>
-    initialMs === 0 ? 0 : Math.min(maxMs, initialMs * factor ** (attempt - 1))
-  return { type: 'step', body, attempts, once, timeoutMs: timeoutOf(name, options.timeoutMs), pauseMsAfter }
+  const invalid = refusalOf(name)
+  if (typeof body !== 'function') throw invalid('The body', `of type ${typeof body}`, 'a function')
+  checkOptions(options, ['attempts', 'backoff', 'timeoutMs', 'once'], invalid)
+  const retries = retriesOf(options, invalid)
+  const { attempts } = retries
+  const { once = false } = options
+  if (typeof once !== 'boolean') throw invalid('once', once, 'true or false')
+  if (once && attempts > 1) throw invalid('attempts', attempts, '1 for a step that runs once')
+  const timeoutMs = timeoutOf(name, options.timeoutMs)
+  return { type: 'step', body, attempts, once, timeoutMs, pauseMsAfter: (attempt) => pauseMsAfter(retries, attempt) }
 }
 
 /** A negative duration is a time that has passed. */
 function sleepRequest(name: string, durationMs: number): StepRequest {
-  if (!(durationMs < 0)) checkDuration(name, 'The duration', durationMs)
+  if (!(durationMs < 0)) checkDelay('The duration', durationMs, refusalOf(name))
   return { type: 'sleep', durationMs: Math.max(0, durationMs) }
 }
 
 function receiveRequest(name: string, schema: StandardSchemaV1 | undefined, options: ReceiveOptions): ReceiveRequest {
   if (typeof schema?.['~standard']?.validate !== 'function')
-    throw invalid(name, 'The schema', schema, 'a Standard Schema, such as one of zod')
-  checkOptions(name, options, ['timeoutMs'])
+    throw refusalOf(name)('The schema', schema, 'a Standard Schema, such as one of zod')
+  checkOptions(options, ['timeoutMs'], refusalOf(name))
   return { type: 'receive', schema, timeoutMs: timeoutOf(name, options.timeoutMs) }
 }
 
@@ -136,24 +148,21 @@ function childRequest(
   return { type, functionName, value: taker.encode(args, `The arguments of step.${type} "${name}"`) }
 }
 
-/** Node runs TypeScript unchecked, and a misspelt option would show only when the step first fails. */
-function checkOptions(name: string, options: object, known: readonly string[]): void {
-  if (typeof options !== 'object') throw invalid(name, 'The last argument', options, 'an object of options')
-  const unknown = Object.keys(options).find((option) => !known.includes(option))
-  if (unknown !== undefined) throw invalid(name, 'An option', `"${unknown}"`, `one of: ${known.join(', ')}`)
+function settingsOf(name: string, options: ChildOptions): JobSettings {
+  const invalid = refusalOf(name)
+  checkOptions(options, jobOptionNames, invalid)
+  const { queue } = options
+  if (queue !== undefined && !(typeof queue === 'string' && queue.startsWith('/')))
+    throw invalid('queue', queue, 'a path, such as "/queues/mails"')
+  return jobSettingsOf(options, invalid)
 }
 
 function timeoutOf(name: string, timeoutMs: number | undefined): number | undefined {
   if (timeoutMs === undefined || timeoutMs === Infinity) return undefined
-  checkDuration(name, 'timeoutMs', timeoutMs)
+  checkDelay('timeoutMs', timeoutMs, refusalOf(name))
   return timeoutMs
 }
 
-function checkDuration(name: string, option: string, valueMs: number): void {
-  if (!Number.isFinite(valueMs) || valueMs < 0 || valueMs > durationMsMax)
-    throw invalid(name, option, valueMs, 'a number of milliseconds, from 0 to a hundred years')
-}
-
-function invalid(name: string, option: string, value: unknown, expected: string): CardumenError {
-  return invalidOption(`${option} of step "${name}"`, textOf(value), expected)
+function refusalOf(name: string): Refusal {
+  return (option, value, expected) => invalidOption(`${option} of step "${name}"`, textOf(value), expected)
 }

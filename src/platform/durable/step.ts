@@ -3,6 +3,7 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Signal } from '../../base/signal.ts'
+import type { Backoff, JobOptions } from './job-options.ts'
 
 export interface StepContext {
   /** The same at every attempt, and different for every other step and run. At most 255 ASCII characters. */
@@ -17,7 +18,7 @@ export interface StepOptions {
   /** How often the body may fail before the step does. Default 1; may be Infinity. */
   readonly attempts?: number | undefined
   /** The pause between attempts. By default it starts at 100 ms and doubles up to a minute. */
-  readonly backoff?: { readonly initialMs?: number; readonly factor?: number; readonly maxMs?: number } | undefined
+  readonly backoff?: Backoff | undefined
   /** The limit for each attempt. */
   readonly timeoutMs?: number | undefined
   /** The body runs at most once. If it was cut off, the step throws `step-interrupted`. */
@@ -27,6 +28,11 @@ export interface StepOptions {
 export interface ReceiveOptions {
   /** Without a message in this time, the step throws `timed-out`. */
   readonly timeoutMs?: number | undefined
+}
+
+export interface ChildOptions extends JobOptions {
+  /** The path of the queue. */
+  readonly queue?: string | undefined
 }
 
 export interface Step {
@@ -48,6 +54,8 @@ export interface Step {
     target: (...args: Args) => unknown,
     ...args: Args
   ): Promise<string>
+  /** `call` and `start` for a job. It enters its queue in the commit that records the step. */
+  with(options: ChildOptions): Pick<Step, 'call' | 'start'>
 }
 
 /** An AsyncLocalStorage. It holds the steps of the current run or, within a step's body, the name of that step. */

@@ -6,6 +6,7 @@ import type { Address } from '../../base/identifiers.ts'
 import { toUtf8 } from '../../base/text.ts'
 import type { Condition, Operation } from '../../platform/engine.ts'
 import { heldConditions, isSameValue } from '../contents/interface.ts'
+import { jobKeyOf } from '../queues/interface.ts'
 import {
   bellPrefixOf,
   cancelItem,
@@ -30,14 +31,28 @@ export const noChange: RunChange = { conditions: [], then: [] }
 const empty = new Uint8Array(0)
 
 export function together(...changes: readonly RunChange[]): RunChange {
-  return { conditions: changes.flatMap((each) => each.conditions), then: changes.flatMap((each) => each.then) }
+  const conditions: Condition[] = []
+  const then: Operation[] = []
+  for (const change of changes) {
+    conditions.push(...change.conditions)
+    then.push(...change.then)
+  }
+  return { conditions, then }
 }
 
 /** Without an owner the run is ready, and any member that has its module takes it. */
 export function firstRow(spec: RunSpec, owner?: Address): RunRow {
-  const state: StoredState =
-    owner === undefined ? { kind: 'ready', sinceMs: spec.startedAtMs } : { kind: 'running', owner }
-  return { ...spec, state, versions: [], pages: 0, tail: [], received: 0, losses: 0 }
+  return { state: firstState(spec, owner), versions: [], pages: 0, tail: [], received: 0, losses: 0, ...spec }
+}
+
+function firstState(spec: RunSpec, owner: Address | undefined): StoredState {
+  if (spec.delayMs !== undefined) return delayedState(spec, spec.startedAtMs + spec.delayMs)
+  return owner === undefined ? { kind: 'ready', sinceMs: spec.startedAtMs } : { kind: 'running', owner }
+}
+
+/** No message ends this wait, but the deadline does. */
+export function delayedState({ deadlineAtMs = Infinity }: RunSpec, untilMs: number): StoredState {
+  return { kind: 'waiting', wakeAtMs: Math.ceil(Math.min(untilMs, deadlineAtMs)), messages: [], children: 0 }
 }
 
 /** Fails if the key is in use. */
@@ -54,10 +69,13 @@ export function isSameCall(left: RunSpec, right: RunSpec): boolean {
   return isSameFunction && isSameValue(left.input, right.input)
 }
 
-/** Writes a run's row and keeps its index row in step. */
+/** Writes a run's row and keeps its index rows in step. */
 export function writesOf(key: string, before: RunRow | undefined, after: RunRow): Operation[] {
   const writes: Operation[] = [{ kind: 'put', key: runKeyOf(key), value: encodeRow(after) }]
   if (before?.state === after.state) return writes
+  const [left, entered] = [before && jobKeyOf(key, before), jobKeyOf(key, after)]
+  if (left !== undefined && left !== entered) writes.push({ kind: 'delete', key: left })
+  if (entered !== undefined) writes.push({ kind: 'put', key: entered, value: empty })
   const [from, to] = [before && indexKeyOf(key, before), indexKeyOf(key, after)]
   if (from === to) return writes
   if (from !== undefined) writes.push({ kind: 'delete', key: from })
@@ -80,6 +98,7 @@ export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): Run
     tail: [...tail, { kind: 'retried', atMs, skipsUnasked }],
     deadlineAtMs: deadlineAtMs > atMs ? deadlineAtMs : undefined,
     losses: 0,
+    failures: undefined,
   })
   return { conditions, then: [...then, { kind: 'delete', key: inboxPrefixOf(run.key) + cancelItem.id }] }
 }

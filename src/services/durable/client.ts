@@ -4,29 +4,29 @@
  * Everything here works on the engine alone, so it needs no live owner. A start and its result first try a short cut
  * through a member that can execute the run, which saves a commit and two watches.
  */
-import { CardumenError, invalidOption, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
 import { showCallSite } from '../../base/call-site.ts'
-import { decode, encode } from '../../base/codec.ts'
-import { incarnationOf } from '../../base/identifiers.ts'
-import type { Member } from '../../kernel/member.ts'
-import type { Contents } from '../contents/client.ts'
-import { firstRow, isSameCall, startOf } from './changes.ts'
+import { decode } from '../../base/codec.ts'
+import { firstRow, startOf } from './changes.ts'
 import { descriptionOf, summaryOf } from './descriptions.ts'
 import { Endings, type FinalState } from './endings.ts'
+import { Enqueuer } from './enqueuer.ts'
+import type { RemoteTarget } from './interface.ts'
 import { storeMessage } from './messages.ts'
-import { checkDuration, checkText, existingRun, type Request, request } from './requests.ts'
+import { checkText, encodeAs, existingRun, type Request, request } from './requests.ts'
 import {
   hasEnded,
+  isJob,
   readInbox,
   readJournal,
   runKeyOf,
   runOf,
   runPrefix,
   type RunRow,
-  type RunSpec,
   type StoredRun,
 } from './rows.ts'
 import type { FirstOwner, Runners } from './runners.ts'
+import { checkSameCall, type PlannedStart, type StartParts, Starts } from './starts.ts'
 import { cancelRun, retryRun } from './steering.ts'
 import type { StuckWarnings } from './stuck-warnings.ts'
 import type {
@@ -38,64 +38,58 @@ import type {
   Runs,
   RunSummary,
   SendOptions,
-  StartOptions,
 } from './types.ts'
 import { runStates } from './types.ts'
-import type { Versions } from './versions.ts'
 
+export type { RunChange } from './changes.ts'
 export { Runners } from './runners.ts'
 export type { RunCallOptions, RunHandle, StartOptions } from './types.ts'
+export type { PlannedStart, RunTemplate, Starts } from './starts.ts'
 
-const keyCharactersMax = 200
 /** For the keys of children, and the names and keys of messages. */
 const nameCharactersMax = 256
-const retentionDaysDefault = 7
-const retentionMsDefault = retentionDaysDefault * 86_400_000
 /** Half of the calls that can be in flight to one member, so that waiting for results holds up no other call. */
 const outcomeCallsMax = 512
 const runsPerPage = 200
 
-export interface DurableParts {
-  readonly member: Member
-  readonly contents: Contents
-  readonly versions: Versions
+export interface DurableParts extends StartParts {
   readonly runners: Runners
   readonly warnings: StuckWarnings | undefined
 }
 
 export class DurableClient implements Runs {
+  readonly starts: Starts
+  readonly #enqueuer: Enqueuer
   readonly #parts: DurableParts
   readonly #endings: Endings
   /** The last message that is being sent to each run. The next one waits for it, so that they keep their order. */
   readonly #sending = new Map<string, Promise<unknown>>()
   #outcomeCalls = 0
-  #keysDrawn = 0
 
   constructor(parts: DurableParts) {
     this.#parts = parts
+    this.starts = new Starts(parts)
+    this.#enqueuer = new Enqueuer(parts, this.starts)
     this.#endings = new Endings(parts.member)
   }
 
-  async start(
-    url: string,
-    functionName: string,
-    args: readonly unknown[],
-    options: StartOptions & RunCallOptions,
-  ): Promise<RunHandle> {
-    const { member, contents, versions, runners } = this.#parts
-    const { key = this.#drawKey(), deadlineMs = Number.POSITIVE_INFINITY, retentionMs = retentionMsDefault } = options
-    checkNewKey(key)
-    checkDuration('deadlineMs', deadlineMs)
-    checkDuration('retentionMs', retentionMs)
-    const bytes = encodeAs(`${functionName}: args`, args)
-    const [module, startedAtMs] = [versions.idOf(url), member.clock.wallMs()]
-    const deadlineAtMs = Number.isFinite(deadlineMs) ? startedAtMs + deadlineMs : undefined
-    const owner = await request(member, about('start', key, options), async (progress) => {
-      await Promise.all([versions.announce(module, url), runners.start()])
+  async start(target: RemoteTarget, args: readonly unknown[]): Promise<RunHandle> {
+    const plan = this.starts.planOf(target, args)
+    if (!isJob(plan.settings)) return this.#handleOf(plan.key, await this.#startNow(plan))
+    const clash = (await this.#enqueuer.add(plan)).get(plan.key)
+    if (clash !== undefined) checkSameCall(clash.existing, clash.wanted, `The key ${JSON.stringify(plan.key)}`)
+    return this.#handleOf(plan.key, undefined)
+  }
+
+  #startNow(plan: PlannedStart): Promise<FirstOwner | undefined> {
+    const { member, contents, runners } = this.#parts
+    const { key } = plan
+    const startedAtMs = member.clock.wallMs()
+    return request(member, about('start', key, plan), async (progress) => {
+      const [template] = await Promise.all([this.starts.templateOf(plan), runners.start()])
       for (;;) {
-        const input = await contents.store(bytes, runKeyOf(key))
-        const spec = { module, functionName, input, startedAtMs, deadlineAtMs, retentionMs }
-        const runner = runners.choose(module)
+        const spec = this.starts.specOf(template, await contents.store(plan.input, runKeyOf(key)), startedAtMs)
+        const runner = runners.choose(spec.module)
         if (runner !== undefined && (await progress.write(() => runner.start(key, spec)).catch(asNoAnswer)))
           return runner
         const { succeeded, reads } = await progress.transact({
@@ -106,7 +100,6 @@ export class DurableClient implements Runs {
         if (succeeded || reads[0] !== undefined) return undefined
       }
     })
-    return this.#handleOf(key, owner)
   }
 
   get<Result = unknown>(key: string): RunHandle<Result> {
@@ -179,7 +172,7 @@ export class DurableClient implements Runs {
 
   async #send(key: string, name: string, value: unknown, options: SendOptions): Promise<void> {
     checkText('The name of the message', name, nameCharactersMax)
-    const message = { key: options.key ?? this.#drawKey(), name, bytes: encodeAs(`${name}: value`, value) }
+    const message = { key: options.key ?? this.starts.drawKey(), name, bytes: encodeAs(`${name}: value`, value) }
     checkText('The key of the message', message.key, nameCharactersMax)
     const earlier = this.#sending.get(key)
     const sent = request(this.#parts.member, about('send to', key, options), async (progress) => {
@@ -237,49 +230,10 @@ export class DurableClient implements Runs {
     if (code.kind === 'missing') return `No live member can take it. ${code.reason}`
     return hasRunner ? undefined : `No live member can take it: none runs the functions of ${module}.`
   }
-
-  /**
-   * Keys sort by time, which halves the cost of writing them. The incarnation and the count make them unique in this
-   * system; the random part tells them from those of another system that calls the same outside service.
-   */
-  #drawKey(): string {
-    const { clock, address, random } = this.#parts.member
-    const digits = (value: number, count: number): string => Math.floor(value).toString(36).padStart(count, '0')
-    const drawer = digits(incarnationOf(address), 1) + digits(random.below(36 ** 4), 4)
-    return `${digits(clock.wallMs(), 9)}${digits(this.#keysDrawn++, 4)}-${drawer}`
-  }
 }
 
 function about(action: string, key: string, { signal, timeoutMs }: RunCallOptions): Request {
   return { subject: `${action} run ${JSON.stringify(key)}`, signal, timeoutMs }
-}
-
-/** With "/" allowed, a step of one run could have the same key as a step of another. */
-function checkNewKey(key: string): void {
-  checkText('The key of the run', key, keyCharactersMax)
-  if (!/[/\p{Cc}]/u.test(key)) return
-  throw new CardumenError(
-    'name-invalid',
-    `The key ${JSON.stringify(key)} is not valid: leave out control characters and "/", which is reserved for steps and children.`,
-  )
-}
-
-function checkSameCall(existing: RunSpec, wanted: RunSpec): void {
-  if (isSameCall(existing, wanted)) return
-  const isSameFunction = existing.module === wanted.module && existing.functionName === wanted.functionName
-  const other = isSameFunction ? 'with other arguments' : `of ${existing.functionName} in ${existing.module}`
-  throw new CardumenError('run-exists', `The key belongs to a run ${other}.`, {
-    hint: 'Choose another key, or reach that run with system.runs.get(key).',
-  })
-}
-
-/** @param name - stands for the value in the error. */
-function encodeAs(name: string, value: unknown): Uint8Array {
-  try {
-    return encode(value)
-  } catch (error) {
-    throw isCardumenError(error) ? restated(error, { message: error.message.replace(/^\$/, () => name) }) : error
-  }
 }
 
 /** Whatever is wrong with a short cut, the engine has the answer. */

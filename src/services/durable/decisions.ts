@@ -1,8 +1,10 @@
 /** What an owner decides about a run, as plain functions of its row. */
 import type { Random } from '../../base/random.ts'
+import { pauseMsAfter } from '../../platform/durable/job-options.ts'
 import type { Entry, ReplayEnd } from '../../platform/durable/journal.ts'
 import type { Operation } from '../../platform/engine.ts'
 import { inlineBytesMax } from '../contents/interface.ts'
+import { delayedState } from './changes.ts'
 import {
   encodeRow,
   type InboxItem,
@@ -17,10 +19,10 @@ import {
 /** The tail is written again at every step, so beyond this size it becomes a page. */
 const tailBytesMax = 2_048
 const entryOverheadBytes = 96
-/** These keep a transaction within the limits of every engine. A child takes up to five operations. */
-const commitBytesMax = 262_144
+/** These keep a transaction within the limits of every engine. A child takes up to six operations. */
+export const commitBytesMax = 262_144
 const commitOperationsMax = 100
-const operationsPerChild = 5
+const operationsPerChild = 6
 const awaitedNamesMax = 64
 
 /** A run continues at once after this many losses in a row, and stops at `lossesMax`. */
@@ -28,6 +30,7 @@ const lossesForgiven = 2
 export const lossesMax = 10
 const lossDelayMs = 50
 
+export type Outcome = Extract<ReplayEnd, { value: Uint8Array }>
 export type Suspension = Extract<ReplayEnd, { kind: 'suspended' }>
 
 /** Cuts entries into the parts that one transaction each can take. Returns at least one part. */
@@ -119,6 +122,18 @@ export function afterLoss(
   const message = `The run lost its thread or member ${losses} times in a row without finishing a step. The last time: ${reason}`
   if (losses >= lossesMax) return { losses, state: { kind: 'stopped', atMs: nowMs, message } }
   return { losses, state: postponedState(nowMs + random.below(lossDelayMs * 2 ** (losses - lossesForgiven)), message) }
+}
+
+/** The wait for the run's next attempt, if it gets one. */
+export function afterFailure(
+  row: RunRow,
+  { mayRepeat, value }: Outcome,
+  nowMs: number,
+): Pick<RunRow, 'state' | 'failures' | 'losses'> | undefined {
+  const count = (row.failures?.count ?? 0) + 1
+  if (mayRepeat !== true || row.retries === undefined || count >= row.retries.attempts) return undefined
+  const failures = { count, error: value.length > inlineBytesMax ? undefined : value }
+  return { state: delayedState(row, nowMs + pauseMsAfter(row.retries, count)), failures, losses: 0 }
 }
 
 function bytesOf(entry: StoredEntry): number {

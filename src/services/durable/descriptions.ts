@@ -6,7 +6,7 @@ import { hasEnded, type InboxItem, type StoredEntry, type StoredRun } from './ro
 import type { RunDescription, RunSummary, StepDescription } from './types.ts'
 
 export function summaryOf({ key, row }: StoredRun, problem: string | undefined): RunSummary {
-  const { module, functionName, state, startedAtMs, deadlineAtMs, parent } = row
+  const { module, functionName, state, startedAtMs, deadlineAtMs, parent, job, retries, failures } = row
   return {
     key,
     module,
@@ -18,6 +18,8 @@ export function summaryOf({ key, row }: StoredRun, problem: string | undefined):
     ...(state.kind === 'running' && { member: memberOf(state.owner) }),
     ...(deadlineAtMs !== undefined && { deadlineAtMs }),
     ...(parent !== undefined && { parent: parent.key }),
+    ...(job !== undefined && { priority: job.priority, ...(job.group !== '' && { group: job.group }) }),
+    ...(retries !== undefined && { attempt: (failures?.count ?? 0) + 1 }),
     ...(problem !== undefined && { problem }),
   }
 }
@@ -28,12 +30,13 @@ export function descriptionOf(
   journal: readonly StoredEntry[],
   inbox: readonly InboxItem[],
 ): RunDescription {
-  const { input, state, versions } = run.row
+  const { input, state, versions, failures } = run.row
   const lastOrder = journal.findLast(({ kind }) => kind === 'cancelled' || kind === 'retried')
   return {
     ...summaryOf(run, problem),
     input: shown(input),
     ...(hasEnded(state) && { [state.kind === 'done' ? 'result' : 'error']: shown(state.value) }),
+    ...(!hasEnded(state) && failures?.error !== undefined && { error: shown(failures.error) }),
     versions,
     steps: stepsOf(journal),
     messages: inbox

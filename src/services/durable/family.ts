@@ -6,6 +6,7 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec.ts'
+import type { Signal } from '../../base/signal.ts'
 import { idOf } from '../../platform/durable/backlog.ts'
 import type { Entry } from '../../platform/durable/journal.ts'
 import type { Engine } from '../../platform/engine.ts'
@@ -33,6 +34,7 @@ import {
   runKeyOf,
   type StoredRun,
 } from './rows.ts'
+import type { Starts } from './starts.ts'
 
 export interface RunStores {
   readonly engine: Engine
@@ -45,14 +47,16 @@ export interface RunStores {
  * @throws CardumenError `option-invalid` if another run has the key and no step awaits the outcome.
  */
 export async function startOfChild(
-  stores: RunStores,
+  stores: RunStores & { readonly starts: Starts; readonly closed: Signal },
   parent: StoredRun,
-  { key, functionName, value, type, atMs }: Extract<Entry, { kind: 'child' }>,
+  { key, functionName, value, type, atMs, settings }: Extract<Entry, { kind: 'child' }>,
 ): Promise<RunChange> {
   const { module, retentionMs } = parent.row
   const input = await stores.contents.store(value, runKeyOf(key))
   const link = { key: parent.key, awaits: type === 'call' }
-  const spec = { module, functionName, input, startedAtMs: atMs, retentionMs, parent: link }
+  const resolved = settings && (await stores.starts.resolve(settings, stores.closed))
+  const template = { module, functionName, input: value, deadlineMs: Infinity, retentionMs, ...resolved }
+  const spec = { ...stores.starts.specOf(template, input, atMs), parent: link }
   const child = await readRun(stores.engine, key)
   if (child === undefined) return startOf(key, firstRow(spec))
   if (child.row.isBeingRemoved === true)

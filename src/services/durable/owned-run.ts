@@ -2,13 +2,31 @@
  * One run while this member owns it: executes it on a thread, records what the thread reports, passes on what arrives
  * in its inbox, and gives it up when it ends or only waits. One loop does all of this, so nothing here runs concurrently.
  */
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { isCardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec.ts'
-import type { Entry, Execute, Execution, ExecutionEnd, ExecutionRequest } from '../../platform/durable/journal.ts'
+import type {
+  CancelReason,
+  Entry,
+  Execute,
+  Execution,
+  ExecutionEnd,
+  ExecutionEvents,
+  ExecutionRequest,
+} from '../../platform/durable/journal.ts'
+import { cancellationOf } from '../../platform/durable/messages.ts'
 import type { JobFailure } from '../../platform/workers.ts'
 import { contentBytesMax } from '../contents/interface.ts'
-import { afterLoss, awaitsAny, postponedState, suspendedState, type Suspension } from './decisions.ts'
-import { hasEnded, type EndedState, type StoredRun } from './rows.ts'
+import {
+  afterFailure,
+  afterLoss,
+  awaitsAny,
+  type Outcome,
+  postponedState,
+  suspendedState,
+  type Suspension,
+} from './decisions.ts'
+import type { EarlyExecution } from './early-execution.ts'
+import { hasEnded, isJobWithoutRecords, type EndedState, type StoredRun } from './rows.ts'
 import { type Parting, type RecordSurroundings, RunRecord } from './run-record.ts'
 import type { CurrentCode } from './versions.ts'
 
@@ -29,6 +47,7 @@ export class OwnedRun {
   readonly #around: RunSurroundings
   readonly #key: string
   readonly #record: RunRecord
+  #early: EarlyExecution | undefined
   #execution: Execution | undefined
   #wake: (() => void) | undefined
   #isRung = false
@@ -37,7 +56,8 @@ export class OwnedRun {
   #knewOfCancel = false
   #differences = 0
 
-  constructor(around: RunSurroundings, run: StoredRun) {
+  constructor(around: RunSurroundings, run: StoredRun, early?: EarlyExecution) {
+    this.#early = early
     this.#around = around
     this.#key = run.key
     this.#record = new RunRecord(around, run)
@@ -84,10 +104,16 @@ export class OwnedRun {
   /** Executes the run once. If it is still running afterwards, it needs another execution. */
   async #advance(code: Code | undefined): Promise<void> {
     if (code === undefined) return await this.#handBack()
+    const { row, isCancelAsked } = this.#record
+    if (this.#early === undefined && isJobWithoutRecords(row)) {
+      if (isCancelAsked) return await this.#endWithoutCode([], 'cancelled')
+      if ((row.deadlineAtMs ?? Infinity) <= this.#nowMs) return await this.#endWithoutCode([], 'timed-out')
+    }
     const end = await this.#execute(await this.#requestFor(code))
     switch (end.kind) {
-      case 'done':
       case 'failed':
+        return await this.#onFailed(end)
+      case 'done':
       case 'cancelled':
         return await this.#record.end(end.entries, end.kind, end.value)
       case 'suspended':
@@ -114,7 +140,7 @@ export class OwnedRun {
     const { functionName, deadlineAtMs, versions } = record.row
     const { input, journal } = await record.history()
     record.version = code.digest
-    this.#knewOfCancel = record.isCancelAsked
+    this.#knewOfCancel = record.isCancelAsked && this.#early === undefined
     return {
       key: this.#key,
       moduleUrl: code.url,
@@ -136,12 +162,12 @@ export class OwnedRun {
     const { member, closed } = this.#around
     await member.ownership.whenHeld(closed)
     const { signal } = record.owned
-    if (signal.aborted || this.#isDraining) return { kind: 'refused' }
+    if (signal.aborted || (this.#isDraining && this.#early === undefined)) return { kind: 'refused' }
     const reported: { entries: readonly Entry[] | undefined; end: ExecutionEnd | undefined } = {
       entries: undefined,
       end: undefined,
     }
-    const execution = this.#around.execute(request, {
+    const execution = this.#begin(request, {
       onEntries: (entries) => {
         reported.entries = entries
         this.#wake?.()
@@ -178,6 +204,26 @@ export class OwnedRun {
     }
   }
 
+  #begin(request: ExecutionRequest, events: ExecutionEvents): Execution | undefined {
+    const execution = this.#early?.handTo(events)
+    this.#early = undefined
+    if (execution === undefined) return this.#around.execute(request, events)
+    for (const arrival of request.inbox) execution.deliver(arrival)
+    if (request.cancel !== undefined) execution.cancel(request.cancel)
+    if (this.#isDraining) execution.drain()
+    execution.claimed()
+    return execution
+  }
+
+  async #onFailed(end: Outcome): Promise<void> {
+    const record = this.#record
+    const parting = record.isCancelAsked ? undefined : afterFailure(record.row, end, this.#nowMs)
+    if (parting === undefined) return await record.end(end.entries, 'failed', end.value)
+    const repeatsStep = end.entries.at(-1)?.kind === 'threw'
+    let entries: readonly Entry[] = repeatsStep ? [...end.entries, { kind: 'retried', atMs: this.#nowMs }] : end.entries
+    for (; !record.isCancelAsked && !(await record.write(entries, parting)); entries = []) await record.answerBell()
+  }
+
   async #passOnInbox(execution: Execution): Promise<void> {
     this.#isRung = false
     for (const arrival of await this.#record.answerBell()) execution.deliver(arrival)
@@ -212,10 +258,16 @@ export class OwnedRun {
 
   /** Gives up a run whose function cannot continue. It cannot clean up either, so a cancellation ends it here. */
   async #setAside(entries: readonly Entry[], parting: Parting): Promise<void> {
-    if (this.#record.isCancelAsked && parting.state.kind !== 'ready') {
-      const error = new CardumenError('cancelled', `The run "${this.#key}" was cancelled.`, { executed: 'unknown' })
-      await this.#record.end(entries, 'cancelled', encode(error))
-    } else if (!(await this.#record.write(entries, parting))) await this.#handBack()
+    if (this.#record.isCancelAsked && parting.state.kind !== 'ready') await this.#endWithoutCode(entries, 'cancelled')
+    else if (!(await this.#record.write(entries, parting))) await this.#handBack()
+  }
+
+  #endWithoutCode(entries: readonly Entry[], reason: CancelReason): Promise<void> {
+    return this.#record.end(
+      entries,
+      reason === 'cancelled' ? reason : 'failed',
+      encode(cancellationOf(this.#key, reason)),
+    )
   }
 
   async #handBack(): Promise<void> {

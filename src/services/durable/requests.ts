@@ -1,5 +1,6 @@
 /** What all requests about a run share: the check of names, the caller's time limit, and waiting for an absent engine. */
 import { CardumenError, type Executed, invalidOption, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { encode } from '../../base/codec.ts'
 import type { ErrorCode } from '../../base/error-codes.ts'
 import { type Signal, signalSource, type SignalSource } from '../../base/signal.ts'
 import type { Member } from '../../kernel/member.ts'
@@ -125,6 +126,15 @@ export function unknownRun(): CardumenError {
 export function checkDuration(name: string, ms: unknown): void {
   if (!(typeof ms === 'number' && ms >= 0))
     throw invalidOption(name, ms, 'a number of milliseconds, 0 or more, or Infinity')
+}
+
+/** @param name - stands for the value in the error. */
+export function encodeAs(name: string, value: unknown): Uint8Array {
+  try {
+    return encode(value)
+  } catch (error) {
+    throw isCardumenError(error) ? restated(error, { message: error.message.replace(/^\$/, () => name) }) : error
+  }
 }
 
 /** Does not repeat the text, which may be very long. */

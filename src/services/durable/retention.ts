@@ -5,6 +5,7 @@ import { pagesOf } from '../../kernel/engine-rows.ts'
 import type { Member } from '../../kernel/member.ts'
 import { sleep } from '../../kernel/sleep.ts'
 import { type Engine, type Operation, operationsPerTransactionMax } from '../../platform/engine.ts'
+import { jobKeyOf } from '../queues/interface.ts'
 import { unchanged, updateOf } from './changes.ts'
 import { sentPrefixOf } from './messages.ts'
 import { endedPrefix, inboxPrefixOf, indexKeyOf, journalPrefixOf, parseTimedKey, readRun, runKeyOf } from './rows.ts'
@@ -39,7 +40,7 @@ async function remove(engine: Engine, indexKey: string): Promise<void> {
   const { key } = parseTimedKey(endedPrefix, indexKey)
   let run = await readRun(engine, key)
   if (run === undefined || indexKeyOf(key, run.row) !== indexKey) return
-  const keys = [runKeyOf(key), indexKey]
+  const keys = [runKeyOf(key), indexKey, jobKeyOf(key, run.row) ?? []].flat()
   for (const prefix of [journalPrefixOf(key), inboxPrefixOf(key), sentPrefixOf(key)])
     for await (const { entries } of pagesOf(engine, prefix)) keys.push(...entries.map((entry) => entry.key))
   if (keys.length > deletionsAtOnce) {

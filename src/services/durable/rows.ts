@@ -13,6 +13,8 @@
  *     durable/timer/"MODULE"/TIME/KEY   waiting until that time
  *     durable/ended/TIME/KEY            ended or stopped, and kept until that time
  *
+ * A queued job also has a row in its queue (`queues/interface.ts`); while it is ready or waiting, it has only that.
+ *
  * Quoted parts are JSON strings, so that none is a prefix of another. Values begin with the number of their format.
  * Within a format, fields may be added but never renamed.
  */
@@ -20,9 +22,11 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { decode, encode } from '../../base/codec.ts'
 import type { Address, Revision } from '../../base/identifiers.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
+import type { JobSettings, Retries } from '../../platform/durable/job-options.ts'
 import type { Arrival, Entry as JournalEntry } from '../../platform/durable/journal.ts'
 import type { Engine, Entry } from '../../platform/engine.ts'
 import type { StoredValue } from '../contents/interface.ts'
+import type { JobPlacement } from '../queues/interface.ts'
 
 const format = 1
 const timeDigits = 16
@@ -81,6 +85,9 @@ export interface RunSpec {
   readonly retentionMs: number
   /** The key of the run that started this one, and whether it gets the outcome. */
   readonly parent?: { readonly key: string; readonly awaits: boolean } | undefined
+  readonly job?: JobPlacement
+  readonly delayMs?: number
+  readonly retries?: Retries
 }
 
 export interface RunRow extends RunSpec {
@@ -94,6 +101,8 @@ export interface RunRow extends RunSpec {
   readonly received: number
   /** Executions that ended with their thread or member since the journal last grew. */
   readonly losses: number
+  /** Attempts that have failed and were followed by another, with the error of the last if it is small. */
+  readonly failures?: { readonly count: number; readonly error: Uint8Array | undefined } | undefined
   /** Its retention is over and its journal is gone, so it cannot be retried. */
   readonly isBeingRemoved?: true
 }
@@ -106,6 +115,16 @@ export interface StoredRun {
 
 export function hasEnded(state: StoredState): state is EndedState {
   return state.kind === 'done' || state.kind === 'failed' || state.kind === 'cancelled'
+}
+
+/** Whether the run has a queue, a delay or further attempts. */
+export function isJob({ job, delayMs, retries }: JobSettings<unknown>): boolean {
+  return (job ?? delayMs ?? retries) !== undefined
+}
+
+/** Such a job has nothing to clean up, and calling its function would do its work. So it is ended without its code. */
+export function isJobWithoutRecords(row: RunRow): boolean {
+  return isJob(row) && row.pages === 0 && row.tail.every(({ kind }) => kind === 'retried')
 }
 
 export function runKeyOf(key: string): string {
@@ -141,8 +160,9 @@ export function scoped(prefix: string, name: string): string {
   return `${prefix}${JSON.stringify(name)}/`
 }
 
-export function indexKeyOf(key: string, { state, module, retentionMs }: RunRow): string | undefined {
+export function indexKeyOf(key: string, { state, module, retentionMs, job }: RunRow): string | undefined {
   if (state.kind === 'running') return livePrefixOf(state.owner) + key
+  if (job !== undefined && (state.kind === 'ready' || state.kind === 'waiting')) return undefined
   if (state.kind === 'ready') return timedKey(scoped(readyPrefix, module), state.sinceMs, key)
   if (state.kind === 'waiting') return timedKey(scoped(timerPrefix, module), state.wakeAtMs, key)
   return timedKey(endedPrefix, state.kind === 'stopped' ? Number.POSITIVE_INFINITY : state.atMs + retentionMs, key)

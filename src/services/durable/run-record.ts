@@ -26,17 +26,19 @@ import {
   type StoredRun,
 } from './rows.ts'
 import { runnerKeyOf } from './runners.ts'
+import type { Starts } from './starts.ts'
 
 const cancellationsAtOnce = 64
 
 export interface RecordSurroundings extends RunStores {
   readonly member: Member
+  readonly starts: Starts
   /** Aborts when the member stops taking part. */
   readonly closed: Signal
 }
 
 /** The fields with which the owner gives a run up. */
-export type Parting = Pick<RunRow, 'state'> & Partial<Pick<RunRow, 'losses'>>
+export type Parting = Pick<RunRow, 'state'> & Partial<Pick<RunRow, 'losses' | 'failures'>>
 
 export class RunRecord {
   readonly owned: Owned

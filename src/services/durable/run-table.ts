@@ -11,6 +11,7 @@ import { executionsMax } from '../../platform/durable/journal.ts'
 import type { Transaction } from '../../platform/engine.ts'
 import { firstRow, noChange, type RunChange, startOf, together, updateOf } from './changes.ts'
 import { afterLoss } from './decisions.ts'
+import type { EarlyExecution } from './early-execution.ts'
 import { type Code, OwnedRun, type RunSurroundings } from './owned-run.ts'
 import { endQuietly, patiently } from './patiently.ts'
 import { type EndedState, readRun, type RunRow, runKeyOf, runOf, type RunSpec, type StoredRun } from './rows.ts'
@@ -22,6 +23,7 @@ interface Claimed {
 }
 
 interface Slot {
+  readonly early: EarlyExecution | undefined
   run: OwnedRun | undefined
   /** The bell can ring before the answer to the claim arrives. */
   isRung: boolean
@@ -29,6 +31,8 @@ interface Slot {
 }
 
 export class RunTable {
+  /** How many jobs this member executes without having claimed them (`job-batch.ts`). */
+  unclaimed = 0
   readonly #around: RunSurroundings
   readonly #slots = new Map<string, Slot>()
   #isDraining = false
@@ -38,7 +42,11 @@ export class RunTable {
   }
 
   get size(): number {
-    return this.#slots.size
+    return this.#slots.size + this.unclaimed
+  }
+
+  get hasRoom(): boolean {
+    return !this.#isDraining && this.size < executionsMax
   }
 
   start(key: string, spec: RunSpec): Promise<boolean> {
@@ -49,7 +57,7 @@ export class RunTable {
     })
   }
 
-  /** Takes a run if it is due by this member's clock, or if its owner is gone. */
+  /** Takes a run if it is due by this member's clock, or if its owner is gone. A job only goes back to its queue. */
   take(key: string): Promise<boolean> {
     const { member, engine } = this.#around
     // If the run is here and is offered nevertheless, it may have been taken away from this member.
@@ -58,12 +66,28 @@ export class RunTable {
       const run = await readRun(engine, key)
       if (run === undefined) return undefined
       const { row, guard } = withoutOwner(member, run)
-      const code = isDue(row, member.clock.wallMs()) ? await this.#around.codeOf(row.module) : undefined
+      const code =
+        row.job === undefined && isDue(row, member.clock.wallMs()) ? await this.#around.codeOf(row.module) : undefined
       if (code === undefined)
         return row === run.row ? undefined : void (await engine.transact(together(guard, updateOf(run, row))))
       const claimed: RunRow = { ...row, state: { kind: 'running', owner: member.address } }
       return await this.#claim(key, claimed, together(guard, updateOf(run, claimed)), code)
     })
+  }
+
+  /** Claims a job that its queue has handed to this member, with its execution if that has begun. */
+  async takeJob(run: StoredRun, code: Code, early: EarlyExecution | undefined): Promise<boolean> {
+    const { member, closed } = this.#around
+    const { key, row } = run
+    // The answer to the write with which this member last gave the job up may still be on its way.
+    for (let slot = this.#slots.get(key); slot !== undefined; slot = this.#slots.get(key)) {
+      slot.run?.ring()
+      await slot.outcome
+    }
+    const versions = row.versions.length > 0 ? row.versions : [code.digest]
+    const claimed: RunRow = { ...row, versions, state: { kind: 'running', owner: member.address } }
+    const claim = (): Promise<Claimed | undefined> => this.#claim(key, claimed, updateOf(run, claimed), code)
+    return await this.#admit(key, false, () => patiently(member.clock, closed, claim), early)
   }
 
   outcome(key: string): Promise<EndedState | undefined> | undefined {
@@ -89,9 +113,14 @@ export class RunTable {
     for (const { run } of this.#slots.values()) run?.abandon()
   }
 
-  async #admit(key: string, isNew: boolean, claim: () => Promise<Claimed | undefined>): Promise<boolean> {
-    if (this.#isDraining || this.#slots.has(key) || this.#slots.size >= executionsMax) return false
-    const slot: Slot = { run: undefined, isRung: false, outcome: undefined }
+  async #admit(
+    key: string,
+    isNew: boolean,
+    claim: () => Promise<Claimed | undefined>,
+    early?: EarlyExecution,
+  ): Promise<boolean> {
+    if (this.#slots.has(key) || (!this.hasRoom && early === undefined)) return false
+    const slot: Slot = { early, run: undefined, isRung: false, outcome: undefined }
     this.#slots.set(key, slot)
     const claiming = claim().catch(endQuietly)
     slot.outcome = this.#hold(key, slot, claiming, isNew)
@@ -107,13 +136,14 @@ export class RunTable {
     try {
       const claimed = await claiming
       if (claimed === undefined) return undefined
-      slot.run = new OwnedRun(this.#around, claimed.run)
+      slot.run = new OwnedRun(this.#around, claimed.run, slot.early)
       if (slot.isRung) slot.run.ring()
       if (this.#isDraining) slot.run.drain()
       return await slot.run.carryOut(claimed.code, isNew)
     } catch (error) {
       return endQuietly(error)
     } finally {
+      slot.early?.interrupt()
       this.#slots.delete(key)
     }
   }

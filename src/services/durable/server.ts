@@ -14,12 +14,14 @@ import type { Contents } from '../contents/client.ts'
 import { runName, type Threads } from '../run/interface.ts'
 import { Dispatcher, dispatcherAmong } from './dispatcher.ts'
 import { durableFeature, Runner } from './interface.ts'
+import { JobBatches } from './job-batches.ts'
 import type { Code, RunSurroundings } from './owned-run.ts'
 import { endQuietly, patiently } from './patiently.ts'
 import { bellPrefixOf, encodeRow } from './rows.ts'
 import { RunTable } from './run-table.ts'
 import { runnerKeyOf, type RunnerRow, type Runners } from './runners.ts'
 import { standBy } from './standby.ts'
+import type { Starts } from './starts.ts'
 import type { StuckWarnings } from './stuck-warnings.ts'
 import { modulePrefix, type Versions } from './versions.ts'
 
@@ -30,6 +32,7 @@ const callsMax = 16_384
 
 export interface DurableServerOptions {
   readonly contents: Contents
+  readonly starts: Starts
   readonly versions: Versions
   readonly runners: Runners
   readonly warnings: StuckWarnings | undefined
@@ -42,6 +45,7 @@ export class DurableServer {
   readonly #options: DurableServerOptions
   readonly #around: RunSurroundings
   readonly #table: RunTable
+  readonly #batches: JobBatches
   readonly #closing = signalSource()
   readonly #offered = new Set<Threads>()
   readonly #importedUrls = new Set<string>()
@@ -67,11 +71,13 @@ export class DurableServer {
       member,
       engine: member.engine,
       contents: options.contents,
+      starts: options.starts,
       closed: this.#closing.signal,
       execute: (request, events) => this.#threads?.execute(request, events),
       codeOf: (module) => this.#codeOf(module),
     }
     this.#table = new RunTable(this.#around)
+    this.#batches = new JobBatches(this.#around, this.#table)
     options.runners.own = this.#table
     member.onceInUse(durableFeature, () => {
       this.#isInUse = true
@@ -102,7 +108,7 @@ export class DurableServer {
     this.#cancelLook?.()
     this.#dispatcher?.close()
     this.#table.close()
-    await Promise.all([this.#moduleRows?.close(), this.#bells?.close()])
+    await Promise.all([this.#moduleRows?.close(), this.#bells?.close(), this.#batches.close()])
   }
 
   /** Brings this member's row up to date, after any review that is under way. A spurious call is harmless. */
@@ -168,6 +174,7 @@ export class DurableServer {
     const table = this.#table
     await this.#options.runners.start()
     this.#bells ??= await this.#followKeys(bellPrefixOf(this.#member.address), (key) => table.ring(key))
+    await this.#batches.start()
     const served = await this.#member.serve(
       Runner,
       {
@@ -181,11 +188,13 @@ export class DurableServer {
     return served
   }
 
-  #handOver(): Promise<void> {
+  async #handOver(): Promise<void> {
     this.#isLeaving = true
     this.#review()
     this.#onRunnersChanged()
-    return this.#table.drain()
+    await Promise.all([this.#table.drain(), this.#batches.settled()])
+    // Jobs that had begun may have been claimed meanwhile.
+    await this.#table.drain()
   }
 
   #onRunnersChanged(): void {

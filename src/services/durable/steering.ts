@@ -8,7 +8,16 @@ import { deliveryOf, retryOf, together, updateOf } from './changes.ts'
 import type { Endings } from './endings.ts'
 import { awaitedChildren, reportToParent, withdrawalFromParent } from './family.ts'
 import { existingRun, type Progress, unknownRun } from './requests.ts'
-import { bellPrefixOf, cancelItem, type EndedState, hasEnded, inboxPrefixOf, type StoredRun } from './rows.ts'
+import {
+  bellPrefixOf,
+  cancelItem,
+  type EndedState,
+  hasEnded,
+  inboxPrefixOf,
+  isJob,
+  isJobWithoutRecords,
+  type StoredRun,
+} from './rows.ts'
 
 interface Parts {
   readonly member: Member
@@ -25,7 +34,8 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, pr
     if (state.kind === 'cancelled')
       for await (const child of awaitedChildren(engine, run)) await cancelRun(parts, child.key, isForced, progress)
     if (hasEnded(state)) return state.kind === 'cancelled'
-    if (isForced || state.kind === 'stopped') await endAtOnce(parts, run, progress)
+    const hasNoCleanup = state.kind === 'stopped' || (state.kind !== 'running' && isJobWithoutRecords(run.row))
+    if (isForced || hasNoCleanup) await endAtOnce(parts, run, progress)
     else if ((await progress.transact(deliveryOf(run, cancelItem, clock.wallMs()))).succeeded) return true
   }
 }
@@ -60,6 +70,8 @@ export async function retryRun(
   const { state, isBeingRemoved } = run.row
   if (isBeingRemoved === true) throw unknownRun()
   if (state.kind === 'running' || state.kind === 'ready') return
+  // A replay would continue a sleep, but nothing would continue a delay.
+  if (state.kind === 'waiting' && state.trouble === undefined && isJob(run.row)) return
   // Children that were cancelled with it come first, or it would fail with their error at once.
   if (hasEnded(state))
     for await (const child of awaitedChildren(engine, run)) {

@@ -1,6 +1,8 @@
 /** Durable runs as their callers see them. */
 import type { Signal } from '../../base/signal.ts'
+import type { JobOptions } from '../../platform/durable/job-options.ts'
 import type { StepType } from '../../platform/durable/journal.ts'
+import type { Queue } from '../queues/interface.ts'
 
 /** These limit how long the caller waits. They never affect the run. */
 export interface RunCallOptions {
@@ -9,7 +11,11 @@ export interface RunCallOptions {
   readonly timeoutMs?: number | undefined
 }
 
-export interface StartOptions {
+export type QueueTarget = Queue | string
+
+export interface StartOptions extends JobOptions {
+  /** The run waits in this queue, from `system.queue` or named by its path, and begins within its limits. */
+  readonly queue?: QueueTarget | undefined
   /** Names the run in the whole system: 1 to 200 characters, without "/". Default: a new key. */
   readonly key?: string | undefined
   /** The run is cancelled, and fails with `timed-out`, this long after its start. Default Infinity. */
@@ -94,6 +100,11 @@ export interface RunSummary {
   readonly member?: string
   /** The key of the run that started it. */
   readonly parent?: string
+  /** Of a queued job. */
+  readonly group?: string
+  readonly priority?: number
+  /** Of a run with `attempts`: the one that is running, comes next or has ended it, counted from 1. */
+  readonly attempt?: number
   /** Why the run cannot continue, as text for people. */
   readonly problem?: string
 }
@@ -103,6 +114,7 @@ export interface RunDescription extends RunSummary {
   /** The list of arguments. */
   readonly input: unknown
   readonly result?: unknown
+  /** Before the run's end, the error of its last attempt. */
   readonly error?: unknown
   /** The hash of each version of the code that has worked on it, in order. */
   readonly versions: readonly string[]

@@ -21,7 +21,6 @@ import type { Priority } from '../../kernel/service.ts'
 import type { Operation } from '../../platform/engine.ts'
 import type { RunCallOptions, RunHandle } from '../durable/client.ts'
 
-export const groupCharactersMax = 200
 export const noGroup = ''
 const timeDigits = 16
 

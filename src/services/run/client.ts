@@ -18,6 +18,7 @@ import type { Address } from '../../base/identifiers.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
 import { encode } from '../../base/codec.ts'
 import type { DurableClient, RunHandle } from '../durable/client.ts'
+import type { RemoteTarget } from '../durable/interface.ts'
 import { capabilitySet } from '../environment.ts'
 import { ExpectedVersion } from '../expected-version.ts'
 import { Process } from './interface.ts'
@@ -30,16 +31,6 @@ import type { DurableModule, FunctionCaller, ImportOptions, Items, RemoteCallOpt
 import { type ProgramOptions, RemoteProgram } from './remote-program.ts'
 import { doubt, loadTimeoutMs, Worksite, Worksites } from './worksites.ts'
 
-const optionsOfWith = new Set([
-  'key',
-  'deadlineMs',
-  'retentionMs',
-  'timeoutMs',
-  'signal',
-  'idempotent',
-  'on',
-  'onProgress',
-])
 /** Jobs often take long, so their default timeout is longer than that of other calls. */
 export const jobTimeoutMsDefault = 300_000
 const programStartTimeoutMs = 30_000
@@ -309,21 +300,12 @@ class ModuleCaller implements FunctionCaller {
     })
   }
 
-  async start(name: string, args: readonly unknown[]): Promise<RunHandle> {
-    const options = { ...this.#imported, ...this.#own }
-    const unfit = (['on', 'onProgress'] as const).find((option) => options[option] !== undefined)
-    // With a misspelt key, a repeated start would do the work twice.
-    const unknown = Object.keys(this.#own).find((option) => !optionsOfWith.has(option))
-    if (unknown !== undefined)
-      throw new CardumenError(
-        'option-invalid',
-        `${name}: a start has no option "${unknown}"; use with({ key, deadlineMs, retentionMs, timeoutMs, signal }).`,
-      )
-    if (unfit === undefined) return await this.#client.startRun(this.#module, name, args, options)
-    throw new CardumenError(
-      'option-invalid',
-      `${name}: a durable run is bound neither to one member nor to its caller; leave out the option "${unfit}".`,
-    )
+  targetOf(functionName: string): RemoteTarget {
+    return { url: this.#module, functionName, options: { ...this.#imported, ...this.#own } }
+  }
+
+  start(target: RemoteTarget, args: readonly unknown[]): Promise<RunHandle> {
+    return this.#client.startRun(target, args)
   }
 
   with(options: RemoteCallOptions): FunctionCaller {

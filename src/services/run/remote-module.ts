@@ -9,6 +9,7 @@ import { type GeneratorCall, type IfGenerator, type ItemOf, iterable } from '../
 import { functionsByName, unlessPrinted } from '../../base/logged.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { RunHandle, StartOptions } from '../durable/client.ts'
+import { type RemoteTarget, targetKey } from '../durable/interface.ts'
 import type { MapOptions, RemoteMap } from './remote-map.ts'
 
 type Callable = (...args: never[]) => unknown
@@ -98,7 +99,8 @@ export interface ImportOptions extends Omit<RemoteCallOptions, 'idempotent' | 's
 export interface FunctionCaller {
   call(name: string, args: readonly unknown[]): Promise<unknown>
   map(name: string, items: Items<unknown>, options: MapOptions): RemoteMap<unknown>
-  start(name: string, args: readonly unknown[]): Promise<RunHandle>
+  targetOf(name: string): RemoteTarget
+  start(target: RemoteTarget, args: readonly unknown[]): Promise<RunHandle>
   with(options: RemoteCallOptions): FunctionCaller
 }
 
@@ -109,9 +111,11 @@ export function remoteModule<Module>(caller: FunctionCaller, url: string): Durab
 
 function remoteFunction(caller: FunctionCaller, name: string): RemoteFunction<(...args: unknown[]) => unknown> {
   const call = unlessPrinted(name, (...args: unknown[]) => iterable(caller.call(name, args)))
+  const target = caller.targetOf(name)
   return Object.assign(call, {
+    [targetKey]: () => target,
     map: (items: Items<unknown>, options: MapOptions = {}) => caller.map(name, items, options),
-    start: (...args: unknown[]) => caller.start(name, args),
+    start: (...args: unknown[]) => caller.start(target, args),
     with: (options: RemoteCallOptions) => remoteFunction(caller.with(options), name),
   })
 }

@@ -264,6 +264,7 @@ export class VirtualWorker implements JobWorker {
       clock: this.#clock,
       exportNameOf: (target) => functionsOf(exports).find((name) => exports[name] === target),
       send: (message) => this.#send(() => this.#events.onRunMessage?.(job.id, message)),
+      abortJob: () => job.running.cancel(),
       onEnd: (end) => this.#finish(job, okAnswer(end)),
     })
     return job.replayer
