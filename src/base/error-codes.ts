@@ -58,6 +58,8 @@ export const errorCodes = {
   // Ports, objects and the directory
   'port-taken': 'A live member already serves this identity.',
   'object-unknown': 'The server has no such object, or has destroyed it.',
+  'state-refused': 'The state of a durable object does not fit its schema, or a migration threw; nothing was stored.',
+  'key-reused': 'The key belongs to a call of another operation, or with another argument.',
   'name-exists': 'The directory already has a row with this name.',
   'name-clash': 'A row was not as the change expected; nothing was changed.',
   'not-a-directory': 'A component of the path is not a directory.',

@@ -3,7 +3,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { CardumenError, type Executed } from './cardumen-error.ts'
 
 export interface Refusal {
-  readonly code: 'input-refused' | 'output-refused'
+  readonly code: 'input-refused' | 'output-refused' | 'state-refused'
   readonly executed: Executed
   /** Operation and service, as shown in the message. */
   readonly subject: string
@@ -30,7 +30,7 @@ export function checked<Result>(
 }
 
 export function refused({ code, executed, subject }: Refusal, why: string, cause?: unknown): CardumenError {
-  const side = code === 'input-refused' ? 'argument' : 'result'
+  const side = { 'input-refused': 'argument', 'output-refused': 'result', 'state-refused': 'state' }[code]
   return new CardumenError(code, `The ${side} of ${subject} was refused: ${why}.`, { executed, cause })
 }
 

@@ -6,15 +6,18 @@
  * and outputs at the client. This file runs nothing.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { CardumenError } from '../base/cardumen-error.ts'
+import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import type { Address } from '../base/identifiers.ts'
 import { loggedAs } from '../base/logged.ts'
 import { checkName } from '../base/name.ts'
 import type { Signal } from '../base/signal.ts'
 import type { Capability } from './capabilities/capability.ts'
 import { type Rights, rightsOf } from './capabilities/rights.ts'
+import { timerMsMax } from './sleep.ts'
 
 export const operationsPerServiceMax = 256
+/** A key must outlast the repetitions of its own call. */
+const keyRetentionMsMin = 60_000
 
 export interface OperationDefinition {
   /** The server checks the argument against it before the handler runs. Without it, the operation takes no argument. */
@@ -43,6 +46,8 @@ export interface OperationDefinition {
    * copy. So the argument must not change until the call has ended, and a result must never change.
    */
   readonly raw?: boolean
+  /** True: the operation of a durable object does not change its state, so it runs beside other calls. */
+  readonly reads?: boolean
 }
 
 export type Operations = Readonly<Record<string, OperationDefinition>>
@@ -59,11 +64,37 @@ export interface Service<Ops extends Operations = Operations> {
   readonly isBare?: true
 }
 
+export interface ObjectOptions<Schema extends StandardSchemaV1 = StandardSchemaV1> {
+  /** Checks the state after each change, and must accept its own output. Its defaults are the state of a new object. */
+  readonly state: Schema
+  /** Each turns the state of one version into that of the next. Only append: an object stores how many it has had. */
+  readonly migrations?: readonly ((state: never) => unknown)[]
+  /** True: reads are answered from a copy in the reader's memory. */
+  readonly replicated?: boolean
+  /** A handler that takes longer is skipped. Default 10,000. */
+  readonly timeLimitMs?: number
+  /** The key of a call and its result are kept at least this long. Default 24 hours; may be Infinity. */
+  readonly keyRetentionMs?: number
+}
+
+/** A service of durable objects. */
+export interface ObjectService<Ops extends Operations = Operations, Schema extends StandardSchemaV1 = StandardSchemaV1>
+  extends Service<Ops> {
+  readonly objects: ObjectOptions<Schema>
+}
+
+/** Defines durable objects: each has a path, a state on disk, and one live owner. */
+export function defineService<const Ops extends Operations, Schema extends StandardSchemaV1>(
+  name: string,
+  operations: Ops,
+  options: ObjectOptions<Schema>,
+): ObjectService<Ops, Schema>
 /**
  * @param name - 1 to 128 of `a-z 0-9 . _ -`.
  * @throws CardumenError `name-invalid` for an invalid service or operation name; `option-invalid` for invalid rights.
  */
-export function defineService<const Ops extends Operations>(name: string, operations: Ops): Service<Ops> {
+export function defineService<const Ops extends Operations>(name: string, operations: Ops): Service<Ops>
+export function defineService(name: string, operations: Operations, objects?: ObjectOptions): Service | ObjectService {
   checkName(name)
   const names = Object.keys(operations)
   if (names.length > operationsPerServiceMax) {
@@ -78,7 +109,37 @@ export function defineService<const Ops extends Operations>(name: string, operat
     }
     rightsOf(operations[operation]?.right ?? 0)
   }
-  return { name, operations }
+  if (objects === undefined) return { name, operations }
+  checkObjectOptions(name, operations, objects)
+  return { name, operations, objects }
+}
+
+function checkObjectOptions(name: string, operations: Operations, options: ObjectOptions): void {
+  const {
+    state,
+    migrations = [],
+    replicated = false,
+    timeLimitMs = 1,
+    keyRetentionMs = Infinity,
+    ...rest
+  } = { ...options }
+  const check = (option: string, value: unknown, isValid: boolean, expected: string): void => {
+    if (!isValid) throw invalidOption(`${option} of service ${name}`, value, expected)
+  }
+  const [unknown] = Object.keys(rest)
+  check('An option', unknown, unknown === undefined, 'state, migrations, replicated, timeLimitMs or keyRetentionMs')
+  check('state', typeof state, typeof state?.['~standard']?.validate === 'function', 'a Standard Schema')
+  const areFunctions = Array.isArray(migrations) && migrations.every((each) => typeof each === 'function')
+  check('migrations', typeof migrations, areFunctions, 'a list of functions')
+  check('replicated', replicated, typeof replicated === 'boolean', 'true or false')
+  check('timeLimitMs', timeLimitMs, timeLimitMs >= 1 && timeLimitMs <= timerMsMax, `from 1 to ${timerMsMax}`)
+  check('keyRetentionMs', keyRetentionMs, keyRetentionMs >= keyRetentionMsMin, `at least ${keyRetentionMsMin}`)
+  for (const [operation, { stream, raw }] of Object.entries(operations))
+    if (stream === true || raw === true)
+      throw new CardumenError(
+        'option-invalid',
+        `${name}.${operation} cannot be "stream" or "raw": its service has state.`,
+      )
 }
 
 /** Rejects names that already have a meaning on a plain object or a promise. */
@@ -87,8 +148,8 @@ export function isOperationName(text: string): boolean {
 }
 
 /** The value of a schema before (`Input`) and after (`Output`) it was checked; void without a schema. */
-type Given<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1.InferInput<Schema> : void
-type Checked<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<Schema> : void
+export type Given<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1.InferInput<Schema> : void
+export type Checked<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<Schema> : void
 type OrRaw<Op extends OperationDefinition, Value> = Op['raw'] extends true ? Uint8Array : Value
 
 /** What a server implements: one function for each operation. */

@@ -42,6 +42,9 @@ import type {
 import { runStates } from './types.ts'
 
 export type { RunChange } from './changes.ts'
+export { together } from './changes.ts'
+export { endQuietly } from './patiently.ts'
+export { decodeRow, encodeRow, scoped, timedKey } from './rows.ts'
 export { Runners } from './runners.ts'
 export type { RunCallOptions, RunHandle, StartOptions } from './types.ts'
 export type { PlannedStart, RunTemplate, Starts } from './starts.ts'

@@ -168,7 +168,7 @@ export function indexKeyOf(key: string, { state, module, retentionMs, job }: Run
   return timedKey(endedPrefix, state.kind === 'stopped' ? Number.POSITIVE_INFINITY : state.atMs + retentionMs, key)
 }
 
-function timedKey(prefix: string, atMs: number | undefined, key: string): string | undefined {
+export function timedKey(prefix: string, atMs: number | undefined, key: string): string | undefined {
   if (atMs === undefined) return undefined
   const time = Math.min(Number.MAX_SAFE_INTEGER, Math.max(0, Math.ceil(atMs)))
   return `${prefix}${String(time).padStart(timeDigits, '0')}/${key}`

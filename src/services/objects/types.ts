@@ -1,0 +1,41 @@
+/** Durable objects as their handlers see them. */
+import type { StandardSchemaV1 } from '@standard-schema/spec'
+import type { Signal } from '../../base/signal.ts'
+import type { Checked, Given, Operations } from '../../kernel/service.ts'
+
+/** What an owner implements: one function for each operation. */
+export type ObjectHandlers<Ops extends Operations, Schema extends StandardSchemaV1> = {
+  readonly [Name in keyof Ops]: (
+    input: Checked<Ops[Name]['input']>,
+    context: Ops[Name]['reads'] extends true
+      ? ReadContext<Checked<Schema>>
+      : ChangeContext<Checked<Schema>, AlarmOf<Ops>>,
+  ) => Given<Ops[Name]['output']> | Promise<Given<Ops[Name]['output']>>
+}
+
+/** The operations that change the object and take no argument. */
+type AlarmOf<Ops extends Operations> = {
+  [Name in keyof Ops & string]: Ops[Name] extends { reads: true } | { input: StandardSchemaV1 } ? never : Name
+}[keyof Ops & string]
+
+export interface ReadContext<State> {
+  /** Frozen, and the same for the whole call. */
+  readonly state: Readonly<State>
+  /** The path under which the object was created. */
+  readonly path: string
+  /** Aborts when the call is skipped or over its time limit, and when the object leaves this member. */
+  readonly signal: Signal
+  /** If the condition is false, ends the handler without effect. It runs again, from its start, after each change. */
+  readonly guard: (condition: boolean) => void
+}
+
+/** Everything that a handler does through this is committed together when it returns, and dropped if it throws. */
+export interface ChangeContext<State, Alarm extends string = string> extends ReadContext<State> {
+  /** This call's copy: change it in place, or assign to `context.state`. */
+  state: State
+  /** Starts a function from `system.import` as a durable run, with the options of its `with`. Returns the run's key. */
+  readonly start: <Args extends unknown[]>(fn: { start(...args: Args): unknown }, ...args: NoInfer<Args>) => string
+  /** Calls the operation after the delay, even if the object is asleep then. Replaces that operation's earlier alarm. */
+  readonly setAlarm: (operation: Alarm, delayMs: number) => void
+  readonly clearAlarm: (operation: Alarm) => void
+}
