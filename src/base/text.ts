@@ -47,3 +47,18 @@ export function fromUtf8Lenient(bytes: Uint8Array): string {
   }
   return start === 0 ? text : restored + lenientDecoder.decode(bytes.subarray(start))
 }
+
+/** Compares two well-formed strings in the order of their UTF-8 bytes, as engines order keys. */
+export function compareCodePoints(left: string, right: string): number {
+  const length = Math.min(left.length, right.length)
+  for (let index = 0; index < length; index++) {
+    const difference = rank(left.charCodeAt(index)) - rank(right.charCodeAt(index))
+    if (difference !== 0) return difference
+  }
+  return left.length - right.length
+}
+
+/** Surrogates encode the highest code points, but as UTF-16 units they are below U+E000. */
+function rank(unit: number): number {
+  return unit >= 0xd800 && unit <= 0xdfff ? unit + 0x10000 : unit
+}

@@ -8,7 +8,7 @@
  * have one entry per process.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { firstNotBefore } from '../binary-search.ts'
+import { firstNotBefore } from '../../base/binary-search.ts'
 import { type Json, textOf } from './json-value.ts'
 import { processesOf } from './lane-search.ts'
 import type { Model } from './models/model.ts'

@@ -5,7 +5,8 @@
  * It is a sorted array. Insertion moves the keys behind the new one, which is cheaper than a tree for the few thousand
  * keys of a simulated system.
  */
-import { firstNotBefore } from '../binary-search.ts'
+import { firstNotBefore } from '../../base/binary-search.ts'
+import { compareCodePoints } from '../../base/text.ts'
 
 export class OrderedKeys {
   readonly #keys: string[] = []
@@ -23,7 +24,7 @@ export class OrderedKeys {
 
   /** Returns at most `countMax` keys that start with `prefix` and are greater than `after`, if given. */
   under(prefix: string, after: string | undefined, countMax: number): readonly string[] {
-    const isAfterLater = after !== undefined && compareKeys(after, prefix) >= 0
+    const isAfterLater = after !== undefined && compareCodePoints(after, prefix) >= 0
     let place = this.#firstFrom(isAfterLater ? after : prefix)
     if (isAfterLater && this.#keys[place] === after) place++
     const found: string[] = []
@@ -36,21 +37,6 @@ export class OrderedKeys {
   }
 
   #firstFrom(key: string): number {
-    return firstNotBefore(this.#keys, (each) => compareKeys(each, key) < 0)
+    return firstNotBefore(this.#keys, (each) => compareCodePoints(each, key) < 0)
   }
-}
-
-/** Compares two well-formed strings by code points; returns a negative number, 0 or a positive number. */
-function compareKeys(left: string, right: string): number {
-  const length = Math.min(left.length, right.length)
-  for (let index = 0; index < length; index++) {
-    const difference = rank(left.charCodeAt(index)) - rank(right.charCodeAt(index))
-    if (difference !== 0) return difference
-  }
-  return left.length - right.length
-}
-
-/** Surrogates encode the highest code points, but as UTF-16 units they are below U+E000. */
-function rank(unit: number): number {
-  return unit >= 0xd800 && unit <= 0xdfff ? unit + 0x10000 : unit
 }

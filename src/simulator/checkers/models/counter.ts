@@ -1,7 +1,7 @@
 /**
  * The model of a counter that starts at 0: `add` adds a whole number, which may be negative; `read` returns the sum.
  */
-import { countBelow } from '../../binary-search.ts'
+import { countBelow } from '../../../base/binary-search.ts'
 import type { Json } from '../json-value.ts'
 import { type Operation, returnOf } from '../operation.ts'
 import { type Foresight, impossible, type Model, nothing, type Outlook } from './model.ts'

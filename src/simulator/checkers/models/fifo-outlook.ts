@@ -7,7 +7,7 @@
  * outlook matches all elements this way and counts the unknown dequeues that are needed. A state it rejects cannot be
  * completed; a state it accepts may still be a dead end.
  */
-import { countBelow } from '../../binary-search.ts'
+import { countBelow } from '../../../base/binary-search.ts'
 import { textOf } from '../json-value.ts'
 import { type Operation, returnOf } from '../operation.ts'
 import { foundNothing, gaveElement } from './fifo-order.ts'

@@ -7,7 +7,7 @@
  * all other cases the write can come later or never. The seen texts are sorted, so a binary search finds whether any of
  * them starts with a given state.
  */
-import { firstNotBefore } from '../../binary-search.ts'
+import { firstNotBefore } from '../../../base/binary-search.ts'
 import type { Operation } from '../operation.ts'
 import type { Foresight } from './model.ts'
 
