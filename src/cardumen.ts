@@ -45,6 +45,7 @@ export type {
   SystemLock,
   SystemSemaphore,
 } from './services/locks/interface.ts'
+export type { FailedJob, Queue, QueueCounts, QueueDescription, QueueOptions } from './services/queues/interface.ts'
 export { CardumenError, isCardumenError } from './base/cardumen-error.ts'
 export { errorCodes } from './base/error-codes.ts'
 export type { Executed } from './base/cardumen-error.ts'

@@ -45,6 +45,9 @@ import type { SystemLock, SystemSemaphore } from './locks/interface.ts'
 import { serveMember, type ServeMemberOptions } from './member/server.ts'
 import { Places } from './places/client.ts'
 import { mayBePlace } from './places/rows.ts'
+import { Queues } from './queues/client.ts'
+import type { Queue, QueueOptions } from './queues/interface.ts'
+import { QueueServer } from './queues/server.ts'
 import { readRoot } from './root.ts'
 import { RunClient } from './run/client.ts'
 import type { DurableModule, ImportOptions } from './run/remote-module.ts'
@@ -104,6 +107,8 @@ export class System implements AsyncDisposable {
   readonly #durable: DurableClient
   readonly #durableServer: DurableServer
   readonly #places: Places
+  readonly #jobQueues: Queues
+  readonly #queueServer: QueueServer
   readonly #machine: SystemEnvironment
   #onStopAsked: (options: CloseOptions) => void = (options) =>
     void this.close(options).catch((error: unknown) => this.#warnOfClosing(error))
@@ -154,14 +159,18 @@ export class System implements AsyncDisposable {
     this.#durable = new DurableClient({
       member,
       ...durable,
-      queueIdOf: async (queue, options) => (await this.#places.open(queue as string, 'queue', 'modify', options)).id,
+      queueIdOf: (queue, options) => this.#jobQueues.idOf(queue, options),
     })
     this.#durableServer = new DurableServer(member, {
       ...durable,
       starts: this.#durable.starts,
       ownThreads: async () => (await this.#startOwnRun()).threads,
     })
-    this.#places = new Places(member, () => this.directory)
+    this.#places = new Places(member, () => this.directory, {
+      queue: (id) => this.#jobQueues.remove(id),
+    })
+    this.#jobQueues = new Queues({ member, places: this.#places, runs: this.#durable })
+    this.#queueServer = new QueueServer(member, this.#runners)
     this.#directories = new DirectoryHost(member, (capability) => this.#places.ensureServed(capability))
     this.#runs = new RunClient(member, {
       project: machine.project,
@@ -190,6 +199,11 @@ export class System implements AsyncDisposable {
   /** @internal For Cardumen's own tools, like `member`. */
   get places(): Places {
     return this.#places
+  }
+
+  /** @internal For Cardumen's own tools, like `member`. */
+  get queues(): Queues {
+    return this.#jobQueues
   }
 
   get name(): string {
@@ -320,6 +334,15 @@ export class System implements AsyncDisposable {
   /** The runs of durable functions, whichever process has started them. */
   get runs(): Runs {
     return this.#durable
+  }
+
+  /**
+   * A queue for durable runs, named by a path or by its capability. A path is created at first use. `options` replace
+   * its limits for the whole system; without them it keeps the limits that it has.
+   * @throws CardumenError `name-invalid`, `option-invalid`.
+   */
+  queue(target: string | Capability, options?: QueueOptions): Queue {
+    return this.#jobQueues.open(target, options)
   }
 
   /**
@@ -490,6 +513,7 @@ export class System implements AsyncDisposable {
   async #close(drained: Promise<void>): Promise<void> {
     await drained
     const parts = [
+      this.#queueServer,
       this.#durableServer,
       this.#runners,
       this.#runs,

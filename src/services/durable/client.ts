@@ -41,13 +41,16 @@ import type {
 } from './types.ts'
 import { runStates } from './types.ts'
 
-export type { RunChange } from './changes.ts'
-export { together } from './changes.ts'
-export { endQuietly } from './patiently.ts'
-export { decodeRow, encodeRow, scoped, timedKey } from './rows.ts'
-export { Runners } from './runners.ts'
-export type { RunCallOptions, RunHandle, StartOptions } from './types.ts'
+export { type RunChange, together, updateOf } from './changes.ts'
+export { afterLoss } from './decisions.ts'
+export { dispatcherAmong } from './dispatcher.ts'
+export { DueIndex } from './due-index.ts'
+export { endQuietly, patiently, pause } from './patiently.ts'
+export { checkDuration, type Progress, request } from './requests.ts'
+export { decodeRow, encodeRow, parseTimedKey, readRun, scoped, type StoredRun, timedKey } from './rows.ts'
+export { runnerKeyOf, Runners } from './runners.ts'
 export type { PlannedStart, RunTemplate, Starts } from './starts.ts'
+export type { RunCallOptions, RunHandle, Runs, StartOptions } from './types.ts'
 
 /** For the keys of children, and the names and keys of messages. */
 const nameCharactersMax = 256

@@ -1,0 +1,266 @@
+/** Declares, steers and describes queues. It works on the engine alone, so it needs no live owner. */
+import { equalBytes } from '../../base/bytes.ts'
+import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
+import { type Address, memberOf } from '../../base/identifiers.ts'
+import { fromUtf8 } from '../../base/text.ts'
+import { rights } from '../../kernel/capabilities/rights.ts'
+import type { Member } from '../../kernel/member.ts'
+import { inUseMark } from '../../kernel/ports/server-rows.ts'
+import { checkOptions } from '../../platform/durable/job-options.ts'
+import type { Listing, Operation } from '../../platform/engine.ts'
+import {
+  checkDuration,
+  decodeRow,
+  encodeRow,
+  endQuietly,
+  parseTimedKey,
+  type Progress,
+  request,
+  type RunCallOptions,
+  type Runs,
+} from '../durable/client.ts'
+import { checkTarget, type Places, type PlaceTarget, type PlaceUse } from '../places/client.ts'
+import type { Place } from '../places/interface.ts'
+import { type FailedJob, type Queue, type QueueDescription, type QueueOptions, queuePrefixOf } from './interface.ts'
+import { entriesOf, ownerKeyOf, queuesFeature, readBatch, registryPrefix, runOfJobKey, settingKeyOf } from './rows.ts'
+
+const enqueue = { rights: rights.create, operation: 'enqueue' }
+const steer = { rights: rights.modify, operation: 'steer' }
+const observe = { rights: rights.read, operation: 'observe' }
+const unfinishedStates = ['waiting', 'ready', 'running'] as const
+const lookUpMsDefault = 30_000
+const entriesPerPage = 2_000
+const retriesAtOnce = 128
+
+type ListedQueue = Pick<Place, 'id' | 'path'>
+
+interface Parts {
+  readonly member: Member
+  readonly places: Places
+  readonly runs: Runs
+}
+
+export class Queues {
+  readonly #parts: Parts
+  /** A place is looked up again every second, so a queue that was destroyed meanwhile is entered again. */
+  readonly #entered = new WeakSet<Place>()
+  readonly #finders = new WeakMap<object, Finder>()
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** Limits are stored in the background. Every use waits for that, and repeats it if it has failed. */
+  open(target: PlaceTarget, options: QueueOptions | undefined): Queue {
+    checkTarget(target, 'queue')
+    let limits = options === undefined ? undefined : encodeRow(checkedLimits(options))
+    const find: Finder = async (use, given) => {
+      const value = limits
+      if (value !== undefined) await this.#declare(await this.#find(target, steer, given), value, given)
+      limits = undefined
+      return await this.#find(target, use, given)
+    }
+    if (limits !== undefined) find(steer, {}).catch(endQuietly)
+    const queue = new QueueClient(this.#parts, find)
+    this.#finders.set(queue, find)
+    return queue
+  }
+
+  /** Checks that this process may add jobs, and makes sure that the queue gets an owner. */
+  async idOf(target: Queue | PlaceTarget, options: RunCallOptions = {}): Promise<string> {
+    const find = this.#finders.get(target as object)
+    return (await (find?.(enqueue, options) ?? this.#find(target as PlaceTarget, enqueue, options))).id
+  }
+
+  /** For the command line: every queue, also one whose name was removed. */
+  async all(): Promise<readonly Queue[]> {
+    const queues: ListedQueue[] = []
+    for await (const entry of entriesOf(this.#parts.member.engine, registryPrefix))
+      queues.push({ id: entry.key.slice(registryPrefix.length), path: (decodeRow(entry) as ListedQueue).path })
+    return queues
+      .toSorted((left, right) => (left.path < right.path ? -1 : 1))
+      .map((queue) => new QueueClient(this.#parts, () => Promise.resolve(queue)))
+  }
+
+  /** For the command line: the keys of the jobs that have not ended. */
+  async *unfinished(target: PlaceTarget): AsyncGenerator<string> {
+    const { id } = await this.#find(target, steer, {})
+    for (const state of unfinishedStates)
+      for await (const { key } of entriesOf(this.#parts.member.engine, queuePrefixOf(id, state))) yield runOfJobKey(key)
+  }
+
+  /** Jobs are runs that callers may be waiting for, so they are not removed with their queue. */
+  async remove(id: string): Promise<void> {
+    const { engine } = this.#parts.member
+    for (const state of unfinishedStates)
+      if ((await engine.list(queuePrefixOf(id, state), { entriesMax: 1 })).entries.length > 0)
+        throw new CardumenError('queue-not-empty', `The queue still has ${state} jobs.`, {
+          hint: 'Let them end, or cancel them with "cardumen work queues PATH --cancel".',
+        })
+    const keys = (['limits', 'paused', 'starts'] as const).map((name) => settingKeyOf(id, name))
+    // A failed job may still be retried, and then needs an owner.
+    if ((await engine.list(queuePrefixOf(id, 'failed'), { entriesMax: 1 })).entries.length === 0)
+      keys.push(registryPrefix + id)
+    await engine.transact({ then: keys.map((key) => ({ kind: 'delete', key })) })
+  }
+
+  async #find(
+    target: PlaceTarget,
+    use: PlaceUse,
+    { signal, timeoutMs = lookUpMsDefault }: RunCallOptions,
+  ): Promise<Place> {
+    const options = { signal, timeoutMs }
+    checkDuration('timeoutMs', timeoutMs)
+    const { member, places } = this.#parts
+    const place = places.cached(target, 'queue', use) ?? (await places.open(target, 'queue', use, options))
+    if (this.#entered.has(place)) return place
+    const key = registryPrefix + place.id
+    await ask(member, place, options, async () => {
+      if ((await member.engine.get(key)) !== undefined) return
+      await member.engine.transact({
+        then: [{ kind: 'put', key, value: encodeRow({ path: place.path }) }, inUseMark(queuesFeature)],
+      })
+    })
+    this.#entered.add(place)
+    return place
+  }
+
+  #declare(place: Place, value: Uint8Array, options: RunCallOptions): Promise<void> {
+    const { member } = this.#parts
+    const key = settingKeyOf(place.id, 'limits')
+    return ask(member, place, options, async () => {
+      const stored = await member.engine.get(key)
+      if (stored === undefined || !equalBytes(stored.value, value)) await member.engine.put(key, value)
+    })
+  }
+}
+
+type Finder = (use: PlaceUse, options: RunCallOptions) => Promise<ListedQueue>
+
+class QueueClient implements Queue {
+  readonly #parts: Parts
+  readonly #find: Finder
+
+  constructor(parts: Parts, find: Finder) {
+    this.#parts = parts
+    this.#find = find
+  }
+
+  pause(options: RunCallOptions = {}): Promise<void> {
+    return this.#setPaused(true, options)
+  }
+
+  resume(options: RunCallOptions = {}): Promise<void> {
+    return this.#setPaused(false, options)
+  }
+
+  async describe(options: RunCallOptions = {}): Promise<QueueDescription> {
+    const { member } = this.#parts
+    const { engine } = member
+    const queue = await this.#find(observe, options)
+    const { id, path } = queue
+    const counts = { ready: 0, running: 0, waiting: 0, failed: 0 }
+    const marks: string[] = []
+    // One listing, so that the total is exact if it has a single page.
+    for await (const { entries } of this.#pages(queue, queuePrefixOf(id), options))
+      for (const { key } of entries) {
+        const part = key.split('/', 3)[2] ?? ''
+        if (part in counts) counts[part as keyof typeof counts]++
+        else if (part === 'batch') marks.push(key)
+      }
+    return await ask(member, queue, options, async () => {
+      const batches = await Promise.all(marks.map((mark) => readBatch(engine, mark)))
+      const handedOut = Math.min(counts.ready, batches.flat().length)
+      const keys = [settingKeyOf(id, 'limits'), settingKeyOf(id, 'paused'), ownerKeyOf(id)]
+      const [limits, paused, owner] = await Promise.all(keys.map((key) => engine.get(key)))
+      return {
+        path,
+        isPaused: paused !== undefined,
+        ...counts,
+        ready: counts.ready - handedOut,
+        running: counts.running + handedOut,
+        ...(limits && decodeRow(limits)),
+        ...(owner && { owner: memberOf(fromUtf8(owner.value) as Address) }),
+      }
+    })
+  }
+
+  async *failed(options: RunCallOptions = {}): AsyncGenerator<FailedJob> {
+    const queue = await this.#find(observe, options)
+    const prefix = queuePrefixOf(queue.id, 'failed')
+    // A job that is retried and fails again must not be listed twice.
+    let beganAt: number | undefined
+    for await (const page of this.#pages(queue, prefix, options)) {
+      beganAt ??= page.revision
+      for (const entry of page.entries) {
+        const { key, atMs } = parseTimedKey(prefix, entry.key)
+        if (entry.revision <= beganAt) yield Object.assign(this.#parts.runs.get(key), { failedAtMs: atMs })
+      }
+    }
+  }
+
+  async retryFailed(options: RunCallOptions = {}): Promise<number> {
+    await this.#find(steer, options)
+    const jobs: FailedJob[] = []
+    const retry = async (): Promise<number> =>
+      (await Promise.all(jobs.splice(0).map((job) => job.retry(options).catch(unlessRemoved)))).filter(Boolean).length
+    let count = 0
+    for await (const job of this.failed(options)) if (jobs.push(job) === retriesAtOnce) count += await retry()
+    return count + (await retry())
+  }
+
+  async #setPaused(isPaused: boolean, options: RunCallOptions): Promise<void> {
+    const queue = await this.#find(steer, options)
+    const key = settingKeyOf(queue.id, 'paused')
+    const write: Operation = isPaused ? { kind: 'put', key, value: new Uint8Array(0) } : { kind: 'delete', key }
+    await ask(this.#parts.member, queue, options, (progress) => progress.transact({ then: [write] }))
+  }
+
+  async *#pages(queue: ListedQueue, prefix: string, options: RunCallOptions): AsyncGenerator<Listing> {
+    const { member } = this.#parts
+    for (let after: string | undefined = prefix; after !== undefined; ) {
+      const range: { after: string; entriesMax: number } = { after, entriesMax: entriesPerPage }
+      const page = await ask(member, queue, options, () => member.engine.list(prefix, range))
+      yield page
+      after = page.more ? page.entries.at(-1)?.key : undefined
+    }
+  }
+}
+
+function ask<Answer>(
+  member: Member,
+  { path }: ListedQueue,
+  { signal, timeoutMs }: RunCallOptions,
+  attempt: (progress: Progress) => Promise<Answer>,
+): Promise<Answer> {
+  return request(member, { subject: `queue ${path}`, signal, timeoutMs }, attempt)
+}
+
+function unlessRemoved(error: unknown): false {
+  if (!isCardumenError(error, 'run-unknown')) throw error
+  return false
+}
+
+/** Leaves out what is unlimited. */
+function checkedLimits(options: QueueOptions): QueueOptions {
+  checkFields('The second argument', options, ['concurrency', 'perGroup', 'rate'])
+  const { concurrency = Infinity, perGroup = Infinity, rate } = options
+  if (rate !== undefined) checkFields('rate', rate, ['calls', 'perMs'])
+  return {
+    ...(concurrency !== Infinity && { concurrency: checkedCount('concurrency', concurrency) }),
+    ...(perGroup !== Infinity && { perGroup: checkedCount('perGroup', perGroup) }),
+    ...(rate && {
+      rate: { calls: checkedCount('rate.calls', rate.calls), perMs: checkedCount('rate.perMs', rate.perMs) },
+    }),
+  }
+}
+
+function checkFields(subject: string, value: object, names: readonly string[]): void {
+  if (typeof value !== 'object' || value === null) throw invalidOption(subject, value, `{ ${names.join(', ')} }`)
+  checkOptions(value, names, invalidOption)
+}
+
+function checkedCount(name: string, count: number): number {
+  if (Number.isSafeInteger(count) && count >= 1) return count
+  throw invalidOption(name, count, 'a whole number, 1 or more')
+}
