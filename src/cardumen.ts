@@ -93,5 +93,14 @@ export type {
   StartOptions,
   StepDescription,
 } from './services/durable/types.ts'
+export type {
+  MissedInstants,
+  Planned,
+  Schedule,
+  ScheduleDescription,
+  ScheduledFunction,
+  ScheduleOptions,
+  Schedules,
+} from './services/schedules/interface.ts'
 export type { MapOptions, MapProgress, RemoteMap } from './services/run/remote-map.ts'
 export type { ProgramOptions, RemoteProgram } from './services/run/remote-program.ts'

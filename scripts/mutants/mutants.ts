@@ -10,6 +10,7 @@ import { leaderMutants } from './leader-mutants.ts'
 import { lockMutants } from './lock-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { protocolMutants } from './protocol-mutants.ts'
+import { scheduleMutants } from './schedule-mutants.ts'
 import { serverMutants } from './server-mutants.ts'
 
 export const mutants: readonly Mutant[] = [
@@ -19,6 +20,7 @@ export const mutants: readonly Mutant[] = [
   ...serverMutants,
   ...directoryMutants,
   ...durableMutants,
+  ...scheduleMutants,
   ...leaderMutants,
   ...lockMutants,
   ...hostMutants,

@@ -53,6 +53,10 @@ import { RunClient } from './run/client.ts'
 import type { DurableModule, ImportOptions } from './run/remote-module.ts'
 import type { ProgramOptions, RemoteProgram } from './run/remote-program.ts'
 import { RunServer } from './run/server.ts'
+import type { CronClass } from './schedules/calendar.ts'
+import { ScheduleClient } from './schedules/client.ts'
+import type { Schedule, ScheduledFunction, ScheduleOptions, Schedules } from './schedules/interface.ts'
+import { ScheduleServer } from './schedules/server.ts'
 
 /** What the member's machine provides in addition to the platform interfaces of the kernel. */
 export interface SystemEnvironment {
@@ -62,6 +66,8 @@ export interface SystemEnvironment {
   readonly processes: Processes
   /** Left out in a simulation, where modules are not files. */
   readonly project?: Project
+  /** Left out on a host, which loads it at its first schedule. */
+  readonly Cron?: CronClass
   /** Worker threads of a member that offers to run jobs without giving a number. */
   readonly threadsDefault: number
   /** Free memory of the machine. Called at most once a second. */
@@ -106,6 +112,8 @@ export class System implements AsyncDisposable {
   readonly #runners: Runners
   readonly #durable: DurableClient
   readonly #durableServer: DurableServer
+  readonly #schedules: ScheduleClient
+  readonly #scheduleServer: ScheduleServer
   readonly #places: Places
   readonly #jobQueues: Queues
   readonly #queueServer: QueueServer
@@ -168,7 +176,11 @@ export class System implements AsyncDisposable {
     })
     this.#places = new Places(member, () => this.directory, {
       queue: (id) => this.#jobQueues.remove(id),
+      schedule: (id) => this.#schedules.onDestroyed(id),
     })
+    const timed = { member, places: this.#places, runners: this.#runners, durable: this.#durable, Cron: machine.Cron }
+    this.#schedules = new ScheduleClient(timed)
+    this.#scheduleServer = new ScheduleServer(timed)
     this.#jobQueues = new Queues({ member, places: this.#places, runs: this.#durable })
     this.#queueServer = new QueueServer(member, this.#runners)
     this.#directories = new DirectoryHost(member, (capability) => this.#places.ensureServed(capability))
@@ -204,6 +216,11 @@ export class System implements AsyncDisposable {
   /** @internal For Cardumen's own tools, like `member`. */
   get queues(): Queues {
     return this.#jobQueues
+  }
+
+  /** @internal For Cardumen's own tools, like `member`. */
+  get scheduleClient(): ScheduleClient {
+    return this.#schedules
   }
 
   get name(): string {
@@ -343,6 +360,25 @@ export class System implements AsyncDisposable {
    */
   queue(target: string | Capability, options?: QueueOptions): Queue {
     return this.#jobQueues.open(target, options)
+  }
+
+  /**
+   * Starts a run of `remote` at each instant of a cron pattern, once for the whole system, until the schedule is removed.
+   * It replaces an earlier schedule of this path, and is on disk when this resolves.
+   * @throws CardumenError `option-invalid`, also for a pattern that never fires; `right-missing`, `module-failed`.
+   */
+  schedule<const Args extends unknown[] = []>(
+    target: string | Capability,
+    pattern: string,
+    remote: NoInfer<ScheduledFunction<Args>>,
+    options: ScheduleOptions<Args> = {},
+  ): Promise<Schedule> {
+    return this.#schedules.declare(target, pattern, remote, options)
+  }
+
+  /** The schedules, whichever process has declared them. */
+  get schedules(): Schedules {
+    return this.#schedules
   }
 
   /**
@@ -514,6 +550,7 @@ export class System implements AsyncDisposable {
     await drained
     const parts = [
       this.#queueServer,
+      this.#scheduleServer,
       this.#durableServer,
       this.#runners,
       this.#runs,

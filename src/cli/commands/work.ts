@@ -2,6 +2,7 @@
 import type { CommandDefinition } from '../command.ts'
 import { leadersCommand, locksCommand } from './work-locks.ts'
 import { runsCommand } from './work-runs.ts'
+import { schedulesCommand } from './work-schedules.ts'
 
 export const workCommand: CommandDefinition = {
   name: 'work',
@@ -12,5 +13,5 @@ export const workCommand: CommandDefinition = {
     ['cardumen work locks', 'who holds which lock'],
     ['cardumen work leaders', 'who leads what'],
   ],
-  parts: [runsCommand, locksCommand, leadersCommand],
+  parts: [runsCommand, schedulesCommand, locksCommand, leadersCommand],
 }

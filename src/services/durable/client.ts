@@ -41,7 +41,7 @@ import type {
 } from './types.ts'
 import { runStates } from './types.ts'
 
-export { type RunChange, together, updateOf } from './changes.ts'
+export { noChange, type RunChange, together, updateOf } from './changes.ts'
 export { afterLoss } from './decisions.ts'
 export { dispatcherAmong } from './dispatcher.ts'
 export { DueIndex } from './due-index.ts'
@@ -223,12 +223,18 @@ export class DurableClient implements Runs {
   }
 
   async #problemOf({ state, module }: RunRow): Promise<string | undefined> {
-    const { member, versions, runners } = this.#parts
+    const { member } = this.#parts
     if (hasEnded(state)) return undefined
     if (state.kind === 'stopped') return state.message
     if (state.kind === 'waiting' && state.trouble !== undefined) return state.trouble
-    await runners.start()
     if (state.kind === 'running' && member.members().some(({ address }) => address === state.owner)) return undefined
+    return await this.problemOfModule(module)
+  }
+
+  /** Why no member can take runs of the module; undefined if one can. */
+  async problemOfModule(module: string): Promise<string | undefined> {
+    const { member, versions, runners } = this.#parts
+    await runners.start()
     const hasRunner = runners.of(module).length > 0
     if (hasRunner && member.engine.isRemote === true) return undefined
     // Members notice an edited file only when they next need it, but on one machine they read the same disk as this one.

@@ -5,6 +5,7 @@
  * until the engine has noticed the end of the previous life. If the membership ends although the program did not leave
  * (the lease expired or the engine failed), it reports the life as lost, and the world starts a new one.
  */
+import { Cron } from 'croner'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { Member, type MemberPlatform } from '../../kernel/member.ts'
 import { System } from '../../services/system.ts'
@@ -147,6 +148,7 @@ export class MemberLife {
           contentFiles: virtualContentFiles(this.#world.contentsOf(this.name), this.#disk, this.#later),
           workers,
           processes,
+          Cron,
           threadsDefault: threadsOfMember,
           freeMegabytes: () => freeMegabytes,
           processStatus: () => ({

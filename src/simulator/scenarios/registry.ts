@@ -21,6 +21,7 @@ import { namesScenario } from './names.ts'
 import { registerScenario } from './register.ts'
 import { revokingScenario } from './revoking.ts'
 import { runScenario } from './run.ts'
+import { schedulesScenario } from './schedules.ts'
 import { schedulingScenario } from './scheduling.ts'
 
 /** Listed in this order: scenarios of machines, then of whole members. */
@@ -44,5 +45,6 @@ export const productScenarios: readonly Scenario[] = [
   leaseLockScenario(),
   runScenario(),
   durableScenario(),
+  schedulesScenario(),
   engineScenario(),
 ]

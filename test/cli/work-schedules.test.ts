@@ -1,0 +1,36 @@
+/** `cardumen work schedules`, against a program that declares a schedule and executes its runs. */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { it } from 'node:test'
+import { slow } from '../effort.ts'
+import { Sandbox } from './fixtures/sandbox.ts'
+
+it('lists, shows, pauses, runs and removes a schedule, also one that has lost its name', slow, async () => {
+  await using box = new Sandbox()
+  const work = async (words: string, expectedCode = 0): Promise<string> => {
+    const { code, stdout, stderr } = await box.run(`work schedules ${words}`.trim().split(' '))
+    assert.equal(code, expectedCode, stderr)
+    return stdout + stderr
+  }
+  const system = await box.member('m1')
+  const file = join(box.folder, 'report.mjs')
+  writeFileSync(file, "export const report = () => 'sent'")
+  await system.schedule('/leap', '0 2 29 2 *', system.import<{ report(): string }>(file).report, {
+    timeZone: 'Asia/Tokyo',
+  })
+
+  assert.match(await work(''), /^\/leap +0 2 29 2 \* +Asia\/Tokyo +report +\d+-02-28T17:00:00Z/m)
+  assert.equal(await work('/leap --pause'), '/leap: paused\n')
+  assert.match(await work('/leap'), /^next +paused$/m)
+  const { started } = JSON.parse(await work('/leap --run-now --json')) as { started: string }
+  assert.equal(await system.runs.get(started).result(), 'sent')
+  await work('/leap --resume')
+  assert.partialDeepStrictEqual(JSON.parse(await work('--json')), { path: '/leap', isPaused: false })
+  assert.match(await work('--pause', 2), /give its path/)
+  assert.match(await work('/leap --pause --remove', 2), /only one/)
+  assert.match(await work('/other --remove', 1), /other/)
+  await system.directory.remove('/leap')
+  await work('/leap --remove')
+  assert.equal(await work(''), 'There are no schedules.\n')
+})
