@@ -115,6 +115,15 @@ describe('a schedule', () => {
     assert.deepEqual(await until(8), [6, 8])
   })
 
+  play('puts its runs into the queue of its function', async ({ system, module, until }) => {
+    const queue = system.queue('/queues/ticks', { concurrency: 1 })
+    await queue.pause()
+    await system.schedule(path, everySecond, module.tick.with({ queue }))
+    assert.deepEqual(await until(2), [])
+    await queue.resume()
+    assert.deepEqual(await until(3), [1, 2, 3])
+  })
+
   play('passes over an instant whose key is taken', async ({ module, declare, until }) => {
     const { runPrefix } = await (await declare(everySecond)).describe()
     await module.greet.with({ key: `${runPrefix}2026-01-01T00:00:02Z` }).start('Ana')
