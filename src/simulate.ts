@@ -171,6 +171,7 @@ export { checkLeadership, type Leadership } from './simulator/checkers/leadershi
 export { checkOrderedDelivery, type DeliveryLog } from './simulator/checkers/ordered-delivery.ts'
 export { checkOwnership, type Ownership } from './simulator/checkers/ownership.ts'
 export { checkProgress, type Attempt, type ProgressBounds } from './simulator/checkers/progress.ts'
+export { checkSerializable, type ListAccess, type TransactionRecord } from './simulator/checkers/serializable.ts'
 
 // For your own protocol, written as a machine: run it in a small random world, or explore all of its runs.
 export type { Context, Effects, Input, Machine } from './base/machine.ts'
