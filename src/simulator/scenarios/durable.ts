@@ -186,11 +186,7 @@ class DurableRun extends SystemRun {
   async #expectEnd(clients: readonly Promise<void>[]): Promise<boolean> {
     const { world } = this
     // A sleep ends by the wall clock, so clocks that have jumped can lengthen it.
-    const jumpsMs = world.faults.reduce(
-      (sum, fault) => sum + (fault.kind === 'clock-jump' ? Math.abs(fault.jumpMs) : 0),
-      0,
-    )
-    const withinMs = finishMsMax + waitsMax * jumpsMs
+    const withinMs = finishMsMax + waitsMax * this.clockJumpsMs
     const hasEnded = (await Promise.race([Promise.all(clients), world.sleep(withinMs)])) !== undefined
     const open = [...this.#open].map(([run, what]) => `${run} (${what})`).join('; ')
     world.expect(hasEnded, 'progress', `${withinMs} ms after the last fault, clients still wait for ${open}`)
@@ -209,7 +205,8 @@ class DurableRun extends SystemRun {
     const owner = this.systems().find(({ member }) => member.address === first)
     if (owner === undefined) return
     const clients = Array.from({ length: bystanders }, () => this.#use(this.#drawTask()))
-    if (world.random.below(2) === 0) clients.push(this.#interruptEngine(owner.name))
+    const heirs = world.names.filter((name) => name !== owner.name)
+    if (world.random.below(2) === 0) clients.push(this.interruptEngine(heirs, 1_000))
     await world.sleep(world.random.next() ** 2 * 800)
     const loss = this.pick(losses)
     const heal = await this.#lose(owner.name, loss)
@@ -222,16 +219,6 @@ class DurableRun extends SystemRun {
     heal?.()
     if (await this.#expectEnd([...clients, this.#cancel('moved')]))
       await this.#expectEndless('aborted', (process) => process === second)
-  }
-
-  /** Many short interruptions, which leave the claims and records of the owner's heirs in doubt. */
-  async #interruptEngine(owner: string): Promise<void> {
-    const { world } = this
-    const heirs = world.names.filter((name) => name !== owner)
-    for (const untilMs = world.nowMs + 1_000; world.nowMs < untilMs; ) {
-      await world.sleep(world.random.next() * 10)
-      world.inject({ kind: 'engine-unreachable', member: this.pick(heirs), atMs: 0, untilMs: 1 })
-    }
   }
 
   async #lose(member: string, loss: (typeof losses)[number]): Promise<(() => void) | undefined> {

@@ -66,6 +66,20 @@ export abstract class SystemRun<Variant = 'right'> {
     return this.#history
   }
 
+  /** By how much the script can lengthen a wait that follows the wall clock. */
+  protected get clockJumpsMs(): number {
+    return this.world.faults.reduce((sum, fault) => sum + (fault.kind === 'clock-jump' ? Math.abs(fault.jumpMs) : 0), 0)
+  }
+
+  /** Many short interruptions, which leave the writes of these members in doubt. */
+  protected async interruptEngine(members: readonly string[], durationMs: number): Promise<void> {
+    const { world } = this
+    for (const untilMs = world.nowMs + durationMs; world.nowMs < untilMs; ) {
+      await world.sleep(world.random.next() * 10)
+      world.inject({ kind: 'engine-unreachable', member: this.pick(members), atMs: 0, untilMs: 1 })
+    }
+  }
+
   /** The current lives of the members that are up. */
   protected systems(): System[] {
     return this.world.names.filter((name) => this.world.isUp(name)).map((name) => this.world.system(name))
