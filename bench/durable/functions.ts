@@ -38,6 +38,8 @@ export async function measureFunctions(context: Context): Promise<SuiteResult> {
   }
   const rounds = await interleave([...contenders.keys()], effort.rounds, progress, async (name) => {
     const processes = contenders.get(name) ?? []
+    // Threads and connections end while the other contenders are measured.
+    await load(processes, 3 * effort.warmUpMs)
     const alone = await processes[0]?.request('latency', { durationMs: effort.latencyMs })
     return { aloneMs: (alone?.medianUs ?? NaN) / 1_000, ...(await load(processes, 3 * effort.throughputMs)) }
   })
