@@ -15,17 +15,27 @@ import type { Done } from '../platform/carried-out.ts'
 import type { LeaseId, Transaction } from '../platform/engine.ts'
 import { CardumenError, type Executed, restated } from '../base/cardumen-error.ts'
 import type { ErrorCode } from '../base/error-codes.ts'
+import { type PackedTransactions, TransactionPacker } from './packed-transactions.ts'
 
 /** Unanswered requests that one engine object may have; above this, a call is refused with `try-again`. */
 const outstandingRequestsMax = 65_536
 export const outstandingBytesMax = 256 * 1_048_576
 const closeWaitMsMax = 15_000
+/** The thread keeps nothing beyond one commit. By default, V8 would let its garbage take over 100 MB. */
+const youngMegabytesMax = 12
 
 /** `suspect` and `close` are not tasks: they get no answer. After `close`, the thread exits. */
-export type Request = RequestedTask | { readonly kind: 'suspect'; readonly id: LeaseId } | { readonly kind: 'close' }
+export type Request =
+  | LeaseTask
+  | PackedTransactions
+  | { readonly kind: 'suspect'; readonly id: LeaseId }
+  | { readonly kind: 'close' }
 
 export type RequestedTask =
   | { readonly kind: 'transact'; readonly transaction: Transaction; readonly sizeBytes: number }
+  | LeaseTask
+
+export type LeaseTask =
   /** The thread writes to `deadline` until when the lease is held (`held-lease.ts`). */
   | { readonly kind: 'grant-lease'; readonly id: LeaseId; readonly ttlMs: number; readonly deadline: SharedArrayBuffer }
   | { readonly kind: 'revoke-lease'; readonly id: LeaseId }
@@ -85,6 +95,8 @@ export class EngineThread {
   readonly #outstanding: Outstanding[] = []
   #outstandingBytes = 0
   #outbox: Request[] = []
+  readonly #packer = new TransactionPacker((packed) => this.#outbox.push(packed))
+  #isSendDue = false
   #failure: CardumenError | undefined
 
   constructor(module: URL, data: unknown) {
@@ -95,6 +107,7 @@ export class EngineThread {
       // Modules that the program preloads are only for its own threads.
       execArgv: [],
       env: compileCache(),
+      resourceLimits: { maxYoungGenerationSizeMb: youngMegabytesMax },
     })
     this.#worker.on('message', (report: Report) => this.#onReport(report))
     this.#worker.on('error', (cause) =>
@@ -107,7 +120,6 @@ export class EngineThread {
     this.#events = events
   }
 
-  /** The bytes in the task must not be changed afterwards. */
   ask<Result>(task: RequestedTask, sizeBytes: number, resultOf: (done: Done) => Result): Promise<Result> {
     if (this.#failure !== undefined) return Promise.reject(restated(this.#failure, { executed: 'no' }))
     const refusal = overloadOf(this.#outstanding.length, this.#outstandingBytes + sizeBytes)
@@ -120,9 +132,12 @@ export class EngineThread {
   }
 
   /** Sends a request that gets no answer. */
-  tell(request: Request): void {
+  tell(request: Request | RequestedTask): void {
     if (this.#failure !== undefined) return
-    if (this.#outbox.length === 0) setImmediate(() => this.#send())
+    if (!this.#isSendDue) setImmediate(() => this.#send())
+    this.#isSendDue = true
+    if (request.kind === 'transact') return this.#packer.add(request)
+    this.#packer.flush()
     this.#outbox.push(request)
   }
 
@@ -142,6 +157,8 @@ export class EngineThread {
   }
 
   #send(): void {
+    this.#isSendDue = false
+    this.#packer.flush()
     const requests = this.#outbox
     this.#outbox = []
     this.#worker.postMessage(requests)

@@ -5,12 +5,7 @@
 import { CardumenError, restated } from '../base/cardumen-error.ts'
 import type { Revision } from '../base/identifiers.ts'
 import type { Done } from '../platform/carried-out.ts'
-import {
-  type CheckedTransaction,
-  checkLeaseTtl,
-  checkOperation,
-  checkTransaction,
-} from '../platform/checked-transaction.ts'
+import { type CheckedTransaction, checkLeaseTtl, checkTransaction } from '../platform/checked-transaction.ts'
 import type { Lease, LeaseId, Transaction, TransactionResult } from '../platform/engine.ts'
 import type { EngineThread } from './engine-thread.ts'
 import { deadlineBytes, HeldLease } from './held-lease.ts'
@@ -38,19 +33,19 @@ export abstract class ThreadedEngine {
   }
 
   transact(transaction: Transaction): Promise<TransactionResult> {
-    return this.#write(() => checkTransaction(transaction), resultOf)
+    return this.#write(transaction, resultOf)
   }
 
   put(key: string, value: Uint8Array, options: { readonly lease?: LeaseId } = {}): Promise<Revision> {
     const { lease } = options
     return this.#write(
-      () => checkOperation(lease === undefined ? { kind: 'put', key, value } : { kind: 'put', key, value, lease }),
+      { then: [lease === undefined ? { kind: 'put', key, value } : { kind: 'put', key, value, lease }] },
       revisionOf,
     )
   }
 
   delete(key: string): Promise<Revision | undefined> {
-    return this.#write(() => checkOperation({ kind: 'delete', key }), revisionIfWritten)
+    return this.#write({ then: [{ kind: 'delete', key }] }, revisionIfWritten)
   }
 
   async grantLease({ ttlMs }: { readonly ttlMs: number }): Promise<Lease> {
@@ -88,6 +83,7 @@ export abstract class ThreadedEngine {
     return this.close()
   }
 
+  /** Must copy the transaction before it returns. */
   protected abstract commit<Result>(checked: CheckedTransaction, resultOf: (done: Done) => Result): Promise<Result>
   protected abstract drawLeaseId(): LeaseId
   /** Does the work of `close`, which includes closing the thread. */
@@ -120,10 +116,10 @@ export abstract class ThreadedEngine {
   }
 
   /** Creates one promise per write and no more: at tens of thousands a second, the garbage would cause pauses. */
-  #write<Result>(check: () => CheckedTransaction, resultOf: (done: Done) => Result): Promise<Result> {
+  #write<Result>(transaction: Transaction, resultOf: (done: Done) => Result): Promise<Result> {
     try {
       this.checkOpen()
-      return this.commit(check(), resultOf)
+      return this.commit(checkTransaction(transaction), resultOf)
     } catch (error) {
       return Promise.reject(error)
     }

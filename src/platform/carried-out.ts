@@ -13,6 +13,8 @@ export interface TransactionTable {
   /** The revision of the last transaction that wrote. */
   readonly revision: Revision
   get(key: string): Entry | undefined
+  /** For a table in which this is cheaper than `get`. */
+  revisionOf?(key: string): Revision | undefined
   put(key: string, value: Uint8Array, lease: LeaseId | undefined): void
   /** False if the key was absent. */
   delete(key: string): boolean
@@ -65,16 +67,18 @@ export function putsAnything(transaction: Transaction): boolean {
 }
 
 function holds(condition: Condition, table: TransactionTable): boolean {
-  const entry = table.get(condition.key)
+  if (condition.kind === 'value') {
+    const entry = table.get(condition.key)
+    return entry !== undefined && equalBytes(entry.value, condition.equals)
+  }
+  const revision = table.revisionOf ? table.revisionOf(condition.key) : table.get(condition.key)?.revision
   switch (condition.kind) {
     case 'absent':
-      return entry === undefined
+      return revision === undefined
     case 'present':
-      return entry !== undefined
+      return revision !== undefined
     case 'revision':
-      return entry?.revision === condition.equals
-    case 'value':
-      return entry !== undefined && equalBytes(entry.value, condition.equals)
+      return revision === condition.equals
   }
 }
 

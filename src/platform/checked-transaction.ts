@@ -1,6 +1,6 @@
 /**
- * Checks the arguments of engine calls against the limits in `engine.ts`, and copies transactions, so that the caller may
- * reuse its bytes while the engine works. Every engine uses these checks, so all refuse the same input.
+ * Checks the arguments of engine calls against the limits in `engine.ts`. Every engine uses these checks, so all
+ * refuse the same input.
  */
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { toUtf8 } from '../base/text.ts'
@@ -22,29 +22,20 @@ export interface CheckedTransaction {
 }
 
 /** @throws CardumenError `transaction-too-large`, `value-too-large`, `option-invalid`. */
-export function checkTransaction(given: Transaction): CheckedTransaction {
-  const { conditions = [], then, otherwise = [] } = given
-  for (const part of [conditions, then, otherwise]) {
-    if (part.length > operationsPerTransactionMax) {
-      throw new CardumenError(
-        'transaction-too-large',
-        `A transaction has ${part.length} operations; at most ${operationsPerTransactionMax} are allowed.`,
-      )
-    }
-  }
-  const size = { bytes: 0 }
-  const transaction: Transaction = {
-    ...(conditions.length > 0 && { conditions: conditions.map((condition) => copyCondition(condition, size)) }),
-    then: then.map((operation) => copyOperation(operation, size)),
-    ...(otherwise.length > 0 && { otherwise: otherwise.map((operation) => copyOperation(operation, size)) }),
-  }
-  return { transaction, sizeBytes: size.bytes }
+export function checkTransaction(transaction: Transaction): CheckedTransaction {
+  const { conditions = [], then, otherwise = [] } = transaction
+  return { transaction, sizeBytes: checkPart(conditions) + checkPart(then) + checkPart(otherwise) }
 }
 
-/** Like `checkTransaction`, but a fast path for a single operation, the most common case. */
-export function checkOperation(operation: Operation): CheckedTransaction {
-  const size = { bytes: 0 }
-  return { transaction: { then: [copyOperation(operation, size)] }, sizeBytes: size.bytes }
+/** The caller may reuse its bytes while the engine works, so an engine that keeps a transaction must copy it. */
+export function copied({ transaction, sizeBytes }: CheckedTransaction): CheckedTransaction {
+  const { conditions = [], then, otherwise = [] } = transaction
+  const copy: Transaction = {
+    ...(conditions.length > 0 && { conditions: conditions.map(copyCondition) }),
+    then: then.map(copyOperation),
+    ...(otherwise.length > 0 && { otherwise: otherwise.map(copyOperation) }),
+  }
+  return { transaction: copy, sizeBytes }
 }
 
 /** @throws CardumenError `value-too-large`, `option-invalid`. */
@@ -52,7 +43,7 @@ export function checkKey(key: string): void {
   if (typeof key !== 'string' || key === '')
     throw new CardumenError('option-invalid', 'A key must be a non-empty string.')
   // A lone surrogate has no UTF-8 encoding, and would be stored as another key.
-  if (/\p{Surrogate}/u.test(key)) throw new CardumenError('option-invalid', 'A key must be well-formed Unicode.')
+  if (!key.isWellFormed()) throw new CardumenError('option-invalid', 'A key must be well-formed Unicode.')
   if (key.length * 3 > keyBytesMax && toUtf8(key).length > keyBytesMax) {
     throw new CardumenError('value-too-large', `A key is longer than ${keyBytesMax} bytes.`)
   }
@@ -64,30 +55,37 @@ export function checkLeaseTtl(ttlMs: number): void {
   throw invalidOption('ttlMs', ttlMs, `between ${leaseTtlMsMin} and ${leaseTtlMsMax}`)
 }
 
-function copyOperation(operation: Operation, size: { bytes: number }): Operation {
-  checkKey(operation.key)
-  size.bytes += operation.key.length
+/** Returns its size. */
+function checkPart(part: readonly (Condition | Operation)[]): number {
+  if (part.length > operationsPerTransactionMax)
+    throw new CardumenError(
+      'transaction-too-large',
+      `A transaction has ${part.length} operations; at most ${operationsPerTransactionMax} are allowed.`,
+    )
+  let sizeBytes = 0
+  for (const item of part) {
+    checkKey(item.key)
+    sizeBytes += item.key.length
+    if (item.kind === 'put') sizeBytes += checkValue(item.value)
+    else if (item.kind === 'value') sizeBytes += checkValue(item.equals)
+  }
+  return sizeBytes
+}
+
+function checkValue(value: Uint8Array): number {
+  if (!(value instanceof Uint8Array)) throw new CardumenError('option-invalid', 'A value must be a Uint8Array.')
+  if (value.length <= valueBytesMax) return value.length
+  throw new CardumenError('value-too-large', `A value has ${value.length} bytes; at most ${valueBytesMax} are allowed.`)
+}
+
+function copyOperation(operation: Operation): Operation {
   if (operation.kind !== 'put') return { kind: operation.kind, key: operation.key }
-  const value = copyValue(operation.value, size)
+  const value = new Uint8Array(operation.value)
   return operation.lease === undefined
     ? { kind: 'put', key: operation.key, value }
     : { kind: 'put', key: operation.key, value, lease: operation.lease }
 }
 
-function copyCondition(condition: Condition, size: { bytes: number }): Condition {
-  checkKey(condition.key)
-  size.bytes += condition.key.length
-  return condition.kind === 'value' ? { ...condition, equals: copyValue(condition.equals, size) } : { ...condition }
-}
-
-function copyValue(value: Uint8Array, size: { bytes: number }): Uint8Array {
-  if (!(value instanceof Uint8Array)) throw new CardumenError('option-invalid', 'A value must be a Uint8Array.')
-  if (value.length > valueBytesMax)
-    throw new CardumenError(
-      'value-too-large',
-      `A value has ${value.length} bytes; at most ${valueBytesMax} are allowed.`,
-    )
-  size.bytes += value.length
-  // Copied to its own memory: structured cloning of a view would copy the whole buffer below it.
-  return new Uint8Array(value)
+function copyCondition(condition: Condition): Condition {
+  return condition.kind === 'value' ? { ...condition, equals: new Uint8Array(condition.equals) } : { ...condition }
 }

@@ -11,7 +11,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Revision } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { Done } from '../../platform/carried-out.ts'
-import { type CheckedTransaction, checkKey } from '../../platform/checked-transaction.ts'
+import { type CheckedTransaction, checkKey, copied } from '../../platform/checked-transaction.ts'
 import type {
   Change,
   Engine,
@@ -156,7 +156,7 @@ export class EtcdEngine extends ThreadedEngine implements Engine {
   }
 
   protected commit<Result>(checked: CheckedTransaction, resultOf: (done: Done) => Result): Promise<Result> {
-    return this.#writes.add(checked, resultOf)
+    return this.#writes.add(copied(checked), resultOf)
   }
 
   /** Chosen here instead of by etcd, so that a grant can be sent twice. */

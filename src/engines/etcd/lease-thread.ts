@@ -11,7 +11,7 @@ import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { revision } from '../../base/identifiers.ts'
 import type { LeaseId } from '../../platform/engine.ts'
-import type { Answer, Failure, Report, Request, RequestedTask } from '../engine-thread.ts'
+import type { Answer, Failure, LeaseTask, Report, Request } from '../engine-thread.ts'
 import { monotonicMs } from '../monotonic.ts'
 import type { EtcdAccess } from './address.ts'
 import { EtcdClient } from './client.ts'
@@ -80,13 +80,13 @@ class LeaseThread {
   #onRequest(request: Request): void {
     if (request.kind === 'suspect') return void this.#deaths.suspect(request.id)
     if (request.kind === 'close') return void this.#close()
+    assert(request.kind !== 'transactions', 'transactions are sent by the main thread')
     // Tasks run at once, but are answered in order.
     const answer = this.#carryOut(request)
     this.#answered = this.#answered.then(async () => this.#report({ kind: 'answers', answers: [await answer] }))
   }
 
-  async #carryOut(task: RequestedTask): Promise<Answer> {
-    assert(task.kind !== 'transact', 'transactions are sent by the main thread')
+  async #carryOut(task: LeaseTask): Promise<Answer> {
     try {
       await (task.kind === 'grant-lease' ? this.#grant(task.id, task.ttlMs, task.deadline) : this.#revoke(task.id))
       return { kind: 'done', succeeded: true, wrote: false, revision: revision(0) }

@@ -11,6 +11,7 @@ import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from '
 import { ownIdentity } from '../../workers/process-life.ts'
 import type { Failure, Report, Request, RequestedTask } from '../engine-thread.ts'
 import { monotonicMs } from '../monotonic.ts'
+import { unpackTransactions } from '../packed-transactions.ts'
 import { fileCheckMs, groupBytesMax, groupRequestsMax, pollingTickMs, writerNiceness } from './bounds.ts'
 import type { Connection } from './connection.ts'
 import { Doorbell, listenToDoorbell } from './doorbell.ts'
@@ -73,7 +74,10 @@ class WriterThread {
     for (const request of requests) {
       if (request.kind === 'suspect') this.#leaseWatch.suspect(request.id, (task) => this.#addOwn([task]))
       else if (request.kind === 'close') this.#isClosing = true
-      else this.#requested.push(request)
+      else if (request.kind !== 'transactions') this.#requested.push(request)
+      else
+        for (const { transaction, sizeBytes } of unpackTransactions(request))
+          this.#requested.push({ kind: 'transact', transaction, sizeBytes })
     }
     this.#scheduleGroup()
   }

@@ -8,13 +8,7 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Revision } from '../../base/identifiers.ts'
 import type { Done } from '../../platform/carried-out.ts'
-import {
-  type CheckedTransaction,
-  checkKey,
-  checkLeaseTtl,
-  checkOperation,
-  checkTransaction,
-} from '../../platform/checked-transaction.ts'
+import { checkKey, checkLeaseTtl, checkTransaction, copied } from '../../platform/checked-transaction.ts'
 import type {
   Change,
   Engine,
@@ -74,7 +68,7 @@ export class VirtualEngine implements Engine {
   }
 
   async transact(transaction: Transaction): Promise<TransactionResult> {
-    return this.#write(checkTransaction, transaction, ({ succeeded, revision, reads = [] }) => ({
+    return this.#write(transaction, ({ succeeded, revision, reads = [] }) => ({
       succeeded,
       revision,
       reads: reads.map((entry) => entry && copyOf(entry)),
@@ -84,13 +78,11 @@ export class VirtualEngine implements Engine {
   async put(key: string, value: Uint8Array, options: { readonly lease?: LeaseId } = {}): Promise<Revision> {
     const { lease } = options
     const operation = { kind: 'put' as const, key, value, ...(lease !== undefined && { lease }) }
-    return this.#write(checkOperation, operation, ({ revision }) => revision)
+    return this.#write({ then: [operation] }, ({ revision }) => revision)
   }
 
   async delete(key: string): Promise<Revision | undefined> {
-    return this.#write(checkOperation, { kind: 'delete' as const, key }, ({ wrote, revision }) =>
-      wrote ? revision : undefined,
-    )
+    return this.#write({ then: [{ kind: 'delete', key }] }, ({ wrote, revision }) => (wrote ? revision : undefined))
   }
 
   watch(prefix: string, options: WatchOptions = {}): AsyncIterable<WatchBatch> {
@@ -181,13 +173,9 @@ export class VirtualEngine implements Engine {
     record.onEnded()
   }
 
-  #write<Given, Result>(
-    check: (given: Given) => CheckedTransaction,
-    given: Given,
-    resultOf: (done: Done) => Result,
-  ): Promise<Result> {
+  #write<Result>(given: Transaction, resultOf: (done: Done) => Result): Promise<Result> {
     this.#checkOpen()
-    const { transaction, sizeBytes } = check(given)
+    const { transaction, sizeBytes } = copied(checkTransaction(given))
     return this.connection.ask<Result>(true, sizeBytes, (reply) =>
       this.#store.transact(transaction, this.connection, reply, resultOf),
     )
