@@ -3,6 +3,7 @@
  *
  * The member checks the capability itself, since it also writes the rows of a lock itself. It trusts an answer for a
  * second, so that a lock can be taken again without a message; a revocation or a new mask takes that long to apply.
+ * Durable objects are many, so their answers are renewed from memory while nothing on their path has changed.
  */
 import { isTemporary } from '../../kernel/calls/call-failure.ts'
 import type { Grant } from '../../kernel/capabilities/authority.ts'
@@ -18,11 +19,19 @@ import { type Directory, namesToRow } from '../directory/client.ts'
 import { untilAnswered } from '../until-answered.ts'
 import { createPlace } from './creation.ts'
 import { type Place, type PlaceKind, placesIdentity, type Removers } from './interface.ts'
+import { NameChanges } from './name-changes.ts'
 import { mayBePlace, readPlace } from './rows.ts'
 import { servePlaces } from './server.ts'
 
+export { claimKeyOf, type ClaimRow, readClaim } from './offers.ts'
+export { OwnedPlaces } from './owned-places.ts'
+export { Owners } from './owners.ts'
+export { readPlace }
+
 const trustedMs = 1_000
-const placesKnownMax = 4_096
+/** No watch reports that the capability of a directory on the way has expired. */
+const renewedMsMax = 60_000
+const placesKnownMax = 16_384
 const lockUses = {
   modify: { rights: rights.modify, operation: 'hold' },
   read: { rights: rights.read, operation: 'observe' },
@@ -39,7 +48,8 @@ type PlaceRight = keyof typeof lockUses | PlaceUse
 interface Known {
   readonly place: Place
   readonly grant: Grant
-  readonly untilMs: number
+  untilMs: number
+  readonly renewal: { readonly names: readonly string[]; readonly mark: number; readonly untilMs: number } | undefined
 }
 
 /** @throws CardumenError `option-invalid`, `name-invalid`, `too-large`. */
@@ -56,6 +66,7 @@ export class Places {
   readonly #member: Member
   readonly #root: () => Directory
   readonly #removers: Removers
+  readonly #changes: NameChanges
   readonly #known = new Map<PlaceTarget, Known>()
   readonly #finding = new Map<PlaceTarget, Promise<Known>>()
   #issuer: Issuer | undefined
@@ -65,12 +76,13 @@ export class Places {
     this.#member = member
     this.#root = root
     this.#removers = removers
+    this.#changes = new NameChanges(member)
   }
 
   /** Answers from memory; undefined if `open` is needed. */
   cached(target: PlaceTarget, kind: PlaceKind, right: PlaceRight): Place | undefined {
     const known = this.#known.get(target)
-    const isValid = known?.place.kind === kind && this.#member.clock.now() < known.untilMs
+    const isValid = known?.place.kind === kind && (this.#member.clock.now() < known.untilMs || this.#renew(known))
     return isValid && allows(known.grant, right) ? known.place : undefined
   }
 
@@ -112,11 +124,12 @@ export class Places {
   }
 
   /** Finds a place without creating it. @throws CardumenError `name-unknown`, `wrong-kind`. */
-  async existing(path: string, kinds: readonly PlaceKind[]): Promise<Place> {
+  async existing(target: PlaceTarget, kinds: readonly PlaceKind[]): Promise<Place> {
     const expected = kinds.join(' or ')
-    const { place } = await this.#verify(path, (await this.#root().lookup(path)).capability, expected)
+    const capability = typeof target === 'string' ? (await this.#root().lookup(target)).capability : target
+    const { place } = await this.#verify(target, capability, expected)
     if (kinds.includes(place.kind)) return place
-    throw wrongKind(path, `${withArticle(place.kind)}, not ${withArticle(expected)}`)
+    throw wrongKind(target, `${withArticle(place.kind)}, not ${withArticle(expected)}`)
   }
 
   /** Makes sure that a member answers calls with this capability. False if it is not that of a place. */
@@ -129,6 +142,15 @@ export class Places {
     return true
   }
 
+  #renew(known: Known): boolean {
+    const { renewal } = known
+    if (renewal === undefined || !this.#changes.areUnchanged(renewal.names, renewal.mark)) return false
+    const nowMs = this.#member.clock.now()
+    // The other half of the second is for the watch to report a change.
+    known.untilMs = Math.min(nowMs + trustedMs / 2, renewal.untilMs)
+    return nowMs < known.untilMs
+  }
+
   #findOnce(target: PlaceTarget, kind: PlaceKind): Promise<Known> {
     const finding = this.#finding.get(target) ?? this.#find(target, kind).finally(() => this.#finding.delete(target))
     this.#finding.set(target, finding)
@@ -138,22 +160,30 @@ export class Places {
   async #find(target: PlaceTarget, kind: PlaceKind): Promise<Known> {
     const { clock } = this.#member
     const untilMs = clock.now() + trustedMs
+    const mark = kind === 'object' ? await this.#changes.mark() : undefined
     const capability = typeof target === 'string' ? await this.#lookUp(target, kind) : target
     const { place, grant } = await this.#verify(target, capability, kind)
     const expiryMs = clock.now() + grant.expiresAtMs - clock.wallMs()
-    const known = { place, grant, untilMs: Math.min(untilMs, expiryMs) }
+    const names = [String(place.object), ...(typeof target === 'string' ? namesToRow(target) : [])]
+    const renewal =
+      mark === undefined ? undefined : { names, mark, untilMs: Math.min(clock.now() + renewedMsMax, expiryMs) }
+    const known = { place, grant, renewal, untilMs: Math.min(untilMs, expiryMs) }
     if (this.#known.size >= placesKnownMax) this.#known.clear()
     this.#known.set(target, known)
     return known
   }
 
-  async #verify(target: PlaceTarget, capability: Capability, expected: string): Promise<Omit<Known, 'untilMs'>> {
+  async #verify(
+    target: PlaceTarget,
+    capability: Capability,
+    expected: string,
+  ): Promise<Pick<Known, 'place' | 'grant'>> {
     if (!(await this.#isPlace(capability))) throw wrongKind(target, `not ${withArticle(expected)} of this system`)
     const issuer = await this.#loadIssuer()
     const { object } = Capability.partsOf(capability)
     const [grant, row] = await Promise.all([issuer.verify(capability), readPlace(this.#member.engine, object)])
     if (row === undefined) throw new CardumenError('object-unknown', `${subjectOf(target)} was destroyed.`)
-    return { place: { ...row, capability }, grant }
+    return { place: { ...row, capability, object }, grant }
   }
 
   async #lookUp(path: string, kind: PlaceKind): Promise<Capability> {

@@ -7,8 +7,13 @@ import { defineService } from '../../kernel/service.ts'
 
 export type PlaceKind = 'lock' | 'semaphore' | 'leader' | 'object' | 'queue' | 'schedule' | 'topic'
 
-/** For each kind that stores data: deletes that of a place that is being destroyed. Must be safe to repeat. */
-export type Removers = { readonly [Kind in PlaceKind]?: (id: string) => Promise<unknown> }
+/**
+ * For each kind that stores data: deletes that of a place that is being destroyed. Must be safe to repeat. The place
+ * goes last, so that a failed call can be repeated, unless the function removes it earlier.
+ */
+export type Removers = {
+  readonly [Kind in PlaceKind]?: (id: string, removePlace: () => Promise<unknown>) => Promise<unknown>
+}
 
 export interface Place {
   /** Hexadecimal. A place that is removed and created again under the same path has the same id. */
@@ -17,6 +22,8 @@ export interface Place {
   /** The path under which it was created, from the root directory of the process that did so. */
   readonly path: string
   readonly capability: Capability
+  /** The object number of the capability. */
+  readonly object: number
 }
 
 export const placesIdentity = '_places'

@@ -15,10 +15,10 @@ export async function servePlaces(member: Member, port: Port, removers: Removers
     has: async (object) => (await readPlace(engine, object)) !== undefined,
     info: async (object) => (await readPlace(engine, object))?.kind ?? 'destroyed',
     destroy: async (object) => {
-      // The data goes first, so that a call that fails half-way can be repeated.
+      const removePlace = (): Promise<unknown> => engine.delete(placeKeyOf(object))
       const place = await readPlace(engine, object)
-      if (place !== undefined) await removers[place.kind]?.(place.id)
-      await engine.delete(placeKeyOf(object))
+      if (place !== undefined) await removers[place.kind]?.(place.id, removePlace)
+      await removePlace()
     },
   }
   try {
