@@ -16,7 +16,15 @@ export { jobSignal, reportProgress } from './workers/current-job.ts'
 export { step } from './workers/step.ts'
 export type { ChildOptions, ReceiveOptions, Step, StepContext, StepOptions } from './platform/durable/step.ts'
 export type { GeneratorCall } from './base/generator-call.ts'
-export type { ChangeContext, ObjectHandlers, ReadContext } from './services/objects/types.ts'
+export type {
+  ChangeContext,
+  ObjectCallOptions,
+  ObjectClient,
+  ObjectHandlers,
+  ObjectServeOptions,
+  ReadContext,
+  ServedObjects,
+} from './services/objects/types.ts'
 export { defineService } from './kernel/service.ts'
 export { Capability, type Restriction } from './kernel/capabilities/capability.ts'
 export { rights, type RightName, type Rights } from './kernel/capabilities/rights.ts'

@@ -6,6 +6,7 @@
  * done elsewhere: the kernel makes calls, `run/` runs functions and programs, and the engine holds the shared state.
  * `src/node/join.ts` creates it on a host.
  */
+import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Clock } from '../platform/clock.ts'
 import type { ContentFiles } from '../platform/content-files.ts'
 import type { Processes } from '../platform/processes.ts'
@@ -17,7 +18,15 @@ import type { CloseOptions } from '../kernel/closing-time.ts'
 import { type Ending, refusalAfter, withCauseOf } from '../kernel/ending.ts'
 import type { Member } from '../kernel/member.ts'
 import type { MemberEntry } from '../kernel/membership.ts'
-import { type Client, clientOf, type Handlers, type Operations, type Service } from '../kernel/service.ts'
+import {
+  type Client,
+  clientOf,
+  type Handlers,
+  type ObjectOptions,
+  type ObjectService,
+  type Operations,
+  type Service,
+} from '../kernel/service.ts'
 import type { Served, ServeOptions } from '../kernel/serving.ts'
 import { Standard, type StandardClient } from '../kernel/standard/standard-service.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
@@ -43,6 +52,8 @@ import type { Leader, LeadOptions, Term } from './leaders/interface.ts'
 import { LockClient, type Locking, WaitQueues } from './locks/client.ts'
 import type { SystemLock, SystemSemaphore } from './locks/interface.ts'
 import { serveMember, type ServeMemberOptions } from './member/server.ts'
+import { hasState, Objects } from './objects/client.ts'
+import type { IfState, ObjectClient, ObjectHandlers, ObjectServeOptions, ServedObjects } from './objects/types.ts'
 import { Places } from './places/client.ts'
 import { mayBePlace } from './places/rows.ts'
 import { Queues } from './queues/client.ts'
@@ -124,6 +135,7 @@ export class System implements AsyncDisposable {
   #ownRun: Promise<RunServer> | undefined
   #directory: Directory | undefined
   #queues: WaitQueues | undefined
+  #objects: Objects | undefined
   #leaders: Leaders | undefined
   #closed: Promise<void> | undefined
 
@@ -175,6 +187,7 @@ export class System implements AsyncDisposable {
       ownThreads: async () => (await this.#startOwnRun()).threads,
     })
     this.#places = new Places(member, () => this.directory, {
+      object: (id, removePlace) => this.objects.destroy(id, removePlace),
       queue: (id) => this.#jobQueues.remove(id),
       schedule: (id) => this.#schedules.onDestroyed(id),
     })
@@ -223,6 +236,12 @@ export class System implements AsyncDisposable {
     return this.#schedules
   }
 
+  /** @internal For Cardumen's own tools, like `member`. */
+  get objects(): Objects {
+    const { member, contents, places } = this
+    return (this.#objects ??= new Objects({ member, contents, places, starts: this.#durable.starts }))
+  }
+
   get name(): string {
     return this.#member.id
   }
@@ -258,31 +277,50 @@ export class System implements AsyncDisposable {
   }
 
   /**
-   * Serves a service from this process, under a name if one is given.
+   * Serves a service from this process, under a name if one is given. A service with `state` has no name: this member
+   * becomes one of the owners of its durable objects.
    * @throws CardumenError `closed`, `name-invalid` (also for an identity that is reserved for the system),
    * `option-invalid`, `port-taken`, and what the engine throws.
    */
-  async serve<Ops extends Operations>(
-    service: Service<Ops>,
-    handlers: Handlers<Ops>,
-    options?: ServeOptions,
-  ): Promise<Served> {
+  serve<Ops extends Operations, Schema extends StandardSchemaV1 = StandardSchemaV1>(
+    service: Service<Ops> & { readonly objects?: ObjectOptions<Schema> },
+    handlers: IfState<Schema, ObjectHandlers<Ops, NoInfer<Schema>>, Handlers<Ops>>,
+    options?: IfState<Schema, ObjectServeOptions, ServeOptions>,
+  ): Promise<IfState<Schema, ServedObjects, Served>>
+  async serve(service: Service, handlers: object, options?: ServeOptions & ObjectServeOptions): Promise<ServedObjects> {
+    if (hasState(service)) return await this.objects.serve(service, handlers, options)
     if (options?.identity === directoryIdentity)
       throw new CardumenError(
         'name-invalid',
         `The identity "${directoryIdentity}" is reserved for the system; choose another.`,
       )
     if (options?.identity !== undefined) checkName(options.identity)
-    return await this.#member.serve(service, handlers, options)
+    return await this.#member.serve(service, handlers as Handlers<Operations>, options)
   }
 
+  /**
+   * Creates a durable object with its first state, unless it exists, and resolves to its capability.
+   * @throws CardumenError `right-missing`, `wrong-kind`, `state-refused`; `timed-out` if no member serves the service.
+   */
+  createObject(
+    service: ObjectService,
+    path: string,
+    options?: { readonly signal?: Signal; readonly timeoutMs?: number },
+  ): Promise<Capability> {
+    return this.objects.create(service, path, options)
+  }
+
+  /** A typed client for a durable object. Its first call creates a path that does not exist. */
+  open<Ops extends Operations>(service: ObjectService<Ops>, target: string | Capability): ObjectClient<Ops>
   /**
    * A typed client for a name (`indexer`, or `/mail/indexer` in the directory), whose servers share the calls, or for
    * the object of a capability. Default: the name of the service. Nothing is sent before its first call.
    */
-  open<Ops extends Operations>(service: Service<Ops>, ...given: readonly [target?: string | Capability]): Client<Ops> {
+  open<Ops extends Operations>(service: Service<Ops>, ...given: readonly [target?: string | Capability]): Client<Ops>
+  open(service: Service, ...given: readonly [target?: string | Capability]): object {
     // An `undefined` that is given, such as a missing capability, must not open a name.
     const target = given.length === 0 ? service.name : (given[0] as string | Capability)
+    if (hasState(service)) return this.objects.open(service, target)
     const isFound =
       target instanceof Capability ? mayBePlace(target) : typeof target === 'string' && target.startsWith('/')
     if (!isFound) return this.#member.open(service, target)

@@ -274,7 +274,8 @@ function checkAllows({ operations, rights }: Grant, { name, needed, refusal: { s
   throw new RefusedCapability('right-missing', 'right', text)
 }
 
-function handlerOf(service: Service, handlers: Handlers<Operations>, name: string): Handler {
+/** @throws CardumenError `option-invalid` if it is missing. */
+export function handlerOf(service: Service, handlers: Readonly<Record<string, unknown>>, name: string): Handler {
   const handler: unknown = Object.hasOwn(handlers, name) ? handlers[name] : undefined
   if (typeof handler === 'function') return (input, context) => Reflect.apply(handler, handlers, [input, context])
   throw new CardumenError('option-invalid', `The service ${service.name} has no handler for "${name}".`)

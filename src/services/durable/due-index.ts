@@ -6,6 +6,7 @@ import { revision } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { Member } from '../../kernel/member.ts'
 import type { Cancel } from '../../platform/clock.ts'
+import type { Entry } from '../../platform/engine.ts'
 import { runsPerOfferMax } from './interface.ts'
 import { endQuietly, patiently, pause } from './patiently.ts'
 import { parseTimedKey } from './rows.ts'
@@ -19,6 +20,8 @@ export interface DueIndexOptions {
   readonly prefix: string
   /** If false, the times only order the runs: all are due, whatever the clock says. */
   readonly isTimed: boolean
+  /** True: entries that no member takes do not hold up those behind them. */
+  readonly skipsRefused?: boolean
   readonly signal: Signal
   /** Resolves to the number of runs that members took. */
   offer(keys: readonly string[]): Promise<number>
@@ -85,10 +88,23 @@ export class DueIndex {
       const nowMs = clock.wallMs()
       const due = entries.filter(({ key }) => this.#dueAtMs(key) <= nowMs)
       if (due.length === 0) return entries[0] && this.#note(entries[0].key)
-      const taken = await this.#options.offer(due.map(({ key }) => parseTimedKey(prefix, key).key))
+      const taken = await this.#offer(due)
       entriesMax = Math.min(runsPerOfferMax, Math.max(firstPageEntries, 4 * taken))
       if (taken > 0) refusals = 0
       else await pause(clock, refusals++, signal)
+    }
+  }
+
+  async #offer(first: readonly Entry[]): Promise<number> {
+    const { engine, clock } = this.#member
+    const { prefix, signal, skipsRefused = false } = this.#options
+    for (let due = first; ; ) {
+      const after = due.at(-1)?.key
+      if (after === undefined) return 0
+      const taken = await this.#options.offer(due.map(({ key }) => parseTimedKey(prefix, key).key))
+      if (taken > 0 || !skipsRefused || signal.aborted) return taken
+      const { entries } = await engine.list(prefix, { after, entriesMax: Math.min(runsPerOfferMax, 2 * due.length) })
+      due = entries.filter(({ key }) => this.#dueAtMs(key) <= clock.wallMs())
     }
   }
 

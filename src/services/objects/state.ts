@@ -50,11 +50,8 @@ export async function firstState(service: ObjectService, path: string): Promise<
   }
 }
 
-/**
- * Returns a stored state in this program's version.
- * @throws CardumenError `wrong-kind`, `state-newer`, `state-refused`, `content-missing`.
- */
-export async function openState(contents: Contents, service: ObjectService, row: ObjectRow): Promise<Uint8Array> {
+/** @throws CardumenError `wrong-kind`, `state-newer`. */
+export function checkReadable(service: ObjectService, row: ObjectRow): void {
   const { path, version } = row
   if (row.service !== service.name)
     throw new CardumenError('wrong-kind', `${path} is an object of the service ${row.service}, not of ${service.name}.`)
@@ -63,6 +60,15 @@ export async function openState(contents: Contents, service: ObjectService, row:
       'state-newer',
       `${path} has been through ${version} migrations, but this program has only ${versionOf(service)}; upgrade it.`,
     )
+}
+
+/**
+ * Returns a stored state in this program's version.
+ * @throws CardumenError `wrong-kind`, `state-newer`, `state-refused`, `content-missing`.
+ */
+export async function openState(contents: Contents, service: ObjectService, row: ObjectRow): Promise<Uint8Array> {
+  const { path, version } = row
+  checkReadable(service, row)
   let state = copyOfState(await contents.load(row.state))
   try {
     for (const [index, migrate] of service.objects.migrations?.entries() ?? []) {

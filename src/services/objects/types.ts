@@ -1,7 +1,8 @@
-/** Durable objects as their handlers see them. */
+/** Durable objects as their handlers and callers see them. */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Signal } from '../../base/signal.ts'
-import type { Checked, Given, Operations } from '../../kernel/service.ts'
+import type { CloseOptions } from '../../kernel/closing-time.ts'
+import type { CallOptions, Checked, Given, Operations } from '../../kernel/service.ts'
 
 /** What an owner implements: one function for each operation. */
 export type ObjectHandlers<Ops extends Operations, Schema extends StandardSchemaV1> = {
@@ -39,3 +40,31 @@ export interface ChangeContext<State, Alarm extends string = string> extends Rea
   readonly setAlarm: (operation: Alarm, delayMs: number) => void
   readonly clearAlarm: (operation: Alarm) => void
 }
+
+export interface ObjectCallOptions extends Omit<CallOptions, 'semantics'> {
+  /** A change whose key the object has seen gets the first result, and does not run again. 1 to 200 characters. */
+  readonly key?: string | undefined
+}
+
+/** One durable object: a function for each operation. */
+export type ObjectClient<Ops extends Operations> = {
+  readonly [Name in keyof Ops]: (
+    input: Given<Ops[Name]['input']>,
+    options?: ObjectCallOptions,
+  ) => Promise<Checked<Ops[Name]['output']>>
+}
+
+export interface ObjectServeOptions {
+  /** An object leaves memory after about this long without a call. Default 60,000. */
+  readonly idleMs?: number
+  /** With this many objects in memory, further ones go to other members or replace idle ones. Default 10,000. */
+  readonly activeMax?: number
+}
+
+export interface ServedObjects extends AsyncDisposable {
+  /** Gives up this member's objects. Their unfinished calls continue at the next owner. */
+  close(options?: CloseOptions): Promise<void>
+}
+
+/** Chooses a type of `serve`. With overloads, a mistake in a handler would be reported against the wrong kind of service. */
+export type IfState<Schema, WithState, Without> = StandardSchemaV1 extends Schema ? Without : WithState

@@ -1,0 +1,70 @@
+/** Makes a member an owner of the objects of one service: opens each when it is called, and passes the calls on. */
+import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { handlerOf } from '../../kernel/calls/served-service.ts'
+import type { Engine } from '../../platform/engine.ts'
+import { OwnedPlaces, readPlace } from '../places/client.ts'
+import type { ObjectOwners, ObjectRef, OwnerOperations } from './interface.ts'
+import { LiveObject, type LiveObjectParts } from './live-object.ts'
+import { checkOptionNames, operationsOf } from './operations.ts'
+import { readObject } from './rows.ts'
+import { checkReadable, versionOf } from './state.ts'
+import type { ObjectServeOptions, ServedObjects } from './types.ts'
+import { Waker } from './waker.ts'
+
+export type OwnerParts = Omit<LiveObjectParts, 'id' | 'path' | 'owned' | 'onEnded'>
+
+/** @throws CardumenError `option-invalid`, `port-taken`, and what the engine throws. */
+export async function serveObjects(
+  owners: ObjectOwners,
+  parts: OwnerParts,
+  options: ObjectServeOptions,
+): Promise<ServedObjects> {
+  const { service, member } = parts
+  checkServeOptions(parts, options)
+  const active = new OwnedPlaces<OwnerOperations, ObjectRef, LiveObject>(owners, {
+    ...options,
+    version: versionOf(service),
+    check: async ({ id }) => {
+      const row = await readObject(member.engine, id)
+      if (row !== undefined) checkReadable(service, row)
+    },
+    open: async (ref, owned, onEnded) =>
+      await LiveObject.open({ ...parts, id: ref.id, path: await pathOf(member.engine, ref), owned, onEnded }),
+  })
+  const served = await active.serve({
+    call: ([id, object, operation, input, once], context) => {
+      const key = typeof once === 'string' ? once : undefined
+      const number = typeof once === 'string' || once === null ? undefined : once
+      return active.use(
+        { id, object },
+        async (live) => [await live.call({ operation, input, key, number, context }), live.count] as const,
+      )
+    },
+    wake: (ref) => active.find(ref.id) === undefined && active.use(ref, () => true),
+    release: (id) => active.release(id),
+    inspect: (id) => active.find(id)?.inspect(),
+    skip: (id) => active.find(id)?.skip() ?? [],
+    operations: () =>
+      Object.fromEntries(
+        operationsOf(service).map(({ operation, reads, rights }) => [operation, { reads, right: rights }]),
+      ),
+  })
+  new Waker(owners, service.name, active.closing).start()
+  return { close: (given) => served.close(given), [Symbol.asyncDispose]: () => served.close() }
+}
+
+/** Read under the claim, so that a late call cannot bring a destroyed object back. */
+async function pathOf(engine: Engine, { id, object }: ObjectRef): Promise<string> {
+  const row = await (object === undefined ? readObject(engine, id) : readPlace(engine, object))
+  if (row === undefined) throw new CardumenError('object-unknown', 'The object was destroyed.')
+  return row.path
+}
+
+function checkServeOptions({ service, handlers }: OwnerParts, options: ObjectServeOptions): void {
+  for (const operation of Object.keys(service.operations)) handlerOf(service, handlers, operation)
+  checkOptionNames(`The server of ${service.name}, a service with state,`, options, ['idleMs', 'activeMax'])
+  const { idleMs = 0, activeMax = 1 } = options
+  if (!(idleMs >= 0)) throw invalidOption('idleMs', idleMs, 'a number of milliseconds, 0 or more, or Infinity')
+  if (!(Number.isInteger(activeMax) && activeMax >= 1))
+    throw invalidOption('activeMax', activeMax, 'a whole number, 1 or more')
+}
