@@ -132,7 +132,12 @@ function checkObjectOptions(name: string, operations: Operations, options: Objec
   const areFunctions = Array.isArray(migrations) && migrations.every((each) => typeof each === 'function')
   check('migrations', typeof migrations, areFunctions, 'a list of functions')
   check('replicated', replicated, typeof replicated === 'boolean', 'true or false')
-  check('timeLimitMs', timeLimitMs, timeLimitMs >= 1 && timeLimitMs <= timerMsMax, `from 1 to ${timerMsMax}`)
+  check(
+    'timeLimitMs',
+    timeLimitMs,
+    Number.isFinite(timeLimitMs) && timeLimitMs >= 1 && timeLimitMs <= timerMsMax,
+    `from 1 to ${timerMsMax}`,
+  )
   check('keyRetentionMs', keyRetentionMs, keyRetentionMs >= keyRetentionMsMin, `at least ${keyRetentionMsMin}`)
   for (const [operation, { stream, raw }] of Object.entries(operations))
     if (stream === true || raw === true)

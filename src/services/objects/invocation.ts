@@ -12,7 +12,7 @@ import type { Alarms } from './rows.ts'
 import { copyOfState, encodeBounded, encodeState, frozenState } from './state.ts'
 import type { ChangeContext } from './types.ts'
 
-export const startsPerCallMax = 50
+const startsPerCallMax = 50
 /** Shared, because a stack trace for each test of a guard would be costly. */
 export const guardIsFalse = new CardumenError('try-again', 'The guard of the operation does not hold.')
 

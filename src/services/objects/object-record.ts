@@ -221,7 +221,7 @@ export class ObjectRecord {
   }
 
   async #startsOf(plans: readonly PlannedStart[]): Promise<RunChange> {
-    const distinct = plans.filter((plan, index) => plans.findIndex(({ key }) => key === plan.key) === index)
+    const distinct = oneForEachKey(plans)
     const build = async (): Promise<RunChange> =>
       together(...(await Promise.all(distinct.map((plan) => this.#parts.starts.changeOf(plan)))))
     const uncommitted = [this.#sent, this.#open]
@@ -351,6 +351,19 @@ export interface CallRows extends RunChange {
 /** The caller sends the call again, to whichever member opens the object next. */
 export function mustReopen(path: string): CardumenError {
   return new CardumenError('lease-lost', `${path} is no longer open on this member.`)
+}
+
+function oneForEachKey(plans: readonly PlannedStart[]): PlannedStart[] {
+  return plans.filter((plan) => {
+    const first = plans.find(({ key }) => key === plan.key) ?? plan
+    if (first === plan) return true
+    if (first.url === plan.url && first.functionName === plan.functionName && equalBytes(first.input, plan.input))
+      return false
+    throw new CardumenError(
+      'run-exists',
+      `Two different runs have the key ${JSON.stringify(plan.key)}; give each its own.`,
+    )
+  })
 }
 
 function hasRoom(batch: Batch, rows: RunChange): boolean {

@@ -8,7 +8,7 @@ import type { Contents } from '../contents/client.ts'
 import type { ObjectRow } from './rows.ts'
 
 /** Also of a result. Each change decodes and encodes the whole state on the main thread. */
-export const stateBytesMax = 16 * 1_048_576
+const stateBytesMax = 16 * 1_048_576
 
 export function versionOf({ objects }: ObjectService): number {
   return objects.migrations?.length ?? 0
@@ -44,9 +44,9 @@ export function encodeBounded(value: unknown, what: string, executed: Executed):
 export async function firstState(service: ObjectService, path: string): Promise<Uint8Array> {
   const from = async (seed: unknown): Promise<Uint8Array> => encodeState(service, seed, `the new object ${path}`, 'no')
   try {
-    return await from(undefined).catch(() => from({}))
+    return await from(copyOfState(await from(undefined).catch(() => from({}))))
   } catch (error) {
-    throw withHint(error, 'Give the schema, or each of its fields, a default.')
+    throw withHint(error, 'The schema, or each of its fields, needs a default, and it must accept its own output.')
   }
 }
 
@@ -71,18 +71,28 @@ export async function openState(contents: Contents, service: ObjectService, row:
   checkReadable(service, row)
   let state = copyOfState(await contents.load(row.state))
   try {
-    for (const [index, migrate] of service.objects.migrations?.entries() ?? []) {
-      try {
-        if (index >= version) state = migrate(state as never)
-      } catch (cause) {
-        const why = `migration ${index + 1} threw "${messageOf(cause)}"`
-        throw refused({ code: 'state-refused', executed: 'no', subject: path }, why, cause)
-      }
-    }
+    for (const [index, migration] of service.objects.migrations?.entries() ?? [])
+      if (index >= version) state = migrated(state, migration, index + 1, path)
     return await encodeState(service, state, path, 'no')
   } catch (error) {
     throw withHint(error, `The stored state is unchanged. Add or correct a migration of the service ${service.name}.`)
   }
+}
+
+/** A schema with defaults would take a promise, or nothing, for a new object and so erase the state. */
+function migrated(state: unknown, migration: (state: never) => unknown, number: number, path: string): unknown {
+  const refusal = (why: string, cause?: unknown): CardumenError =>
+    refused({ code: 'state-refused', executed: 'no', subject: path }, `migration ${number} ${why}`, cause)
+  let next: unknown
+  try {
+    next = migration(state as never)
+  } catch (cause) {
+    throw refusal(`threw "${messageOf(cause)}"`, cause)
+  }
+  if (next === undefined && state !== undefined) throw refusal('returned nothing')
+  if (!(next instanceof Promise)) return next
+  next.catch(() => undefined)
+  throw refusal('returned a promise')
 }
 
 /** Decodes a copy of the bytes, because byte arrays in the result are views of them. */
