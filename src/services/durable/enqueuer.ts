@@ -2,14 +2,13 @@
  * Stores the jobs that are started together, with one check of module and queue, one timer and one transaction for each
  * batch. A key that is in use fails only its own start.
  */
-import type { Operation } from '../../platform/engine.ts'
 import { operationsPerTransactionMax } from '../../platform/engine.ts'
 import { inlineBytesMax } from '../contents/interface.ts'
 import { firstRow, startOf, together } from './changes.ts'
 import { commitBytesMax } from './decisions.ts'
 import { type Progress, request } from './requests.ts'
-import { runKeyOf, runOf, type RunSpec } from './rows.ts'
-import { type PlannedStart, type StartParts, type Starts, templateFor } from './starts.ts'
+import { readRunEntries, runKeyOf, runOf, type RunSpec } from './rows.ts'
+import { type Destination, type PlannedStart, type StartParts, type Starts, templateFor } from './starts.ts'
 
 /** A job has its own row and one in the index. */
 const jobsPerCommitMax = operationsPerTransactionMax / 2
@@ -27,6 +26,8 @@ interface Gathered {
 export class Enqueuer {
   readonly #parts: StartParts
   readonly #starts: Starts
+  /** By queue, resolves when its latest batch has been sent or has failed. The next one must not overtake it. */
+  readonly #sent = new Map<unknown, Promise<void>>()
   #open: Gathered | undefined
 
   constructor(parts: StartParts, starts: Starts) {
@@ -43,33 +44,52 @@ export class Enqueuer {
 
   #gather(first: PlannedStart): Gathered {
     const { functionName, signal, timeoutMs } = first
-    const stored = Promise.resolve().then(() => {
+    const queue = first.settings.job?.queue
+    const earlier = this.#sent.get(queue)
+    const { promise: sent, resolve: onSent } = Promise.withResolvers<void>()
+    this.#sent.set(queue, sent)
+    const stored = Promise.resolve().then(async () => {
       if (this.#open === batch) this.#open = undefined
-      const subject = `enqueue ${functionName}`
-      return request(this.#parts.member, { subject, signal, timeoutMs }, (progress) => this.#store(batch, progress))
+      const asked = { subject: `enqueue ${functionName}`, signal, timeoutMs }
+      try {
+        return await request(this.#parts.member, asked, async (progress) => {
+          const [destination] = await Promise.all([this.#starts.destinationOf(first), earlier])
+          return await this.#store(batch, destination, progress, onSent)
+        })
+      } finally {
+        onSent()
+        if (this.#sent.get(queue) === sent) this.#sent.delete(queue)
+      }
     })
     const batch: Gathered = { first, plans: new Map(), stored, sizeBytes: 0 }
     return (this.#open = batch)
   }
 
-  async #store({ first, plans }: Gathered, progress: Progress): Promise<Clashes> {
+  async #store(
+    { plans }: Gathered,
+    destination: Destination,
+    progress: Progress,
+    onSent: () => void,
+  ): Promise<Clashes> {
     const { member, contents } = this.#parts
-    const destination = await this.#starts.destinationOf(first)
     const nowMs = member.clock.wallMs()
     const clashes: Clashes = new Map()
-    while (clashes.size < plans.size) {
-      const specs = new Map<string, RunSpec>()
-      for (const [key, plan] of plans) {
-        if (clashes.has(key)) continue
-        const input = plan.input.length > inlineBytesMax ? await contents.store(plan.input, runKeyOf(key)) : plan.input
-        specs.set(key, this.#starts.specOf(templateFor(plan, destination), input, nowMs))
+    const specs = new Map<string, RunSpec>()
+    for (const [key, plan] of plans)
+      specs.set(key, this.#starts.specOf(templateFor(plan, destination), plan.input, nowMs))
+    while (specs.size > 0) {
+      for (const [key, spec] of specs) {
+        const { input } = plans.get(key) as PlannedStart
+        if (input.length > inlineBytesMax)
+          specs.set(key, { ...spec, input: await contents.store(input, runKeyOf(key)) })
       }
-      const change = together(...Array.from(specs, ([key, spec]) => startOf(key, firstRow(spec))))
-      if ((await progress.transact(change)).succeeded) break
-      const then = Array.from(specs.keys(), (key): Operation => ({ kind: 'get', key: runKeyOf(key) }))
-      const { reads } = await member.engine.transact({ then })
-      for (const { key, row } of reads.filter((entry) => entry !== undefined).map(runOf))
+      const committed = progress.transact(together(...Array.from(specs, ([key, spec]) => startOf(key, firstRow(spec)))))
+      onSent()
+      if ((await committed).succeeded) break
+      for (const { key, row } of (await readRunEntries(member.engine, [...specs.keys()])).map(runOf)) {
         clashes.set(key, { existing: row, wanted: specs.get(key) as RunSpec })
+        specs.delete(key)
+      }
     }
     return clashes
   }

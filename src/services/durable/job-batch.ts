@@ -10,7 +10,7 @@ import type { Revision } from '../../base/identifiers.ts'
 import { signalSource } from '../../base/signal.ts'
 import { sleep } from '../../kernel/sleep.ts'
 import type { ExecutionEnd } from '../../platform/durable/journal.ts'
-import { type Entry, type Operation, operationsPerTransactionMax } from '../../platform/engine.ts'
+import { type Entry, operationsPerTransactionMax } from '../../platform/engine.ts'
 import { contentBytesMax, inlineBytesMax } from '../contents/interface.ts'
 import type { Batch } from '../queues/interface.ts'
 import { type RunChange, together, updateOf } from './changes.ts'
@@ -18,7 +18,7 @@ import { afterFailure, commitBytesMax } from './decisions.ts'
 import { EarlyExecution } from './early-execution.ts'
 import type { Code, RunSurroundings } from './owned-run.ts'
 import { endQuietly, patiently } from './patiently.ts'
-import { type RunRow, runKeyOf, runOf, type StoredRun } from './rows.ts'
+import { readableRunOf, readRunEntries, type RunRow, type StoredRun } from './rows.ts'
 import type { RunTable } from './run-table.ts'
 import { runnerKeyOf } from './runners.ts'
 
@@ -48,13 +48,12 @@ export class JobBatch {
    */
   async carryOut({ module, keys }: Batch, handedAt: Revision): Promise<void> {
     const { member, engine, closed } = this.#around
-    const then = keys.map((key): Operation => ({ kind: 'get', key: runKeyOf(key) }))
-    const { reads } = await patiently(member.clock, closed, () => engine.transact({ then }))
+    const entries = await patiently(member.clock, closed, () => readRunEntries(engine, keys))
     const code = await this.#around.codeOf(module)
     await member.ownership.whenHeld(closed)
     if (code === undefined) this.#hasRefused = true
     else {
-      for (const entry of reads) if (entry !== undefined && entry.revision < handedAt) this.#begin(entry, code)
+      for (const entry of entries) if (entry.revision < handedAt) this.#begin(entry, code)
       if (this.#unclaimed.size > 0) await this.#untilEmpty(code)
     }
     this.#flush()
@@ -68,7 +67,7 @@ export class JobBatch {
   }
 
   #begin(entry: Entry, code: Code): void {
-    const run = readable(entry)
+    const run = readableRunOf(entry)
     if (run?.row.state.kind !== 'ready' || !this.#table.hasRoom) return void (this.#hasRefused = true)
     const { input, functionName, deadlineAtMs } = run.row
     if (!(input instanceof Uint8Array) || this.#needsOwner(run.row)) return this.#claim(run, code)
@@ -163,14 +162,5 @@ export class JobBatch {
     const isRunner: RunChange = { conditions: [{ kind: 'present', key: runnerKeyOf(member.address) }], then: [] }
     const { succeeded } = await patiently(member.clock, closed, () => engine.transact(together(isRunner, ...changes)))
     if (!succeeded && changes.length > 1) await Promise.all(changes.map((change) => this.#commit([change])))
-  }
-}
-
-/** A damaged row, or one in a later format, must not hold up the other jobs. */
-function readable(entry: Entry): StoredRun | undefined {
-  try {
-    return runOf(entry)
-  } catch (error) {
-    return endQuietly(error)
   }
 }

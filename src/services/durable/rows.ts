@@ -27,6 +27,7 @@ import type { Arrival, Entry as JournalEntry } from '../../platform/durable/jour
 import type { Engine, Entry } from '../../platform/engine.ts'
 import type { StoredValue } from '../contents/interface.ts'
 import type { JobPlacement } from '../queues/interface.ts'
+import { endQuietly } from './patiently.ts'
 
 const format = 1
 const timeDigits = 16
@@ -209,6 +210,21 @@ export function runOf(entry: Pick<Entry, 'key' | 'value' | 'revision'>): StoredR
 export async function readRun(engine: Engine, key: string): Promise<StoredRun | undefined> {
   const entry = await engine.get(runKeyOf(key))
   return entry && runOf(entry)
+}
+
+/** The rows that exist, of at most `operationsPerTransactionMax` runs. */
+export async function readRunEntries(engine: Engine, keys: readonly string[]): Promise<readonly Entry[]> {
+  const { reads } = await engine.transact({ then: keys.map((key) => ({ kind: 'get', key: runKeyOf(key) })) })
+  return reads.filter((entry) => entry !== undefined)
+}
+
+/** Undefined for a row that is damaged or in a later format, which must not hold up the work on other runs. */
+export function readableRunOf(entry: Entry): StoredRun | undefined {
+  try {
+    return runOf(entry)
+  } catch (error) {
+    return endQuietly(error)
+  }
 }
 
 /** The journal as it was when `row` was written. */

@@ -17,7 +17,7 @@ import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
 import { encode } from '../../base/codec.ts'
-import type { DurableClient, RunHandle } from '../durable/client.ts'
+import type { DurableClient, RunHandle, StartOptions } from '../durable/client.ts'
 import type { RemoteTarget } from '../durable/interface.ts'
 import { capabilitySet } from '../environment.ts'
 import { ExpectedVersion } from '../expected-version.ts'
@@ -313,6 +313,11 @@ class ModuleCaller implements FunctionCaller {
   }
 
   #start(plan: CallPlan, args: readonly unknown[]): Promise<unknown> {
+    const { queue, delayMs } = this.#own as StartOptions
+    if (queue !== undefined || delayMs !== undefined) {
+      const message = `${plan.functionName}: a plain call would ignore the queue and the delay; use with({ … }).start(…).`
+      return Promise.reject(new CardumenError('option-invalid', message))
+    }
     return answerOf((resolve, reject) =>
       new RemoteCall(plan, encodeRequest(plan, args), this.#client, resolve, reject).start(),
     )
