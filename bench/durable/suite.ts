@@ -1,6 +1,7 @@
 /** Suite `durable`: work that outlives its process, on the SQLite engine, synced. */
 import { inParts, type Suite } from '../harness/suite.ts'
 import { measureFunctions } from './functions.ts'
+import { measureJobs, measureWaitingJobs } from './jobs.ts'
 import { measureLocks } from './locks.ts'
 import { measureSleepers } from './sleepers.ts'
 import { measureStopped } from './stopped.ts'
@@ -8,6 +9,8 @@ import { measureTakeOver } from './take-over.ts'
 
 export const durableSuite: Suite = inParts('durable', 'durable functions and locks, beside DBOS and Restate', {
   functions: measureFunctions,
+  jobs: measureJobs,
+  'waiting-jobs': measureWaitingJobs,
   'take-over': measureTakeOver,
   locks: measureLocks,
   sleepers: measureSleepers,

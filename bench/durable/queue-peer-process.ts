@@ -1,0 +1,93 @@
+/** One of the other queues, with its bulk insert and the batching that it offers. */
+import { Queue, Worker } from 'bullmq'
+import { Logger, makeWorkerUtils, run } from 'graphile-worker'
+import { Redis } from 'ioredis'
+import { PgBoss } from 'pg-boss'
+import { answer, childArgument } from '../harness/answer.ts'
+import { jobMethods, type JobQueue } from './job-contender.ts'
+
+const peers = { BullMQ: bullMq, 'pg-boss': pgBoss, 'Graphile Worker': graphileWorker }
+export type QueuePeer = keyof typeof peers
+
+const { peer, url } = childArgument<{ peer: QueuePeer; url: string }>()
+/** Jobs whose handler has not been called. The store is asked only when there are none, so asking costs a peer nothing. */
+let left = 0
+const opened = await peers[peer]()
+
+answer(
+  jobMethods({
+    ...opened,
+    add(inputs) {
+      left += inputs.length
+      return opened.add(inputs)
+    },
+    isEmpty: async () => left === 0 && (await opened.isEmpty()),
+  }),
+  async () => undefined,
+)
+
+async function bullMq(): Promise<JobQueue> {
+  const connection = new Redis({ path: url, maxRetriesPerRequest: null })
+  const queue = new Queue('bench', { connection, defaultJobOptions: { removeOnComplete: true } })
+  return {
+    add: (inputs) => queue.addBulk(inputs.map((data) => ({ name: 'nothing', data }))),
+    async startWorkers() {
+      const worker = new Worker('bench', async () => void left--, { connection, concurrency: 300 })
+      return () => worker.close()
+    },
+    isEmpty: async () => (await queue.getActiveCount()) === 0,
+  }
+}
+
+async function pgBoss(): Promise<JobQueue> {
+  const boss = await new PgBoss(url).start()
+  await boss.createQueue('bench')
+  const options = { batchSize: 1_000, localConcurrency: 2, burstWhenBatchFull: true, pollingIntervalSeconds: 0.5 }
+  return {
+    add: (inputs) =>
+      boss.insert(
+        'bench',
+        inputs.map((input) => ({ data: { input } })),
+      ),
+    async startWorkers() {
+      await boss.work('bench', options, async (jobs) => void (left -= jobs.length))
+      return async () => {
+        await boss.offWork('bench')
+        await boss.deleteAllJobs('bench')
+      }
+    },
+    isEmpty: async () =>
+      (await boss.getDb().executeSql("select 1 from pgboss.job where state < 'completed' limit 1")).rows.length === 0,
+  }
+}
+
+/** The settings are those of https://worker.graphile.org/docs/performance. */
+async function graphileWorker(): Promise<JobQueue> {
+  const shared = { connectionString: url, logger: new Logger(() => () => undefined) }
+  const worker = {
+    concurrentJobs: 24,
+    maxPoolSize: 25,
+    localQueue: { size: 500 },
+    completeJobBatchDelay: 0,
+    failJobBatchDelay: 0,
+  }
+  const utils = await makeWorkerUtils(shared)
+  await utils.migrate()
+  return {
+    add: (inputs) => utils.addJobs(inputs.map((input) => ({ identifier: 'nothing', payload: { input } }))),
+    async startWorkers() {
+      const runner = await run({
+        ...shared,
+        preset: { worker },
+        noHandleSignals: true,
+        parsedCronItems: [],
+        taskList: { nothing: () => void left-- },
+      })
+      return () => runner.stop()
+    },
+    isEmpty: () =>
+      utils.withPgClient(
+        async (client) => (await client.query('select 1 from graphile_worker.jobs limit 1')).rowCount === 0,
+      ),
+  }
+}
