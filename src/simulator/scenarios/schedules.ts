@@ -56,6 +56,7 @@ class SchedulesRun extends SystemRun {
     await redeclaring
     await world.calm()
     await this.expectAnywhere('remove', ({ schedules }) => schedules.get('/schedules/steered').remove())
+    await this.#interruptInstants()
     if (world.random.below(2) === 0) await this.#stopEverything()
     await this.#expectCaughtUp()
     for (const [instant, reports] of Map.groupBy(this.#reports, ({ name, atMs }) => `${name} at ${atMs}`)) {
@@ -76,22 +77,34 @@ class SchedulesRun extends SystemRun {
     }
   }
 
-  /** Pauses around a whole second, to meet the commit of an instant. */
+  /** Pauses around a whole second, to meet the commits of an instant and of a declaration. */
   async #pauseAWhile(): Promise<void> {
     const { world } = this
     await world.sleep(300)
+    if (world.random.below(8) === 0) world.inject({ kind: 'clock-jump', member: 'm1', jumpMs: -4_000, atMs: 0 })
     // One member does it all, because an engine keeps only the writes of one member in order.
     await world.on('m1', async (system) => {
       const schedule = system.schedules.get('/schedules/steered')
       await schedule.resume()
+      const { nextAtMs = Infinity, lastAtMs: firedMs = 0 } = await schedule.describe()
+      world.expect(nextAtMs > firedMs, 'one-run', `a schedule went back from ${firedMs} to ${nextAtMs}`)
       await system.sleep(Math.max(0, 1_002 - (system.clock.wallMs() % 1_000) - world.random.next() * 10))
-      await schedule.pause()
+      await Promise.all([schedule.pause(), world.on(this.pick(world.names), (other) => declare(other, 'steered'))])
       const before = await schedule.describe()
       await system.sleep(1_100)
       const { isPaused, lastAtMs } = await schedule.describe()
       world.expect(isPaused && lastAtMs === before.lastAtMs, 'paused', `a paused schedule went on to ${lastAtMs}`)
       this.count('paused')
     })
+  }
+
+  /** Takes the engine away while instants are being committed. */
+  async #interruptInstants(): Promise<void> {
+    const { world } = this
+    for (let round = 0; round < 4; round++) {
+      await world.sleep(2_000 - ((this.systems()[0]?.clock.wallMs() ?? 0) % 2_000) + world.random.next() * 5)
+      for (const member of world.names) world.inject({ kind: 'engine-unreachable', member, atMs: 0, untilMs: 20 })
+    }
   }
 
   async #stopEverything(): Promise<void> {
@@ -107,11 +120,7 @@ class SchedulesRun extends SystemRun {
     const goalMs = Math.max(...this.systems().map(({ clock }) => clock.wallMs()))
     const behind = (): Name[] => steady.filter((name) => !this.#instantsOf(name).some((atMs) => atMs >= goalMs))
     const lost = (): number[] => this.#gapsOf('all').filter((atMs) => atMs <= goalMs)
-    const jumpsMs = world.faults.reduce(
-      (sum, each) => sum + (each.kind === 'clock-jump' ? Math.abs(each.jumpMs) : 0),
-      0,
-    )
-    const untilMs = world.nowMs + catchUpMsMax + jumpsMs
+    const untilMs = world.nowMs + catchUpMsMax + this.clockJumpsMs
     while (behind().length + lost().length > 0 && world.nowMs < untilMs) await world.sleep(500)
     world.expect(behind().length === 0, 'progress', `these schedules start no more runs: ${behind().join(', ')}`)
     world.expect(lost().length === 0, 'one-run', `these instants had no run: ${lost().join(', ')}`)
