@@ -10,8 +10,8 @@ const RUNS = 100_000
 export async function measureSleepers({ effort, progress, diskFolder }: Context): Promise<SuiteResult> {
   if (!canObserve) return { rows: [], skipped: ['sleeping runs: memory is read on Linux only'], raw: null }
   const home = join(diskFolder, 'sleepers')
-  const largestMb = async (members: readonly { pid: number }[]): Promise<number> => {
-    await delay(effort.idleMs)
+  const largestMb = async (members: readonly { pid: number }[], afterMs = effort.idleMs): Promise<number> => {
+    await delay(afterMs)
     return Math.max(...members.map(({ pid }) => residentMb(pid)))
   }
   progress.say('starting 100,000 runs that sleep')
@@ -19,6 +19,9 @@ export async function measureSleepers({ effort, progress, diskFolder }: Context)
   const starters = await startMembers(stack, home, 4)
   await Promise.all(starters.map((member) => member.request('startSleepers', RUNS / starters.length, 600_000)))
   const afterStartsMb = await largestMb(starters)
+  // V8 keeps the heap that the burst needed for about 100 s.
+  const restMs = 12 * effort.idleMs
+  const restedMb = await largestMb(starters, restMs)
   await stack.disposeAsync()
   const startMs = performance.now()
   await using member = await startMember(home)
@@ -27,6 +30,7 @@ export async function measureSleepers({ effort, progress, diskFolder }: Context)
   return {
     rows: [
       { what: '100,000 sleeping runs: largest member that started them', value: afterStartsMb, unit: 'MB', bound },
+      { what: `100,000 sleeping runs: the same, ${restMs / 1_000} s later`, value: restedMb, unit: 'MB', bound },
       { what: '100,000 sleeping runs: a new member, alone', value: await largestMb([member]), unit: 'MB', bound },
       {
         what: '100,000 sleeping runs: a process starts and joins',
