@@ -24,6 +24,8 @@ export const commitBytesMax = 262_144
 const commitOperationsMax = 100
 const operationsPerChild = 6
 const awaitedNamesMax = 64
+/** Two versions of a program can alternate at every step. Beyond this length, a run's list of them drops repetitions. */
+const repeatedVersionsMax = 32
 
 /** A run continues at once after this many losses in a row, and stops at `lossesMax`. */
 const lossesForgiven = 2
@@ -61,7 +63,8 @@ export function appended(
   const writes: Operation[] = []
   let { pages, received, versions } = before
   let tail = [...before.tail, ...entries]
-  if (versions.at(-1) !== version) versions = [...versions, version]
+  if (versions.at(-1) !== version)
+    versions = [...(versions.length < repeatedVersionsMax ? versions : new Set(versions)), version]
   for (const entry of entries) {
     const arrival = arrivalOf(entry)
     if (arrival === undefined) continue

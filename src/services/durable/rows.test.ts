@@ -1,10 +1,11 @@
 /** The stored form of runs. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import fc from 'fast-check'
+import { fc } from '../../../test/seeded-properties.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec.ts'
 import { firstRow } from './changes.ts'
+import { appended } from './decisions.ts'
 import { decodeRow, inboxPrefixOf, indexKeyOf, parseTimedKey, readyPrefix, scoped } from './rows.ts'
 
 const awkward = fc.string({ unit: fc.constantFrom('a', '/', '"', '\\', '0'), maxLength: 4 })
@@ -23,6 +24,13 @@ describe('the rows of runs', () => {
         assert.equal(readyKey(key, atMs) < readyKey(key, otherMs), atMs < otherMs)
       }),
     )
+  })
+
+  it('keep every version, but do not grow while two alternate', () => {
+    let row = firstRow({ module: './a.ts', functionName: 'f', input: encode([]), startedAtMs: 0, retentionMs: 0 })
+    for (const version of `a${'bc'.repeat(500)}`) row = appended('k', row, [], version).row
+    assert.deepEqual([[...new Set(row.versions)], row.versions.at(-1)], [['a', 'b', 'c'], 'c'])
+    assert.ok(row.versions.length <= 32)
   })
 
   it('of one run never lie under the prefix of another', () => {
