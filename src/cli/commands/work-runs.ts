@@ -32,6 +32,8 @@ interface Options extends StandardOptions {
   readonly force?: true
 }
 
+type Keyed = Pick<RunSummary, 'key'>
+
 const tableRowsDefault = 100
 const rowsPerPage = 1_000
 const changesAtOnce = 64
@@ -127,13 +129,28 @@ async function list(runs: Runs, options: Options): Promise<void> {
 }
 
 async function changeAll(runs: Runs, options: Options): Promise<void> {
-  const unlessRemoved = (error: unknown): void => {
-    if (!isCardumenError(error, 'run-unknown')) throw error
+  for await (const page of pagesOf(runs, options, changesAtOnce)) await changeSome(runs, page, options)
+}
+
+/** Retries or cancels the runs, with a line for each. Resolves to their number. */
+export async function changeEach(runs: Runs, found: AsyncIterable<Keyed>, options: Options): Promise<number> {
+  const page: Keyed[] = []
+  let count = 0
+  for await (const run of found) {
+    count++
+    if (page.push(run) === changesAtOnce) await changeSome(runs, page.splice(0), options)
   }
-  for await (const page of pagesOf(runs, options, changesAtOnce)) {
-    await Promise.all(page.map(({ key }) => change(runs, key, options).catch(unlessRemoved)))
-    await outputDrained()
-  }
+  await changeSome(runs, page, options)
+  return count
+}
+
+async function changeSome(runs: Runs, page: readonly Keyed[], options: Options): Promise<void> {
+  await Promise.all(page.map(({ key }) => change(runs, key, options).catch(unlessRemoved)))
+  await outputDrained()
+}
+
+export function unlessRemoved(error: unknown): void {
+  if (!isCardumenError(error, 'run-unknown')) throw error
 }
 
 async function change(runs: Runs, key: string, { retry, skipUnasked, force, json }: Options): Promise<boolean> {

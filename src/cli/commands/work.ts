@@ -1,6 +1,7 @@
 /** `cardumen work`: the commands for work that outlives its process. */
 import type { CommandDefinition } from '../command.ts'
 import { leadersCommand, locksCommand } from './work-locks.ts'
+import { queuesCommand } from './work-queues.ts'
 import { runsCommand } from './work-runs.ts'
 import { schedulesCommand } from './work-schedules.ts'
 
@@ -10,8 +11,9 @@ export const workCommand: CommandDefinition = {
   description: 'Shows and steers the work that outlives its process.',
   examples: [
     ['cardumen work runs', 'list the runs of durable functions'],
+    ['cardumen work queues', 'how many jobs wait, run and have failed'],
     ['cardumen work locks', 'who holds which lock'],
     ['cardumen work leaders', 'who leads what'],
   ],
-  parts: [runsCommand, schedulesCommand, locksCommand, leadersCommand],
+  parts: [runsCommand, queuesCommand, schedulesCommand, locksCommand, leadersCommand],
 }

@@ -82,11 +82,12 @@ export class Queues {
       .map((queue) => new QueueClient(this.#parts, () => Promise.resolve(queue)))
   }
 
-  /** For the command line: the keys of the jobs that have not ended. */
-  async *unfinished(target: PlaceTarget): AsyncGenerator<string> {
+  /** For the command line: the jobs that have not ended. */
+  async *unfinished(target: PlaceTarget): AsyncGenerator<{ readonly key: string }> {
     const { id } = await this.#find(target, steer, {})
     for (const state of unfinishedStates)
-      for await (const { key } of entriesOf(this.#parts.member.engine, queuePrefixOf(id, state))) yield runOfJobKey(key)
+      for await (const { key } of entriesOf(this.#parts.member.engine, queuePrefixOf(id, state)))
+        yield { key: runOfJobKey(key) }
   }
 
   /** Jobs are runs that callers may be waiting for, so they are not removed with their queue. */
