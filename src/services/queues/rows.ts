@@ -7,6 +7,7 @@
  *     queue/ID/paused     empty; present while it is paused
  *     queue/ID/starts     the recent starts, if it has a rate
  */
+import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
 import type { Engine, Entry } from '../../platform/engine.ts'
@@ -59,8 +60,16 @@ export function parseBatchMark(mark: string): { readonly runner: Address; readon
 export async function readBatch(engine: Engine, mark: string): Promise<readonly StoredRun[]> {
   const entry = await engine.get(parseBatchMark(mark).batchKey)
   if (entry === undefined) return []
-  const runs = await Promise.all((decodeRow(entry) as Batch).keys.map((key) => readRun(engine, key)))
+  const runs = await Promise.all(
+    (decodeRow(entry) as Batch).keys.map((key) => readRun(engine, key).catch(unlessUnreadable)),
+  )
   return runs.filter((run): run is StoredRun => run?.row.state.kind === 'ready' && run.revision < entry.revision)
+}
+
+/** One such row must not hold up its queue. */
+function unlessUnreadable(error: unknown): undefined {
+  if (!isCardumenError(error, 'state-damaged') && !isCardumenError(error, 'state-newer')) throw error
+  return undefined
 }
 
 export async function* entriesOf(engine: Engine, prefix: string): AsyncGenerator<Entry> {

@@ -18,6 +18,7 @@ import { locateScenario } from './locate.ts'
 import { locksScenario } from './locks.ts'
 import { movingScenario } from './moving.ts'
 import { namesScenario } from './names.ts'
+import { queuesScenario } from './queues.ts'
 import { registerScenario } from './register.ts'
 import { revokingScenario } from './revoking.ts'
 import { runScenario } from './run.ts'
@@ -45,6 +46,7 @@ export const productScenarios: readonly Scenario[] = [
   leaseLockScenario(),
   runScenario(),
   durableScenario(),
+  queuesScenario(),
   schedulesScenario(),
   engineScenario(),
 ]
