@@ -72,6 +72,16 @@ export type {
   Service,
 } from './kernel/service.ts'
 export type { Leader, LeadOptions, Term } from './services/leaders/interface.ts'
+export {
+  defineTopic,
+  type FailedMessage,
+  type PublishOptions,
+  type SubscribeOptions,
+  type Subscription,
+  type SubscriptionDescription,
+  type Topic,
+  type TopicOptions,
+} from './services/topics/interface.ts'
 export type { Ending } from './kernel/ending.ts'
 export type { CloseOptions } from './kernel/closing-time.ts'
 export type { Served, ServeOptions } from './kernel/serving.ts'

@@ -82,6 +82,7 @@ export const errorCodes = {
   'run-unknown': 'No run has this key: it was never started, or its retention has ended.',
   'run-ended': 'The run has ended, and takes no more messages.',
   'run-stopped': 'The run cannot continue with the current code, and waits for a retry.',
+  'subscription-unknown': 'The topic has no subscription of this name: it was removed, or never used.',
   'process-failed': 'A process could not be started, or its priority could not be changed.',
   'process-unknown': 'No running process has this identifier.',
   // Threads and processes of one host

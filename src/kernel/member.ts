@@ -528,7 +528,7 @@ export class Member implements AsyncDisposable {
   }
 
   async #onUnreachable(peer: Address, error: CardumenError, everUp: boolean): Promise<void> {
-    if (!(await this.#isMember(peer))) return this.#dropPeer(peer)
+    if (!(await this.isMember(peer))) return this.#dropPeer(peer)
     this.#suspect(peer)
     // A refusal lasts until someone acts, so unsent calls soon fail. Those that may have arrived wait for their result.
     if (!everUp || error.code !== 'unreachable') this.#calls.onUnreachable(peer)
@@ -536,7 +536,7 @@ export class Member implements AsyncDisposable {
   }
 
   /** Also asks the engine, since a recent member may not be in memory yet. If the engine fails, assumes membership. */
-  async #isMember(peer: Address): Promise<boolean> {
+  async isMember(peer: Address): Promise<boolean> {
     if (this.#membership.isLive(peer)) return true
     try {
       return (await this.#membership.identify(peer)) !== undefined

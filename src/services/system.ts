@@ -68,6 +68,8 @@ import type { CronClass } from './schedules/calendar.ts'
 import { ScheduleClient } from './schedules/client.ts'
 import type { Schedule, ScheduledFunction, ScheduleOptions, Schedules } from './schedules/interface.ts'
 import { ScheduleServer } from './schedules/server.ts'
+import { removeTopic, Topics } from './topics/client.ts'
+import type { PublishOptions, SubscribeOptions, Subscription, Topic } from './topics/interface.ts'
 
 /** What the member's machine provides in addition to the platform interfaces of the kernel. */
 export interface SystemEnvironment {
@@ -137,6 +139,7 @@ export class System implements AsyncDisposable {
   #queues: WaitQueues | undefined
   #objects: Objects | undefined
   #leaders: Leaders | undefined
+  #topics: Topics | undefined
   #closed: Promise<void> | undefined
 
   /**
@@ -189,6 +192,7 @@ export class System implements AsyncDisposable {
     this.#places = new Places(member, () => this.directory, {
       object: (id, removePlace) => this.objects.destroy(id, removePlace),
       queue: (id) => this.#jobQueues.remove(id),
+      topic: (id) => removeTopic(member.engine, id),
       schedule: (id) => this.#schedules.onDestroyed(id),
     })
     const timed = { member, places: this.#places, runners: this.#runners, durable: this.#durable, Cron: machine.Cron }
@@ -491,6 +495,28 @@ export class System implements AsyncDisposable {
     return this.#leading.watch(target, options.signal)
   }
 
+  /**
+   * Resolves when the message is on disk. Waits for an engine that is away, by default for 30 seconds.
+   * @throws CardumenError `input-refused`, `too-large`, `right-missing`, `timed-out`, `cancelled`, `disk-full`.
+   */
+  publish<Input>(topic: Topic<Input, unknown>, message: NoInfer<Input>, options?: PublishOptions): Promise<void> {
+    return this.#messaging.publish(topic, message, options)
+  }
+
+  /**
+   * Yields the messages of a durable subscription, each at least once, until the signal aborts or the system closes. The
+   * next turn of the loop acknowledges a message; after `break` or a throw it is delivered again.
+   * @throws CardumenError `output-refused`, `right-missing`, `subscription-unknown`, `lease-lost`.
+   */
+  subscribe<Output>(topic: Topic<unknown, Output>, options: SubscribeOptions): AsyncGenerator<Output, void> {
+    return this.#messaging.subscribe(topic, options)
+  }
+
+  /** Inspects and steers the subscription that consumers name with `as`. */
+  subscription(topic: Topic, name: string): Subscription {
+    return this.#messaging.subscription(topic, name)
+  }
+
   /** The live members, as last seen. */
   members(): readonly MemberEntry[] {
     return this.#member.members()
@@ -544,6 +570,10 @@ export class System implements AsyncDisposable {
     return this.#leaders
   }
 
+  get #messaging(): Topics {
+    return (this.#topics ??= new Topics(this.#member, this.#places))
+  }
+
   get #locking(): Locking {
     this.#queues ??= new WaitQueues(this.#member)
     return { clock: this.clock, places: this.#places, queues: this.#queues }
@@ -586,6 +616,7 @@ export class System implements AsyncDisposable {
   /** Closes every part even if others fail, and throws the first error at the end. */
   async #close(drained: Promise<void>): Promise<void> {
     await drained
+    if (this.#topics !== undefined) await this.#topics.close()
     const parts = [
       this.#queueServer,
       this.#scheduleServer,

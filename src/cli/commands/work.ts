@@ -4,6 +4,7 @@ import { leadersCommand, locksCommand } from './work-locks.ts'
 import { queuesCommand } from './work-queues.ts'
 import { runsCommand } from './work-runs.ts'
 import { schedulesCommand } from './work-schedules.ts'
+import { topicsCommand } from './work-topics.ts'
 
 export const workCommand: CommandDefinition = {
   name: 'work',
@@ -15,5 +16,5 @@ export const workCommand: CommandDefinition = {
     ['cardumen work locks', 'who holds which lock'],
     ['cardumen work leaders', 'who leads what'],
   ],
-  parts: [runsCommand, queuesCommand, schedulesCommand, locksCommand, leadersCommand],
+  parts: [runsCommand, queuesCommand, schedulesCommand, topicsCommand, locksCommand, leadersCommand],
 }

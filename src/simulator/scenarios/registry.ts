@@ -24,6 +24,7 @@ import { revokingScenario } from './revoking.ts'
 import { runScenario } from './run.ts'
 import { schedulesScenario } from './schedules.ts'
 import { schedulingScenario } from './scheduling.ts'
+import { topicsScenario } from './topics.ts'
 
 /** Listed in this order: scenarios of machines, then of whole members. */
 export const productScenarios: readonly Scenario[] = [
@@ -48,5 +49,6 @@ export const productScenarios: readonly Scenario[] = [
   durableScenario(),
   queuesScenario(),
   schedulesScenario(),
+  topicsScenario(),
   engineScenario(),
 ]

@@ -1,0 +1,11 @@
+/** Refuses misspelt options, which would otherwise be ignored without a word. */
+import { CardumenError, invalidOption } from './cardumen-error.ts'
+
+/** @throws CardumenError `option-invalid`. */
+export function checkOptionNames(subject: string, options: unknown, names: readonly string[]): void {
+  if (typeof options !== 'object' || options === null)
+    throw invalidOption(`The last argument of ${subject}`, options, 'an object with options')
+  const unknown = Object.keys(options).find((name) => !names.includes(name))
+  if (unknown !== undefined)
+    throw new CardumenError('option-invalid', `${subject} has no option "${unknown}"; use ${names.join(', ')}.`)
+}
