@@ -3,6 +3,7 @@ import { inParts, type Suite } from '../harness/suite.ts'
 import { measureFunctions } from './functions.ts'
 import { measureJobs, measureWaitingJobs } from './jobs.ts'
 import { measureLocks } from './locks.ts'
+import { measureObjects } from './objects.ts'
 import { measureSleepers } from './sleepers.ts'
 import { measureStopped } from './stopped.ts'
 import { measureTakeOver } from './take-over.ts'
@@ -12,6 +13,7 @@ export const durableSuite: Suite = inParts('durable', 'durable functions and loc
   jobs: measureJobs,
   'waiting-jobs': measureWaitingJobs,
   'take-over': measureTakeOver,
+  objects: measureObjects,
   locks: measureLocks,
   sleepers: measureSleepers,
   stopped: measureStopped,

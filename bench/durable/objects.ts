@@ -1,0 +1,59 @@
+/** Changes and reads of durable objects that another process owns, with zod schemas. */
+import { join } from 'node:path'
+import { Remote } from '../harness/remote.ts'
+import { median } from '../harness/statistics.ts'
+import type { Context, Row, SuiteResult } from '../harness/suite.ts'
+import type { Load, ObjectMethods } from './object-process.ts'
+
+const IN_FLIGHT = 1_000
+const changes = [
+  ['one object: changes', 'change', 1, 30_000],
+  ['1,000 objects: changes', 'change', 1_000, 15_000],
+  ['one object: changes with keys', 'change with a key', 1, undefined],
+  ['1,000 objects: changes with keys', 'change with a key', 1_000, undefined],
+] as const
+
+export async function measureObjects({ effort, progress, diskFolder }: Context): Promise<SuiteResult> {
+  const start = () =>
+    new Remote<ObjectMethods>(new URL('./object-process.ts', import.meta.url), join(diskFolder, 'objects'))
+  await using owner = start()
+  await owner.request('serve', null)
+  await using caller = start()
+  const cpu = async () =>
+    (await owner.request('cpuMicroseconds', null)) + (await caller.request('cpuMicroseconds', null))
+  const measure = async (load: Load, forMs: number) => {
+    await caller.request('run', { ...load, forMs: effort.warmUpMs })
+    const before = await cpu()
+    const { calls, ms } = await caller.request('run', { ...load, forMs })
+    return { rate: (1_000 * calls) / ms, cpuEach: ((await cpu()) - before) / calls }
+  }
+  progress.say('creating objects')
+  const rows: Row[] = [
+    { what: 'objects created in one directory', value: await caller.request('create', 1_000), unit: '/s' },
+  ]
+  for (const [what, call, objects, atLeast] of changes) {
+    progress.say(what)
+    const rounds = []
+    for (let round = 0; round < effort.rounds; round++)
+      rounds.push(await measure({ call, objects, inFlight: IN_FLIGHT }, effort.throughputMs))
+    rows.push(
+      { what, value: median(rounds.map(({ rate }) => rate)), unit: '/s', ...(atLeast && { bound: { atLeast } }) },
+      { what: `${what}, CPU of both processes`, value: median(rounds.map(({ cpuEach }) => cpuEach)), unit: 'us' },
+    )
+  }
+  progress.say('reads of an object')
+  const alone = (call: Load['call']) => measure({ call, objects: 1, inFlight: 1 }, effort.latencyMs)
+  const pairs = []
+  for (let round = 0; round < effort.rounds; round++)
+    pairs.push({ read: await alone('read'), bare: await alone('null') })
+  rows.push(
+    { what: 'a read of an object alone', value: median(pairs.map(({ read }) => 1e6 / read.rate)), unit: 'us' },
+    {
+      what: 'that read over a null call',
+      value: median(pairs.map(({ read, bare }) => bare.rate / read.rate)),
+      unit: 'x',
+      bound: { atMost: 2 },
+    },
+  )
+  return { rows, skipped: [], raw: { pairs } }
+}
