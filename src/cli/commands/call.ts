@@ -5,11 +5,12 @@
  * The command does not know any schema: the server checks the argument and reports what is wrong with it.
  */
 import process from 'node:process'
-import { isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { parseExactJson } from '../../base/exact-json.ts'
 import { isName } from '../../base/name.ts'
 import { messageOf } from '../../base/thrown.ts'
-import { defineService } from '../../kernel/service.ts'
+import type { Capability } from '../../kernel/capabilities/capability.ts'
+import { type CallOptions, defineService, type Service } from '../../kernel/service.ts'
 import type { System } from '../../services/system.ts'
 import { argument, type CommandDefinition, option, type StandardOptions, timeOption } from '../command.ts'
 import { exitCode } from '../exit-code.ts'
@@ -24,6 +25,7 @@ import { readText } from '../text-file.ts'
 interface Options extends StandardOptions {
   readonly stream?: boolean
   readonly timeout?: number
+  readonly key?: string
   readonly text?: boolean
 }
 
@@ -40,6 +42,7 @@ export const callCommand: CommandDefinition = {
     argument('[json]', 'argument; omit it if the operation takes none'),
     option('--text', 'print capabilities in results as text; the text is secret'),
     option('--stream', 'the operation returns a stream of results'),
+    option('--key <key>', 'for a durable object: a repeated call with this key gets the first result'),
     timeOption('--timeout <time>', 'how long to wait (default: 30 s, or no limit with --stream)'),
   ],
   notes: [targetHelp],
@@ -54,13 +57,18 @@ export const callCommand: CommandDefinition = {
     const input = await inputOf(json)
     using interruption = new Interruption()
     await using system = await joinRunning(options)
-    const { stream = false, text: withSecrets = false, timeout } = options
+    const { stream = false, text: withSecrets = false, timeout, key } = options
     const timeoutMs = timeout ?? (stream ? Number.POSITIVE_INFINITY : timeoutMsDefault)
     try {
       const service = defineService(isName(target) ? target : 'object', { [operation]: { stream } })
-      const client = system.open(service, await clientTargetOf(system, target))
+      const callOptions = { timeoutMs, signal: interruption.signal, key }
+      const found = await clientTargetOf(system, target)
+      const durable = await durableServiceOf(system, found, operation, callOptions)
+      if (durable === undefined && key !== undefined) throw usageError('--key is only for durable objects.')
+      if (durable !== undefined && stream) throw usageError('A durable object has no streams; leave out --stream.')
+      const client = durable === undefined ? system.open(service, found) : system.objects.open(durable, found)
       // No schemas are known here, so the client's type does not describe the argument and the result.
-      const answer: unknown = client[operation]?.(input as never, { timeoutMs, signal: interruption.signal })
+      const answer: unknown = client[operation]?.(input as never, callOptions)
       if (stream)
         for await (const item of answer as AsyncIterable<unknown>) print(JSON.stringify(plain(item, withSecrets)))
       else print(JSON.stringify(plain(await answer, withSecrets), undefined, process.stdout.isTTY ? 2 : 0))
@@ -70,6 +78,25 @@ export const callCommand: CommandDefinition = {
       throw explained(error, system, target)
     }
   },
+}
+
+/** Undefined if the target is not a durable object. */
+async function durableServiceOf(
+  system: System,
+  target: string | Capability,
+  operation: string,
+  options: CallOptions,
+): Promise<Service | undefined> {
+  if (typeof target === 'string' && isName(target)) return undefined
+  const capability = typeof target === 'string' ? (await system.directory.lookup(target, options)).capability : target
+  const { serviceOf } = await import('../../services/objects/inspection.ts')
+  const service = await serviceOf(system, capability, options).catch((error: unknown) => {
+    if (!isCardumenError(error, 'wrong-kind')) throw error
+    return undefined
+  })
+  if (service === undefined || operation in service.operations) return service
+  const known = Object.keys(service.operations).join(', ')
+  throw new CardumenError('operation-unknown', `${service.name} has no operation "${operation}"; it has ${known}.`)
 }
 
 async function inputOf(given: string | undefined): Promise<unknown> {

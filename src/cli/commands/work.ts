@@ -1,6 +1,7 @@
 /** `cardumen work`: the commands for work that outlives its process. */
 import type { CommandDefinition } from '../command.ts'
 import { leadersCommand, locksCommand } from './work-locks.ts'
+import { objectsCommand } from './work-objects.ts'
 import { queuesCommand } from './work-queues.ts'
 import { runsCommand } from './work-runs.ts'
 import { schedulesCommand } from './work-schedules.ts'
@@ -16,5 +17,5 @@ export const workCommand: CommandDefinition = {
     ['cardumen work locks', 'who holds which lock'],
     ['cardumen work leaders', 'who leads what'],
   ],
-  parts: [runsCommand, queuesCommand, schedulesCommand, topicsCommand, locksCommand, leadersCommand],
+  parts: [runsCommand, objectsCommand, queuesCommand, schedulesCommand, topicsCommand, locksCommand, leadersCommand],
 }
