@@ -49,7 +49,7 @@ export { endQuietly, patiently, pause } from './patiently.ts'
 export { checkDuration, checkText, type Progress, request } from './requests.ts'
 export { decodeRow, encodeRow, parseTimedKey, readRun, scoped, type StoredRun, timedKey } from './rows.ts'
 export { runnerKeyOf, Runners } from './runners.ts'
-export type { PlannedStart, RunTemplate, Starts } from './starts.ts'
+export type { Destination, PlannedStart, RunTemplate, Starts } from './starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from './types.ts'
 
 /** For the keys of children, and the names and keys of messages. */

@@ -105,9 +105,9 @@ export class Starts {
     return templateFor(plan, await this.destinationOf(plan))
   }
 
-  /** See `changeFrom`. */
-  async changeOf(plan: PlannedStart): Promise<RunChange> {
-    return await this.changeFrom(await this.templateOf(plan), plan.key)
+  /** See `changeFrom`. Reads nothing if the key was drawn. */
+  async changeOf(plan: PlannedStart, destination: Destination): Promise<RunChange> {
+    return await this.changeFrom(templateFor(plan, destination), plan.key, plan.isKeyDrawn)
   }
 
   /**
@@ -115,10 +115,10 @@ export class Starts {
    * this again. One transaction must not have two changes for one key.
    * @throws CardumenError `run-exists`, and what the engine throws.
    */
-  async changeFrom(template: RunTemplate, key: string): Promise<RunChange> {
+  async changeFrom(template: RunTemplate, key: string, isKeyNew = false): Promise<RunChange> {
     const { member, contents } = this.#parts
     const spec = this.specOf(template, await contents.store(template.input, runKeyOf(key)))
-    const existing = await readRun(member.engine, key)
+    const existing = isKeyNew ? undefined : await readRun(member.engine, key)
     if (existing === undefined) return startOf(key, firstRow(spec))
     checkSameCall(existing.row, spec, `The key ${JSON.stringify(key)}`)
     return noChange

@@ -223,6 +223,14 @@ describe('a guard', () => {
       await Promise.all([seen, moved, object.close()])
     }))
 
+  it('lets other work run while many calls test it', () =>
+    play(async ({ object, change }, { member }) => {
+      const waiting = new Promise<number>((resolve) => member.clock.soon(() => resolve(object.inspect().waiting)))
+      const calls = [take, add].flatMap((body) => range(50).map(() => change(body)))
+      assert.ok((await waiting) > 0)
+      assert.deepEqual(new Set(await Promise.all(calls)), new Set([1]))
+    }))
+
   it('counts even if the handler catches it', () =>
     play(async ({ change }) => {
       const caught = change((context) => Promise.try(take, context).catch(() => 'caught'))

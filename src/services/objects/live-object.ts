@@ -21,6 +21,8 @@ const timeLimitMsDefault = 10_000
 const alarmCheckMs = 1_000
 const alarmRetryMsMin = 1_000
 const alarmRetryMsMax = 3_600_000
+/** Each change tests all guards again; after this many tests, the member's other work gets the event loop. */
+const guardTestsPerPause = 1_000
 const problemCharactersMax = 200
 
 export interface LiveObjectParts extends RecordParts {
@@ -73,6 +75,7 @@ export class LiveObject {
   readonly #keyed = new Map<string, Promise<unknown>>()
   /** Counts the turns that may have been long. A call that has waited for one checks whether its caller still does. */
   #longTurns = 0
+  #guardTests = 0
   #isTakingTurns = false
   #isClosed = false
   /** While set, a transaction may have committed a state that this member has not seen. */
@@ -225,6 +228,8 @@ export class LiveObject {
         if (taken !== undefined) await taken
       } catch (error) {
         turn.fail(error)
+        if (error === guardIsFalse && ++this.#guardTests % guardTestsPerPause === 0)
+          await new Promise<void>((resolve) => this.#parts.member.clock.soon(resolve))
       }
     }
     this.#isTakingTurns = false

@@ -10,7 +10,15 @@ import type { Owned } from '../../kernel/ownership.ts'
 import { type Condition, type Entry, type Operation, operationsPerTransactionMax } from '../../platform/engine.ts'
 import type { Contents } from '../contents/client.ts'
 import { heldConditions, holdKey, inlineBytesMax, type StoredValue } from '../contents/interface.ts'
-import { decodeRow, encodeRow, endQuietly, type PlannedStart, type RunChange, together } from '../durable/client.ts'
+import {
+  decodeRow,
+  type Destination,
+  encodeRow,
+  endQuietly,
+  type PlannedStart,
+  type RunChange,
+  together,
+} from '../durable/client.ts'
 import { answerNameOf, type CallNumber, LatestAnswers } from './call-numbers.ts'
 import type { HandlerParts, Snapshot } from './invocation.ts'
 import {
@@ -73,6 +81,8 @@ export class ObjectRecord {
   #open: Batch | undefined
   #sent: Batch | undefined
   #failure: CardumenError | undefined
+  /** Kept for one commit, so that not every start waits for the engine during its turn. */
+  #destinations: { readonly plan: PlannedStart; readonly destination: Destination }[] = []
   #files = 0
   #fileBytes = 0
 
@@ -223,7 +233,8 @@ export class ObjectRecord {
   async #startsOf(plans: readonly PlannedStart[]): Promise<RunChange> {
     const distinct = oneForEachKey(plans)
     const build = async (): Promise<RunChange> =>
-      together(...(await Promise.all(distinct.map((plan) => this.#parts.starts.changeOf(plan)))))
+      together(...(await Promise.all(distinct.map((plan) => this.#startOf(plan)))))
+    if (this.#sent === undefined && this.#open === undefined) this.#destinations = []
     const uncommitted = [this.#sent, this.#open]
     const change = await build()
     if (distinct.every(({ isKeyDrawn }) => isKeyDrawn)) return change
@@ -234,11 +245,24 @@ export class ObjectRecord {
     return build()
   }
 
+  async #startOf(plan: PlannedStart): Promise<RunChange> {
+    const { starts } = this.#parts
+    let known = this.#destinations.find(
+      ({ plan: { url, settings } }) => url === plan.url && settings.job?.queue === plan.settings.job?.queue,
+    )
+    if (known === undefined) {
+      known = { plan, destination: await starts.destinationOf(plan) }
+      this.#destinations.push(known)
+    }
+    return await starts.changeOf(plan, known.destination)
+  }
+
   async #flush(): Promise<void> {
     try {
       while (this.#open !== undefined) {
         this.#sent = this.#open
         this.#open = undefined
+        this.#destinations = []
         await this.#commit(this.#sent)
         this.#sent.done.resolve()
         this.#sent = undefined
