@@ -7,6 +7,7 @@ import { measureObjects } from './objects.ts'
 import { measureSleepers } from './sleepers.ts'
 import { measureStopped } from './stopped.ts'
 import { measureTakeOver } from './take-over.ts'
+import { measureTopics } from './topics.ts'
 
 export const durableSuite: Suite = inParts('durable', 'durable functions and locks, beside DBOS and Restate', {
   functions: measureFunctions,
@@ -15,6 +16,7 @@ export const durableSuite: Suite = inParts('durable', 'durable functions and loc
   'take-over': measureTakeOver,
   objects: measureObjects,
   locks: measureLocks,
+  topics: measureTopics,
   sleepers: measureSleepers,
   stopped: measureStopped,
 })

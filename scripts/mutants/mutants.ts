@@ -12,6 +12,7 @@ import type { Mutant } from './mutant.ts'
 import { protocolMutants } from './protocol-mutants.ts'
 import { scheduleMutants } from './schedule-mutants.ts'
 import { serverMutants } from './server-mutants.ts'
+import { topicMutants } from './topic-mutants.ts'
 
 export const mutants: readonly Mutant[] = [
   ...protocolMutants,
@@ -23,5 +24,6 @@ export const mutants: readonly Mutant[] = [
   ...scheduleMutants,
   ...leaderMutants,
   ...lockMutants,
+  ...topicMutants,
   ...hostMutants,
 ]

@@ -1,0 +1,66 @@
+/** Planted bugs in topics. */
+import type { Mutant } from './mutant.ts'
+
+const cursor = 'src/services/topics/cursor.ts'
+const log = 'src/services/topics/log.ts'
+
+const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
+  {
+    name: 'topics-write-unconditional',
+    breaks: 'Two publishers give their messages the same numbers.',
+    file: 'src/services/topics/shared-row.ts',
+    find: "{ kind: 'revision', key, equals: row.revision }",
+    replace: "{ kind: 'present', key }",
+  },
+  {
+    name: 'topics-doubt-appends-again',
+    breaks: 'A commit whose answer was lost is appended a second time.',
+    file: log,
+    find: '.token === token',
+    replace: ".token === ''",
+  },
+  {
+    name: 'topics-doubt-takes-any-segment',
+    breaks: "A publisher in doubt takes another's commit for its own.",
+    file: log,
+    find: '.token === token',
+    replace: ".token !== ''",
+  },
+  {
+    name: 'topics-id-ignored',
+    breaks: 'A message is stored again although its id is known.',
+    file: log,
+    find: 'rows[index] === undefined',
+    replace: 'true',
+  },
+  {
+    name: 'topics-acknowledged-on-delivery',
+    breaks: 'A message is acknowledged before the loop has handled it.',
+    file: 'src/services/topics/consumer.ts',
+    find: 'this.#running = number',
+    replace: 'this.#acknowledged.push(number)',
+  },
+  {
+    name: 'topics-key-shared',
+    breaks: 'Two consumers get messages of one key at the same time.',
+    file: cursor,
+    find: '.map(({ lane }) => lane)',
+    replace: '.map(() => noLane)',
+  },
+  {
+    name: 'topics-retry-overtaken',
+    breaks: 'Later messages of a key overtake one that waits for its next attempt.',
+    file: cursor,
+    find: 'else blocked.add(lane)',
+    replace: '',
+  },
+  {
+    name: 'topics-dead-consumer-keeps-batch',
+    breaks: 'The messages of a dead consumer are never delivered again.',
+    file: 'src/services/topics/feed.ts',
+    find: 'else takeBack(cursor, hold, nowMs)',
+    replace: '',
+  },
+]
+
+export const topicMutants: readonly Mutant[] = bugs.map((bug) => ({ ...bug, scenarios: ['topics'] }))
