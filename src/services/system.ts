@@ -556,6 +556,7 @@ export class System implements AsyncDisposable {
   async close(options: CloseOptions = {}): Promise<void> {
     const drained = this.#member.drain(options)
     const withdrawn = this.#leaders?.close(options)
+    this.#topics?.limitClosing(options)
     this.#closed ??= this.#close(withdrawn?.then(() => drained) ?? drained)
     await this.#closed
   }

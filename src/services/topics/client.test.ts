@@ -113,6 +113,13 @@ describe('a topic', () => {
       assert.deepEqual(await read(system), [41])
     }))
 
+  it('reports a missing message instead of skipping it', () =>
+    play(async (system) => {
+      for (const number of upTo(2)) await publish(system, [number])
+      await system.member.engine.delete((await keysOf(system, 'topic/log/'))[0] ?? '')
+      await assert.rejects(read(system), { code: 'state-damaged' })
+    }))
+
   it('lets every member publish beside others that never rest', slow, () =>
     playOnHosts(async (world) => {
       const counts = await Promise.all(

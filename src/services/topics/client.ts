@@ -6,9 +6,9 @@ import { checkOptionNames } from '../../base/option-names.ts'
 import { checked } from '../../base/schema-check.ts'
 import { signalSource } from '../../base/signal.ts'
 import { rights } from '../../kernel/capabilities/rights.ts'
+import { type CloseOptions, ClosingTime } from '../../kernel/closing-time.ts'
 import { farewells, refusalAfter } from '../../kernel/ending.ts'
 import type { Member } from '../../kernel/member.ts'
-import { settlesWithin } from '../../kernel/sleep.ts'
 import { checkText, type RunCallOptions } from '../durable/client.ts'
 import { checkWait } from '../locks/client.ts'
 import type { Places, PlaceTarget } from '../places/client.ts'
@@ -37,6 +37,7 @@ export class Topics {
   readonly #feeds = new Map<string, Feed>()
   readonly #consumers = new Set<Consumer>()
   readonly #closed = signalSource()
+  #closingTime: ClosingTime | undefined
   #isClosing = false
 
   constructor(member: Member, places: Places) {
@@ -86,6 +87,13 @@ export class Topics {
     return new SubscriptionClient(this.#member, name, (use, signal) => this.#open(topic.target, use, { signal }))
   }
 
+  /** Call this at each close of the system. Its running handlers can still publish until `close`. */
+  limitClosing(options: CloseOptions): ClosingTime {
+    this.#closingTime ??= new ClosingTime(this.#member.clock, options)
+    this.#closingTime.shorten(options)
+    return this.#closingTime
+  }
+
   /** Ends all loops at their next turn, and stores the acknowledgements and messages that are still in memory. */
   async close(): Promise<void> {
     this.#isClosing = true
@@ -93,8 +101,8 @@ export class Topics {
       ...[...this.#consumers].map((consumer) => consumer.close()),
       ...[...this.#outboxes.values()].map((outbox) => outbox.whenIdle()),
     ]
-    const { clock, farewell } = this.#member
-    if (endings.length > 0 && farewell === undefined) await settlesWithin(clock, farewellMs, Promise.all(endings))
+    if (this.#member.farewell === undefined)
+      await this.limitClosing({}).allowsAfterwards(Promise.all(endings), farewellMs)
     this.#closed.abort()
   }
 

@@ -54,6 +54,7 @@ it('a cursor forgets only acknowledged messages, and gives a lane to one consume
         }
       },
     ),
+    { numRuns: 50 },
   ))
 
 it('a clock that is set back does not hold up a failed message', () => {

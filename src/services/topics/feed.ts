@@ -83,6 +83,7 @@ export class Feed {
     return this.#row.update(async (row) => {
       const nowMs = this.#member.clock.wallMs()
       const cursor = existingCursor(this.#log, this.#name, row)
+      if (cursor.round !== this.#cachedRound || this.#lanes.size > cachedMessagesMax) await this.#refresh(cursor.round)
       settle(cursor, taker.consumer, report, nowMs)
       let againMs = Math.min(idleMsMax, await this.#takeBackLost(cursor, nowMs))
       prune(cursor, this.#log.head.first)
@@ -112,6 +113,14 @@ export class Feed {
     })
   }
 
+  /** A new round may belong to a topic that was destroyed and created again, which uses the same numbers. */
+  async #refresh(round: string): Promise<void> {
+    await this.#log.row.read()
+    this.#cachedRound = round
+    this.#lanes.clear()
+    this.#values.clear()
+  }
+
   /** Returns the time until the next of the remaining holds is late. */
   async #takeBackLost(cursor: Cursor, nowMs: number): Promise<number> {
     const now = this.#member.clock.now()
@@ -129,18 +138,13 @@ export class Feed {
   }
 
   async #take(cursor: Cursor, wanted: number, nowMs: number): Promise<Batch['messages']> {
-    // A topic that was destroyed and created again uses the same numbers.
-    if (cursor.round !== this.#cachedRound || this.#lanes.size > cachedMessagesMax) {
-      this.#cachedRound = cursor.round
-      this.#lanes.clear()
-      this.#values.clear()
-    }
     const end = Math.min(this.#log.head.next, cursor.next + openMax - cursor.open.length)
     let chosen = choose(cursor, wanted, nowMs)
-    for (let count = wanted; count > 0 && chosen.length === 0 && cursor.next < end; count *= 2) {
+    for (let count = wanted; chosen.length < wanted && cursor.next < end; count *= 2) {
       for (const until = Math.min(end, cursor.next + count); cursor.next < until; )
         admit(cursor, this.#lanes.get(cursor.next) ?? (await this.#load(this.#lanes, cursor.next)))
       chosen = choose(cursor, wanted, nowMs)
+      if (chosen.length > 0) break
     }
     const messages = []
     let sizeBytes = 0
@@ -166,8 +170,15 @@ export class Feed {
         this.#cachedBytes += value.length
       })
     const found = cache.get(number)
-    if (found === undefined)
-      throw new CardumenError('try-again', `Message ${number} of ${this.#log.path} has just expired.`)
-    return found
+    if (found !== undefined) return found
+    await this.#log.row.read()
+    existingCursor(this.#log, this.#name, await this.#row.read())
+    const { first, next, path } = this.#log.head
+    if (number < first || number >= next)
+      throw new CardumenError('try-again', `Message ${number} of ${path} was just removed.`)
+    throw new CardumenError(
+      'state-damaged',
+      `Message ${number} of ${path} is missing; restore the state from a backup.`,
+    )
   }
 }

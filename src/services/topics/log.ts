@@ -111,7 +111,7 @@ export class Log {
     return low
   }
 
-  /** Removes expired messages, unless that was done lately. Several members may do it at once. Never rejects. */
+  /** Removes expired messages, unless that was done lately. Several members may do it at once. */
   sweepIfDue(): Promise<void> {
     const { clock } = this.#member
     if (clock.now() < this.#sweepAt) return this.#sweeping
@@ -127,13 +127,17 @@ export class Log {
     const { engine, clock } = this.#member
     const { retentionMs } = this.#headOf(await this.row.read())
     const first = await this.numberAt(clock.wallMs() - retentionMs)
-    await this.row.update((row) => {
+    // At every await the retention may change, or the topic may be destroyed and created again.
+    await this.row.update(async (row) => {
       const head = this.#headOf(row)
-      const moves = first > head.first && first <= head.next && head.retentionMs === retentionMs
+      const [last] = first > head.first ? await this.segmentsFrom(first - 1, 1) : []
+      const moves = last?.key === segmentKeyOf(this.id, first - 1) && last.atMs < clock.wallMs() - head.retentionMs
       return { result: undefined, ...(moves && { value: encodeRow({ ...head, first }) }) }
     })
     for (let count = 1; ; count = segmentsPerRead) {
-      const expired = (await this.segmentsFrom(1, count)).filter((segment) => segment.first < this.head.first)
+      const oldest = await this.segmentsFrom(1, count)
+      const head = this.#headOf(await this.row.read())
+      const expired = oldest.filter((segment) => segment.first < head.first)
       await Promise.all(
         expired.map(({ key, revision, ids }) =>
           engine.transact({

@@ -81,7 +81,9 @@ export class Outbox {
 
   async #flush(): Promise<void> {
     while (this.#waiting.size > 0) {
-      await new Promise<void>((resolve) => void this.#member.clock.soon(resolve))
+      await new Promise<void>((resolve) => {
+        this.#member.clock.soon(resolve)
+      })
       const batch = this.#takeBatch()
       for (const { checked } of batch) if (checked !== undefined) await checked
       try {
