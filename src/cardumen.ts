@@ -22,8 +22,11 @@ export type {
   ObjectClient,
   ObjectHandlers,
   ObjectServeOptions,
+  ObjectTransaction,
   ReadContext,
   ServedObjects,
+  TransactionClient,
+  TransactionOptions,
 } from './services/objects/types.ts'
 export { defineService } from './kernel/service.ts'
 export { Capability, type Restriction } from './kernel/capabilities/capability.ts'

@@ -53,7 +53,15 @@ import { LockClient, type Locking, WaitQueues } from './locks/client.ts'
 import type { SystemLock, SystemSemaphore } from './locks/interface.ts'
 import { serveMember, type ServeMemberOptions } from './member/server.ts'
 import { hasState, Objects } from './objects/client.ts'
-import type { IfState, ObjectClient, ObjectHandlers, ObjectServeOptions, ServedObjects } from './objects/types.ts'
+import type {
+  IfState,
+  ObjectClient,
+  ObjectHandlers,
+  ObjectServeOptions,
+  ObjectTransaction,
+  ServedObjects,
+  TransactionOptions,
+} from './objects/types.ts'
 import { Places } from './places/client.ts'
 import { mayBePlace } from './places/rows.ts'
 import { Queues } from './queues/client.ts'
@@ -312,6 +320,18 @@ export class System implements AsyncDisposable {
     options?: { readonly signal?: Signal; readonly timeoutMs?: number },
   ): Promise<Capability> {
     return this.objects.create(service, path, options)
+  }
+
+  /**
+   * Commits the calls that `work` makes through its argument together, or none of them if it throws. Transactions are
+   * serialisable. After a conflict `work` runs again, so it should have no other effects.
+   * @throws what `work` throws; CardumenError `transaction-too-large`, `timed-out`, `cancelled`.
+   */
+  transaction<Result>(
+    work: (transaction: ObjectTransaction) => Result | Promise<Result>,
+    options?: TransactionOptions,
+  ): Promise<Result> {
+    return this.objects.transactions.run(work, options)
   }
 
   /** A typed client for a durable object. Its first call creates a path that does not exist. */

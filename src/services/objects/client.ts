@@ -6,7 +6,6 @@ import { defaultTimeoutMs } from '../../kernel/calls/calls.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { Owned } from '../../kernel/ownership.ts'
 import { type CallOptions, clientOf, type ObjectService, type Operations, type Service } from '../../kernel/service.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
 import { encodeRow, endQuietly } from '../durable/client.ts'
 import {
   checkTarget,
@@ -21,9 +20,19 @@ import {
 import type { Place } from '../places/interface.ts'
 import { CallNumbers } from './call-numbers.ts'
 import { ObjectOwner, type ObjectOwners } from './interface.ts'
-import { checkCallOptions, checkOptionNames, type ObjectOperation, operationsOf, resultOf } from './operations.ts'
+import {
+  checkCallOptions,
+  checkHasState,
+  checkOptionNames,
+  hasState,
+  type ObjectOperation,
+  operationsOf,
+  resultOf,
+} from './operations.ts'
+import { copyOf, Replicas } from './replicas.ts'
 import { removeObject } from './rows.ts'
 import { type OwnerParts, serveObjects } from './server.ts'
+import { Transactions } from './transactions.ts'
 import type { ObjectCallOptions, ObjectClient, ObjectServeOptions, ServedObjects } from './types.ts'
 
 const sortPrefix = 'object:'
@@ -32,20 +41,27 @@ const releaseMsMax = 1_000
 const creation: PlaceUse = { rights: 0, operation: 'create' }
 const noOptions: ObjectCallOptions = {}
 
+type Call = (argument: unknown, options?: ObjectCallOptions) => Promise<unknown>
 type Parts = Omit<OwnerParts, 'service' | 'handlers'> & { readonly places: Places }
 
-export function hasState<Ops extends Operations>(service: Service<Ops>): service is ObjectService<Ops> {
-  return (service as Partial<ObjectService>).objects?.state !== undefined
-}
+export { hasState }
 
 export class Objects {
+  readonly transactions: Transactions
   readonly #parts: Parts
   readonly #numbers: CallNumbers
   readonly #owners = new Map<string, ObjectOwners>()
+  /** By the name of each replicated service that this member serves. */
+  readonly #replicas = new Map<string, Replicas>()
 
   constructor(parts: Parts) {
     this.#parts = parts
     this.#numbers = new CallNumbers(parts.member.address)
+    this.transactions = new Transactions({
+      ...parts,
+      ownersOf: (service) => this.ownersOf(service),
+      onSeen: (id) => this.#onSeen(id),
+    })
   }
 
   ownersOf(service: string): ObjectOwners {
@@ -55,29 +71,35 @@ export class Objects {
     return owners
   }
 
-  serve(service: ObjectService, handlers: object, options: ObjectServeOptions = {}): Promise<ServedObjects> {
+  async serve(service: ObjectService, handlers: object, options: ObjectServeOptions = {}): Promise<ServedObjects> {
     const parts = { ...this.#parts, service, handlers: handlers as OwnerParts['handlers'] }
-    return serveObjects(this.ownersOf(service.name), parts, options)
+    const { served, closing } = await serveObjects(this.ownersOf(service.name), parts, options)
+    if (service.objects.replicated !== true || closing.aborted) return served
+    const replicas = new Replicas(parts, options)
+    this.#replicas.set(service.name, replicas)
+    closing.addEventListener('abort', () => {
+      this.#replicas.delete(service.name)
+      replicas.close()
+    })
+    return served
   }
 
   open<Ops extends Operations>(service: Service<Ops>, target: PlaceTarget): ObjectClient<Ops> {
     checkTarget(target, 'object')
     const owners = this.ownersOf(service.name)
+    const isReplicated = hasState(service) && service.objects.replicated === true
     const functions = operationsOf(service).map((operation) => {
       const subject = operation.refusal.subject + (typeof target === 'string' ? ` of ${target}` : '')
       const call = (input: unknown, options = noOptions): Promise<unknown> =>
         this.#call(owners, target, operation, subject, input, options)
-      return [operation.operation, unlessPrinted(operation.operation, call)] as const
+      const chosen = isReplicated && operation.reads ? this.#readerOf(service, target, operation, call) : call
+      return [operation.operation, unlessPrinted(operation.operation, chosen)] as const
     })
     return clientOf(service, functions) as ObjectClient<Ops>
   }
 
   async create(service: Service, path: string, options: CallOptions = {}): Promise<Capability> {
-    if (!hasState(service))
-      throw new CardumenError(
-        'option-invalid',
-        `The service ${service.name} has no durable objects; define it with { state }.`,
-      )
+    checkHasState(service)
     checkOptionNames('createObject', options, ['signal', 'timeoutMs'])
     checkOptions(options)
     const [{ id, object, capability }, rest] = await this.#lookUp(path, creation, options)
@@ -126,11 +148,36 @@ export class Objects {
       operation.reads ? null : (given.key ?? number ?? null),
     ] as const
     try {
-      const [result] = await owners.ask(id, subject, options, (owner, each) => owner.call(request, each))
+      const result = await owners.ask(id, subject, options, (owner, each) => owner.call(request, each))
       return resultOf(operation, result)
     } finally {
       if (number !== undefined) this.#numbers.free(id, number)
+      if (this.#replicas.size > 0) this.#onSeen(id)
     }
+  }
+
+  /** A member that is cut off from the engine stops reading from memory, because its look-up of the place expires. */
+  #readerOf({ name }: Service, target: PlaceTarget, operation: ObjectOperation, askOwner: Call): Call {
+    const read = (place: Place, argument: unknown, options: CallOptions): unknown => {
+      const replicas = this.#replicas.get(name)
+      return replicas === undefined
+        ? askOwner(argument, options)
+        : replicas.read(place, { operation, argument, options, askOwner })
+    }
+    return async (given, options = noOptions) => {
+      if (options !== noOptions) checkCallOptions(operation.refusal.subject, options)
+      const argument = copyOf(given)
+      const cached = this.#parts.places.cached(target, 'object', operation)
+      if (cached !== undefined) return read(cached, argument, options)
+      const [place, rest] = await this.#lookUp(target, operation, options)
+      this.#onSeen(place.id)
+      return read(place, argument, rest)
+    }
+  }
+
+  /** The program may know a newer state of this object than its replica does; without an id, of any object. */
+  #onSeen(id?: string): void {
+    for (const replicas of this.#replicas.values()) replicas.invalidate(id)
   }
 
   /** Also returns the options with the time that is left. */

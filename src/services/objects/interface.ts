@@ -1,10 +1,12 @@
 /**
- * The contract of a member that owns durable objects of one service. Every operation is safe to repeat.
+ * The contract of a member that owns durable objects of one service. Every operation is safe to repeat, except those
+ * of transactions.
  *
  * Its capability is in the member's offer (`places/offers.ts`), which only the runtime reads. The calling member has
  * checked the program's capability for the object, as it does for a lock.
  */
 import {
+  bytes,
   checked,
   finiteNumber,
   listOf,
@@ -16,6 +18,7 @@ import {
   wholeNumber,
 } from '../../kernel/schemas.ts'
 import { defineService, operationsPerServiceMax } from '../../kernel/service.ts'
+import type { RunChange } from '../durable/client.ts'
 import type { Owners } from '../places/client.ts'
 import type { CallNumber } from './call-numbers.ts'
 
@@ -33,14 +36,23 @@ type Request = readonly [
   input: Uint8Array,
   once: string | CallNumber | null,
 ]
-type Reply = readonly [result: Uint8Array, commits: number]
 
 const name = text(128)
+const token = text(256)
+const encoded = bytes(Infinity)
 const ref = objectOf({ id: name, object: optional(wholeNumber()) })
 
 export const ObjectOwner = defineService('object-owner', {
-  /** Lists, because this is the hot path. */
-  call: { input: checked('a call of an object', isRequest), output: checked('a result', isReply) },
+  /** A list, because this is the hot path. */
+  call: { input: checked('a call of an object', isRequest), output: encoded },
+  /** Gives a transaction the object to itself, under a new token. False if it would have to wait for another one. */
+  hold: { input: objectOf({ ref, token, mayWait: truth() }), output: truth() },
+  /** Runs on the hold's copy. Undefined if the operation's guard does not hold. */
+  callHeld: { input: objectOf({ token, operation: name, input: encoded }), output: optional(encoded) },
+  /** Returns the writes for the caller to commit. */
+  prepare: { input: token, output: checked('a change', isChange) },
+  /** Fails if the hold had ended before. */
+  endHold: { input: token },
   /** Makes the object active. False if it was already. */
   wake: { input: ref, output: truth() },
   release: { input: name },
@@ -85,6 +97,7 @@ function isCallNumber(value: unknown): boolean {
   )
 }
 
-function isReply(value: unknown): value is Reply {
-  return Array.isArray(value) && value[0] instanceof Uint8Array && typeof value[1] === 'number'
+function isChange(value: unknown): value is RunChange {
+  const { conditions, then } = { ...(value as RunChange) }
+  return Array.isArray(conditions) && Array.isArray(then)
 }

@@ -127,7 +127,15 @@ export class Invocation implements ChangeContext<unknown> {
     } catch (cause) {
       throw isCardumenError(cause) ? refused(refusal, 'it cannot be read', cause) : cause
     }
-    return checked(this.#definition.input, argument, refusal, (accepted) => this.#handle(accepted))
+    return checked(this.#definition.input, argument, refusal, (accepted) =>
+      this.#handle(accepted, (value) => this.#effectOf(value)),
+    )
+  }
+
+  /** Like `run`, for a read in the caller's own process: neither argument nor result is encoded. */
+  read(argument: unknown): unknown {
+    const refusal: Refusal = { code: 'input-refused', executed: 'no', subject: this.#subject }
+    return checked(this.#definition.input, argument, refusal, (accepted) => this.#handle(accepted, (value) => value))
   }
 
   abort(reason: CardumenError): void {
@@ -139,22 +147,22 @@ export class Invocation implements ChangeContext<unknown> {
     return `${this.#parts.service.name}.${this.#operation}`
   }
 
-  #handle(input: unknown): Effect | Promise<Effect> {
+  #handle<Result>(input: unknown, next: (value: unknown) => Result | Promise<Result>): Result | Promise<Result> {
+    const onReturned = (value: unknown): Result | Promise<Result> => {
+      this.#end()
+      return next(value)
+    }
     let result: unknown
     try {
       result = this.#parts.handlers[this.#operation]?.(input as never, this as never)
     } catch (error) {
       this.#onThrown(error)
     }
-    if (!isThenable(result)) return this.#onReturned(result)
-    return Promise.resolve(result).then(
-      (value) => this.#onReturned(value),
-      (error: unknown) => this.#onThrown(error),
-    )
+    if (!isThenable(result)) return onReturned(result)
+    return Promise.resolve(result).then(onReturned, (error: unknown) => this.#onThrown(error))
   }
 
-  #onReturned(value: unknown): Effect | Promise<Effect> {
-    this.#end()
+  #effectOf(value: unknown): Effect | Promise<Effect> {
     const plans = this.#plans
     const result = encodeBounded(value, `The result of ${this.#subject}`, 'yes')
     if (this.#definition.reads === true) return { result, after: this.#before, plans }

@@ -16,7 +16,7 @@ import { definitionOf, type Effect, guardIsFalse, Invocation, type Snapshot, wit
 import { mustReopen, ObjectRecord, type RecordedCall, type RecordParts } from './object-record.ts'
 import { nextAlarmOf } from './rows.ts'
 
-const timeLimitMsDefault = 10_000
+export const timeLimitMsDefault = 10_000
 /** The wall clock may jump, so the timer of an alarm looks at it this often. */
 const alarmCheckMs = 1_000
 const alarmRetryMsMin = 1_000
@@ -35,8 +35,10 @@ export interface ObjectCall extends RecordedCall {
   readonly context: { readonly signal: Signal | undefined }
 }
 
-/** An object that a transaction has to itself. */
+/** An object that a transaction has to itself. Like a call, it has a time limit and can be skipped. */
 export interface Hold {
+  /** @throws CardumenError with the reason why it has ended. */
+  check(): void
   /** Runs on a copy, after the hold's earlier calls. @throws `guardIsFalse`, besides the errors of any call. */
   call(call: RecordedCall): Promise<Uint8Array>
   /** What the calls have done, under this owner's fence. If it writes, reads wait from now until the release. */
@@ -69,7 +71,7 @@ export class LiveObject {
   readonly #record: ObjectRecord
   #turns: Turn[] = []
   readonly #guarded = new Set<Turn>()
-  /** Asynchronous handlers only. */
+  /** Asynchronous handlers and transactions only. */
   readonly #running = new Set<Running>()
   /** Calls with a key that have not been answered. A repetition waits for the first, and then finds its row. */
   readonly #keyed = new Map<string, Promise<unknown>>()
@@ -112,6 +114,8 @@ export class LiveObject {
   async call(call: ObjectCall): Promise<Uint8Array> {
     if (definitionOf(this.#parts.service, call.operation).reads !== true)
       return await (call.key === undefined ? this.#enqueue(call) : this.#callWithKey(call, call.key))
+    // The caller's replica may have shown it a commit that the engine has not yet acknowledged to this member.
+    if (this.#parts.service.objects.replicated === true) await this.#record.pending
     if (this.#inDoubt !== undefined) await this.#inDoubt.promise
     this.#checkIsOurs()
     try {
@@ -132,7 +136,6 @@ export class LiveObject {
         if (signal?.aborted === true) throw callerLeft()
         const before = this.#record.latest
         await new Promise<void>((onReleased) => resolve(this.#newHold(onReleased)))
-        this.#longTurns++
         this.#onChanged(before)
       }
       this.#add({ take, fail })
@@ -263,24 +266,29 @@ export class LiveObject {
     const invocation = new Invocation(this.#parts, operation, from)
     const effect = invocation.run(input)
     if (!(effect instanceof Promise)) return effect
-    const { clock } = this.#parts.member
-    const { timeLimitMs = timeLimitMsDefault } = this.#parts.service.objects
     const { promise, resolve, reject } = Promise.withResolvers<Effect>()
     const stop = (reason: CardumenError): void => {
       reject(reason)
       invocation.abort(reason)
     }
+    effect.then(resolve, reject)
+    return promise.finally(this.#supervise(operation, stop))
+  }
+
+  /** Applies the time limit, `skip` and `close` to some work, until the returned function is called. */
+  #supervise(operation: string, stop: Running['stop']): () => void {
+    const { clock } = this.#parts.member
+    const { timeLimitMs = timeLimitMsDefault } = this.#parts.service.objects
     const running = { operation, sinceMs: clock.now(), stop }
     const cancel = clock.after(timeLimitMs, () =>
       stop(this.#skipped('timed-out', operation, `after the service's timeLimitMs of ${timeLimitMs}`)),
     )
     this.#running.add(running)
-    effect.then(resolve, reject)
-    return promise.finally(() => {
+    return () => {
       cancel()
       this.#running.delete(running)
       this.#longTurns++
-    })
+    }
   }
 
   #newHold(onReleased: () => void): Hold {
@@ -288,7 +296,13 @@ export class LiveObject {
     let snapshot = this.#record.committed
     let last: Promise<unknown> = Promise.resolve()
     let released: Promise<void> | undefined
+    let stopped: CardumenError | undefined
+    const endSupervision = this.#supervise('system.transaction', (reason) => {
+      stopped = reason
+      released ??= release()
+    })
     const checkIsHeld = (): void => {
+      if (stopped !== undefined) throw stopped
       this.#checkIsOurs()
       if (released !== undefined) throw mustReopen(this.#parts.path)
     }
@@ -298,12 +312,14 @@ export class LiveObject {
       return result
     }
     const release = async (): Promise<void> => {
+      endSupervision()
       if (this.#inDoubt !== undefined) await this.#record.settle()
       this.#inDoubt?.resolve()
       this.#inDoubt = undefined
       onReleased()
     }
     return {
+      check: checkIsHeld,
       call: (call) =>
         inOrder(async () => {
           const effect = await this.#invoke(call, snapshot)

@@ -33,7 +33,7 @@ import {
 } from './rows.ts'
 import { firstState, openState, versionOf } from './state.ts'
 
-const keyRetentionMsDefault = 86_400_000
+export const keyRetentionMsDefault = 86_400_000
 /** What calls may add to a commit. The rest is for the object's row, its alarm and its large state. */
 const rowsPerCommitMax = operationsPerTransactionMax - 8
 const bytesPerCommitMax = 512 * 1_024
@@ -176,7 +176,8 @@ export class ObjectRecord {
       })
       const entry = succeeded ? { key, value, revision } : reads[0]
       if (entry === undefined) throw mustReopen(this.#parts.path)
-      await this.#adopt(entry)
+      const sweptAtMs = this.#stored?.row.sweptAtMs
+      if ((await this.#adopt(entry)).sweptAtMs !== sweptAtMs) this.#removeAnswers([], true).catch(endQuietly)
     } catch (error) {
       this.#fail(error)
     }

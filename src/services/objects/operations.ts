@@ -4,7 +4,7 @@ import { decode } from '../../base/codec.ts'
 import { checked, type Refusal } from '../../base/schema-check.ts'
 import { checkOptions } from '../../kernel/calls/call-binding.ts'
 import { rightsOf } from '../../kernel/capabilities/rights.ts'
-import type { OperationDefinition, Service } from '../../kernel/service.ts'
+import type { ObjectService, OperationDefinition, Operations, Service } from '../../kernel/service.ts'
 import { checkText } from '../durable/client.ts'
 import type { PlaceUse } from '../places/client.ts'
 import type { ObjectCallOptions } from './types.ts'
@@ -16,6 +16,18 @@ export interface ObjectOperation extends PlaceUse {
   readonly reads: boolean
   readonly output: OperationDefinition['output']
   readonly refusal: Refusal
+}
+
+export function hasState<Ops extends Operations>(service: Service<Ops>): service is ObjectService<Ops> {
+  return (service as Partial<ObjectService>).objects?.state !== undefined
+}
+
+export function checkHasState(service: Service): void {
+  if (!hasState(service))
+    throw new CardumenError(
+      'option-invalid',
+      `The service ${service.name} has no durable objects; define it with { state }.`,
+    )
 }
 
 export function operationsOf(service: Service): ObjectOperation[] {

@@ -1,9 +1,12 @@
 /** Makes a member an owner of the objects of one service: opens each when it is called, and passes the calls on. */
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import type { Signal } from '../../base/signal.ts'
 import { handlerOf } from '../../kernel/calls/served-service.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { OwnedPlaces, readPlace } from '../places/client.ts'
+import { Holds } from './holds.ts'
 import type { ObjectOwners, ObjectRef, OwnerOperations } from './interface.ts'
+import { guardIsFalse } from './invocation.ts'
 import { LiveObject, type LiveObjectParts } from './live-object.ts'
 import { checkOptionNames, operationsOf } from './operations.ts'
 import { readObject } from './rows.ts'
@@ -18,7 +21,7 @@ export async function serveObjects(
   owners: ObjectOwners,
   parts: OwnerParts,
   options: ObjectServeOptions,
-): Promise<ServedObjects> {
+): Promise<{ readonly served: ServedObjects; readonly closing: Signal }> {
   const { service, member } = parts
   checkServeOptions(parts, options)
   const active = new OwnedPlaces<OwnerOperations, ObjectRef, LiveObject>(owners, {
@@ -31,15 +34,24 @@ export async function serveObjects(
     open: async (ref, owned, onEnded) =>
       await LiveObject.open({ ...parts, id: ref.id, path: await pathOf(member.engine, ref), owned, onEnded }),
   })
+  const holds = new Holds(member, active.closing)
   const served = await active.serve({
     call: ([id, object, operation, input, once], context) => {
       const key = typeof once === 'string' ? once : undefined
       const number = typeof once === 'string' || once === null ? undefined : once
-      return active.use(
-        { id, object },
-        async (live) => [await live.call({ operation, input, key, number, context }), live.count] as const,
-      )
+      return active.use({ id, object }, (live) => live.call({ operation, input, key, number, context }))
     },
+    hold: ({ ref, token, mayWait }, context) => active.use(ref, (live) => holds.take(live, token, mayWait, context)),
+    callHeld: async ({ token, ...call }) => {
+      try {
+        return await holds.get(token).call(call)
+      } catch (error) {
+        if (error !== guardIsFalse) throw error
+        return undefined
+      }
+    },
+    prepare: (token) => holds.get(token).change(),
+    endHold: (token) => holds.end(token),
     wake: (ref) => active.find(ref.id) === undefined && active.use(ref, () => true),
     release: (id) => active.release(id),
     inspect: (id) => active.find(id)?.inspect(),
@@ -50,7 +62,10 @@ export async function serveObjects(
       ),
   })
   new Waker(owners, service.name, active.closing).start()
-  return { close: (given) => served.close(given), [Symbol.asyncDispose]: () => served.close() }
+  return {
+    served: { close: (given) => served.close(given), [Symbol.asyncDispose]: () => served.close() },
+    closing: active.closing,
+  }
 }
 
 /** Read under the claim, so that a late call cannot bring a destroyed object back. */

@@ -1,8 +1,9 @@
 /** Durable objects as their handlers and callers see them. */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Signal } from '../../base/signal.ts'
+import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { CloseOptions } from '../../kernel/closing-time.ts'
-import type { CallOptions, Checked, Given, Operations } from '../../kernel/service.ts'
+import type { CallOptions, Checked, Given, ObjectService, Operations } from '../../kernel/service.ts'
 
 /** What an owner implements: one function for each operation. */
 export type ObjectHandlers<Ops extends Operations, Schema extends StandardSchemaV1> = {
@@ -68,3 +69,22 @@ export interface ServedObjects extends AsyncDisposable {
 
 /** Chooses a type of `serve`. With overloads, a mistake in a handler would be reported against the wrong kind of service. */
 export type IfState<Schema, WithState, Without> = StandardSchemaV1 extends Schema ? Without : WithState
+
+/** What the function of `system.transaction` receives. */
+export interface ObjectTransaction {
+  /** Like `system.open`, but the calls take effect together when the function returns. */
+  readonly open: <Ops extends Operations>(
+    service: ObjectService<Ops>,
+    target: string | Capability,
+  ) => TransactionClient<Ops>
+}
+
+export type TransactionClient<Ops extends Operations> = {
+  readonly [Name in keyof Ops]: (input: Given<Ops[Name]['input']>) => Promise<Checked<Ops[Name]['output']>>
+}
+
+/** `timeoutMs` covers all attempts. */
+export interface TransactionOptions extends Pick<CallOptions, 'signal' | 'timeoutMs'> {
+  /** If a transaction with this key has been committed in the system, its result is returned. 1 to 200 characters. */
+  readonly key?: string | undefined
+}

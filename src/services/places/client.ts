@@ -24,7 +24,7 @@ import { mayBePlace, readPlace } from './rows.ts'
 import { servePlaces } from './server.ts'
 
 export { claimKeyOf, type ClaimRow, readClaim } from './offers.ts'
-export { OwnedPlaces } from './owned-places.ts'
+export { activeMaxDefault, idleMsDefault, OwnedPlaces } from './owned-places.ts'
 export { Owners } from './owners.ts'
 export { readPlace }
 

@@ -16,8 +16,8 @@ import { encodeRow, endQuietly } from '../durable/client.ts'
 import { type Candidate, claimKeyOf, type ClaimRow, offerPrefixOf, outranks, readClaim } from './offers.ts'
 import type { Owners } from './owners.ts'
 
-const idleMsDefault = 60_000
-const activeMaxDefault = 10_000
+export const idleMsDefault = 60_000
+export const activeMaxDefault = 10_000
 const sweepEveryMs = 1_000
 /** The member is too busy when its event loop has delayed this many sweeps in a row by this much. */
 const lateSweepsMin = 3
