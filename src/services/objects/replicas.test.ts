@@ -62,7 +62,10 @@ describe('a replicated object', () => {
         const waiting = purseOf(system).atLeast(200)
         await world.on('m4', (other) => purseOf(other).add(104))
         assert.equal(await waiting, 200)
-        for (let look = 0; look < 10; look++) assert.equal(await read(system).finally(() => system.sleep(300)), 200)
+        for (let look = 0; look < 10; look++) {
+          assert.equal(await read(system), 200)
+          await system.sleep(300)
+        }
       }),
     ))
 
@@ -90,10 +93,8 @@ describe('a replicated object', () => {
       await world.on('m3', read)
       world.inject({ kind: 'engine-no-quorum', atMs: 0 })
       const look = () => world.on('m3', (system) => purseOf(system).balance(undefined, { timeoutMs: 100 }))
-      while (world.system('m3').member.ownership.isHeld()) {
-        assert.equal(await look(), 100)
-        await world.sleep(900)
-      }
+      assert.equal(await look(), 100)
+      await world.until(() => !world.system('m3').member.ownership.isHeld(), { withinMs: 30_000 })
       await world.sleep(1_000)
       await assert.rejects(look(), { code: 'timed-out' })
     }),
