@@ -1,6 +1,6 @@
 /** A member that publishes to a topic or consumes it. */
+import { z } from 'zod'
 import { defineTopic, join } from '../../src/cardumen.ts'
-import { wholeNumber } from '../../src/kernel/schemas.ts'
 import { answer, childArgument } from '../harness/answer.ts'
 
 export interface Work {
@@ -17,7 +17,7 @@ export type TopicMethods = {
 
 const KEYS = 1_000
 const LOOK_MS = 20
-const Events = defineTopic('events', wholeNumber())
+const Events = defineTopic('events', z.number())
 const system = await join({ home: childArgument<string>() })
 let messages = 0
 

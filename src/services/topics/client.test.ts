@@ -57,8 +57,7 @@ describe('a topic', () => {
   it('refuses bad messages and options, and stores nothing', () =>
     play(async (system) => {
       const refusals = [
-        // @ts-expect-error The schema decides the type.
-        ['input-refused', () => system.publish(Orders, 'one')],
+        ['input-refused', () => system.publish(Orders, 'one' as never)],
         ['too-large', () => system.publish(defineTopic('texts', z.string()), 'x'.repeat(300_000))],
         ['name-invalid', () => system.publish(Orders, 1, { key: '' })],
         ['cancelled', () => system.publish(Orders, 1, { signal: AbortSignal.abort() })],
