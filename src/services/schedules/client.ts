@@ -1,10 +1,10 @@
 /** Declares and steers schedules. It works on the engine alone, so no other member has to be alive. */
 import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
+import { checkOptionNames } from '../../base/option-names.ts'
 import { rights } from '../../kernel/capabilities/rights.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
 import type { Member } from '../../kernel/member.ts'
 import { inUseMark } from '../../kernel/ports/server-rows.ts'
-import { checkOptions } from '../../platform/durable/job-options.ts'
 import type { Engine } from '../../platform/engine.ts'
 import {
   decodeRow,
@@ -54,7 +54,7 @@ export class ScheduleClient implements Schedules {
   async declare(target: PlaceTarget, pattern: string, remote: unknown, options: ScheduleOptions): Promise<Schedule> {
     const { member, durable, Cron } = this.#parts
     const handle = this.get(target)
-    checkOptions(options, optionNames, invalidOption)
+    checkOptionNames('schedule', options, optionNames)
     const { timeZone = 'UTC', missed = 'once', args = [] } = options
     if (!missedChoices.includes(missed)) throw invalidOption('missed', missed, `one of ${missedChoices.join(', ')}`)
     if (!Array.isArray(args)) throw invalidOption('The type of args', typeof args, 'an array')
