@@ -61,6 +61,12 @@ export class Connection implements Disposable {
     return statement
   }
 
+  /** Like `statement`, but each row is a list of its columns, which costs much less than an object. */
+  columns(sql: string): StatementSync {
+    if (!this.#statements.has(sql)) this.statement(sql).setReturnArrays(true)
+    return this.statement(sql)
+  }
+
   /** Changes whenever another connection has committed, and with the generation. */
   version(): string {
     return `${Number(this.statement('PRAGMA data_version').get()?.['data_version'])} ${this.path}`

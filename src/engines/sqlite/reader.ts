@@ -27,12 +27,23 @@ export interface Pull {
   readonly atEnd: boolean
 }
 
+/** A buffer costs more than the rest of its row, and the values of indexes are empty. So these are read as 0. */
+const valueColumn = 'iif(length(kv.value) = 0, 0, kv.value)'
+const entryColumns = `kv.key, ${valueColumn}, revision, created_revision, lease`
+const empty = new Uint8Array(0)
+
+type EntryRow = readonly [key: string, value: Uint8Array | 0, revision: Revision, created: Revision, lease: LeaseId | null]
+type ChangeRow = readonly [sequence: number, revision: Revision, size: number, key: string, lease: LeaseId | null, value: Uint8Array | 0 | null]
+
 const sql = {
-  list: 'SELECT key, value, revision, created_revision AS createdRevision, lease FROM kv WHERE key >= ? AND key < ? ORDER BY key LIMIT ?',
+  list: `SELECT ${entryColumns} FROM kv WHERE key >= ? AND key < ? ORDER BY key LIMIT ?`,
+  // CROSS JOIN keeps the order of the wanted keys.
+  many: `SELECT ${entryColumns} FROM json_each(?) AS wanted CROSS JOIN kv ON kv.key = wanted.value`,
+  revisionAt: 'SELECT revision FROM changes WHERE sequence = ?',
   firstOf: 'SELECT sequence FROM changes WHERE sequence >= ? AND revision >= ? ORDER BY sequence LIMIT 1',
   keys: `SELECT min(sequence) AS first, json_group_array(key) AS keys
     FROM (SELECT sequence, key FROM changes WHERE sequence >= ? ORDER BY sequence LIMIT ${passedChangesMax})`,
-  changes: `SELECT sequence, revision, size, key, lease, value FROM changes
+  changes: `SELECT sequence, revision, size, key, lease, ${valueColumn} FROM changes AS kv
     WHERE sequence >= ? AND sequence < ? AND key >= ? AND key < ? ORDER BY sequence`,
 }
 
@@ -49,15 +60,19 @@ export class Reader {
     return this.#read(() => entryOf(this.#connection.statement(selectEntry).get(key)))
   }
 
+  getMany(keys: readonly string[]): Entry[] {
+    return this.#read(() => entriesOf(this.#connection.columns(sql.many).all(JSON.stringify(keys))))
+  }
+
   list(prefix: string, options: ListOptions): Listing {
     const { low, high } = prefixRange(prefix, options.after)
     const countMax = options.entriesMax ?? Number.MAX_SAFE_INTEGER - 1
     return this.#inSnapshot(() => {
-      const rows = this.#connection.statement(sql.list).all(low, high, countMax + 1)
+      const rows = this.#connection.columns(sql.list).all(low, high, countMax + 1)
       const more = rows.length > countMax
       if (more) rows.pop()
       return {
-        entries: rows.map((row) => entryOf(row) as Entry),
+        entries: entriesOf(rows),
         revision: revisionOf(countersOf(this.#connection).revision),
         more,
       }
@@ -119,17 +134,17 @@ export class Reader {
     const batches: { revision: Revision; changes: Change[] }[] = []
     let count = 0
     let bytes = 0
-    for (const row of this.#connection.statement(sql.changes).iterate(from, end, range.low, range.high)) {
-      const revision = row['revision'] as Revision
+    const rows: Iterable<unknown> = this.#connection.columns(sql.changes).iterate(from, end, range.low, range.high)
+    for (const [sequence, revision, size, key, lease, value] of rows as Iterable<ChangeRow>) {
       let batch = batches.at(-1)
       if (batch?.revision !== revision) {
-        if (count >= pulledChangesMax || bytes >= pulledBytesMax) return { batches, next: row['sequence'] as number }
+        if (count >= pulledChangesMax || bytes >= pulledBytesMax) return { batches, next: sequence }
         batch = { revision, changes: [] }
         batches.push(batch)
       }
-      batch.changes.push(changeOf(row))
+      batch.changes.push(value === null ? { kind: 'delete', key } : { kind: 'put', key, value: value || empty, lease: lease ?? undefined })
       count++
-      bytes += row['size'] as number
+      bytes += size
     }
     return { batches, next: end }
   }
@@ -147,9 +162,7 @@ export class Reader {
   }
 
   #revisionAt(sequence: number): number {
-    const found = this.#connection.statement(sql.changes).get(sequence, sequence + 1, '', new Uint8Array(0))?.[
-      'revision'
-    ]
+    const found = this.#connection.statement(sql.revisionAt).get(sequence)?.['revision']
     if (found === undefined) throw new CardumenError('engine-failed', `change ${sequence} is missing from the log`)
     return found as number
   }
@@ -181,11 +194,8 @@ export class Reader {
   }
 }
 
-function changeOf(row: Record<string, unknown>): Change {
-  const key = row['key'] as string
-  const value = row['value'] as Uint8Array | null
-  if (value === null) return { kind: 'delete', key }
-  return { kind: 'put', key, value, lease: (row['lease'] as LeaseId | null) ?? undefined }
+function entriesOf(rows: readonly unknown[]): Entry[] {
+  return (rows as readonly EntryRow[]).map(([key, value, revision, createdRevision, lease]) => ({ key, value: value || empty, revision, createdRevision, lease: lease ?? undefined }))
 }
 
 function compacted(): CardumenError {

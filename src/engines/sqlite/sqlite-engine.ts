@@ -78,6 +78,12 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
     return this.#reader.get(key)
   }
 
+  async getMany(keys: readonly string[]): Promise<readonly Entry[]> {
+    this.checkOpen()
+    keys.forEach(checkKey)
+    return this.#reader.getMany(keys)
+  }
+
   async list(prefix: string, options: ListOptions = {}): Promise<Listing> {
     this.checkOpen()
     return this.#reader.list(prefix, options)

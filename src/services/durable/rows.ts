@@ -214,6 +214,7 @@ export async function readRun(engine: Engine, key: string): Promise<StoredRun | 
 
 /** The rows that exist, of at most `operationsPerTransactionMax` runs. */
 export async function readRunEntries(engine: Engine, keys: readonly string[]): Promise<readonly Entry[]> {
+  if (engine.getMany !== undefined) return await engine.getMany(keys.map(runKeyOf))
   const { reads } = await engine.transact({ then: keys.map((key) => ({ kind: 'get', key: runKeyOf(key) })) })
   return reads.filter((entry) => entry !== undefined)
 }
