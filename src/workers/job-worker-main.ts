@@ -8,7 +8,6 @@
  * back, and the owner replaces the thread.
  */
 import { parentPort, setEnvironmentData, workerData } from 'node:worker_threads'
-import type { RunHistory } from '../platform/durable/journal.ts'
 import type { Replayer } from '../platform/durable/replayer.ts'
 import {
   type Answer,
@@ -177,7 +176,7 @@ function call(
   } catch (error) {
     return answer(slot, job, refusedAnswer(error as CardumenError))
   }
-  if (runs.has(slot)) return execute(slot, job, module, target, args[0] as RunHistory)
+  if (runs.has(slot)) return execute(slot, job, module, target, args)
   const isStream = streams.has(job)
   if (!isStream && isGeneratorFunction(target)) return answer(slot, job, generatorAnswer())
   void settle(
@@ -192,10 +191,10 @@ function execute(
   job: RunningJob,
   module: ProgramModule,
   target: ProgramFunction,
-  history: RunHistory,
+  args: readonly unknown[],
 ): void {
   assert(replayerClass !== undefined, 'the replayer is loaded before the module of a run')
-  const replayer = new replayerClass(history, {
+  const replayer = new replayerClass(args, {
     clock: hostClock,
     exportNameOf: (wanted) => module.functionNames((value) => typeof value === 'function' && value === wanted)[0],
     send(message, isUrgent) {

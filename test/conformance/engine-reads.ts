@@ -17,6 +17,15 @@ export function describeReads(makeEngines: MakeEngines): void {
       assert.equal(await (await engines.open()).get('absent'), undefined)
     })
 
+    it('getMany, where an engine has it, gives what get does, in the order of the keys', async () => {
+      await using engines = await makeEngines()
+      const engine = await engines.open()
+      const keys = ['z', '"\\', 'a\0b', '7', '🐟', 'a']
+      await Promise.all(keys.map((key) => engine.put(key, bytes(key === 'a' ? '' : key))))
+      const entries = await Promise.all(keys.map((key) => engine.get(key)))
+      assert.deepEqual((await engine.getMany?.(['absent', ...keys])) ?? entries, entries)
+    })
+
     it('a read sees what another opener has had acknowledged', async () => {
       await using engines = await makeEngines()
       const [writer, reader] = [await engines.open(), await engines.open()]

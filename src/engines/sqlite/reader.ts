@@ -32,8 +32,21 @@ const valueColumn = 'iif(length(kv.value) = 0, 0, kv.value)'
 const entryColumns = `kv.key, ${valueColumn}, revision, created_revision, lease`
 const empty = new Uint8Array(0)
 
-type EntryRow = readonly [key: string, value: Uint8Array | 0, revision: Revision, created: Revision, lease: LeaseId | null]
-type ChangeRow = readonly [sequence: number, revision: Revision, size: number, key: string, lease: LeaseId | null, value: Uint8Array | 0 | null]
+type EntryRow = readonly [
+  key: string,
+  value: Uint8Array | 0,
+  revision: Revision,
+  created: Revision,
+  lease: LeaseId | null,
+]
+type ChangeRow = readonly [
+  sequence: number,
+  revision: Revision,
+  size: number,
+  key: string,
+  lease: LeaseId | null,
+  value: Uint8Array | 0 | null,
+]
 
 const sql = {
   list: `SELECT ${entryColumns} FROM kv WHERE key >= ? AND key < ? ORDER BY key LIMIT ?`,
@@ -142,7 +155,11 @@ export class Reader {
         batch = { revision, changes: [] }
         batches.push(batch)
       }
-      batch.changes.push(value === null ? { kind: 'delete', key } : { kind: 'put', key, value: value || empty, lease: lease ?? undefined })
+      batch.changes.push(
+        value === null
+          ? { kind: 'delete', key }
+          : { kind: 'put', key, value: value || empty, lease: lease ?? undefined },
+      )
       count++
       bytes += size
     }
@@ -195,7 +212,13 @@ export class Reader {
 }
 
 function entriesOf(rows: readonly unknown[]): Entry[] {
-  return (rows as readonly EntryRow[]).map(([key, value, revision, createdRevision, lease]) => ({ key, value: value || empty, revision, createdRevision, lease: lease ?? undefined }))
+  return (rows as readonly EntryRow[]).map(([key, value, revision, createdRevision, lease]) => ({
+    key,
+    value: value || empty,
+    revision,
+    createdRevision,
+    lease: lease ?? undefined,
+  }))
 }
 
 function compacted(): CardumenError {

@@ -18,9 +18,8 @@ import type {
   ExecutionEvents,
   ExecutionRequest,
   ReplayEnd,
-  RunHistory,
 } from './journal.ts'
-import { attemptTimedOut, type FromReplayer, type Timing, type ToReplayer } from './messages.ts'
+import { argumentsOf, attemptTimedOut, type FromReplayer, type Timing, type ToReplayer } from './messages.ts'
 
 /** The time in which a run that is already cancelled must get a thread, load its module and replay its journal. */
 const cancelledReplayMsMax = 30_000
@@ -49,25 +48,15 @@ export class JobExecution implements Execution {
   #isEnded = false
 
   constructor(request: ExecutionRequest, events: ExecutionEvents, clock: Clock, submit: SubmitRun) {
-    const { moduleUrl, functionName, terms, deadlineAtMs, key, input, journal, inbox, isCodeChanged, valueBytesMax } =
-      request
+    const { moduleUrl, functionName, terms, deadlineAtMs } = request
     this.#clock = clock
     this.#events = events
     this.#deadlineAtMs = deadlineAtMs
     const leftMs = (deadlineAtMs ?? Infinity) - clock.wallMs()
     const cancel = request.cancel ?? (leftMs > 0 ? undefined : 'timed-out')
-    const history: RunHistory = {
-      key,
-      input,
-      journal,
-      inbox,
-      isCodeChanged,
-      valueBytesMax,
-      cancel,
-      isUnclaimed: request.isUnclaimed,
-    }
+    const args = argumentsOf(request, cancel)
     const job: JobRequest =
-      terms === undefined ? [moduleUrl, functionName, [history]] : [moduleUrl, functionName, [history], terms]
+      terms === undefined ? [moduleUrl, functionName, args] : [moduleUrl, functionName, args, terms]
     this.#job = submit(
       encode(job),
       (message) => this.#onMessage(decode(message) as FromReplayer),

@@ -1,5 +1,5 @@
 /**
- * The messages of an execution. It is a job whose one argument is a `RunHistory` and whose result is a `ReplayEnd`.
+ * The messages of an execution. It is a job whose arguments are a `RunHistory` and whose result is a `ReplayEnd`.
  *
  *     member                          thread
  *        <--------- begun -----------    the job can no longer move to another thread
@@ -10,7 +10,7 @@
  * `cancel` by `cancelling`.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import type { Arrival, CancelReason, Entry, StepIdentity } from './journal.ts'
+import type { Arrival, CancelReason, Entry, RunHistory, StepIdentity } from './journal.ts'
 
 export type ToReplayer =
   | { readonly kind: 'recorded' | 'claimed' | 'drain' }
@@ -33,6 +33,16 @@ export type FromReplayer =
   | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
   | Timing
   | { readonly kind: 'timed'; readonly id: string }
+
+/** By position, since the names of the fields would cost more than a short job. */
+export function argumentsOf(run: RunHistory, cancel: CancelReason | undefined): readonly unknown[] {
+  return [run.key, run.input, run.journal, run.inbox, run.isCodeChanged, run.valueBytesMax, run.isUnclaimed, cancel]
+}
+
+export function historyOf(args: readonly unknown[]): RunHistory {
+  const [key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, cancel] = args
+  return { key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, cancel } as RunHistory
+}
 
 export function cancellationOf(key: string, reason: CancelReason): CardumenError {
   const message = `The run "${key}" ${reason === 'cancelled' ? 'was cancelled' : 'has missed its deadline'}.`

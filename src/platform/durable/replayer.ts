@@ -18,7 +18,7 @@ import { Backlog, idOf, isCoveredByRetry } from './backlog.ts'
 import { JournalWriter } from './journal-writer.ts'
 import { type CancelReason, entriesMax, type ReplayEnd, type RunHistory, type StepIdentity } from './journal.ts'
 import { dueMsOf, LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
-import { cancellationOf, type FromReplayer, type ToReplayer } from './messages.ts'
+import { cancellationOf, type FromReplayer, historyOf, type ToReplayer } from './messages.ts'
 import { labelOf, type StepRequest, stepOver } from './step-requests.ts'
 import { sharedByCopies, type Step, stepScopeKey } from './step.ts'
 
@@ -66,7 +66,9 @@ export class Replayer {
   #isTurnDue = false
   #isEnded = false
 
-  constructor(history: RunHistory, thread: ReplayThread) {
+  /** @param args - those of the job. */
+  constructor(args: readonly unknown[], thread: ReplayThread) {
+    const history = historyOf(args)
     const send = (message: FromReplayer): void => this.#send(message)
     this.#history = history
     this.#thread = thread

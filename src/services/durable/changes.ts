@@ -11,6 +11,7 @@ import {
   bellPrefixOf,
   cancelItem,
   encodeRow,
+  encodeRun,
   type InboxItem,
   inboxPrefixOf,
   indexKeyOf,
@@ -71,7 +72,7 @@ export function isSameCall(left: RunSpec, right: RunSpec): boolean {
 
 /** Writes a run's row and keeps its index rows in step. */
 export function writesOf(key: string, before: RunRow | undefined, after: RunRow): Operation[] {
-  const writes: Operation[] = [{ kind: 'put', key: runKeyOf(key), value: encodeRow(after) }]
+  const writes: Operation[] = [{ kind: 'put', key: runKeyOf(key), value: encodeRun(after) }]
   if (before?.state === after.state) return writes
   const [left, entered] = [before && jobKeyOf(key, before), jobKeyOf(key, after)]
   if (left !== undefined && left !== entered) writes.push({ kind: 'delete', key: left })

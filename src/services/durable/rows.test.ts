@@ -4,9 +4,10 @@ import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec.ts'
+import { revision } from '../../base/identifiers.ts'
 import { firstRow } from './changes.ts'
 import { appended } from './decisions.ts'
-import { decodeRow, inboxPrefixOf, indexKeyOf, parseTimedKey, readyPrefix, scoped } from './rows.ts'
+import { decodeRow, encodeRun, inboxPrefixOf, indexKeyOf, parseTimedKey, readyPrefix, runOf, scoped } from './rows.ts'
 
 const awkward = fc.string({ unit: fc.constantFrom('a', '/', '"', '\\', '0'), maxLength: 4 })
 
@@ -31,6 +32,25 @@ describe('the rows of runs', () => {
     for (const version of `a${'bc'.repeat(500)}`) row = appended('k', row, [], version).row
     assert.deepEqual([[...new Set(row.versions)], row.versions.at(-1)], [['a', 'b', 'c'], 'c'])
     assert.ok(row.versions.length <= 32)
+  })
+
+  it('give back every field, also one that a later version has added', () => {
+    const job = fc.record({ queue: awkward, group: awkward, priority: fc.constantFrom(0, 3), order: fc.nat() })
+    const specs = fc.record({
+      module: awkward,
+      functionName: awkward,
+      input: fc.uint8Array(),
+      startedAtMs: fc.nat(),
+      retentionMs: fc.constantFrom(5, Infinity),
+      delayMs: fc.nat(),
+      added: awkward,
+    })
+    fc.assert(
+      fc.property(specs, fc.option(job, { nil: undefined }), (spec, placed) => {
+        const row = { ...firstRow({ ...spec, job: placed && { ...placed } }), pages: 1, received: 2, losses: 3 }
+        assert.deepEqual(runOf({ key: 'k', value: encodeRun(row), revision: revision(1) }).row, row)
+      }),
+    )
   })
 
   it('of one run never lie under the prefix of another', () => {

@@ -86,7 +86,7 @@ export interface RunSpec {
   readonly retentionMs: number
   /** The key of the run that started this one, and whether it gets the outcome. */
   readonly parent?: { readonly key: string; readonly awaits: boolean } | undefined
-  readonly job?: JobPlacement
+  readonly job?: JobPlacement | undefined
   readonly delayMs?: number
   readonly retries?: Retries
 }
@@ -191,7 +191,11 @@ export function decodeRow({ key, value }: Pick<Entry, 'key' | 'value'>): object 
   if (found === format && typeof content === 'object' && content !== null) return content
   if (typeof found === 'number' && found > format)
     throw new CardumenError('state-newer', `A newer version of cardumen wrote the row ${key}; upgrade this program.`)
-  throw new CardumenError('state-damaged', `The row ${key} is malformed; restore the state from a backup.`)
+  throw malformed(key)
+}
+
+function malformed(key: string): CardumenError {
+  return new CardumenError('state-damaged', `The row ${key} is malformed; restore the state from a backup.`)
 }
 
 function partsOf(value: Uint8Array): readonly unknown[] {
@@ -203,8 +207,92 @@ function partsOf(value: Uint8Array): readonly unknown[] {
   }
 }
 
+/** The fields that every run or job has are stored by position, which halves its row. Others keep their names. */
+type PackedRun = readonly [
+  module: string,
+  functionName: string,
+  input: StoredValue,
+  startedAtMs: number,
+  retentionMs: number,
+  state: StoredState,
+  versions: readonly string[],
+  pages: number,
+  tail: readonly StoredEntry[],
+  received: number,
+  losses: number,
+  job: readonly [queue: string, group: string, priority: JobPlacement['priority'], order: number] | undefined,
+  others: object,
+]
+
+export function encodeRun(row: RunRow): Uint8Array {
+  const {
+    module,
+    functionName,
+    input,
+    startedAtMs,
+    retentionMs,
+    state,
+    versions,
+    pages,
+    tail,
+    received,
+    losses,
+    job,
+    ...others
+  } = row
+  const placement = job && ([job.queue, job.group, job.priority, job.order] as const)
+  return encodeRow([
+    module,
+    functionName,
+    input,
+    startedAtMs,
+    retentionMs,
+    state,
+    versions,
+    pages,
+    tail,
+    received,
+    losses,
+    placement,
+    others,
+  ] satisfies PackedRun)
+}
+
 export function runOf(entry: Pick<Entry, 'key' | 'value' | 'revision'>): StoredRun {
-  return { key: entry.key.slice(runPrefix.length), row: decodeRow(entry) as RunRow, revision: entry.revision }
+  const packed = decodeRow(entry)
+  if (!Array.isArray(packed)) throw malformed(entry.key)
+  const [
+    module,
+    functionName,
+    input,
+    startedAtMs,
+    retentionMs,
+    state,
+    versions,
+    pages,
+    tail,
+    received,
+    losses,
+    placement,
+    others,
+  ] = packed as unknown as PackedRun
+  const job = placement && { queue: placement[0], group: placement[1], priority: placement[2], order: placement[3] }
+  const row = {
+    module,
+    functionName,
+    input,
+    startedAtMs,
+    retentionMs,
+    state,
+    versions,
+    pages,
+    tail,
+    received,
+    losses,
+    job,
+    ...others,
+  }
+  return { key: entry.key.slice(runPrefix.length), row, revision: entry.revision }
 }
 
 export async function readRun(engine: Engine, key: string): Promise<StoredRun | undefined> {

@@ -8,7 +8,6 @@
  */
 import type { Job, JobRequest, JobStatus, JobWorker, WorkerEvents, WorkerExit } from '../../platform/workers.ts'
 import { jobsPerWorkerMax } from '../../platform/workers.ts'
-import type { RunHistory } from '../../platform/durable/journal.ts'
 import { Replayer } from '../../platform/durable/replayer.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { assert } from '../../base/assert.ts'
@@ -246,7 +245,7 @@ export class VirtualWorker implements JobWorker {
       return this.#finish(job, generatorAnswer())
     this.#current = job
     try {
-      if (job.isRun === true) this.#replayerFor(job, exports, args[0] as RunHistory).start(target as () => unknown)
+      if (job.isRun === true) this.#replayerFor(job, exports, args).start(target as () => unknown)
       else {
         const result: unknown = Reflect.apply(target, undefined, args)
         void this.#finishWith(job, job.wanted === 'items' ? job.running.stream(result) : result)
@@ -259,8 +258,8 @@ export class VirtualWorker implements JobWorker {
     if (restMs > 0 && !this.#isEnded) this.#compute(restMs, () => undefined)
   }
 
-  #replayerFor(job: ThreadJob, exports: ModuleExports, history: RunHistory): Replayer {
-    job.replayer = new Replayer(history, {
+  #replayerFor(job: ThreadJob, exports: ModuleExports, args: readonly unknown[]): Replayer {
+    job.replayer = new Replayer(args, {
       clock: this.#clock,
       exportNameOf: (target) => functionsOf(exports).find((name) => exports[name] === target),
       send: (message) => this.#send(() => this.#events.onRunMessage?.(job.id, message)),
