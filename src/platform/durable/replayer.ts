@@ -368,7 +368,8 @@ export class Replayer {
     }
     const message = `The run "${this.#history.key}" failed${step === undefined ? '' : ` at ${labelOf(step)}`}: ${messageOf(error)}`
     const value = encode(new CardumenError('handler-failed', message, { executed: 'yes', cause: asError(error) }))
-    const mayRepeat = step === undefined || this.#onceSteps?.has(step) !== true
+    // Repeating a call would retry its run, whatever step that failed at.
+    const mayRepeat = step === undefined || (step.type !== 'call' && this.#onceSteps?.has(step) !== true)
     this.#end({ kind: 'failed', entries: this.#writer.takeUnsent(), value, mayRepeat })
   }
 

@@ -16,7 +16,18 @@ import type { RunHandle, StartOptions } from './types.ts'
 const queue = '/queues/q'
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
 
-type Name = 'echo' | 'wait' | 'fail' | 'crash' | 'bytes' | 'flakyStep' | 'onceStep' | 'receive' | 'undo' | 'fanOut'
+type Name =
+  | 'echo'
+  | 'wait'
+  | 'fail'
+  | 'crash'
+  | 'bytes'
+  | 'flakyStep'
+  | 'onceStep'
+  | 'callOnce'
+  | 'receive'
+  | 'undo'
+  | 'fanOut'
 
 interface Call {
   readonly what: unknown
@@ -32,6 +43,7 @@ function moduleOf(calls: Call[]): ModuleFactory {
     const durable = (run: (step: Step, input: ChildOptions) => Promise<unknown>) => (input: ChildOptions) =>
       run((durableStep as () => Step)(), input)
     const echo = (input: unknown): unknown => note(input) && input
+    const onceStep = durable((step) => step('mail', () => assert.ok(note('mail') < 0), { once: true }))
     return {
       echo,
       wait: (ms: number) => note(ms) && sleep(clock, ms, jobSignal()),
@@ -43,7 +55,8 @@ function moduleOf(calls: Call[]): ModuleFactory {
         await step('a', () => note('a'))
         await step('b', () => assert.ok(note('b') > 3))
       }),
-      onceStep: durable((step) => step('mail', () => assert.ok(note('mail') < 0), { once: true })),
+      onceStep,
+      callOnce: durable((step) => step.call('child', onceStep, {})),
       receive: durable((step) => step.receive('number', wholeNumber(), { timeoutMs: 0 })),
       undo: durable((step) =>
         step('do', ({ signal }) => note('do') && sleep(clock, 9_000, signal)).finally(() =>
@@ -185,10 +198,11 @@ describe('a job with steps', () => {
       assert.deepEqual(done(), ['begin', 'a', 'b', 'begin', 'b'])
     }))
 
-  it('gets no further attempt if a step fails that runs once', () =>
+  it('gets no further attempt if a step fails that runs once, also in a run that it calls', () =>
     play(async ({ start, done }) => {
-      await assert.rejects((await start('onceStep', 0, { attempts: 5 })).result(), { code: 'handler-failed' })
-      assert.deepEqual(done(), ['mail'])
+      for (const name of ['onceStep', 'callOnce'] as const)
+        await assert.rejects((await start(name, 0, { attempts: 5 })).result(), { code: 'handler-failed' })
+      assert.deepEqual(done(), ['mail', 'mail'])
     }))
 
   it('receives a message that was sent while it waited', () =>

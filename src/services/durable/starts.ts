@@ -57,7 +57,7 @@ export interface StartParts {
   readonly contents: Contents
   readonly versions: Versions
   /** Creates the queue if need be, and checks that this process may add jobs to it. */
-  queueIdOf(this: void, queue: QueueTarget, options: { readonly signal?: Signal | undefined }): Promise<string>
+  queueIdOf(this: void, queue: QueueTarget, options: RunCallOptions): Promise<string>
 }
 
 export class Starts {
@@ -93,9 +93,9 @@ export class Starts {
   }
 
   /** @throws CardumenError `module-failed`, what refuses the queue, and what the engine throws. */
-  async destinationOf({ url, settings: { job }, signal }: PlannedStart): Promise<Destination> {
+  async destinationOf({ url, settings: { job }, signal, timeoutMs }: PlannedStart): Promise<Destination> {
     const { versions, queueIdOf } = this.#parts
-    const queueId = job === undefined ? '' : await queueIdOf(job.queue, { signal })
+    const queueId = job === undefined ? '' : await queueIdOf(job.queue, { signal, timeoutMs })
     const module = versions.idOf(url)
     await versions.announce(module, url)
     return { module, queueId }
@@ -128,7 +128,10 @@ export class Starts {
   async resolve(settings: JobSettings, signal: Signal): Promise<JobSettings> {
     const { job } = settings
     if (job === undefined) return settings
-    return { ...settings, job: { ...job, queue: await this.#parts.queueIdOf(job.queue, { signal }) } }
+    return {
+      ...settings,
+      job: { ...job, queue: await this.#parts.queueIdOf(job.queue, { signal, timeoutMs: Infinity }) },
+    }
   }
 
   specOf(template: RunTemplate, input: StoredValue, startedAtMs: number = this.#parts.member.clock.wallMs()): RunSpec {

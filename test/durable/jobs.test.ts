@@ -1,0 +1,28 @@
+/** A process is killed in the middle of a batch of jobs that have no steps. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { slow } from '../effort.ts'
+import { slowWithEtcd } from '../engine/fixtures/etcd.ts'
+import { type Orders, ordersUrl, patiently, Shop } from './fixtures/shop.ts'
+
+for (const engine of ['SQLite', 'etcd'] as const)
+  describe(`jobs on ${engine}`, engine === 'etcd' ? slowWithEtcd : slow, () => {
+    it('all finish after kill -9, and none whose outcome was stored runs again', async () => {
+      await using shop = await Shop.on(engine)
+      const victim = await shop.addMember({ env: { DIE_AT: 'job-300' } })
+      const system = await shop.join()
+      const queue = system.queue('/queues/parcels', { concurrency: 150 })
+      await queue.pause()
+      const { withoutSteps } = system.import<Orders>(ordersUrl)
+      const keys = Array.from({ length: 400 }, (_, index) => `job-${index}`)
+      const jobs = await Promise.all(keys.map((key) => withoutSteps.with({ queue, key }).start(shop.folder, key)))
+      await queue.resume()
+      const pids = await Promise.all(jobs.map((job) => job.result(patiently)))
+      assert.deepEqual(
+        pids,
+        keys.map((key) => shop.pidsOf(key).at(-1)),
+      )
+      assert.deepEqual(shop.pidsOf('job-300'), [victim.pid, process.pid])
+      assert.ok(pids.filter((pid) => pid === victim.pid).length >= 150)
+    })
+  })
