@@ -11,7 +11,7 @@ import type { Signal } from '../../base/signal.ts'
 import type { Member } from '../../kernel/member.ts'
 import type { Owned } from '../../kernel/ownership.ts'
 import { timerMsMax } from '../../kernel/sleep.ts'
-import { type Operation, operationsPerTransactionMax, type WatchBatch } from '../../platform/engine.ts'
+import { type Operation, type WatchBatch } from '../../platform/engine.ts'
 import {
   afterLoss,
   decodeRow,
@@ -30,8 +30,8 @@ import { QueueState } from './queue-state.ts'
 import { nextStartAtMs, onOtherClock, type Starts, startsLeft, withStarts } from './rate.ts'
 import { beyond, entriesOf, parseBatchMark, readBatch, type ReadyJob, runOfJobKey, settingKeyOf } from './rows.ts'
 
-/** Each job is a condition, beside the fence, the pause and the runner. */
-const batchJobsMax = operationsPerTransactionMax - 3
+/** Each job is a condition, and etcd by default takes only about a hundred. The outcomes of these fill two commits. */
+const batchJobsMax = 84
 const runnerJobsMax = 1_024
 /** A runner that has given jobs back, or is silent, is considered again after this long. */
 const restMs = 250
