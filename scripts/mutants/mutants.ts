@@ -10,6 +10,7 @@ import { leaderMutants } from './leader-mutants.ts'
 import { lockMutants } from './lock-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { protocolMutants } from './protocol-mutants.ts'
+import { queueMutants } from './queue-mutants.ts'
 import { scheduleMutants } from './schedule-mutants.ts'
 import { serverMutants } from './server-mutants.ts'
 import { topicMutants } from './topic-mutants.ts'
@@ -21,6 +22,7 @@ export const mutants: readonly Mutant[] = [
   ...serverMutants,
   ...directoryMutants,
   ...durableMutants,
+  ...queueMutants,
   ...scheduleMutants,
   ...leaderMutants,
   ...lockMutants,

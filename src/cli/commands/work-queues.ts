@@ -70,7 +70,10 @@ async function list(queues: readonly Queue[], isJson: boolean): Promise<void> {
 
 function show(queue: QueueDescription, isJson: boolean): void {
   if (isJson) return print(JSON.stringify(queue))
-  printFacts([...columns.map(({ title, cell }) => [title.toLowerCase(), cell(queue)] as const), ['owner', queue.owner]])
+  printFacts([
+    ...columns.map((column) => [column.title.toLowerCase(), column.cell(queue)] as const),
+    ['owner', queue.owner],
+  ])
   if (queue.owner === undefined) note('No member runs durable functions now; start one with "cardumen up".')
 }
 

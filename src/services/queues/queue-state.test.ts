@@ -70,7 +70,10 @@ class Model {
         assert.ok(!this.out.has(key), 'a job is in one batch')
         this.state.hold(`batch ${key}`, [turn.job])
         const job = this.ready.get(key)
-        if (job?.revision !== turn.job.revision) return void this.state.endBatch(`batch ${key}`)
+        if (job?.revision !== turn.job.revision) {
+          this.state.endBatch(`batch ${key}`)
+          break
+        }
         this.out.set(key, job)
         return job
       }

@@ -69,6 +69,8 @@ class QueuesRun extends SystemRun {
   protected async direct(): Promise<void> {
     const { world } = this
     const clients: Promise<void>[] = []
+    if (world.random.below(3) === 0)
+      clients.push(world.sleep(3_000).then(() => this.interruptEngine(world.names, 2_000)))
     await this.runClients({ perMember: 1, gapMsMax: 3_000 }, async () => {
       if (world.random.below(10) === 0) clients.push(this.#pauseAWhile())
       for (let count = this.pick([1, 1, 5]); count > 0; count--)
@@ -148,10 +150,7 @@ class QueuesRun extends SystemRun {
   async #expectEnd(clients: readonly Promise<void>[]): Promise<boolean> {
     const { world } = this
     // A job has up to two waits by the wall clock.
-    const withinMs = world.faults.reduce(
-      (sum, fault) => sum + (fault.kind === 'clock-jump' ? 2 * Math.abs(fault.jumpMs) : 0),
-      finishMsMax,
-    )
+    const withinMs = finishMsMax + 2 * this.clockJumpsMs
     const hasEnded = (await Promise.race([Promise.all(clients), world.sleep(withinMs)])) !== undefined
     world.expect(
       hasEnded,

@@ -1,0 +1,70 @@
+/** Planted bugs of queues; `mutant.ts` explains the fields. */
+import type { Mutant } from './mutant.ts'
+
+const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
+  {
+    name: 'queues-batches-forgotten',
+    breaks: 'A new owner ignores the batches of the former one.',
+    file: 'src/services/queues/owner.ts',
+    find: "entriesOf(engine, queuePrefixOf(id, 'batch'))",
+    replace: "entriesOf(engine, 'nothing/')",
+  },
+  {
+    name: 'queues-running-forgotten',
+    breaks: 'A new owner does not count the jobs that are running.',
+    file: 'src/services/queues/owner.ts',
+    find: "entriesOf(engine, queuePrefixOf(id, 'running'))",
+    replace: "entriesOf(engine, 'nothing/')",
+  },
+  {
+    name: 'queues-backlog-forgotten',
+    breaks: 'A new owner sees only the jobs that are added later.',
+    file: 'src/services/queues/owner.ts',
+    find: 'if (first === undefined) break',
+    replace: 'if (after === readyPrefix) break',
+  },
+  {
+    name: 'queues-rate-forgotten',
+    breaks: 'A new owner begins with the full rate.',
+    file: 'src/services/queues/owner.ts',
+    find: 'onOtherClock(stored,',
+    replace: 'onOtherClock([],',
+  },
+  {
+    name: 'queues-lost-batch-kept',
+    breaks: 'The jobs of a dead runner are never handed out again.',
+    file: 'src/services/queues/owner.ts',
+    find: 'await this.#takeBackLost()',
+    replace: '',
+  },
+  {
+    name: 'queues-returned-job-dropped',
+    breaks: 'A job that comes back from a batch is forgotten.',
+    file: 'src/services/queues/queue-state.ts',
+    find: 'this.windowOf(job.key).add(job)',
+    replace: '',
+  },
+  {
+    name: 'queues-group-never-freed',
+    breaks: 'A group that has reached its limit gets no further turn.',
+    file: 'src/services/queues/queue-state.ts',
+    find: 'this.#onGroupFree(slot.group)',
+    replace: '',
+  },
+  {
+    name: 'queues-group-limit-exceeded',
+    breaks: 'A group runs one job too many.',
+    file: 'src/services/queues/queue-state.ts',
+    find: '>= (this.limits.perGroup',
+    replace: '> (this.limits.perGroup',
+  },
+  {
+    name: 'queues-held-job-read-again',
+    breaks: 'A job that is in a batch is handed out again when its row is read.',
+    file: 'src/services/queues/queue-state.ts',
+    find: ' && !this.#slots.has(key))',
+    replace: ')',
+  },
+]
+
+export const queueMutants: readonly Mutant[] = bugs.map((bug) => ({ ...bug, scenarios: ['queues'] }))
