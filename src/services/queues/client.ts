@@ -2,11 +2,11 @@
 import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../base/identifiers.ts'
+import { checkOptionNames } from '../../base/option-names.ts'
 import { fromUtf8 } from '../../base/text.ts'
 import { rights } from '../../kernel/capabilities/rights.ts'
 import type { Member } from '../../kernel/member.ts'
 import { inUseMark } from '../../kernel/ports/server-rows.ts'
-import { checkOptions } from '../../platform/durable/job-options.ts'
 import type { Listing, Operation } from '../../platform/engine.ts'
 import {
   checkDuration,
@@ -244,9 +244,10 @@ function unlessRemoved(error: unknown): false {
 
 /** Leaves out what is unlimited. */
 function checkedLimits(options: QueueOptions): QueueOptions {
-  checkFields('The second argument', options, ['concurrency', 'perGroup', 'rate'])
+  checkOptionNames('queue', options, ['concurrency', 'perGroup', 'rate'])
   const { concurrency = Infinity, perGroup = Infinity, rate } = options
-  if (rate !== undefined) checkFields('rate', rate, ['calls', 'perMs'])
+  if (rate !== undefined && Object(rate) !== rate) throw invalidOption('rate', rate, '{ calls, perMs }')
+  if (rate !== undefined) checkOptionNames('rate', rate, ['calls', 'perMs'])
   return {
     ...(concurrency !== Infinity && { concurrency: checkedCount('concurrency', concurrency) }),
     ...(perGroup !== Infinity && { perGroup: checkedCount('perGroup', perGroup) }),
@@ -254,11 +255,6 @@ function checkedLimits(options: QueueOptions): QueueOptions {
       rate: { calls: checkedCount('rate.calls', rate.calls), perMs: checkedCount('rate.perMs', rate.perMs) },
     }),
   }
-}
-
-function checkFields(subject: string, value: object, names: readonly string[]): void {
-  if (typeof value !== 'object' || value === null) throw invalidOption(subject, value, `{ ${names.join(', ')} }`)
-  checkOptions(value, names, invalidOption)
 }
 
 function checkedCount(name: string, count: number): number {
