@@ -10,6 +10,7 @@ import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import type { Address } from '../base/identifiers.ts'
 import { loggedAs } from '../base/logged.ts'
 import { checkName } from '../base/name.ts'
+import { checkOptionNames } from '../base/option-names.ts'
 import type { Signal } from '../base/signal.ts'
 import type { Capability } from './capabilities/capability.ts'
 import { type Rights, rightsOf } from './capabilities/rights.ts'
@@ -115,19 +116,11 @@ export function defineService(name: string, operations: Operations, objects?: Ob
 }
 
 function checkObjectOptions(name: string, operations: Operations, options: ObjectOptions): void {
-  const {
-    state,
-    migrations = [],
-    replicated = false,
-    timeLimitMs = 1,
-    keyRetentionMs = Infinity,
-    ...rest
-  } = { ...options }
+  checkOptionNames(`Service ${name}`, options, ['state', 'migrations', 'replicated', 'timeLimitMs', 'keyRetentionMs'])
+  const { state, migrations = [], replicated = false, timeLimitMs = 1, keyRetentionMs = Infinity } = options
   const check = (option: string, value: unknown, isValid: boolean, expected: string): void => {
     if (!isValid) throw invalidOption(`${option} of service ${name}`, value, expected)
   }
-  const [unknown] = Object.keys(rest)
-  check('An option', unknown, unknown === undefined, 'state, migrations, replicated, timeLimitMs or keyRetentionMs')
   check('state', typeof state, typeof state?.['~standard']?.validate === 'function', 'a Standard Schema')
   const areFunctions = Array.isArray(migrations) && migrations.every((each) => typeof each === 'function')
   check('migrations', typeof migrations, areFunctions, 'a list of functions')
