@@ -64,6 +64,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Key of a run', 'src/services/durable/starts.ts', 'keyCharactersMax'],
   ['Name or key of a message', 'src/services/durable/client.ts', 'nameCharactersMax'],
   ['Messages that a run has not received', 'src/services/durable/messages.ts', 'unreadMessagesMax'],
+  ['Groups of a queue in memory', 'src/services/queues/job-window.ts', 'groupsMax'],
   ['Time that an ended run is kept', 'src/services/durable/starts.ts', 'retentionDaysDefault'],
   ['State of an object, or a result', 'src/services/objects/state.ts', 'stateBytesMax'],
   ['Time for a handler of an object', 'src/services/objects/live-object.ts', 'timeLimitMsDefault'],
