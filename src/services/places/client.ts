@@ -17,7 +17,7 @@ import { CardumenError, isCardumenError, restated } from '../../base/cardumen-er
 import type { Signal } from '../../base/signal.ts'
 import { type Directory, namesToRow } from '../directory/client.ts'
 import { untilAnswered } from '../until-answered.ts'
-import { createPlace } from './creation.ts'
+import { Creations } from './creation.ts'
 import { type Place, type PlaceKind, placesIdentity, type Removers } from './interface.ts'
 import { NameChanges } from './name-changes.ts'
 import { mayBePlace, readPlace } from './rows.ts'
@@ -69,7 +69,8 @@ export class Places {
   readonly #changes: NameChanges
   readonly #known = new Map<PlaceTarget, Known>()
   readonly #finding = new Map<PlaceTarget, Promise<Known>>()
-  #issuer: Issuer | undefined
+  #issuer: Promise<Issuer> | undefined
+  #creations: Creations | undefined
   #serving: Promise<void> | undefined
 
   constructor(member: Member, root: () => Directory, removers: Removers = {}) {
@@ -193,7 +194,8 @@ export class Places {
     } catch (error) {
       if (!isCardumenError(error, 'name-unknown')) throw error
     }
-    await createPlace(this.#member, await this.#loadIssuer(), root, namesToRow(path), kind)
+    const issuer = await this.#loadIssuer()
+    await (this.#creations ??= new Creations(this.#member, issuer, root)).create(namesToRow(path), kind)
     return (await root.lookup(path)).capability
   }
 
@@ -201,8 +203,11 @@ export class Places {
     return mayBePlace(capability) && Capability.portOf(capability) === (await this.#loadIssuer()).port
   }
 
-  async #loadIssuer(): Promise<Issuer> {
-    return (this.#issuer ??= await this.#member.issuer(placesIdentity))
+  #loadIssuer(): Promise<Issuer> {
+    return (this.#issuer ??= this.#member.issuer(placesIdentity).catch((error: unknown) => {
+      this.#issuer = undefined
+      throw error
+    }))
   }
 }
 

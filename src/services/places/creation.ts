@@ -13,38 +13,108 @@ import { toHex } from '../../base/bytes.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { toUtf8 } from '../../base/text.ts'
 import type { Directory } from '../directory/client.ts'
+import { changesPerInstallMax } from '../directory/interface.ts'
 import type { PlaceKind } from './interface.ts'
 import { addPlace, agreeOnFolderId, drawObject, folderKeyOf, placeKeyOf } from './rows.ts'
 
 const idBytes = 16
 
-/** Also resolves if another process was first. @throws CardumenError `right-missing`, and what the directory throws. */
-export async function createPlace(
-  { engine, crypto, random }: Member,
-  issuer: Issuer,
-  root: Directory,
-  names: readonly string[],
-  kind: PlaceKind,
-): Promise<void> {
-  const idOf = (text: string): string => toHex(crypto.sha256(toUtf8(text)).subarray(0, idBytes))
-  const path = `/${names.join('/')}`
-  const name = names.at(-1) ?? ''
-  let folder = root
-  let id = await agreeOnFolderId(engine, root.capability, idOf(folderKeyOf(root.capability)))
-  for (const each of names.slice(0, -1)) {
-    folder = await openOrCreate(folder, each, path)
-    id = await agreeOnFolderId(engine, folder.capability, idOf(`${id}/${each}`))
+interface Wanted {
+  readonly name: string
+  readonly path: string
+  readonly kind: PlaceKind
+  readonly done: PromiseWithResolvers<void>
+}
+
+/** A directory commits one change at a time, so the places that wait for the same one are entered together. */
+export class Creations {
+  readonly #member: Member
+  readonly #issuer: Issuer
+  readonly #root: Directory
+  /** By the path of their directory. */
+  readonly #waiting = new Map<string, Wanted[]>()
+
+  constructor(member: Member, issuer: Issuer, root: Directory) {
+    this.#member = member
+    this.#issuer = issuer
+    this.#root = root
   }
-  if (!hasRights(folder.capability.rights, rights.modify)) throw mayNotCreate(path, 'the right modify in its directory')
-  const row = { id: idOf(`${id}/${name}/${kind}`), kind, path }
-  let object = drawObject(random)
-  while (!(await addPlace(engine, object, row))) object = drawObject(random)
-  try {
-    await folder.enter(name, await issuer.mint(object), masksIn(folder.capability))
-  } catch (error) {
-    if (isCardumenError(error) && error.executed === 'no') await engine.delete(placeKeyOf(object))
-    if (!isCardumenError(error, 'name-exists')) throw error
+
+  /** Also resolves if another process was first. @throws CardumenError `right-missing`, and what the directory throws. */
+  create(names: readonly string[], kind: PlaceKind): Promise<void> {
+    const wanted: Wanted = {
+      name: names.at(-1) ?? '',
+      path: `/${names.join('/')}`,
+      kind,
+      done: Promise.withResolvers(),
+    }
+    const way = names.slice(0, -1)
+    const waiting = this.#waiting.get(way.join('/'))
+    if (waiting === undefined) void this.#createAll(way, [wanted])
+    else waiting.push(wanted)
+    return wanted.done.promise
   }
+
+  async #createAll(way: readonly string[], waiting: Wanted[]): Promise<void> {
+    this.#waiting.set(way.join('/'), waiting)
+    for (let first = waiting.shift(); first !== undefined; first = waiting.shift()) {
+      const batch = [first]
+      try {
+        const { folder, id } = await this.#openFolder(way, first.path)
+        batch.push(...waiting.splice(0, changesPerInstallMax - 1))
+        await this.#enter(folder, id, batch)
+      } catch (error) {
+        for (const { done } of batch) done.reject(error)
+      }
+    }
+    this.#waiting.delete(way.join('/'))
+  }
+
+  async #openFolder(way: readonly string[], path: string): Promise<{ folder: Directory; id: string }> {
+    const { engine } = this.#member
+    let folder = this.#root
+    let id = await agreeOnFolderId(engine, folder.capability, this.#idOf(folderKeyOf(folder.capability)))
+    for (const name of way) {
+      folder = await openOrCreate(folder, name, path)
+      id = await agreeOnFolderId(engine, folder.capability, this.#idOf(`${id}/${name}`))
+    }
+    if (hasRights(folder.capability.rights, rights.modify)) return { folder, id }
+    throw mayNotCreate(path, 'the right modify in its directory')
+  }
+
+  async #enter(folder: Directory, folderId: string, batch: readonly Wanted[]): Promise<void> {
+    const { engine, random } = this.#member
+    const masks = masksIn(folder.capability)
+    const places = await Promise.all(
+      batch.map(async ({ name, path, kind, done }) => {
+        const row = { id: this.#idOf(`${folderId}/${name}/${kind}`), kind, path }
+        let object = drawObject(random)
+        while (!(await addPlace(engine, object, row))) object = drawObject(random)
+        return { name, object, capability: await this.#issuer.mint(object), done }
+      }),
+    )
+    const changes = places.map(({ name, capability }) => ({ kind: 'enter', path: name, capability, ...masks }) as const)
+    const areEntered = places.length > 1 && (await folder.install(changes).catch(unlessInDoubt)) !== undefined
+    // If one name exists, or anything else refuses them together, each gets its own answer.
+    const enter = async ({ name, object, capability }: (typeof places)[number]): Promise<void> => {
+      try {
+        if (!areEntered) await folder.enter(name, capability, masks)
+      } catch (error) {
+        if (isCardumenError(error) && error.executed === 'no') await engine.delete(placeKeyOf(object))
+        if (!isCardumenError(error, 'name-exists')) throw error
+      }
+    }
+    await Promise.all(places.map((place) => enter(place).then(place.done.resolve, place.done.reject)))
+  }
+
+  #idOf(text: string): string {
+    return toHex(this.#member.crypto.sha256(toUtf8(text)).subarray(0, idBytes))
+  }
+}
+
+function unlessInDoubt(error: unknown): undefined {
+  if (!isCardumenError(error) || error.executed !== 'no') throw error
+  return undefined
 }
 
 async function openOrCreate(folder: Directory, name: string, path: string): Promise<Directory> {

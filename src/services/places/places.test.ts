@@ -28,6 +28,21 @@ describe('a place', () => {
       assert.equal(await world.on('m3', (system) => system.standard(path).info()), 'lock')
     }))
 
+  it('is entered together with others, also when members want overlapping names', () =>
+    playOnHosts(async (world) => {
+      const create = (name: string, first: number) =>
+        world.on(name, ({ places }) =>
+          Promise.all([0, 1, 2, 3].map((index) => places.open(`/locks/${first + index}`, 'lock', 'modify'))),
+        )
+      const places = (await Promise.all([create('m1', 0), create('m2', 2)])).flat()
+      assert.equal(new Set(places.map(({ object }) => object)).size, 6)
+      await world.on('m1', async ({ member, directory }) => {
+        assert.equal((await member.engine.list('place/')).entries.length, 6)
+        const rows = await Array.fromAsync(directory.list('/locks'))
+        assert.ok(new Set(rows.map(({ version }) => version)).size < 6)
+      })
+    }))
+
   it('keeps its id when it or a directory above it is removed, from whichever root it is created again', () =>
     play(async (system) => {
       const { id } = await lock(system)
