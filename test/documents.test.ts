@@ -68,6 +68,8 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Time that an ended run is kept', 'src/services/durable/starts.ts', 'retentionDaysDefault'],
   ['State of an object, or a result', 'src/services/objects/state.ts', 'stateBytesMax'],
   ['Time for a handler of an object', 'src/services/objects/live-object.ts', 'timeLimitMsDefault'],
+  ["Objects of a service in a member's memory", 'src/services/places/owned-places.ts', 'activeMaxDefault'],
+  ['Calls of one member in progress at one owner, guarded ones included', 'src/protocols/rpc/state.ts', 'slotsMax'],
   ['Runs that one call starts', 'src/services/objects/invocation.ts', 'startsPerCallMax'],
   ['Threads of a process, and of others that use its locks', 'src/threads/memory/arena.ts', 'partiesMax', 1],
   ['Locks, semaphores, events and the like of a process', 'src/threads/memory/arena.ts', 'primitivesMax', 1],
