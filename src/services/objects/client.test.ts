@@ -146,7 +146,6 @@ describe('a call of an object', () => {
       await assert.rejects(counter.add())
       assert.deepEqual([await countRows(system, 'object/'), await countRows(system, 'place-claim/')], [0, 0])
       await system.directory.remove(path)
-      await system.sleep(1_000)
       assert.equal(await counter.get(), 0)
     }))
 })

@@ -77,7 +77,9 @@ export class Places {
     this.#member = member
     this.#root = root
     this.#removers = removers
-    this.#changes = new NameChanges(member)
+    this.#changes = new NameChanges(member, (object) => {
+      for (const [target, { place }] of this.#known) if (place.object === object) this.#known.delete(target)
+    })
   }
 
   /** Answers from memory; undefined if `open` is needed. */

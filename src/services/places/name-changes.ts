@@ -5,6 +5,7 @@
 import { revision } from '../../base/identifiers.ts'
 import { signalSource } from '../../base/signal.ts'
 import type { Member } from '../../kernel/member.ts'
+import type { Change } from '../../platform/engine.ts'
 import { directoryIdentity } from '../directory/interface.ts'
 import { endQuietly } from '../durable/client.ts'
 import { placesIdentity } from './interface.ts'
@@ -16,12 +17,14 @@ const revocationPrefixes = [placesIdentity, directoryIdentity].map((identity) =>
 
 export class NameChanges {
   readonly #member: Member
+  readonly #onDestroyed: (object: number) => void
   readonly #changedAt = new Map<string, number>()
   #allChangedAt = 0
   #count = 0
   #watching: Promise<void> | undefined
 
-  constructor(member: Member) {
+  constructor(member: Member, onDestroyed: (object: number) => void) {
+    this.#onDestroyed = onDestroyed
     this.#member = member
   }
 
@@ -48,7 +51,7 @@ export class NameChanges {
     const watches = [...namedPrefixes, ...revocationPrefixes].map(async (prefix) => {
       for await (const { changes } of engine.watch(prefix, { from, signal: stopper.signal })) {
         if (revocationPrefixes.includes(prefix) || this.#changedAt.size >= namesMax) this.#onAllChanged()
-        else for (const { key } of changes) this.#changedAt.set(key.slice(key.lastIndexOf('/') + 1), ++this.#count)
+        else for (const change of changes) this.#onChange(change)
       }
     })
     void Promise.race(watches)
@@ -58,6 +61,12 @@ export class NameChanges {
         this.#watching = undefined
         this.#onAllChanged()
       })
+  }
+
+  #onChange({ kind, key }: Change): void {
+    const name = key.slice(key.lastIndexOf('/') + 1)
+    this.#changedAt.set(name, ++this.#count)
+    if (kind === 'delete' && key.startsWith('place/')) this.#onDestroyed(Number(name))
   }
 
   #onAllChanged(): void {
