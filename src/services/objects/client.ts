@@ -1,6 +1,7 @@
 /** Durable objects for one member: serves, creates, calls and destroys them. */
 import { encode } from '../../base/codec.ts'
 import { unlessPrinted } from '../../base/logged.ts'
+import { checkOptionNames } from '../../base/option-names.ts'
 import { checkOptions } from '../../kernel/calls/call-binding.ts'
 import { defaultTimeoutMs } from '../../kernel/calls/calls.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
@@ -23,7 +24,6 @@ import { ObjectOwner, type ObjectOwners } from './interface.ts'
 import {
   checkCallOptions,
   checkHasState,
-  checkOptionNames,
   hasState,
   type ObjectOperation,
   operationsOf,

@@ -1,6 +1,7 @@
 /** The operations of a service as a caller needs them: their rights, and the checks of options and results. */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { decode } from '../../base/codec.ts'
+import { checkOptionNames } from '../../base/option-names.ts'
 import { checked, type Refusal } from '../../base/schema-check.ts'
 import { checkOptions } from '../../kernel/calls/call-binding.ts'
 import { rightsOf } from '../../kernel/capabilities/rights.ts'
@@ -50,10 +51,4 @@ export function checkCallOptions(subject: string, options: ObjectCallOptions): v
   checkOptionNames(subject, options, callOptions)
   checkOptions(options)
   if (options.key !== undefined) checkText(`The key of ${subject}`, options.key, keyCharactersMax)
-}
-
-export function checkOptionNames(subject: string, options: object, known: readonly string[]): void {
-  for (const name in options)
-    if (!known.includes(name))
-      throw new CardumenError('option-invalid', `${subject} has no option "${name}"; use ${known.join(', ')}.`)
 }

@@ -3,6 +3,7 @@
  * owners as one transaction of the engine, so there is no coordinator whose death could leave an object undecided.
  */
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { checkOptionNames } from '../../base/option-names.ts'
 import { decode } from '../../base/codec.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
 import { isTemporary } from '../../kernel/calls/call-failure.ts'
@@ -13,7 +14,7 @@ import { settlesWithin, sleep } from '../../kernel/sleep.ts'
 import type { Contents } from '../contents/client.ts'
 import { together } from '../durable/client.ts'
 import { keyRetentionMsDefault } from './object-record.ts'
-import { checkCallOptions, checkOptionNames } from './operations.ts'
+import { checkCallOptions } from './operations.ts'
 import { encodeBounded } from './state.ts'
 import { type AttemptParts, TransactionAttempt } from './transaction-attempt.ts'
 import { TransactionRecords } from './transaction-records.ts'
