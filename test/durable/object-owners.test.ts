@@ -1,0 +1,31 @@
+/** The member that owns all objects of a service, and wakes them, is killed during their alarms. */
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { until } from '../conformance/engine-assertions.ts'
+import { slow } from '../effort.ts'
+import { slowWithEtcd } from '../engine/fixtures/etcd.ts'
+import { Bell } from './fixtures/bells.ts'
+import { patiently, Shop } from './fixtures/shop.ts'
+
+const program = 'bells.ts'
+
+for (const engine of ['SQLite', 'etcd'] as const)
+  it(
+    `the other members share its objects and ring without a call, on ${engine}`,
+    engine === 'etcd' ? slowWithEtcd : slow,
+    async () => {
+      await using shop = await Shop.on(engine)
+      const doomed = await shop.addMember({ program, env: { HANGS: '1' } })
+      const system = await shop.join()
+      const bells = Array.from({ length: 50 }, (_, index) => system.open(Bell, `/bells/${index}`))
+      const owners = async () => new Set(await Promise.all(bells.map((bell) => bell.owner(undefined, patiently))))
+      await Promise.all(bells.map((bell) => bell.set(undefined, patiently)))
+      const heirs = await Promise.all([shop.addMember({ program }), shop.addMember({ program })])
+      await doomed.kill()
+      await until(async () => (await system.member.engine.list('object/alarm/')).entries.length === 0, 'all alarms')
+      for (const bell of bells) assert.equal((await bell.ringers(undefined, patiently)).length, 1)
+      assert.deepEqual(await owners(), new Set(heirs.map(({ pid }) => pid)))
+      await heirs[0].kill()
+      assert.deepEqual(await owners(), new Set([heirs[1].pid]))
+    },
+  )
