@@ -2,12 +2,13 @@
 import { encode } from '../../base/codec.ts'
 import { unlessPrinted } from '../../base/logged.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
+import { signalSource } from '../../base/signal.ts'
 import { checkOptions } from '../../kernel/calls/call-binding.ts'
 import { defaultTimeoutMs } from '../../kernel/calls/calls.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { Owned } from '../../kernel/ownership.ts'
 import { type CallOptions, clientOf, type ObjectService, type Operations, type Service } from '../../kernel/service.ts'
-import { encodeRow, endQuietly } from '../durable/client.ts'
+import { encodeRow, endQuietly, patiently } from '../durable/client.ts'
 import {
   checkTarget,
   claimKeyOf,
@@ -111,9 +112,13 @@ export class Objects {
 
   /** The place goes first, so that no call opens the object again. Its rows are then deleted under its claim. */
   async destroy(id: string, removePlace: () => Promise<unknown>): Promise<void> {
+    // Without the place, the caller could not try again.
+    await patiently(this.#parts.member.clock, signalSource().signal, () => removePlace().then(() => this.#remove(id)))
+  }
+
+  async #remove(id: string): Promise<void> {
     const { engine, ownership, address } = this.#parts.member
     const claim = { key: claimKeyOf(id), value: encodeRow({ address, sort: 'destroying' } satisfies ClaimRow) }
-    await removePlace()
     for (;;) {
       const sort = (await readClaim(engine, id))?.sort
       if (sort?.startsWith(sortPrefix) === true)
@@ -121,7 +126,12 @@ export class Objects {
           .ask(id, 'destroy', { timeoutMs: releaseMsMax }, (owner, options) => owner.release(id, options))
           .catch(endQuietly)
       const owned = await ownership.tryClaim(claim)
-      if (owned instanceof Owned) return await removeObject(engine, id).finally(() => owned.release())
+      if (!(owned instanceof Owned)) continue
+      try {
+        return await removeObject(engine, id)
+      } finally {
+        await owned.release()
+      }
     }
   }
 
