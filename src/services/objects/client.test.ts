@@ -103,14 +103,10 @@ describe('a call of an object', () => {
         ['option-invalid', () => counter.add(undefined, { timeoutMs: -1 })],
         ['option-invalid', () => system.serve(Counter, handlers, { activeMax: 0 })],
         ['port-taken', () => system.serve(Other, handlers)],
-        // @ts-expect-error -- a misspelt option
-        ['option-invalid', () => counter.add(undefined, { Key: 'k' })],
-        // @ts-expect-error -- a service with state has no name
-        ['option-invalid', () => system.serve(Counter, handlers, { name: 'counter' })],
-        // @ts-expect-error -- handlers are missing
-        ['option-invalid', () => system.serve(Counter, {})],
-        // @ts-expect-error -- a service without state
-        ['option-invalid', () => system.createObject(defineService('plain', {}), path)],
+        ['option-invalid', () => counter.add(undefined, { Key: 'k' } as never)],
+        ['option-invalid', () => system.serve(Counter, handlers, { name: 'counter' } as never)],
+        ['option-invalid', () => system.serve(Counter, {} as never)],
+        ['option-invalid', () => system.createObject(defineService('plain', {}) as never, path)],
       ]
       for (const [code, call] of refused) await assert.rejects(call(), { code })
       assert.equal(await counter.get(), 1)

@@ -1,7 +1,9 @@
-/** The uses of a handler's context that the compiler refuses; `tsc -b` runs this file. */
+/** The uses of durable objects that the compiler refuses; `tsc -b` runs this file. */
 import { z } from 'zod'
-import { defineService } from '../../kernel/service.ts'
+import { type Client, defineService, type Handlers, type Operations, type Service } from '../../kernel/service.ts'
+import type { Served, ServeOptions } from '../../kernel/serving.ts'
 import type { DurableFunction } from '../run/remote-module.ts'
+import type { System } from '../system.ts'
 import type { ObjectHandlers } from './types.ts'
 
 const schema = z.object({ balance: z.number().default(0) })
@@ -31,4 +33,30 @@ export const handlers: ObjectHandlers<typeof Account.operations, typeof schema> 
     setAlarm('balance', 1)
   },
   expire: (_, context) => void (context.state = { balance: 0 }),
+}
+
+export async function serveAndCall(system: System): Promise<number> {
+  // @ts-expect-error A service with state has no name.
+  await system.serve(Account, handlers, { name: 'account' })
+  // @ts-expect-error A change takes effect at most once, whatever the caller asks for.
+  await system.open(Account, '/ana').pay(1, { semantics: 'maybe' })
+  return await system.open(Account, '/ana').balance()
+}
+
+/** Generic code for services without state needs no knowledge of objects. */
+export async function serveAny<Ops extends Operations>(
+  system: System,
+  service: Service<Ops>,
+  given: Handlers<Ops>,
+  ...forwarded: Parameters<System['serve']>
+): Promise<[Served, Served, Served, Served, Client<Ops>]> {
+  const serve: <Of extends Operations>(of: Service<Of>, by: Handlers<Of>, options?: ServeOptions) => Promise<Served> =
+    system.serve.bind(system)
+  return [
+    await system.serve(service, given),
+    await system.serve<Ops>(service, given, { name: 'any' }),
+    await system.serve(...forwarded),
+    await serve(service, given),
+    system.open(service, 'any'),
+  ]
 }
