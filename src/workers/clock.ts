@@ -5,9 +5,12 @@ import type { Cancel, Clock } from '../platform/clock.ts'
 import { type Instant, instant } from '../base/identifiers.ts'
 import { outsideRequests } from './async-scope.ts'
 
+/** A power of two, so that adding whole milliseconds is exact. A rounding error would lengthen a deadline on the wire by 1 ms. */
+const ticksPerMs = 4_096
+
 export const hostClock: Clock = {
   now(): Instant {
-    return instant(performance.now())
+    return instant(Math.floor(performance.now() * ticksPerMs) / ticksPerMs)
   },
 
   wallMs(): number {
