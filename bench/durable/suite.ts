@@ -4,6 +4,7 @@ import { measureFunctions } from './functions.ts'
 import { measureJobs, measureWaitingJobs } from './jobs.ts'
 import { measureLocks } from './locks.ts'
 import { measureObjects } from './objects.ts'
+import { measureReplicas, measureTransactions } from './shared.ts'
 import { measureSleepers } from './sleepers.ts'
 import { measureStopped } from './stopped.ts'
 import { measureTakeOver } from './take-over.ts'
@@ -15,6 +16,8 @@ export const durableSuite: Suite = inParts('durable', 'durable functions and loc
   'waiting-jobs': measureWaitingJobs,
   'take-over': measureTakeOver,
   objects: measureObjects,
+  replicas: measureReplicas,
+  transactions: measureTransactions,
   locks: measureLocks,
   topics: measureTopics,
   sleepers: measureSleepers,
