@@ -71,6 +71,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ["Objects of a service in a member's memory", 'src/services/places/owned-places.ts', 'activeMaxDefault'],
   ['Calls of one member in progress at one owner, guarded ones included', 'src/protocols/rpc/state.ts', 'slotsMax'],
   ['Runs that one call starts', 'src/services/objects/invocation.ts', 'startsPerCallMax'],
+  ['Objects in a transaction', 'src/services/objects/transaction-attempt.ts', 'objectsPerTransactionMax'],
   ['Threads of a process, and of others that use its locks', 'src/threads/memory/arena.ts', 'partiesMax', 1],
   ['Locks, semaphores, events and the like of a process', 'src/threads/memory/arena.ts', 'primitivesMax', 1],
   ['Threads of a pool', 'src/threads/pools/pool-options.ts', 'threadsOfPoolMax'],

@@ -53,7 +53,7 @@ export const errorCodes = {
   // Engine
   compacted: 'The revision to watch from is older than what the engine keeps.',
   'lease-lost': 'The lease has ended.',
-  'transaction-too-large': 'A transaction has over 128 operations, or is over a limit of etcd.',
+  'transaction-too-large': 'A transaction has over 128 operations, or too many objects or bytes.',
   'value-too-large': 'A value is over 1 MiB, or a key over 4 KiB.',
   // Ports, objects and the directory
   'port-taken': 'A live member already serves this identity.',
@@ -75,7 +75,8 @@ export const errorCodes = {
   'module-differs': 'The host that should run the module has another version of it than the caller, or none.',
   'function-unknown': 'The module exports no function with this name.',
   'worker-exited': 'The worker that ran the job exited or ran out of memory; it was replaced.',
-  'not-durable': 'A step was reached outside of a durable run, or inside another step.',
+  'not-durable':
+    'A step was reached outside of a durable run or inside another step, or an effect came too late for its commit.',
   'step-interrupted': 'A step marked once was cut off; it may have taken effect, and does not run again.',
   'run-diverged': 'A durable function asked for other steps than it has recorded, with unchanged code.',
   'run-exists': 'The key belongs to a run of another function, or with other arguments.',

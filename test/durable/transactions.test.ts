@@ -1,0 +1,65 @@
+/** Processes that own objects and run transactions over them are killed. */
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { defineService } from '../../src/cardumen.ts'
+import {
+  purseHandlers,
+  purseOperations,
+  purseState,
+  SharedPurse,
+  transfer,
+} from '../../src/services/objects/fixtures/purses.ts'
+import { slow } from '../effort.ts'
+import { slowWithEtcd } from '../engine/fixtures/etcd.ts'
+import { patiently, Shop } from './fixtures/shop.ts'
+
+const paths = [0, 1, 2, 3].map((index) => `/purses/${index}`)
+
+for (const engine of ['SQLite', 'etcd'] as const)
+  it(
+    `each transaction takes effect once and whole on ${engine}, after kill -9 of callers and owners`,
+    engine === 'etcd' ? slowWithEtcd : slow,
+    async () => {
+      await using shop = await Shop.on(engine)
+      const members = await Promise.all([1, 2, 3].map(() => shop.addMember({ program: 'purse-member.ts' })))
+      const system = await shop.join()
+      const histories = () =>
+        system.transaction(({ open }) => Promise.all(paths.map((path) => open(SharedPurse, path).history())), patiently)
+      await histories()
+      await system.serve(SharedPurse, purseHandlers(system))
+      const replica = system.open(SharedPurse, '/purses/0')
+      // All members use the same keys.
+      for (const member of members) member.tell('go')
+      while ((await replica.history()).length === 0);
+      let turns = 0
+      for (const member of members) {
+        await member.line(`moved ${turns + 10}.`)
+        await member.kill()
+        const sums = (await histories()).flat()
+        turns = sums.filter((sum) => sum > 0).length
+        assert.equal(sums.length, 2 * turns)
+      }
+      assert.equal((await system.member.engine.list('object/transaction/key/')).entries.length, turns)
+      assert.deepEqual(await replica.history(), (await histories())[0])
+      await system.transaction(() => assert.fail('It ran again.'), { key: `turn-${turns - 1}` })
+    },
+  )
+
+it('a transaction starts the runs of its objects only if it commits', slow, async () => {
+  await using shop = await Shop.on('SQLite')
+  const system = await shop.join()
+  const { tick } = system.import<{ tick(this: void, when: object): number }>(import.meta.resolve('./fixtures/ticks.ts'))
+  const Ticking = defineService('ticking', purseOperations, { state: purseState })
+  await system.serve(Ticking, {
+    ...purseHandlers(system),
+    add: (sum, { state, start }) => {
+      start(tick.with({ key: `sum${sum}` }), { plannedAtMs: sum })
+      return (state.balance += sum)
+    },
+  })
+  await assert.rejects(system.transaction(transfer('/a', '/b', 101, Ticking)), { code: 'state-refused' })
+  await assert.rejects(system.transaction(transfer('/a', '/b', 0, Ticking)), { code: 'run-exists' })
+  await system.transaction(transfer('/a', '/b', 5, Ticking))
+  const results = await Array.fromAsync(system.runs.list(), ({ key }) => system.runs.get(key).result(patiently))
+  assert.deepEqual(new Set(results), new Set([5, -5]))
+})
