@@ -134,6 +134,7 @@ export class Invocation implements ChangeContext<unknown> {
 
   /** Like `run`, for a read in the caller's own process: neither argument nor result is encoded. */
   read(argument: unknown): unknown {
+    if (this.#definition.input === undefined) return this.#handle(argument, (value) => value)
     const refusal: Refusal = { code: 'input-refused', executed: 'no', subject: this.#subject }
     return checked(this.#definition.input, argument, refusal, (accepted) => this.#handle(accepted, (value) => value))
   }

@@ -7,6 +7,7 @@ import { playOnHosts } from '../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../simulator/members/world.ts'
 import type { System } from '../system.ts'
 import { purseHandlers, purseOperations, purseState, SharedPurse, transfer } from './fixtures/purses.ts'
+import { copyOf } from './replicas.ts'
 
 const purseOf = (system: System) => system.open(SharedPurse, '/a')
 const read = (system: System) => purseOf(system).balance()
@@ -30,6 +31,15 @@ function delayWatches(system: System, ms: number): () => number {
   engine.watch = (prefix, options) => (prefix.startsWith('object/row/') ? delayed : watch)(prefix, options)
   return () => count
 }
+
+it('the copy of a result shares nothing with the state', () => {
+  for (const value of [{ on: true, name: null }, { nested: new Map([[1, 2]]) }]) {
+    const copy = copyOf(Object.freeze(value)) as typeof value
+    assert.deepEqual(copy, value)
+    assert.notEqual(copy.nested ?? copy, value.nested ?? value)
+  }
+  assert.throws(() => copyOf({ run: () => 1 }), { code: 'cannot-travel' })
+})
 
 describe('a replicated object', () => {
   it('follows the changes of others, and is read in no time while its owner is stopped', () =>

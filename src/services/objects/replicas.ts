@@ -144,9 +144,19 @@ export class Replicas {
 
 /** The value as it would arrive in a message. @throws CardumenError `cannot-travel`. */
 export function copyOf(value: unknown): unknown {
-  const isPlain =
-    value === undefined || typeof value === 'number' || typeof value === 'string' || typeof value === 'boolean'
-  return isPlain ? value : decode(encode(value))
+  if (isScalar(value)) return value
+  const isFlat = Object.getPrototypeOf(value) === Object.prototype && Object.values(value as object).every(isScalar)
+  return isFlat ? { ...(value as object) } : decode(encode(value))
+}
+
+function isScalar(value: unknown): boolean {
+  return (
+    value === undefined ||
+    value === null ||
+    typeof value === 'number' ||
+    typeof value === 'string' ||
+    typeof value === 'boolean'
+  )
 }
 
 function accepted({ output, refusal }: ObjectOperation, value: unknown): unknown {
