@@ -1,3 +1,4 @@
+/** The instants of patterns, and which of them get a run after an outage. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/seeded-properties.ts'

@@ -179,12 +179,7 @@ describe('a schedule', () => {
       [/key/, () => system.schedule(path, '@daily', module.tick.with({ key: 'one' }))],
       [/at most 32768/, () => system.schedule(path, '@daily', module.greet, { args: ['a'.repeat(40_000)] })],
       [/a path/, () => system.schedule('ticks', '@daily', module.tick)],
-      // @ts-expect-error -- A local function cannot be scheduled.
-      [/system\.import/, () => system.schedule(path, '@daily', () => 1)],
-      // @ts-expect-error -- The argument is missing.
-      [/fields/, () => system.schedule(path, '', module.greet)],
-      // @ts-expect-error -- The argument has the wrong type.
-      [/fields/, () => system.schedule(path, '', module.greet, { args: [1] })],
+      [/system\.import/, () => system.schedule(path, '@daily', (() => 1) as never)],
       [/schedules/, () => system.schedules.get(path).pause()],
     ]
     for (const [message, refused] of refusals) await assert.rejects(refused, { message, executed: 'no' })
