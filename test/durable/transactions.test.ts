@@ -45,6 +45,20 @@ for (const engine of ['SQLite', 'etcd'] as const)
     },
   )
 
+it('etcd with its default limits takes a transaction over 50 objects', slowWithEtcd, async () => {
+  await using shop = await Shop.on('etcd')
+  const system = await shop.join()
+  await system.serve(SharedPurse, purseHandlers(system))
+  const many = await Promise.all(
+    Array.from({ length: 50 }, (_, index) => system.createObject(SharedPurse, `/purses/${index}`, patiently)),
+  )
+  await system.transaction(({ open }) => Promise.all(many.map((each) => open(SharedPurse, each).add(1))), {
+    key: 'all',
+    ...patiently,
+  })
+  for (const each of many) assert.equal(await system.open(SharedPurse, each).balance(), 101)
+})
+
 it('a transaction starts the runs of its objects only if it commits', slow, async () => {
   await using shop = await Shop.on('SQLite')
   const system = await shop.join()

@@ -18,8 +18,8 @@ import type { ObjectOwners, OwnerOperations } from './interface.ts'
 import { checkHasState, type ObjectOperation, operationsOf, resultOf } from './operations.ts'
 import type { TransactionClient } from './types.ts'
 
-/** Each takes two of the engine's conditions. */
-const objectsPerTransactionMax = 60
+/** Each takes two of the engine's conditions. This many also fit etcd's default limit. */
+const objectsPerTransactionMax = 50
 /** Shared, because a stack trace for each transaction would be costly. */
 const over = new CardumenError('closed', 'The transaction has ended; await each of its calls inside its function.')
 

@@ -177,12 +177,12 @@ describe('a transaction', () => {
           await open(Purse, '/a').add(1)
           for (let index = 1; index < objects; index++) await open(Purse, `/many/${index}`).pad(length)
         })
-      for (let index = 1; index <= 60; index++) await system.createObject(Purse, `/many/${index}`)
+      for (let index = 1; index <= 50; index++) await system.createObject(Purse, `/many/${index}`)
       const tooLarge = { code: 'transaction-too-large', executed: 'no' }
-      await assert.rejects(pad(61, 1), { ...tooLarge, message: /at most 60 objects/ })
+      await assert.rejects(pad(51, 1), { ...tooLarge, message: /at most 50 objects/ })
       await assert.rejects(pad(20, 60_000), { ...tooLarge, message: /bytes, and the engine takes 1048576/ })
       await assert.rejects(pad(45, 70_000), { ...tooLarge, message: /rows, and the engine takes 128/ })
-      await pad(60, 1)
+      await pad(50, 1)
       await pad(3, 70_000)
       assert.deepEqual(await balances(system), [102, 100])
     }),
