@@ -56,13 +56,18 @@ function neighbourComplaint(layer: Layer, path: string, target: string): string 
   return serverComplaint(path, target)
 }
 
-/** Connects the servers of a member, so that real members and simulated worlds give their programs the same `System`. */
-const systemFile = 'src/services/system.ts'
+/** These connect the servers of a member, so that real members and simulated worlds give their programs the same `System`. */
+const systemFiles = ['src/services/system.ts', 'src/services/durable-work.ts']
 
-/** Only the entry points, and the file that connects a member's servers, may import the internals of a server from outside. */
+/** Only the entry points, and the files that connect a member's servers, may import the internals of a server from outside. */
 function serverComplaint(path: string, target: string): string | undefined {
   const isInside = /^src\/services\/[^/]+\//.test(target)
-  if (!isInside || /\/(?:interface|client)\.ts$/.test(target) || layerOf(path) === entryPoints || path === systemFile)
+  if (
+    !isInside ||
+    /\/(?:interface|client)\.ts$/.test(target) ||
+    layerOf(path) === entryPoints ||
+    systemFiles.includes(path)
+  )
     return undefined
   return `only interface.ts and client.ts of a server may be imported (${target})`
 }

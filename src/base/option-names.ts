@@ -1,4 +1,4 @@
-/** Refuses misspelt options, which would otherwise be ignored without a word. */
+/** Refuses options that are misspelt, and would otherwise be ignored without a word, or are not a valid time. */
 import { CardumenError, invalidOption } from './cardumen-error.ts'
 
 /** @throws CardumenError `option-invalid`. */
@@ -8,4 +8,9 @@ export function checkOptionNames(subject: string, options: unknown, names: reado
   const unknown = Object.keys(options).find((name) => !names.includes(name))
   if (unknown !== undefined)
     throw new CardumenError('option-invalid', `${subject} has no option "${unknown}"; use ${names.join(', ')}.`)
+}
+
+export function checkDuration(name: string, ms: unknown): void {
+  if (!(typeof ms === 'number' && ms >= 0))
+    throw invalidOption(name, ms, 'a number of milliseconds, 0 or more, or Infinity')
 }

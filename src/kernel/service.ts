@@ -216,3 +216,7 @@ export interface CallContext {
   /** The capability that the caller used. The handler may narrow it and pass it on. */
   readonly capability: Capability
 }
+
+export function hasState<Ops extends Operations>(service: Service<Ops>): service is ObjectService<Ops> {
+  return (service as Partial<ObjectService>).objects?.state !== undefined
+}

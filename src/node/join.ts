@@ -65,12 +65,16 @@ async function joinNow(options: JoinOptions): Promise<System> {
   const text = process.env[capabilitiesVariable]
   const { capabilities = text === undefined ? undefined : parseCapabilities(text) } = options
   const host = await hostOf(folder)
-  const engine = await openEngine(folder, host, options)
+  const opening = openEngine(folder, host, options)
+  const loading = import('../services/durable-work.ts')
+  loading.catch(() => undefined)
+  const engine = await opening
   // A remote engine can be silent for seconds; closing it fails whatever waits for it.
   const signal = engine.isRemote === true ? options.signal : undefined
   const onAbort = (): void => void engine.close().catch(() => undefined)
   signal?.addEventListener('abort', onAbort)
   try {
+    const { DurableWork } = await loading
     const reopen = (): Promise<string> => openSocketFolder(folder)
     const network = new UnixTcpNetwork(
       options.network === 'tcp' ? { kind: 'tcp' } : { kind: 'unix', folder: await reopen(), reopen },
@@ -87,7 +91,11 @@ async function joinNow(options: JoinOptions): Promise<System> {
       process: { pid: process.pid, host: host?.name ?? hostname(), site: host?.site, user: userName() },
     }
     const member = await Member.join(platform, options)
-    return await System.start(member, { ...hostEnvironment(folder, engine, host?.name), capabilities }, options.signal)
+    return await System.start(
+      member,
+      { ...hostEnvironment(folder, engine, host?.name), DurableWork, capabilities },
+      options.signal,
+    )
   } catch (error) {
     await engine.close()
     throw signal?.aborted === true ? joiningCancelled(signal) : error
@@ -123,7 +131,7 @@ function userName(): string {
 }
 
 /** @param host - the name of this host, if it is enrolled. */
-function hostEnvironment(stateFolder: string, engine: Engine, host?: string): SystemEnvironment {
+function hostEnvironment(stateFolder: string, engine: Engine, host?: string): Omit<SystemEnvironment, 'DurableWork'> {
   return {
     stateFolder,
     contentFiles: new ContentFolder(stateFolder, engine.systemId),

@@ -8,9 +8,7 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Clock } from '../platform/clock.ts'
-import type { ContentFiles } from '../platform/content-files.ts'
 import type { Processes } from '../platform/processes.ts'
-import type { Project } from '../platform/project.ts'
 import type { Workers } from '../platform/workers.ts'
 import type { AuditRecord } from '../kernel/standard/audit.ts'
 import { Capability } from '../kernel/capabilities/capability.ts'
@@ -22,6 +20,7 @@ import {
   type Client,
   clientOf,
   type Handlers,
+  hasState,
   type ObjectOptions,
   type ObjectService,
   type Operations,
@@ -35,24 +34,18 @@ import type { Random } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
 import { sleep } from '../kernel/sleep.ts'
 import { messageOf } from '../base/thrown.ts'
-import { Contents } from './contents/client.ts'
+import type { Contents } from './contents/client.ts'
 import { contentHandlers } from './contents/server.ts'
 import type { Directory } from './directory/client.ts'
 import { DirectoryHost } from './directory/host.ts'
 import { directoryIdentity } from './directory/interface.ts'
-import { DurableClient } from './durable/client.ts'
-import { Runners } from './durable/runners.ts'
-import { DurableServer } from './durable/server.ts'
-import { StuckWarnings } from './durable/stuck-warnings.ts'
+import type { DurableWork, WorkEnvironment } from './durable-work.ts'
 import type { Runs } from './durable/types.ts'
-import { Versions } from './durable/versions.ts'
 import { capabilitySet, type CapabilitySet, rootName } from './environment.ts'
-import { Leaders } from './leaders/client.ts'
 import type { Leader, LeadOptions, Term } from './leaders/interface.ts'
-import { LockClient, type Locking, WaitQueues } from './locks/client.ts'
 import type { SystemLock, SystemSemaphore } from './locks/interface.ts'
 import { serveMember, type ServeMemberOptions } from './member/server.ts'
-import { hasState, Objects } from './objects/client.ts'
+import type { Objects } from './objects/client.ts'
 import type {
   IfState,
   ObjectClient,
@@ -62,33 +55,25 @@ import type {
   ServedObjects,
   TransactionOptions,
 } from './objects/types.ts'
-import { Places } from './places/client.ts'
+import type { Places } from './places/client.ts'
 import { mayBePlace } from './places/rows.ts'
-import { Queues } from './queues/client.ts'
+import type { Queues } from './queues/client.ts'
 import type { Queue, QueueOptions } from './queues/interface.ts'
-import { QueueServer } from './queues/server.ts'
 import { readRoot } from './root.ts'
 import { RunClient } from './run/client.ts'
 import type { DurableModule, ImportOptions } from './run/remote-module.ts'
 import type { ProgramOptions, RemoteProgram } from './run/remote-program.ts'
 import { RunServer } from './run/server.ts'
-import type { CronClass } from './schedules/calendar.ts'
-import { ScheduleClient } from './schedules/client.ts'
+import type { ScheduleClient } from './schedules/client.ts'
 import type { Schedule, ScheduledFunction, ScheduleOptions, Schedules } from './schedules/interface.ts'
-import { ScheduleServer } from './schedules/server.ts'
-import { removeTopic, Topics } from './topics/client.ts'
 import type { PublishOptions, SubscribeOptions, Subscription, Topic } from './topics/interface.ts'
 
 /** What the member's machine provides in addition to the platform interfaces of the kernel. */
-export interface SystemEnvironment {
+export interface SystemEnvironment extends WorkEnvironment {
   readonly stateFolder: string
-  readonly contentFiles: ContentFiles
+  readonly DurableWork: typeof DurableWork
   readonly workers: Workers
   readonly processes: Processes
-  /** Left out in a simulation, where modules are not files. */
-  readonly project?: Project
-  /** Left out on a host, which loads it at its first schedule. */
-  readonly Cron?: CronClass
   /** Worker threads of a member that offers to run jobs without giving a number. */
   readonly threadsDefault: number
   /** Free memory of the machine. Called at most once a second. */
@@ -96,8 +81,6 @@ export interface SystemEnvironment {
   processStatus: ServeMemberOptions['processStatus']
   /** The capabilities that this process was given. Left out: the root directory, with all rights. */
   readonly capabilities?: CapabilitySet | undefined
-  /** Shows people an error that no caller could catch. */
-  warn(text: string): void
 }
 
 /** Reads what was done to names and capabilities. */
@@ -129,25 +112,13 @@ export class System implements AsyncDisposable {
   readonly #member: Member
   readonly #runs: RunClient
   readonly #directories: DirectoryHost
-  readonly #contents: Contents
-  readonly #runners: Runners
-  readonly #durable: DurableClient
-  readonly #durableServer: DurableServer
-  readonly #schedules: ScheduleClient
-  readonly #scheduleServer: ScheduleServer
-  readonly #places: Places
-  readonly #jobQueues: Queues
-  readonly #queueServer: QueueServer
+  readonly #work: DurableWork
   readonly #machine: SystemEnvironment
   #onStopAsked: (options: CloseOptions) => void = (options) =>
     void this.close(options).catch((error: unknown) => this.#warnOfClosing(error))
   readonly #offers: RunServer[] = []
   #ownRun: Promise<RunServer> | undefined
   #directory: Directory | undefined
-  #queues: WaitQueues | undefined
-  #objects: Objects | undefined
-  #leaders: Leaders | undefined
-  #topics: Topics | undefined
   #closed: Promise<void> | undefined
 
   /**
@@ -163,7 +134,7 @@ export class System implements AsyncDisposable {
       const joined = new System(member, environment, capabilitySet(given))
       system = joined
       await serveMember(member, {
-        contents: contentHandlers(joined.#contents),
+        contents: contentHandlers(joined.#work.contents),
         processStatus: () => environment.processStatus(),
         onStop: (options) => joined.stop(options),
       })
@@ -180,39 +151,13 @@ export class System implements AsyncDisposable {
     this.#member = member
     this.environment = capabilities
     this.#machine = machine
-    this.#contents = new Contents(member, machine.contentFiles)
-    this.#runners = new Runners(member)
-    const versions = new Versions(member.engine, machine.project)
-    // A simulation has no project, and counts a warning as a failure.
-    const warnings =
-      machine.project && new StuckWarnings({ member, versions, runners: this.#runners }, (text) => machine.warn(text))
-    const durable = { contents: this.#contents, versions, runners: this.#runners, warnings }
-    this.#durable = new DurableClient({
-      member,
-      ...durable,
-      queueIdOf: (queue, options) => this.#jobQueues.idOf(queue, options),
-    })
-    this.#durableServer = new DurableServer(member, {
-      ...durable,
-      starts: this.#durable.starts,
-      ownThreads: async () => (await this.#startOwnRun()).threads,
-    })
-    this.#places = new Places(member, () => this.directory, {
-      object: (id, removePlace) => this.objects.destroy(id, removePlace),
-      queue: (id) => this.#jobQueues.remove(id),
-      topic: (id) => removeTopic(member.engine, id),
-      schedule: (id) => this.#schedules.onDestroyed(id),
-    })
-    const timed = { member, places: this.#places, runners: this.#runners, durable: this.#durable, Cron: machine.Cron }
-    this.#schedules = new ScheduleClient(timed)
-    this.#scheduleServer = new ScheduleServer(timed)
-    this.#jobQueues = new Queues({ member, places: this.#places, runs: this.#durable })
-    this.#queueServer = new QueueServer(member, this.#runners)
-    this.#directories = new DirectoryHost(member, (capability) => this.#places.ensureServed(capability))
+    const ownThreads = async (): Promise<RunServer['threads']> => (await this.#startOwnRun()).threads
+    this.#work = new machine.DurableWork(member, machine, () => this.directory, ownThreads)
+    this.#directories = new DirectoryHost(member, (capability) => this.#work.places.ensureServed(capability))
     this.#runs = new RunClient(member, {
       project: machine.project,
       startLocal: () => this.#startOwnRun(),
-      startRun: (...call) => this.#durable.start(...call),
+      startRun: (...call) => this.#work.runs.start(...call),
     })
     void member.ended.then(() => this.close().catch(() => undefined))
     member.late.add((operations) => machine.warn(lateText(operations)))
@@ -230,28 +175,27 @@ export class System implements AsyncDisposable {
 
   /** @internal For Cardumen's own tools, like `member`. */
   get contents(): Contents {
-    return this.#contents
+    return this.#work.contents
   }
 
   /** @internal For Cardumen's own tools, like `member`. */
   get places(): Places {
-    return this.#places
+    return this.#work.places
   }
 
   /** @internal For Cardumen's own tools, like `member`. */
   get queues(): Queues {
-    return this.#jobQueues
+    return this.#work.queues
   }
 
   /** @internal For Cardumen's own tools, like `member`. */
   get scheduleClient(): ScheduleClient {
-    return this.#schedules
+    return this.#work.schedules
   }
 
   /** @internal For Cardumen's own tools, like `member`. */
   get objects(): Objects {
-    const { member, contents, places } = this
-    return (this.#objects ??= new Objects({ member, contents, places, starts: this.#durable.starts }))
+    return this.#work.objects
   }
 
   get name(): string {
@@ -350,7 +294,7 @@ export class System implements AsyncDisposable {
     if (!isFound) return this.#member.open(service, target)
     return this.#member.openFound(service, async (options) => {
       const found = typeof target === 'string' ? (await this.directory.lookup(target, options)).capabilities : [target]
-      for (const capability of found.filter(mayBePlace)) await this.#places.ensureServed(capability)
+      for (const capability of found.filter(mayBePlace)) await this.#work.places.ensureServed(capability)
       return found
     })
   }
@@ -406,13 +350,13 @@ export class System implements AsyncDisposable {
    */
   import<Module>(module: string | { readonly href: string }, options?: ImportOptions): DurableModule<Module> {
     const imported = this.#runs.importModule<Module>(module, options)
-    this.#durableServer.onImported(typeof module === 'string' ? module : module.href)
+    this.#work.runner.onImported(typeof module === 'string' ? module : module.href)
     return imported
   }
 
   /** The runs of durable functions, whichever process has started them. */
   get runs(): Runs {
-    return this.#durable
+    return this.#work.runs
   }
 
   /**
@@ -421,7 +365,7 @@ export class System implements AsyncDisposable {
    * @throws CardumenError `name-invalid`, `option-invalid`.
    */
   queue(target: string | Capability, options?: QueueOptions): Queue {
-    return this.#jobQueues.open(target, options)
+    return this.#work.queues.open(target, options)
   }
 
   /**
@@ -435,12 +379,12 @@ export class System implements AsyncDisposable {
     remote: NoInfer<ScheduledFunction<Args>>,
     options: ScheduleOptions<Args> = {},
   ): Promise<Schedule> {
-    return this.#schedules.declare(target, pattern, remote, options)
+    return this.#work.schedules.declare(target, pattern, remote, options)
   }
 
   /** The schedules, whichever process has declared them. */
   get schedules(): Schedules {
-    return this.#schedules
+    return this.#work.schedules
   }
 
   /**
@@ -480,12 +424,12 @@ export class System implements AsyncDisposable {
    * @throws CardumenError `name-invalid`, `option-invalid`.
    */
   lock(target: string | Capability): SystemLock {
-    return new LockClient(this.#locking, target, 'lock', 1)
+    return this.#work.lock(target, 'lock', 1)
   }
 
   /** Like `lock`, but with `units` that can be held at the same time. */
   semaphore(target: string | Capability, units: number): SystemSemaphore {
-    return new LockClient(this.#locking, target, 'semaphore', units)
+    return this.#work.lock(target, 'semaphore', units)
   }
 
   /**
@@ -499,12 +443,12 @@ export class System implements AsyncDisposable {
     options: LeadOptions,
     work: (term: Term) => Result | Promise<Result>,
   ): Promise<Result | undefined> {
-    return this.#leading.lead(target, options, work)
+    return this.#work.leaders.lead(target, options, work)
   }
 
   /** The leader, as last seen; undefined if there is none, or it is making way for a higher priority. */
   leader(target: string | Capability, options: { readonly signal?: Signal } = {}): Promise<Leader | undefined> {
-    return this.#leading.current(target, options.signal)
+    return this.#work.leaders.current(target, options.signal)
   }
 
   /** Yields what `leader` would return, now and after each change, until the signal aborts or the system closes. */
@@ -512,7 +456,7 @@ export class System implements AsyncDisposable {
     target: string | Capability,
     options: { readonly signal?: Signal } = {},
   ): AsyncIterable<Leader | undefined> {
-    return this.#leading.watch(target, options.signal)
+    return this.#work.leaders.watch(target, options.signal)
   }
 
   /**
@@ -520,7 +464,7 @@ export class System implements AsyncDisposable {
    * @throws CardumenError `input-refused`, `too-large`, `right-missing`, `timed-out`, `cancelled`, `disk-full`.
    */
   publish<Input>(topic: Topic<Input, unknown>, message: NoInfer<Input>, options?: PublishOptions): Promise<void> {
-    return this.#messaging.publish(topic, message, options)
+    return this.#work.topics.publish(topic, message, options)
   }
 
   /**
@@ -529,12 +473,12 @@ export class System implements AsyncDisposable {
    * @throws CardumenError `output-refused`, `right-missing`, `subscription-unknown`, `lease-lost`.
    */
   subscribe<Output>(topic: Topic<unknown, Output>, options: SubscribeOptions): AsyncGenerator<Output, void> {
-    return this.#messaging.subscribe(topic, options)
+    return this.#work.topics.subscribe(topic, options)
   }
 
   /** Inspects and steers the subscription that consumers name with `as`. */
   subscription(topic: Topic, name: string): Subscription {
-    return this.#messaging.subscription(topic, name)
+    return this.#work.topics.subscription(topic, name)
   }
 
   /** The live members, as last seen. */
@@ -575,29 +519,13 @@ export class System implements AsyncDisposable {
    */
   async close(options: CloseOptions = {}): Promise<void> {
     const drained = this.#member.drain(options)
-    const withdrawn = this.#leaders?.close(options)
-    this.#topics?.limitClosing(options)
+    const withdrawn = this.#work.withdraw(options)
     this.#closed ??= this.#close(withdrawn?.then(() => drained) ?? drained)
     await this.#closed
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
-  }
-
-  get #leading(): Leaders {
-    this.#leaders ??= new Leaders(this.#member, this.#places, this.#locking.queues)
-    if (this.#closed !== undefined) void this.#leaders.close({})
-    return this.#leaders
-  }
-
-  get #messaging(): Topics {
-    return (this.#topics ??= new Topics(this.#member, this.#places))
-  }
-
-  get #locking(): Locking {
-    this.#queues ??= new WaitQueues(this.#member)
-    return { clock: this.clock, places: this.#places, queues: this.#queues }
   }
 
   async *#readAudit(options: Parameters<AuditReader['read']>[0]): AsyncGenerator<AuditRecord> {
@@ -629,20 +557,16 @@ export class System implements AsyncDisposable {
       isPublic: options.isPublic,
     })
     this.#offers.push(server)
-    if (options.isPublic) this.#durableServer.onOffered(server.threads)
-    this.#contents.startUpkeep()
+    if (options.isPublic) this.#work.runner.onOffered(server.threads)
+    this.#work.contents.startUpkeep()
     return server
   }
 
   /** Closes every part even if others fail, and throws the first error at the end. */
   async #close(drained: Promise<void>): Promise<void> {
     await drained
-    if (this.#topics !== undefined) await this.#topics.close()
     const parts = [
-      this.#queueServer,
-      this.#scheduleServer,
-      this.#durableServer,
-      this.#runners,
+      ...this.#work.parts,
       this.#runs,
       ...this.#offers,
       this.#directories,

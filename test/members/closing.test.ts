@@ -9,6 +9,7 @@ import type { Engine, Lease } from '../../src/platform/engine.ts'
 import { openSqliteEngine } from '../../src/engines/sqlite/sqlite-engine.ts'
 import { hostClock } from '../../src/workers/clock.ts'
 import { ContentFolder } from '../../src/node/content-folder.ts'
+import { DurableWork } from '../../src/services/durable-work.ts'
 import { hostCrypto } from '../../src/node/crypto.ts'
 import { childProcesses } from '../../src/node/processes.ts'
 import { openSocketFolder } from '../../src/node/socket-folder.ts'
@@ -85,6 +86,7 @@ describe('a member that was expelled', () => {
     const system = await System.start(member, {
       ...{ stateFolder: folder, workers: workerThreads, processes: childProcesses, threadsDefault: 1 },
       ...{ freeMegabytes: () => 1_000, warn: assert.fail },
+      DurableWork,
       contentFiles: new ContentFolder(folder, engine.systemId),
       processStatus: () => ({ pid: process.pid, upMs: 0, residentBytes: 0, cpuMs: 0, nodeVersion: '' }),
     })

@@ -36,6 +36,7 @@ const logBytesMax = 1_048_576
 export async function compileDaemon(stateFolder: string): Promise<void> {
   if (isEnrolled(stateFolder)) await import(agentEntry().href)
   await import(daemonEntry().href)
+  await import('../../services/durable-work.ts')
   nodeModule.flushCompileCache()
 }
 

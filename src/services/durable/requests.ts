@@ -1,5 +1,6 @@
 /** What all requests about a run share: the check of names, the caller's time limit, and waiting for an absent engine. */
-import { CardumenError, type Executed, invalidOption, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { CardumenError, type Executed, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { checkDuration } from '../../base/option-names.ts'
 import { encode } from '../../base/codec.ts'
 import type { ErrorCode } from '../../base/error-codes.ts'
 import { type Signal, signalSource, type SignalSource } from '../../base/signal.ts'
@@ -123,9 +124,13 @@ export function unknownRun(): CardumenError {
   })
 }
 
-export function checkDuration(name: string, ms: unknown): void {
-  if (!(typeof ms === 'number' && ms >= 0))
-    throw invalidOption(name, ms, 'a number of milliseconds, 0 or more, or Infinity')
+/** Does not repeat the text, which may be very long. */
+export function checkText(what: string, text: unknown, charactersMax: number): void {
+  const refusal = (flaw: string): CardumenError =>
+    new CardumenError('name-invalid', `${what} ${flaw}; it must be a text of 1 to ${charactersMax} characters.`)
+  if (typeof text !== 'string') throw refusal(`has the type ${typeof text}`)
+  if (text.length === 0 || text.length > charactersMax) throw refusal(`has ${text.length} characters`)
+  if (!text.isWellFormed()) throw refusal('is not valid Unicode')
 }
 
 /** @param name - stands for the value in the error. */
@@ -135,13 +140,4 @@ export function encodeAs(name: string, value: unknown): Uint8Array {
   } catch (error) {
     throw isCardumenError(error) ? restated(error, { message: error.message.replace(/^\$/, () => name) }) : error
   }
-}
-
-/** Does not repeat the text, which may be very long. */
-export function checkText(what: string, text: unknown, charactersMax: number): void {
-  const refusal = (flaw: string): CardumenError =>
-    new CardumenError('name-invalid', `${what} ${flaw}; it must be a text of 1 to ${charactersMax} characters.`)
-  if (typeof text !== 'string') throw refusal(`has the type ${typeof text}`)
-  if (text.length === 0 || text.length > charactersMax) throw refusal(`has ${text.length} characters`)
-  if (!text.isWellFormed()) throw refusal('is not valid Unicode')
 }

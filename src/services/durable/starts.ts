@@ -6,6 +6,7 @@
  *     change      adds the key and the time
  */
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { checkDuration } from '../../base/option-names.ts'
 import { incarnationOf } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { Member } from '../../kernel/member.ts'
@@ -14,7 +15,7 @@ import type { Contents } from '../contents/client.ts'
 import type { StoredValue } from '../contents/interface.ts'
 import { firstRow, isSameCall, noChange, type RunChange, startOf } from './changes.ts'
 import { type RemoteTarget, targetKey } from './interface.ts'
-import { checkDuration, checkText, encodeAs } from './requests.ts'
+import { checkText, encodeAs } from './requests.ts'
 import { readRun, runKeyOf, type RunSpec } from './rows.ts'
 import type { QueueTarget, RunCallOptions } from './types.ts'
 import type { Versions } from './versions.ts'

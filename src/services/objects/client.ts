@@ -7,7 +7,14 @@ import { checkOptions } from '../../kernel/calls/call-binding.ts'
 import { defaultTimeoutMs } from '../../kernel/calls/calls.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { Owned } from '../../kernel/ownership.ts'
-import { type CallOptions, clientOf, type ObjectService, type Operations, type Service } from '../../kernel/service.ts'
+import {
+  type CallOptions,
+  clientOf,
+  hasState,
+  type ObjectService,
+  type Operations,
+  type Service,
+} from '../../kernel/service.ts'
 import { encodeRow, endQuietly, patiently } from '../durable/client.ts'
 import {
   checkTarget,
@@ -22,14 +29,7 @@ import {
 import type { Place } from '../places/interface.ts'
 import { CallNumbers } from './call-numbers.ts'
 import { ObjectOwner, type ObjectOwners } from './interface.ts'
-import {
-  checkCallOptions,
-  checkHasState,
-  hasState,
-  type ObjectOperation,
-  operationsOf,
-  resultOf,
-} from './operations.ts'
+import { checkCallOptions, checkHasState, type ObjectOperation, operationsOf, resultOf } from './operations.ts'
 import { copyOf, Replicas } from './replicas.ts'
 import { removeObject } from './rows.ts'
 import { type OwnerParts, serveObjects } from './server.ts'
@@ -44,8 +44,6 @@ const noOptions: ObjectCallOptions = {}
 
 type Call = (argument: unknown, options?: ObjectCallOptions) => Promise<unknown>
 type Parts = Omit<OwnerParts, 'service' | 'handlers'> & { readonly places: Places }
-
-export { hasState }
 
 export class Objects {
   readonly transactions: Transactions

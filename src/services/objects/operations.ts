@@ -5,7 +5,7 @@ import { checkOptionNames } from '../../base/option-names.ts'
 import { checked, type Refusal } from '../../base/schema-check.ts'
 import { checkOptions } from '../../kernel/calls/call-binding.ts'
 import { rightsOf } from '../../kernel/capabilities/rights.ts'
-import type { ObjectService, OperationDefinition, Operations, Service } from '../../kernel/service.ts'
+import { hasState, type OperationDefinition, type Service } from '../../kernel/service.ts'
 import { checkText } from '../durable/client.ts'
 import type { PlaceUse } from '../places/client.ts'
 import type { ObjectCallOptions } from './types.ts'
@@ -17,10 +17,6 @@ export interface ObjectOperation extends PlaceUse {
   readonly reads: boolean
   readonly output: OperationDefinition['output']
   readonly refusal: Refusal
-}
-
-export function hasState<Ops extends Operations>(service: Service<Ops>): service is ObjectService<Ops> {
-  return (service as Partial<ObjectService>).objects?.state !== undefined
 }
 
 export function checkHasState(service: Service): void {

@@ -18,7 +18,7 @@ import type { Signal } from '../../base/signal.ts'
 import { type Directory, namesToRow } from '../directory/client.ts'
 import { untilAnswered } from '../until-answered.ts'
 import { Creations } from './creation.ts'
-import { type Place, type PlaceKind, placesIdentity, type Removers } from './interface.ts'
+import { checkTarget, type Place, type PlaceKind, placesIdentity, type Removers } from './interface.ts'
 import { NameChanges } from './name-changes.ts'
 import { mayBePlace, readPlace } from './rows.ts'
 import { servePlaces } from './server.ts'
@@ -52,15 +52,7 @@ interface Known {
   readonly renewal: { readonly names: readonly string[]; readonly mark: number; readonly untilMs: number } | undefined
 }
 
-/** @throws CardumenError `option-invalid`, `name-invalid`, `too-large`. */
-export function checkTarget(target: PlaceTarget, kind: PlaceKind): void {
-  if (target instanceof Capability) return
-  if (typeof target === 'string' && target.startsWith('/')) return void namesToRow(target)
-  throw new CardumenError(
-    'option-invalid',
-    `Each ${kind} is named by a capability or a path, such as "/${kind}s/reports".`,
-  )
-}
+export { checkTarget }
 
 export class Places {
   readonly #member: Member

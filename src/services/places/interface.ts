@@ -2,8 +2,10 @@
  * Places: locks, queues, topics and the like as objects, so that the directory names them and capabilities guard them.
  * A place only says what it is; its users keep their state in the engine, under its id.
  */
-import type { Capability } from '../../kernel/capabilities/capability.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { Capability } from '../../kernel/capabilities/capability.ts'
 import { defineService } from '../../kernel/service.ts'
+import { namesToRow } from '../directory/client.ts'
 
 export type PlaceKind = 'lock' | 'semaphore' | 'leader' | 'object' | 'queue' | 'schedule' | 'topic'
 
@@ -30,3 +32,13 @@ export const placesIdentity = '_places'
 
 /** Has only the operations that every object has. */
 export const PlaceService = defineService('places', {})
+
+/** @throws CardumenError `option-invalid`, `name-invalid`, `too-large`. */
+export function checkTarget(target: string | Capability, kind: PlaceKind): void {
+  if (target instanceof Capability) return
+  if (typeof target === 'string' && target.startsWith('/')) return void namesToRow(target)
+  throw new CardumenError(
+    'option-invalid',
+    `Each ${kind} is named by a capability or a path, such as "/${kind}s/reports".`,
+  )
+}

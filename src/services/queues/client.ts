@@ -2,14 +2,13 @@
 import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../base/identifiers.ts'
-import { checkOptionNames } from '../../base/option-names.ts'
+import { checkDuration, checkOptionNames } from '../../base/option-names.ts'
 import { fromUtf8 } from '../../base/text.ts'
 import { rights } from '../../kernel/capabilities/rights.ts'
 import type { Member } from '../../kernel/member.ts'
 import { inUseMark } from '../../kernel/ports/server-rows.ts'
 import type { Listing, Operation } from '../../platform/engine.ts'
 import {
-  checkDuration,
   decodeRow,
   encodeRow,
   endQuietly,

@@ -2,11 +2,11 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { invalidOption } from '../../base/cardumen-error.ts'
 import { checkName } from '../../base/name.ts'
-import { checkOptionNames } from '../../base/option-names.ts'
+import { checkDuration, checkOptionNames } from '../../base/option-names.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
-import { checkDuration, type RunCallOptions } from '../durable/client.ts'
-import { checkTarget } from '../places/client.ts'
+import type { RunCallOptions } from '../durable/client.ts'
+import { checkTarget } from '../places/interface.ts'
 
 export interface TopicOptions {
   /** How long messages are kept, acknowledged or not; may be Infinity. Default: as stored, at first seven days. */

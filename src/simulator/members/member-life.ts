@@ -9,6 +9,7 @@ import { Cron } from 'croner'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { Member, type MemberPlatform } from '../../kernel/member.ts'
 import { System } from '../../services/system.ts'
+import { DurableWork } from '../../services/durable-work.ts'
 import { virtualContentFiles } from '../disk/virtual-content-files.ts'
 import type { Later, VirtualDisk } from '../disk/virtual-disk.ts'
 import { randomStream } from '../random-streams.ts'
@@ -145,6 +146,7 @@ export class MemberLife {
         })
         return await System.start(member, {
           stateFolder: `simulated:${this.name}`,
+          DurableWork,
           contentFiles: virtualContentFiles(this.#world.contentsOf(this.name), this.#disk, this.#later),
           workers,
           processes,
