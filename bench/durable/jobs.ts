@@ -19,6 +19,7 @@ type Contender = Pick<Remote<JobMethods>, 'request'>
 
 /** A job makes five changes, so the first round, which does not count, fills the engine's log. */
 const JOBS_PER_ROUND = 30_000
+const JOBS_TO_WARM_UP = 10_000
 const WAITING = 1_000_000
 const WAITING_GROUPS = 1_000
 const WAITING_PER_REPORT = 100_000
@@ -68,6 +69,8 @@ export async function measureJobs(context: Context): Promise<SuiteResult> {
 }
 
 async function round(contender: Contender): Promise<{ added: number; worked: number }> {
+  // Idle threads and connections may have ended while the others were measured.
+  for (const phase of ['add', 'work'] as const) await contender.request(phase, JOBS_TO_WARM_UP, PATIENCE_MS)
   const added = await contender.request('add', JOBS_PER_ROUND, PATIENCE_MS)
   return { added, worked: await contender.request('work', JOBS_PER_ROUND, PATIENCE_MS) }
 }

@@ -68,6 +68,10 @@ export class JobExecution implements Execution {
     } else if (leftMs !== Infinity) this.#after('deadline', leftMs, () => this.cancel('timed-out'))
   }
 
+  get hasBegun(): boolean {
+    return this.#held === undefined
+  }
+
   recorded(): void {
     this.#tell({ kind: 'recorded' })
   }

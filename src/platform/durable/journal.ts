@@ -142,6 +142,8 @@ export interface ExecutionEvents {
 
 /** The owner's side of an execution. Calls after its end are harmless. */
 export interface Execution {
+  /** Whether the thread has reported that it has called the function. */
+  readonly hasBegun: boolean
   /** The last batch is durable. No step's body begins until all entries before it are. */
   recorded(): void
   claimed(): void

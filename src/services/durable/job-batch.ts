@@ -24,6 +24,8 @@ import { runnerKeyOf } from './runners.ts'
 
 /** A job is claimed after this long, plus 1 ms for each run on this member: a backlog must not cause more writes. */
 const unclaimedMsMin = 100
+/** One that has not begun by then gets this much longer, since its thread may still be starting. */
+const threadStartMs = 1_000
 /** Jobs that this member could not take go back after this long, since they may well be handed to it again. */
 const refusalMs = 100
 
@@ -99,8 +101,9 @@ export class JobBatch {
   async #untilEmpty(code: Code): Promise<void> {
     const { clock, ownership } = this.#around.member
     const empty = new Promise<void>((resolve) => (this.#onEmpty = resolve))
-    const cancel = clock.after(unclaimedMsMin + this.#table.size, () => {
-      for (const run of this.#unclaimed.keys()) this.#claim(run, code)
+    let cancel = clock.after(unclaimedMsMin + this.#table.size, () => {
+      cancel = clock.after(threadStartMs, () => this.#unclaimed.forEach((_, run) => this.#claim(run, code)))
+      for (const [run, { execution }] of this.#unclaimed) if (execution?.hasBegun === true) this.#claim(run, code)
     })
     const executions = [...this.#unclaimed.values()]
     const lapse = signalSource()
