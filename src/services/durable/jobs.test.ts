@@ -58,11 +58,13 @@ function moduleOf(calls: Call[]): ModuleFactory {
       onceStep,
       callOnce: durable((step) => step.call('child', onceStep, {})),
       receive: durable((step) => step.receive('number', wholeNumber(), { timeoutMs: 0 })),
-      undo: durable((step) =>
-        step('do', ({ signal }) => note('do') && sleep(clock, 9_000, signal)).finally(() =>
-          step('undo', () => note('undo')),
-        ),
-      ),
+      undo: durable(async (step) => {
+        try {
+          await step('do', ({ signal }) => note('do') && sleep(clock, 9_000, signal))
+        } finally {
+          await step('undo', () => note('undo'))
+        }
+      }),
       fanOut: durable((step, options) =>
         Promise.all(
           range(40).map((n) =>
