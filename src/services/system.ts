@@ -65,7 +65,7 @@ import type { DurableModule, ImportOptions } from './run/remote-module.ts'
 import type { ProgramOptions, RemoteProgram } from './run/remote-program.ts'
 import { RunServer } from './run/server.ts'
 import type { ScheduleClient } from './schedules/client.ts'
-import type { Schedule, ScheduledFunction, ScheduleOptions, Schedules } from './schedules/interface.ts'
+import type { OptionsFor, Schedule, ScheduledFunction, Schedules } from './schedules/interface.ts'
 import type { PublishOptions, SubscribeOptions, Subscription, Topic } from './topics/interface.ts'
 
 /** What the member's machine provides in addition to the platform interfaces of the kernel. */
@@ -373,13 +373,13 @@ export class System implements AsyncDisposable {
    * It replaces an earlier schedule of this path, and is on disk when this resolves.
    * @throws CardumenError `option-invalid`, also for a pattern that never fires; `right-missing`, `module-failed`.
    */
-  schedule<const Args extends unknown[] = []>(
+  schedule<Params extends unknown[]>(
     target: string | Capability,
     pattern: string,
-    remote: NoInfer<ScheduledFunction<Args>>,
-    options: ScheduleOptions<Args> = {},
+    remote: ScheduledFunction<Params>,
+    ...[options]: OptionsFor<Params>
   ): Promise<Schedule> {
-    return this.#work.schedules.declare(target, pattern, remote, options)
+    return this.#work.schedules.declare(target, pattern, remote, options ?? {})
   }
 
   /** The schedules, whichever process has declared them. */

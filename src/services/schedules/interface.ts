@@ -15,11 +15,23 @@ export interface Planned {
 }
 
 /** A function of a module from `system.import`. */
-export type ScheduledFunction<Args extends readonly unknown[]> = ((...args: [...Args, Planned]) => unknown) & {
-  readonly start: unknown
+export interface ScheduledFunction<Params extends unknown[]> {
+  start(...args: Params): unknown
 }
 
-export interface ScheduleOptions<Args extends readonly unknown[] = readonly unknown[]> extends RunCallOptions {
+/** A value for every parameter, except for a last one that takes `Planned`. */
+type ArgsFor<Params extends unknown[]> = Readonly<
+  | Required<Params>
+  | (Required<Params> extends [...infer Args, infer Last] ? (Planned extends Last ? Args : never) : never)
+>
+
+/** The options are required if the function needs arguments. */
+export type OptionsFor<Params extends unknown[]> =
+  [] extends ArgsFor<Params>
+    ? [options?: ScheduleOptions<ArgsFor<Params>>]
+    : [options: ScheduleOptions<ArgsFor<Params>> & { readonly args: ArgsFor<Params> }]
+
+export interface ScheduleOptions<Args = unknown> extends RunCallOptions {
   /** An IANA name, such as "Europe/Madrid". Default "UTC", whatever the machine's zone is. */
   readonly timeZone?: string | undefined
   /** Which missed instants get a run: the latest (`once`, the default), `all` or `none`. */
