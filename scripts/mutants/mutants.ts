@@ -9,6 +9,7 @@ import { kernelMutants } from './kernel-mutants.ts'
 import { leaderMutants } from './leader-mutants.ts'
 import { lockMutants } from './lock-mutants.ts'
 import type { Mutant } from './mutant.ts'
+import { objectMutants } from './object-mutants.ts'
 import { protocolMutants } from './protocol-mutants.ts'
 import { queueMutants } from './queue-mutants.ts'
 import { scheduleMutants } from './schedule-mutants.ts'
@@ -26,6 +27,7 @@ export const mutants: readonly Mutant[] = [
   ...scheduleMutants,
   ...leaderMutants,
   ...lockMutants,
+  ...objectMutants,
   ...topicMutants,
   ...hostMutants,
 ]

@@ -47,6 +47,7 @@ const seedsDefault = { machine: 200, members: 40 } as const
 const ofMembers: ReadonlySet<string> = new Set([
   ...['calls', 'first-calls', 'forgeries', 'names', 'moving', 'deaths', 'leaders', 'lease-lock', 'locks', 'run'],
   ...['directory', 'directory-watch', 'revoking', 'durable', 'hosts'],
+  ...['objects', 'transactions'],
 ])
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))))
 

@@ -36,6 +36,9 @@ import { type OwnerParts, serveObjects } from './server.ts'
 import { Transactions } from './transactions.ts'
 import type { ObjectCallOptions, ObjectClient, ObjectServeOptions, ServedObjects } from './types.ts'
 
+export { objectKeyOf } from './rows.ts'
+export type { ObjectHandlers, ObjectServeOptions } from './types.ts'
+
 const sortPrefix = 'object:'
 /** After this long, `destroy` looks whether the owner has died. */
 const releaseMsMax = 1_000

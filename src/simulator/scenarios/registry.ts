@@ -19,6 +19,7 @@ import { locksScenario } from './locks.ts'
 import { movingScenario } from './moving.ts'
 import { namesScenario } from './names.ts'
 import { queuesScenario } from './queues.ts'
+import { objectsScenario } from './objects.ts'
 import { registerScenario } from './register.ts'
 import { revokingScenario } from './revoking.ts'
 import { runScenario } from './run.ts'
@@ -46,6 +47,8 @@ export const productScenarios: readonly Scenario[] = [
   locksScenario(),
   leaseLockScenario(),
   runScenario(),
+  objectsScenario('objects'),
+  objectsScenario('transactions'),
   durableScenario(),
   queuesScenario(),
   schedulesScenario(),

@@ -1,0 +1,168 @@
+/** Planted bugs of durable objects, their replicas and transactions; `mutant.ts` explains the fields. */
+import type { Mutant } from './mutant.ts'
+
+const ofObjects: readonly Omit<Mutant, 'scenarios'>[] = [
+  {
+    name: 'objects-answered-before-committed',
+    breaks: 'A change is answered before it is committed.',
+    file: 'src/services/objects/live-object.ts',
+    find: 'pending.then(answer, reject)',
+    replace: 'answer()',
+  },
+  {
+    name: 'objects-read-uncommitted',
+    breaks: 'A read sees changes that are not committed yet.',
+    file: 'src/services/objects/live-object.ts',
+    find: 'this.#invoke(call, this.#record.committed)',
+    replace: 'this.#invoke(call, this.#record.latest)',
+  },
+  {
+    name: 'objects-changes-overlap',
+    breaks: 'A change begins while the one before it is still running.',
+    file: 'src/services/objects/live-object.ts',
+    find: 'if (taken !== undefined) await taken',
+    replace: 'taken?.catch(turn.fail)',
+  },
+  {
+    name: 'objects-change-from-last-commit',
+    breaks: 'A change does not see those that share its commit.',
+    file: 'src/services/objects/live-object.ts',
+    find: 'this.#change(call, this.#record.latest)',
+    replace: 'this.#change(call, this.#record.committed)',
+  },
+  {
+    name: 'objects-tenure-unchecked',
+    breaks: 'A former owner answers reads.',
+    file: 'src/services/objects/live-object.ts',
+    find: 'this.#isClosed || !this.#parts.owned.isOurs()',
+    replace: 'this.#isClosed',
+    survives: 'A simulated member ends with its lease, before it handles another call.',
+  },
+  {
+    name: 'objects-commit-unfenced',
+    breaks: 'A former owner can commit.',
+    file: 'src/services/objects/object-record.ts',
+    find: 'owned.commit({ conditions, then, otherwise',
+    replace: 'member.ownership.transact({ then, otherwise',
+  },
+  {
+    name: 'objects-key-ignored',
+    breaks: 'A call that is repeated with its key runs again.',
+    file: 'src/services/objects/live-object.ts',
+    find: '(result ? succeed(result) : run())',
+    replace: 'run()',
+  },
+  {
+    name: 'objects-key-in-flight-ignored',
+    breaks: 'A repetition does not wait for the first call with its key.',
+    file: 'src/services/objects/live-object.ts',
+    find: 'this.#keyed.set(key, answer)',
+    replace: '',
+  },
+  {
+    name: 'objects-numbers-lost-in-a-move',
+    breaks: 'A call without a key runs again on the next owner.',
+    file: 'src/services/objects/object-record.ts',
+    find: 'new LatestAnswers(row.callers)',
+    replace: 'new LatestAnswers([])',
+  },
+  {
+    name: 'objects-start-committed-apart',
+    breaks: 'A run is started in a commit of its own.',
+    file: 'src/services/objects/object-record.ts',
+    find: 'plans.length > 0 ? await this.#startsOf(plans) : undefined',
+    replace: 'plans.length > 0 ? void (await member.engine.transact(await this.#startsOf(plans))) : undefined',
+  },
+  {
+    name: 'objects-alarm-not-indexed',
+    breaks: 'An object that is asleep is not woken for its alarm.',
+    file: 'src/services/objects/object-record.ts',
+    find: 'if (from !== to && to !== undefined)',
+    replace: 'if (false)',
+  },
+  {
+    name: 'objects-alarm-lost-in-a-move',
+    breaks: 'The next owner forgets the alarms.',
+    file: 'src/services/objects/object-record.ts',
+    find: 'alarms: row.alarms }',
+    replace: 'alarms: {} }',
+  },
+  {
+    name: 'objects-alarm-kept',
+    breaks: 'An alarm is set again after it has rung.',
+    file: 'src/services/objects/live-object.ts',
+    find: 'withoutAlarm(alarms, operation) }',
+    replace: '{ [operation]: { atMs: Math.ceil(member.clock.wallMs()) + 5_000 } } }',
+  },
+  {
+    name: 'objects-replica-misses-own-change',
+    breaks: 'A member does not see its own change in its replica.',
+    file: 'src/services/objects/client.ts',
+    find: 'replicas.invalidate(id)',
+    replace: 'void replicas',
+  },
+  {
+    name: 'objects-replica-not-updated',
+    breaks: 'A replica ignores the changes of other members.',
+    file: 'src/services/objects/replica.ts',
+    find: 'if (change.key === this.#key)',
+    replace: 'if (false)',
+  },
+]
+
+const ofTransactions: readonly Omit<Mutant, 'scenarios'>[] = [
+  {
+    name: 'transactions-unconditional',
+    breaks: 'A transaction commits although it has lost its objects.',
+    file: 'src/services/objects/object-record.ts',
+    find: 'conditions: [this.#parts.owned.fence, this.#unchanged()], then: []',
+    replace: 'conditions: [], then: []',
+  },
+  {
+    name: 'transactions-read-while-in-doubt',
+    breaks: 'An owner answers reads before it knows whether a transaction was committed.',
+    file: 'src/services/objects/live-object.ts',
+    find: 'if (this.#inDoubt !== undefined) await this.#inDoubt.promise',
+    replace: '',
+  },
+  {
+    name: 'transactions-outcome-not-loaded',
+    breaks: 'An owner continues from the state before the transaction.',
+    file: 'src/services/objects/live-object.ts',
+    find: 'if (this.#inDoubt !== undefined) await this.#record.settle()',
+    replace: '',
+  },
+  {
+    name: 'transactions-committed-in-part',
+    breaks: 'The first object of a transaction is left out of its commit.',
+    file: 'src/services/objects/transaction-attempt.ts',
+    find: 'await Promise.all(changes)',
+    replace: '(await Promise.all(changes)).slice(1)',
+  },
+  {
+    name: 'transactions-deadlock',
+    breaks: 'Transactions wait for each other in any order.',
+    file: 'src/services/objects/holds.ts',
+    find: 'if (count > 0 && !mayWait) return false',
+    replace: '',
+  },
+  {
+    name: 'transactions-lost-answer-repeated',
+    breaks: 'A transaction runs again if the answer to its commit was lost.',
+    file: 'src/services/objects/transaction-records.ts',
+    find: '!succeeded && reads[0] === undefined',
+    replace: '!succeeded',
+  },
+  {
+    name: 'transactions-key-unconditional',
+    breaks: 'Two transactions with the same key can both commit.',
+    file: 'src/services/objects/transaction-records.ts',
+    find: "{ kind: 'absent', key }, ",
+    replace: '',
+  },
+]
+
+export const objectMutants: readonly Mutant[] = [
+  ...ofObjects.map((bug) => ({ ...bug, scenarios: ['objects'] })),
+  ...ofTransactions.map((bug) => ({ ...bug, scenarios: ['transactions'] })),
+]
