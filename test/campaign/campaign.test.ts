@@ -65,7 +65,7 @@ describe('a campaign', () => {
       [...new Set(output.match(/(?<=^VIOLATED: ).+(?= \()/gm))],
       [
         ...['registers', 'directory', 'order of watches', 'writes in watches', 'calls', 'one owner', 'fencing'],
-        ...['starts', 'steps', 'one holder', 'tokens'],
+        ...['starts', 'steps', 'one holder', 'tokens', 'bank', 'jobs', 'instants', 'messages'],
       ],
       output,
     )

@@ -19,19 +19,40 @@ import { kv } from '../../src/simulator/checkers/models/kv.ts'
 import { checkOrderedDelivery } from '../../src/simulator/checkers/ordered-delivery.ts'
 import { held, type Verdict, violated } from '../../src/simulator/checkers/verdict.ts'
 import { countIn, type Counts } from '../../src/simulator/counts.ts'
+import { BankRecords, isMeantToFail, type Teller } from '../../src/simulator/scenarios/bank-records.ts'
+import type { Order } from '../../src/simulator/scenarios/bank.ts'
 import { eventually } from '../hosts/bed/eventually.ts'
 import type { Launcher, Probe as ProbeAt } from '../hosts/bed/probe.ts'
+import { DeliveryClients } from './delivery-clients.ts'
 import { WorkClients } from './work-clients.ts'
 
 type Probe = ProbeAt<Launcher>
 
-export const workloads = ['registers', 'directory', 'calls', 'owner', 'runs', 'locks'] as const
+export const workloads = [
+  'registers',
+  'directory',
+  'calls',
+  'owner',
+  'runs',
+  'locks',
+  'objects',
+  'transactions',
+  'queues',
+  'schedules',
+  'topics',
+] as const
 type Workload = (typeof workloads)[number]
 
 export interface Judgement {
   readonly subject: string
   readonly verdict: Verdict
   readonly history?: readonly HistoryEvent[]
+}
+
+interface Work {
+  readonly runs: WorkClients
+  readonly bank: BankRecords
+  readonly deliveries: DeliveryClients
 }
 
 /** Refusals that a healthy system gives too. */
@@ -55,7 +76,7 @@ export class Clients {
   readonly #fencedWrites: StoreWrite[] = []
   readonly #lastSeen = new Map<string, string | null>()
   readonly #folder: string
-  #workOfRound: WorkClients | undefined
+  #workOfRound: Work | undefined
   #histories = newHistories()
   #bug: Verdict = held
   #round = 0
@@ -72,7 +93,11 @@ export class Clients {
     this.#round++
     this.#histories = newHistories()
     const processes = await eventually(() => this.#pick(this.#probes).ask('processes'))
-    this.#workOfRound = new WorkClients(join(this.#folder, `steps-${this.#round}`), this.#random, processes)
+    this.#workOfRound = {
+      runs: new WorkClients(join(this.#folder, `steps-${this.#round}`), this.#random, processes),
+      bank: new BankRecords(`bank${this.#round}`, this.#random),
+      deliveries: new DeliveryClients(join(this.#folder, `items-${this.#round}`), this.#round),
+    }
   }
 
   /** Runs the clients until the signal aborts. */
@@ -115,7 +140,10 @@ export class Clients {
   /** After a round: resolves when all runs have ended, the object could get a new owner, and every watch has delivered a last write. */
   async untilSettled(): Promise<void> {
     const probe = this.#probes[this.#round % this.#probes.length] as Probe
-    await this.#work.untilSettled(probe)
+    const { runs, bank, deliveries } = this.#work
+    await eventually(() => bank.audit(this.#probes.map(tellerOf), () => probe.ask('receipts', bank.name)))
+    await deliveries.untilSettled(probe)
+    await runs.untilSettled(probe)
     await this.makeOwner(probe)
     for (const each of [probe, ...this.#probes]) await eventually(() => this.#writeAsOwner(each))
     const last = await eventually(() => this.#write(`v${++this.#numbers}`, (value) => probe.ask('put', 'last', value)))
@@ -146,12 +174,14 @@ export class Clients {
       { subject: 'calls', verdict: checkExecutions('at-most-once', calls) },
       { subject: 'one owner', verdict: checkExclusion({ tenures }) },
       { subject: 'fencing', verdict: checkExclusion({ tenures, writes }) },
-      ...this.#work.judge(),
+      ...this.#work.runs.judge(),
+      ...this.#work.bank.judge().map((verdict) => ({ subject: 'bank', verdict })),
+      ...this.#work.deliveries.judge(this.#work.runs.lasting),
       { subject: 'errors', verdict: this.#bug },
     ]
   }
 
-  get #work(): WorkClients {
+  get #work(): Work {
     assert.ok(this.#workOfRound, 'No round has begun.')
     return this.#workOfRound
   }
@@ -167,13 +197,36 @@ export class Clients {
       case 'calls':
         return this.#call(probe, `call ${number} of ${probe.name}`)
       case 'runs':
-        return this.#work.useRun(probe, `run-${number}`)
+        return this.#work.runs.useRun(probe, `run-${number}`)
       case 'locks':
-        return this.#work.useLock(probe)
+        return this.#work.runs.useLock(probe)
+      case 'objects':
+        return this.#useBank(probe, this.#work.bank.drawCall())
+      case 'transactions':
+        return this.#useBank(probe, this.#work.bank.drawTransaction())
+      case 'queues':
+        return this.#work.deliveries.send(probe, 'enqueue')
+      case 'topics':
+        return this.#work.deliveries.send(probe, 'publish')
+      case 'schedules':
+        return this.#work.deliveries.declare(probe).then(() => delay(10 * gapMsMax))
       case 'owner':
         // Seldom released, so that most faults find the owner that they are aimed at.
         if (this.#random.below(200) === 0) return probe.ask('release')
         return this.#random.below(3) === 0 ? probe.ask('own') : this.#writeAsOwner(probe)
+    }
+  }
+
+  /** An order with a key is repeated through any probe, whatever its outcome was. */
+  async #useBank(probe: Probe, order: Order): Promise<void> {
+    const attempt = (on: Probe): Promise<unknown> =>
+      this.#work.bank.attempt(order, tellerOf(on)).catch((error: unknown) => {
+        if (!isMeantToFail(order) || !isCardumenError(error)) throw error
+      })
+    try {
+      await attempt(probe)
+    } finally {
+      if (order.hasKey) await attempt(this.#pick(this.#probes))
     }
   }
 
@@ -245,6 +298,10 @@ export class Clients {
 function newHistories(): Readonly<Record<'registers' | 'directory', HistoryRecorder>> {
   const nowMs = (): number => Math.round(performance.now())
   return { registers: new HistoryRecorder(nowMs), directory: new HistoryRecorder(nowMs) }
+}
+
+function tellerOf(probe: Probe): Teller {
+  return (order) => probe.ask('bank', order)
 }
 
 function executedOf(error: unknown): Executed {

@@ -4,7 +4,7 @@
  * A process that has lost its lease may act until it learns of that. So times are judged only for the processes that
  * were members throughout the round; results and tokens are judged for all.
  */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { isCardumenError } from '../../src/base/cardumen-error.ts'
 import type { Random } from '../../src/base/random.ts'
 import { checkExclusion, type Tenure } from '../../src/simulator/checkers/exclusion.ts'
@@ -13,7 +13,7 @@ import { type BodySighting, checkRuns, type Sighting } from '../../src/simulator
 import { drawTask, notes } from '../../src/simulator/scenarios/durable-work.ts'
 import { eventually } from '../hosts/bed/eventually.ts'
 import type { Launcher, Probe } from '../hosts/bed/probe.ts'
-import type { WitnessedTask } from '../hosts/bed/witnessed-work.ts'
+import { takeWitnessed, type WitnessedTask } from '../hosts/bed/witnessed-work.ts'
 import type { Judgement } from './clients.ts'
 
 const holdMsMax = 50
@@ -63,13 +63,17 @@ export class WorkClients {
     for (const address of this.#members.keys()) if (!(address in live)) this.#members.delete(address)
   }
 
+  /** Once it has settled: the processes that were members throughout the round. */
+  get lasting(): ReadonlySet<string> {
+    return new Set(this.#members.values())
+  }
+
   judge(): readonly Judgement[] {
-    const members = new Set(this.#members.values())
-    // A line without its end is from a process that was killed while it wrote.
-    const bodies = (readFileSync(this.#file, 'utf8').match(/^.+(?=;$)/gm) ?? [])
-      .map((line) => JSON.parse(line) as BodySighting)
-      .map((body) => ({ ...body, isMember: members.has(body.process) }))
-    rmSync(this.#file)
+    const { lasting } = this
+    const bodies = takeWitnessed<BodySighting>(this.#file).map((body) => ({
+      ...body,
+      isMember: lasting.has(body.process),
+    }))
     const tenures = this.#holds.filter(({ holder }) => this.#members.has(holder))
     return [
       { subject: 'starts', verdict: this.#starts },

@@ -23,6 +23,7 @@ import { monotonicMs } from '../../../src/engines/monotonic.ts'
 import { text } from '../../../src/kernel/schemas.ts'
 import type { Values, Work as Durable } from '../../../src/simulator/scenarios/durable-work.ts'
 import { casOf } from '../../../src/simulator/scenarios/register-service.ts'
+import { offerWork, workOperationsOf, workUrl } from './probe-work.ts'
 import type { WitnessedTask } from './witnessed-work.ts'
 
 export interface ProbeSettings {
@@ -30,7 +31,7 @@ export interface ProbeSettings {
   readonly leaseTtlMs?: number
   /** The process watches the registers from this revision on. */
   readonly watchFrom?: number | undefined
-  /** The member offers so many threads for functions. */
+  /** The member offers so many threads for functions, and takes part in all durable work. */
   readonly threads?: number
   /** Plants a bug for each checker of the campaign. */
   readonly isFaulty?: boolean
@@ -51,7 +52,6 @@ const Work = defineService('work', {
   once: { input: text(100), output: text(100) },
   who: { output: text(100), idempotent: true },
 })
-const workUrl = new URL('./witnessed-work.ts', import.meta.url)
 const registers = 'register/'
 const callTimeoutMs = 5_000
 const lookMs = 20
@@ -91,6 +91,7 @@ function operationsOf(system: System, served: Served) {
   const { directory } = system
 
   return {
+    ...workOperationsOf(system, isFaulty),
     address: (): string => system.member.address,
     members: (): readonly string[] => system.members().map(({ id }) => id),
     processes: () => Object.fromEntries(system.members().map(({ address, host, pid }) => [address, `${host}:${pid}`])),
@@ -189,7 +190,10 @@ async function watch({ member: { engine } }: System): Promise<void> {
 async function live(): Promise<void> {
   await using system = await join(settings)
   await system.serve(Work, handlers, { name: 'any' })
-  if (settings.threads !== undefined) await system.offerRun({ threads: settings.threads })
+  if (settings.threads !== undefined) {
+    await system.offerRun({ threads: settings.threads })
+    await offerWork(system)
+  }
   operations = operationsOf(system, await system.serve(Work, handlers, { name }))
   const [ending] = await Promise.all([system.ended, watch(system)])
   lastEnding = ending
