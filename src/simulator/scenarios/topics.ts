@@ -55,14 +55,13 @@ class TopicsRun extends SystemRun {
     const { world } = this
     this.#hasBegun = true
     for (const name of world.names) void world.on(name, (system) => this.program(system)).catch(tolerate)
-    const interrupted = world.faults.length > 0 ? this.interruptEngine(world.names, 3_000) : undefined
     await this.runClients({ perMember: 1, gapMsMax: 1_000 }, async ({ member }) => {
       const length = this.pick([1, 1, 3, 8])
       await world
         .on(member, (system) => Promise.all(Array.from({ length }, () => this.#publish(system))))
         .catch(tolerate)
     })
-    await interrupted
+    if (world.faults.length > 0) await this.#rush()
     await world.calm()
     await this.expectAnywhere('publishing', (system) => this.#publish(system))
     const order = (await this.expectAnywhere('reading the topic', (system) => this.#readAll(system))) ?? []
@@ -72,6 +71,17 @@ class TopicsRun extends SystemRun {
     world.expect(isDrained(), 'at-least-once', 'a subscription never finished a message of the topic')
     this.#checkLog(order)
     for (const name of subscriptions) this.#checkOrder(name, stored)
+  }
+
+  /** All members publish without rest while answers are lost, so that commits in doubt compete for the same numbers. */
+  async #rush(): Promise<void> {
+    const { world } = this
+    const publishMany = async (system: System): Promise<void> => {
+      for (let count = 0; count < 10; count++) await this.#publish(system).catch(tolerate)
+    }
+    await world.calm()
+    const rushes = world.names.map((name) => world.on(name, publishMany).catch(tolerate))
+    await Promise.all([...rushes, this.interruptEngine(world.names, 1_000)])
   }
 
   async #publish(system: System): Promise<void> {
