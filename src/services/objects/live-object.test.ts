@@ -105,6 +105,15 @@ describe('a change', () => {
       assert.equal(await next.change(add), 1)
     }))
 
+  it('is refused while the tenure has lapsed, and so is a read', (test) =>
+    play(async ({ change, read }, { member }) => {
+      const lapse = test.mock.method(member.ownership, 'isHeld', () => false)
+      await assert.rejects(read(sum), { code: 'lease-lost' })
+      await assert.rejects(change(add), { code: 'lease-lost' })
+      lapse.mock.restore()
+      assert.equal(await read(sum), 0)
+    }))
+
   it('counts once when the answer to its commit is lost', (test) =>
     play(async ({ change }, { member: { engine } }) => {
       const transact = engine.transact.bind(engine)
