@@ -19,6 +19,7 @@
  * Within a format, fields may be added but never renamed.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { sortableDigits, sortableNumber } from '../../base/sortable-number.ts'
 import { decode, encode } from '../../base/codec.ts'
 import type { Address, Revision } from '../../base/identifiers.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
@@ -30,7 +31,6 @@ import type { JobPlacement } from '../queues/interface.ts'
 import { endQuietly } from './patiently.ts'
 
 const format = 1
-const timeDigits = 16
 
 export const runPrefix = 'durable/run/'
 export const livePrefix = 'durable/live/'
@@ -171,13 +171,12 @@ export function indexKeyOf(key: string, { state, module, retentionMs, job }: Run
 
 export function timedKey(prefix: string, atMs: number | undefined, key: string): string | undefined {
   if (atMs === undefined) return undefined
-  const time = Math.min(Number.MAX_SAFE_INTEGER, Math.max(0, Math.ceil(atMs)))
-  return `${prefix}${String(time).padStart(timeDigits, '0')}/${key}`
+  return `${prefix}${sortableNumber(atMs)}/${key}`
 }
 
 /** Reads an index key of the form PREFIX TIME/KEY. */
 export function parseTimedKey(prefix: string, indexKey: string): { readonly atMs: number; readonly key: string } {
-  const end = prefix.length + timeDigits
+  const end = prefix.length + sortableDigits
   return { atMs: Number(indexKey.slice(prefix.length, end)), key: indexKey.slice(end + 1) }
 }
 

@@ -17,12 +17,12 @@
  * write of its own before its outcome.
  */
 import type { Address } from '../../base/identifiers.ts'
+import { sortableNumber } from '../../base/sortable-number.ts'
 import type { Priority } from '../../kernel/service.ts'
 import type { Operation } from '../../platform/engine.ts'
 import type { RunCallOptions, RunHandle } from '../durable/client.ts'
 
 export const noGroup = ''
-const timeDigits = 16
 
 /** Limits for the whole system. By default there are none. */
 export interface QueueOptions {
@@ -105,8 +105,8 @@ export function jobKeyOf(key: string, { job, module, state }: IndexedRun): strin
   const group = JSON.stringify(job.group)
   if (state.kind === 'running') return `${prefix}${group}/${key}`
   if (state.kind === 'ready')
-    return `${prefix}${JSON.stringify(module)}/${job.priority}/${group}/${digits(state.sinceMs)}.${ordinal(job.order)}/${key}`
-  return `${prefix}${digits(state.kind === 'waiting' ? (state.wakeAtMs ?? Infinity) : state.atMs)}/${key}`
+    return `${prefix}${JSON.stringify(module)}/${job.priority}/${group}/${sortableNumber(state.sinceMs)}.${ordinal(job.order)}/${key}`
+  return `${prefix}${sortableNumber(state.kind === 'waiting' ? (state.wakeAtMs ?? Infinity) : state.atMs)}/${key}`
 }
 
 export function batchPrefixOf(runner: Address): string {
@@ -122,10 +122,6 @@ export function batchMarkOf(batchKey: string): string {
 /** Ends a batch. Those of its jobs that are still ready are handed out again. */
 export function endOfBatch(batchKey: string): Operation[] {
   return [batchKey, batchMarkOf(batchKey)].map((key) => ({ kind: 'delete', key }))
-}
-
-function digits(time: number): string {
-  return String(Math.min(Number.MAX_SAFE_INTEGER, Math.max(0, Math.ceil(time)))).padStart(timeDigits, '0')
 }
 
 /** The length comes first, so that the texts sort like the numbers. */
