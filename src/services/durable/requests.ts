@@ -1,6 +1,6 @@
 /** What all requests about a run share: the check of names, the caller's time limit, and waiting for an absent engine. */
 import { CardumenError, type Executed, isCardumenError, restated } from '../../base/cardumen-error.ts'
-import { checkDuration } from '../../base/option-names.ts'
+import { checkWait } from '../../base/option-names.ts'
 import { encode } from '../../base/codec.ts'
 import type { ErrorCode } from '../../base/error-codes.ts'
 import { type Signal, signalSource, type SignalSource } from '../../base/signal.ts'
@@ -80,7 +80,7 @@ export async function request<Answer>(
   { subject, signal, timeoutMs = timeoutMsDefault, executedIfGivenUp = 'no' }: Request,
   attempt: (progress: Progress) => Promise<Answer>,
 ): Promise<Answer> {
-  checkDuration('timeoutMs', timeoutMs)
+  checkWait({ signal, timeoutMs })
   const { clock, engine } = member
   const progress = new Progress(engine)
   try {

@@ -1,6 +1,7 @@
 /** `system.lock` and `system.semaphore`: they check options and rights, and then wait in the member's queues. */
 import type { Clock } from '../../platform/clock.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { checkWait } from '../../base/option-names.ts'
 import { checkTarget, type Places, type PlaceTarget } from '../places/client.ts'
 import type { Grant } from './grant.ts'
 import type { AcquireUnitsOptions, SystemSemaphore } from './interface.ts'
@@ -81,11 +82,4 @@ export class LockClient implements SystemSemaphore {
 function checkCount(name: string, count: number, countMax: number): void {
   if (!Number.isInteger(count) || count < 1 || count > countMax)
     throw invalidOption(name, count, `a whole number from 1 to ${countMax}`)
-}
-
-export function checkWait({ signal, timeoutMs }: AcquireUnitsOptions): void {
-  if (timeoutMs !== undefined && !(typeof timeoutMs === 'number' && timeoutMs >= 0))
-    throw invalidOption('timeoutMs', timeoutMs, 'a number of milliseconds, 0 or more')
-  if (signal !== undefined && !('addEventListener' in Object(signal)))
-    throw invalidOption('signal', signal, 'an AbortSignal')
 }

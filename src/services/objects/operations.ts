@@ -1,7 +1,7 @@
 /** The operations of a service as a caller needs them: their rights, and the checks of options and results. */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { decode } from '../../base/codec.ts'
-import { checkOptionNames } from '../../base/option-names.ts'
+import { checkOptionNames, checkWait } from '../../base/option-names.ts'
 import { checked, type Refusal } from '../../base/schema-check.ts'
 import { checkOptions } from '../../kernel/calls/call-binding.ts'
 import { rightsOf } from '../../kernel/capabilities/rights.ts'
@@ -46,5 +46,6 @@ export function resultOf({ output, refusal }: ObjectOperation, bytes: Uint8Array
 export function checkCallOptions(subject: string, options: ObjectCallOptions): void {
   checkOptionNames(subject, options, callOptions)
   checkOptions(options)
+  checkWait(options)
   if (options.key !== undefined) checkText(`The key of ${subject}`, options.key, keyCharactersMax)
 }

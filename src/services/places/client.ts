@@ -14,6 +14,7 @@ import { refusalAfter } from '../../kernel/ending.ts'
 import type { Member } from '../../kernel/member.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { checkWait } from '../../base/option-names.ts'
 import type { Signal } from '../../base/signal.ts'
 import { type Directory, namesToRow } from '../directory/client.ts'
 import { untilAnswered } from '../until-answered.ts'
@@ -26,7 +27,7 @@ import { servePlaces } from './server.ts'
 export { claimKeyOf, type ClaimRow, readClaim } from './offers.ts'
 export { activeMaxDefault, idleMsDefault, OwnedPlaces } from './owned-places.ts'
 export { Owners } from './owners.ts'
-export { readPlace }
+export { placeKeyOf, readPlace } from './rows.ts'
 
 const trustedMs = 1_000
 /** No watch reports that the capability of a directory on the way has expired. */
@@ -93,6 +94,7 @@ export class Places {
     { signal, timeoutMs }: { readonly signal?: Signal | undefined; readonly timeoutMs?: number | undefined } = {},
   ): Promise<Place> {
     checkTarget(target, kind)
+    checkWait({ signal })
     const member = this.#member
     const subject = subjectOf(target)
     const { place, grant } = await untilAnswered(
