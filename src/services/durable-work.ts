@@ -69,7 +69,7 @@ export class DurableWork {
     this.places = new Places(member, root, {
       object: (id, removePlace) => this.objects.destroy(id, removePlace),
       queue: (id) => this.queues.remove(id),
-      topic: (id) => removeTopic(member.engine, id),
+      topic: (id, removePlace) => removeTopic(member.engine, id, removePlace),
       schedule: (id) => this.schedules.onDestroyed(id),
     })
     const timed = { member, places: this.places, runners, durable: this.runs, Cron: machine.Cron }

@@ -112,6 +112,19 @@ describe('a topic', () => {
       assert.deepEqual(await read(system), [41])
     }))
 
+  it('can be destroyed beside a publisher, which then fails and leaves no rows', () =>
+    play(async (system) => {
+      await publish(system, [0])
+      const keepPublishing = async (): Promise<void> => {
+        for (const number of upTo(1_000)) await publish(system, [number])
+      }
+      await Promise.all([
+        assert.rejects(keepPublishing, { code: 'object-unknown', executed: 'no' }),
+        system.standard('/topics/orders').destroy(),
+      ])
+      assert.deepEqual(await keysOf(system, 'topic/'), [])
+    }))
+
   it('reports a missing message instead of skipping it', () =>
     play(async (system) => {
       for (const number of upTo(2)) await publish(system, [number])

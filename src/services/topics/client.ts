@@ -31,7 +31,7 @@ const rightsOf = { publish: rights.create, subscribe: rights.read, observe: righ
 export class Topics {
   readonly #member: Member
   readonly #places: Places
-  readonly #logs = new Map<string, Log>()
+  readonly #logs = new Map<number, Log>()
   readonly #outboxes = new Map<PlaceTarget, Outbox>()
   readonly #feeds = new Map<string, Feed>()
   readonly #consumers = new Set<Consumer>()
@@ -129,7 +129,7 @@ export class Topics {
       checkRights: (signal) => this.#open(target, 'subscribe', { signal }),
       join: async (listener, signal) => {
         const log = await this.#open(target, 'subscribe', { signal })
-        key = `${log.id}/${name}`
+        key = `${log.place.object}/${name}`
         const feed = this.#feeds.get(key) ?? new Feed(this.#member, log, name)
         this.#feeds.set(key, feed)
         feed.listeners.add(listener)
@@ -157,9 +157,9 @@ export class Topics {
   async #open(target: PlaceTarget, operation: keyof typeof rightsOf, options: RunCallOptions): Promise<Log> {
     const use = { rights: rightsOf[operation], operation }
     const place = this.#places.cached(target, 'topic', use) ?? (await this.#places.open(target, 'topic', use, options))
-    const log = this.#logs.get(place.id) ?? new Log(this.#member, place)
+    const log = this.#logs.get(place.object) ?? new Log(this.#member, place)
     if (this.#logs.size >= topicsKnownMax) this.#logs.clear()
-    this.#logs.set(place.id, log)
+    this.#logs.set(place.object, log)
     return log
   }
 

@@ -25,16 +25,19 @@ export function drawToken({ crypto }: Member): string {
 export class Log {
   readonly id: string
   readonly path: string
+  readonly place: Place
   readonly row: SharedRow
   readonly #member: Member
   #sweepAt = -Infinity
   #sweeping = Promise.resolve()
 
-  constructor(member: Member, { id, path }: Pick<Place, 'id' | 'path'>) {
+  constructor(member: Member, place: Place) {
+    const { id, path } = place
     this.#member = member
     this.id = id
     this.path = path
-    this.row = new SharedRow(member, prefixOf('head', id), prefixOf('wanted', id))
+    this.place = place
+    this.row = new SharedRow(member, place, prefixOf('head', id), prefixOf('wanted', id))
   }
 
   /** As last seen. */
@@ -44,7 +47,7 @@ export class Log {
 
   subscriptionRow(name: string): SharedRow {
     const key = `${prefixOf('subscription', this.id)}${name}/`
-    return new SharedRow(this.#member, key, prefixOf('wanted', this.id) + name)
+    return new SharedRow(this.#member, this.place, key, prefixOf('wanted', this.id) + name)
   }
 
   /** Writes the head if there is none, so that a topic without messages is listed too. */

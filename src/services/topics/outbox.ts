@@ -131,7 +131,9 @@ export class Outbox {
         if (!isCardumenError(error)) throw error
         isInDoubt ||= error.executed !== 'no'
         for (const waiting of batch) waiting.mayBeStored = isInDoubt
-        if (!isTemporary(error) || error.code === 'disk-full' || member.farewell !== undefined) throw error
+        // The path may lead to a new topic once the remembered answer has expired.
+        if (error.code === 'object-unknown' && append !== undefined) append = undefined
+        else if (!isTemporary(error) || error.code === 'disk-full' || member.farewell !== undefined) throw error
       }
       await sleep(member.clock, againMs, undefined)
     }

@@ -9,13 +9,13 @@
  *
  * Keys that are watched end with a slash, so that none is a prefix of another.
  */
+import { sortableNumber } from '../../base/sortable-number.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
 import type { Engine, Entry } from '../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../durable/client.ts'
 import type { Cursor, Open } from './cursor.ts'
 
 export const headPrefix = 'topic/head/'
-const numberDigits = 16
 
 export interface Head {
   readonly path: string
@@ -47,7 +47,7 @@ export function prefixOf(part: 'head' | 'log' | 'id' | 'subscription' | 'wanted'
 }
 
 export function segmentKeyOf(id: string, last: number): string {
-  return prefixOf('log', id) + String(last).padStart(numberDigits, '0')
+  return prefixOf('log', id) + sortableNumber(last)
 }
 
 export function encodeCursor(cursor: Cursor): Uint8Array {
@@ -72,16 +72,17 @@ export function cursorOf(row: Row): Cursor {
   return { ...stored, open }
 }
 
-/** The head goes last, and only if nothing was published meanwhile, so that no segment is left without it. */
-export async function removeTopic(engine: Engine, id: string): Promise<void> {
-  const key = prefixOf('head', id)
-  for (let head = await engine.get(key); head !== undefined; head = await engine.get(key)) {
-    for (const part of ['subscription', 'id', 'log', 'wanted'] as const)
+/**
+ * Most rows go before the place, so that a failed call can be repeated. Every write needs the place, so the second pass
+ * finds all that was published during the first.
+ */
+export async function removeTopic(engine: Engine, id: string, removePlace: () => Promise<unknown>): Promise<void> {
+  const removeRows = async (): Promise<void> => {
+    for (const part of ['subscription', 'id', 'log', 'wanted', 'head'] as const)
       for await (const { entries } of pagesOf(engine, prefixOf(part, id)))
         await Promise.all(entries.map((entry) => engine.delete(entry.key)))
-    await engine.transact({
-      conditions: [{ kind: 'revision', key, equals: head.revision }],
-      then: [{ kind: 'delete', key }],
-    })
   }
+  await removeRows()
+  await removePlace()
+  await removeRows()
 }

@@ -5,11 +5,14 @@
  * note in a second row, and the winner that finds it pauses before its next write.
  */
 import { equalBytes } from '../../base/bytes.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import { follow, type Following } from '../../kernel/follow.ts'
 import type { Member } from '../../kernel/member.ts'
 import { sleep } from '../../kernel/sleep.ts'
 import type { Engine, Operation } from '../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../durable/client.ts'
+import { placeKeyOf } from '../places/client.ts'
+import type { Place } from '../places/interface.ts'
 import type { Row } from './rows.ts'
 
 /** The first loss usually means only that the remembered row was old. */
@@ -29,6 +32,7 @@ export type Writer = Pick<Engine, 'transact'>
 export class SharedRow {
   readonly key: string
   readonly #member: Member
+  readonly #place: Place
   readonly #noteKey: string
   /** The row as it was at the revision `#knownAt`. */
   #row: Row | undefined
@@ -37,8 +41,9 @@ export class SharedRow {
   #pausedUntil = -Infinity
   #lastUpdate: Promise<unknown> = Promise.resolve()
 
-  constructor(member: Member, key: string, noteKey: string) {
+  constructor(member: Member, place: Place, key: string, noteKey: string) {
     this.#member = member
+    this.#place = place
     this.key = key
     this.#noteKey = noteKey
   }
@@ -76,6 +81,7 @@ export class SharedRow {
   async #update<Result>(decide: Decide<Result>, writer: Writer): Promise<Result> {
     const { clock, address } = this.#member
     const { key } = this
+    const placeKey = placeKeyOf(this.#place.object)
     const restMs = this.#pausedUntil - clock.now()
     if (restMs > 0) await sleep(clock, restMs, undefined)
     if (this.#knownAt < 0 || this.#isInDoubt) await this.read()
@@ -84,13 +90,19 @@ export class SharedRow {
       const row = this.#row
       const { result, value, also = [] } = await decide(row)
       if (value === undefined || (row !== undefined && equalBytes(value, row.value))) return result
-      const otherwise: Operation[] = [{ kind: 'get', key }]
+      const otherwise: Operation[] = [
+        { kind: 'get', key },
+        { kind: 'get', key: placeKey },
+      ]
       const pauseMs = Math.min(pauseMsMax, clock.now() - startedAt)
       if (losses >= quietLosses)
         otherwise.push({ kind: 'put', key: this.#noteKey, value: encodeRow({ address, pauseMs }) })
       this.#isInDoubt = true
       const { succeeded, revision, reads } = await writer.transact({
-        conditions: [row === undefined ? { kind: 'absent', key } : { kind: 'revision', key, equals: row.revision }],
+        conditions: [
+          row === undefined ? { kind: 'absent', key } : { kind: 'revision', key, equals: row.revision },
+          { kind: 'present', key: placeKey },
+        ],
         then: [
           { kind: 'get', key: this.#noteKey },
           { kind: 'delete', key: this.#noteKey },
@@ -107,6 +119,7 @@ export class SharedRow {
         return result
       }
       this.#learn(reads[0], reads[0]?.revision ?? revision)
+      if (reads[1] === undefined) throw new CardumenError('object-unknown', `${this.#place.path} was destroyed.`)
     }
   }
 
