@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it, mock } from 'node:test'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { encode } from '../../base/codec.ts'
 import { rights } from '../../kernel/capabilities/rights.ts'
 import { installGuards } from '../../node/simulation/guards/guards.ts'
 import type { Transaction } from '../../platform/engine.ts'
@@ -10,6 +11,7 @@ import type { World } from '../../simulator/members/world.ts'
 import type { DurableModule } from '../run/remote-module.ts'
 import type { System } from '../system.ts'
 import type { Planned, Schedule, ScheduleOptions } from './interface.ts'
+import { schedulePrefix } from './rows.ts'
 
 const midnightMs = Date.UTC(2026, 0, 1)
 const path = '/schedules/ticks'
@@ -130,6 +132,14 @@ describe('a schedule', () => {
     assert.deepEqual(await until(3), [1, 3])
   })
 
+  play('fires behind many schedules that this version cannot read', async ({ system, module, declare, until }) => {
+    const { engine } = system.member
+    for (let count = 0; count < 32; count++) await system.schedule(`/newer/${count}`, '10 * * * * *', module.tick)
+    for (const { key } of (await engine.list(schedulePrefix)).entries) await engine.put(key, encode([99]))
+    await declare('11 * * * * *')
+    assert.deepEqual(await until(13), [11])
+  })
+
   play('starts one extra run although the answer to its commit is lost', async ({ system, module }) => {
     const schedule = await system.schedule(path, '@yearly', module.greet, { args: ['Ana'] })
     const { engine } = system.member
@@ -174,6 +184,7 @@ describe('a schedule', () => {
       [/minute: 61/, () => declare('61 * * * *')],
       [/timeZone is Mars/, () => declare('@daily', { timeZone: 'Mars' })],
       [/timezone/, () => declare('@daily', { timezone: 'UTC' } as never)],
+      [/an AbortSignal/, () => declare('@daily', { signal: new AbortController() as never })],
       [/missed is twice/, () => declare('@daily', { missed: 'twice' as never })],
       [/args/, () => declare('@daily', { args: 'Ana' as never })],
       [/key/, () => system.schedule(path, '@daily', module.tick.with({ key: 'one' }))],

@@ -56,6 +56,7 @@ export class ScheduleServer {
     new DueIndex(this.#parts.member, {
       prefix: duePrefixOf(module),
       isTimed: true,
+      skipsRefused: true,
       signal: stopper.signal,
       // A schedule that fails stays due, and is offered again.
       offer: async (ids) =>
