@@ -2,6 +2,7 @@
 import { memberOf } from '../../base/identifiers.ts'
 import type { ListedQueue, Ticket } from '../../services/locks/client.ts'
 import { argument, type CommandDefinition, option, type StandardOptions } from '../command.ts'
+import { byPath } from '../facts.ts'
 import { joinExisting } from '../joined.ts'
 import { checkedPath } from '../path-text.ts'
 import { type Column, tableOf } from '../table.ts'
@@ -74,7 +75,7 @@ async function show(
     .filter(({ id, kind }) => (place === undefined ? kinds.includes(kind) : id === place.id))
     .filter((queue) => queue.path.startsWith(prefix))
     .filter(({ tickets }) => member === undefined || tickets.some(({ address }) => memberOf(address) === member))
-    .sort((left, right) => left.path.localeCompare(right.path, 'en', { numeric: true }))
+    .sort(byPath)
   const [first] = queues
   if (options.json === true) for (const queue of queues) print(JSON.stringify(factsOf(queue)))
   else if (first === undefined) note(`Found no ${kinds.join(' or ')} in use.`)

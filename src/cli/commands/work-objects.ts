@@ -1,12 +1,12 @@
 /** `cardumen work objects`: lists durable objects, shows one with its state, and skips a call that does not end. */
 import type { ObjectSummary } from '../../services/objects/inspection.ts'
 import { argument, type CommandDefinition, option, type StandardOptions, wholeNumber } from '../command.ts'
-import { oneLine, printFacts, timeText, valueText } from '../facts.ts'
+import { oneLine, printByPath, printFacts, timeText, valueText } from '../facts.ts'
 import { usageError } from '../failure.ts'
 import { joinExisting } from '../joined.ts'
 import { checkedPath } from '../path-text.ts'
 import { plain } from '../plain-value.ts'
-import { type Column, tableOf } from '../table.ts'
+import type { Column } from '../table.ts'
 import { note, outputDrained, print } from '../terminal.ts'
 import { duration, size } from '../units.ts'
 
@@ -97,9 +97,7 @@ async function list(
     if (left < 0) break
     await outputDrained()
   }
-  rows.sort((one, other) => one.path.localeCompare(other.path, 'en', { numeric: true }))
-  if (rows.length > 0) print(tableOf(columns, rows))
-  else if (!json) note('There are no such objects.')
+  printByPath(columns, rows, { json, ifEmpty: 'There are no such objects.' })
   if (left < 0) note('These are only some of them: raise --limit, or use --prefix.')
 }
 

@@ -1,13 +1,13 @@
 /** `cardumen work queues`: lists queues, shows one or its failed jobs, and steers it. It asks no owner. */
 import type { FailedJob, Queue, QueueDescription } from '../../services/queues/interface.ts'
+import { chosenAction } from '../chosen-action.ts'
 import { argument, type CommandDefinition, option, type StandardOptions } from '../command.ts'
-import { errorFacts, oneLine, printFacts, timeText, valueText } from '../facts.ts'
-import { usageError } from '../failure.ts'
+import { countColumn, errorFacts, oneLine, printByPath, printFacts, timeText, valueText } from '../facts.ts'
 import { joinExisting } from '../joined.ts'
 import { checkedPath } from '../path-text.ts'
 import { plain } from '../plain-value.ts'
 import { ProgressBar } from '../progress-bar.ts'
-import { type Column, tableOf } from '../table.ts'
+import type { Column } from '../table.ts'
 import { note, outputDrained, print } from '../terminal.ts'
 import { changeEach, unlessRemoved } from './work-runs.ts'
 
@@ -37,11 +37,9 @@ export const queuesCommand: CommandDefinition = {
   ],
   exitCodes: '0 done, 1 there is no such queue, 2 wrong usage, 3 there is no system.',
   async run(options: Options, path: string | undefined) {
-    const [action, other] = actions.filter((each) => options[each])
+    const action = chosenAction(options, actions, path === undefined && 'the path of a queue')
     const isJson = options.json === true
-    if (other !== undefined) throw usageError(`Give either --${action} or --${other}, not both.`)
     if (path !== undefined) checkedPath(path)
-    else if (action !== undefined) throw usageError(`--${action} needs the path of a queue.`)
     await using system = await joinExisting(options)
     if (path === undefined) return await list(await system.queues.all(), isJson)
     const { capability } = await system.places.existing(path, ['queue'])
@@ -63,9 +61,7 @@ async function list(queues: readonly Queue[], isJson: boolean): Promise<void> {
     using progress = new ProgressBar('Counting jobs', queues.length)
     for (const queue of queues) progress.advanceTo(rows.push(await queue.describe()))
   }
-  if (isJson) for (const row of rows) print(JSON.stringify(row))
-  else if (rows.length === 0) note('There are no queues.')
-  else print(tableOf(columns, rows))
+  printByPath(columns, rows, { json: isJson, ifEmpty: 'There are no queues.' })
 }
 
 function show(queue: QueueDescription, isJson: boolean): void {
@@ -96,13 +92,7 @@ const columns: readonly Column<QueueDescription>[] = [
     title: 'STATE',
     cell: ({ isPaused, owner }) => (isPaused ? 'paused' : owner === undefined ? 'no owner' : 'active'),
   },
-  ...counted.map(
-    (state): Column<QueueDescription> => ({
-      title: state.toUpperCase(),
-      align: 'right',
-      cell: (queue) => String(queue[state]),
-    }),
-  ),
+  ...counted.map(countColumn),
   {
     title: 'LIMITS',
     isProse: true,

@@ -3,13 +3,13 @@ import { isCardumenError } from '../../base/cardumen-error.ts'
 import { shellWord } from '../../node/simulation/command-word.ts'
 import type { Schedule, ScheduleDescription } from '../../services/schedules/interface.ts'
 import type { System } from '../../services/system.ts'
+import { chosenAction } from '../chosen-action.ts'
 import { argument, type CommandDefinition, option, type StandardOptions } from '../command.ts'
-import { oneLine, printFacts, timeText } from '../facts.ts'
-import { usageError } from '../failure.ts'
+import { oneLine, printByPath, printFacts, timeText } from '../facts.ts'
 import { joinExisting } from '../joined.ts'
 import { checkedPath } from '../path-text.ts'
-import { type Column, tableOf } from '../table.ts'
-import { note, print } from '../terminal.ts'
+import type { Column } from '../table.ts'
+import { print } from '../terminal.ts'
 
 const outcomes = { pause: 'paused', resume: 'resumed', runNow: 'started', remove: 'removed' } as const
 type Change = keyof typeof outcomes
@@ -33,10 +33,9 @@ export const schedulesCommand: CommandDefinition = {
     ['cardumen work schedules /schedules/invoices --run-now', 'start an extra run'],
   ],
   async run(options: Options, path: string | undefined) {
-    const [change, second] = (Object.keys(outcomes) as Change[]).filter((flag) => options[flag])
-    if (second !== undefined) throw usageError('Give only one of --pause, --resume, --run-now and --remove.')
+    const changes = Object.keys(outcomes) as Change[]
+    const change = chosenAction(options, changes, path === undefined && 'the path of a schedule')
     if (path !== undefined) checkedPath(path)
-    else if (change !== undefined) throw usageError('Say which schedule to change: give its path.')
     await using system = await joinExisting(options)
     if (path === undefined) return await list(system, options)
     const schedule = await find(system, path)
@@ -61,10 +60,7 @@ async function find({ places, scheduleClient }: System, path: string): Promise<S
 
 async function list(system: System, { json }: Options): Promise<void> {
   const all = await Array.fromAsync(system.scheduleClient.list())
-  all.sort((left, right) => left.path.localeCompare(right.path, 'en', { numeric: true }))
-  if (json === true) for (const schedule of all) print(JSON.stringify(schedule))
-  else if (all.length === 0) note('There are no schedules.')
-  else print(tableOf(columns, all))
+  printByPath(columns, all, { json, ifEmpty: 'There are no schedules.' })
 }
 
 function show(schedule: ScheduleDescription): void {

@@ -2,9 +2,10 @@
 import { checked } from '../../kernel/schemas.ts'
 import type { ListedTopic } from '../../services/topics/client.ts'
 import type { FailedMessage, Subscription, SubscriptionDescription } from '../../services/topics/interface.ts'
+import { chosenAction } from '../chosen-action.ts'
 import { argument, type CommandDefinition, option, type StandardOptions, wholeNumber } from '../command.ts'
 import { exitCode } from '../exit-code.ts'
-import { errorFacts, oneLine, timeText, valueText } from '../facts.ts'
+import { countColumn, errorFacts, oneLine, printByPath, timeText, valueText } from '../facts.ts'
 import { usageError } from '../failure.ts'
 import { joinExisting } from '../joined.ts'
 import { checkedPath, isPath } from '../path-text.ts'
@@ -76,9 +77,7 @@ export const topicsCommand: CommandDefinition = {
 }
 
 function checkUsage(options: Options, name: string | undefined): void {
-  const [action, other] = actions.filter((each) => options[each] !== undefined)
-  if (other !== undefined) throw usageError(`Give either --${action} or --${other}, not both.`)
-  if (action !== undefined && name === undefined) throw usageError(`--${action} needs a topic and a subscription.`)
+  const action = chosenAction(options, actions, name === undefined && 'a topic and a subscription')
   if (options.message !== undefined && action !== 'retry' && action !== 'cancel')
     throw usageError('--message needs --retry or --cancel.')
 }
@@ -92,12 +91,10 @@ function timeOf(text: string): number {
 }
 
 function list(topics: ListedTopic[], path: string | undefined, { json }: Options): void {
-  topics.sort((left, right) => left.path.localeCompare(right.path, 'en', { numeric: true }))
   const subscriptions = topics[0]?.subscriptions ?? []
-  if (json === true) for (const topic of topics) print(JSON.stringify(topic))
-  else if (path === undefined && topics.length > 0) print(tableOf(topicColumns, topics))
+  if (json === true || path === undefined) printByPath(topicColumns, topics, { json, ifEmpty: 'There are no topics.' })
   else if (subscriptions.length > 0) print(tableOf(subscriptionColumns, subscriptions))
-  else note(path === undefined ? 'There are no topics.' : `${path} has no subscriptions.`)
+  else note(`${path} has no subscriptions.`)
 }
 
 async function show(subscription: Subscription, { json }: Options): Promise<void> {
@@ -106,10 +103,6 @@ async function show(subscription: Subscription, { json }: Options): Promise<void
   if (json === true) return print(JSON.stringify(plain({ ...description, failedMessages }, false, errorFacts)))
   print(tableOf(subscriptionColumns, [description]))
   if (failedMessages.length > 0) print(`\n${tableOf(failedColumns, failedMessages)}`)
-}
-
-function countColumn<Name extends string>(name: Name): Column<Readonly<Record<Name, number>>> {
-  return { title: name.toUpperCase(), align: 'right', cell: (row) => String(row[name]) }
 }
 
 const topicColumns: readonly Column<ListedTopic>[] = [
