@@ -33,7 +33,8 @@ const Totals = z.object({ orders: z.int().default(0), cents: z.int().default(0) 
 export const Ledger = defineService(
   'ledger',
   { totals: { output: Totals, reads: true }, book: { input: Sale } },
-  { state: Totals },
+  // A sale may be delivered again days later, after an outage or a replay, and must still find its key.
+  { state: Totals, keyRetentionMs: Infinity },
 )
 
 export const Sales = defineTopic('sales', Sale)

@@ -122,6 +122,7 @@ it('the sums of the shop are right although its members are killed all the while
 
   const sales = answers.filter((answer) => !('refused' in answer)).map((answer) => Sale.parse(answer))
   assert.deepEqual(new Set(answers.map(({ refused }) => refused)), new Set([undefined, 'sold out', 'not enough money']))
+  assert.deepEqual(await shop.ask('/orders', { ...sales[0], account: 'zoe' }), { refused: 'another order has this id' })
   for (const { account, depositedCents } of buyers) {
     const spentCents = centsOf(sales.filter((sale) => sale.account === account))
     assert.deepEqual(await shop.ask(`/accounts/${account}`), { cents: depositedCents - spentCents })

@@ -45,8 +45,11 @@ export async function placeOrder(system: System, order: z.infer<typeof Order>): 
     },
     { key: `order-${order.id}` },
   )
-  if ('id' in outcome) await system.publish(Sales, outcome, { id: outcome.id, key: outcome.account })
-  return outcome
+  if (!('id' in outcome)) return outcome
+  await system.publish(Sales, outcome, { id: outcome.id, key: outcome.account })
+  // A transaction's key returns the first result, whatever the function would do now.
+  const isSameOrder = outcome.account === order.account && outcome.product === order.product
+  return isSameOrder ? outcome : { refused: 'another order has this id' }
 }
 
 /** The members share one subscription. A sale may arrive twice, and the key books it once. */
