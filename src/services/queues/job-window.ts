@@ -3,9 +3,11 @@
  * when the next job is not in memory, it says which rows it needs.
  *
  * If there are more groups than fit, a scan passes over them again and again in the order of their keys, and each group
- * leaves after a few turns to make room for the next. Groups are written as in the keys, with their quotes.
+ * leaves after a few turns to make room for the next. Groups that arrive during a round wait for the next, so that every
+ * round ends. Groups are written as in the keys, with their quotes.
  */
 import { firstNotBefore } from '../../base/binary-search.ts'
+import type { Revision } from '../../base/identifiers.ts'
 import { compareCodePoints } from '../../base/text.ts'
 import { beyond, quotedAt, type ReadyJob } from './rows.ts'
 
@@ -26,6 +28,8 @@ export interface Page {
   readonly jobs: readonly ReadyJob[]
   /** The key of the last row, if more follow. */
   readonly through: string | undefined
+  /** None of the jobs is newer than this. */
+  readonly revision: Revision
 }
 
 /** The window must not change before `onPage` is called. */
@@ -53,6 +57,7 @@ export class JobWindow {
   /** How far the scan has come. Every group before that has a line, unless `#hasMissed`. */
   #scanned: string | undefined
   #hasMissed = true
+  #roundRevision = 0
   #isFilling = false
   #groupsInPage = 1
 
@@ -153,13 +158,19 @@ export class JobWindow {
       prefix: this.prefix,
       after: this.#scanned ?? this.prefix,
       entriesMax: Math.min(groupsMax, groupJobsMin * this.#groupsInPage),
-      onPage: ({ jobs, through }) => {
-        if (this.#scanned === undefined) this.#hasMissed = false
+      onPage: ({ jobs, through, revision }) => {
+        if (this.#scanned === undefined) {
+          this.#hasMissed = false
+          this.#roundRevision = revision
+        }
         const groups = Map.groupBy(jobs, ({ key }) => this.groupOf(key))
         const last = through === undefined ? undefined : this.groupOf(through)
         if (last !== undefined && !groups.has(last)) groups.set(last, [])
-        for (const [group, some] of groups)
-          if (!this.#lines.has(group)) this.#trim(this.#open(group, some, group === last ? through : undefined))
+        for (const [group, some] of groups) {
+          if (this.#lines.has(group)) continue
+          if (some.length > 0 && some.every((job) => job.revision > this.#roundRevision)) this.#hasMissed = true
+          else this.#trim(this.#open(group, some, group === last ? through : undefined))
+        }
         this.#scanned = last === undefined ? undefined : beyond(`${this.prefix}${last}/`)
         this.#groupsInPage = Math.max(1, groups.size)
       },

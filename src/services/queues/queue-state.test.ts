@@ -175,6 +175,21 @@ it('groups take turns in bounded memory, also if there are more than the window 
   )
 })
 
+it('a group has its turns although groups with later names arrive faster than they are served', () => {
+  const model = new Model({})
+  let name = 1_000
+  for (let n = 0; n < 10; n++) model.add(`b${name++}`)
+  for (let n = 0; n < 6; n++) model.add('a')
+  for (let turn = 0; turn < 100; turn++) {
+    for (let n = 0; n < 2; n++) model.add(`b${name++}`)
+    model.catchUp()
+    model.end(model.take()?.key ?? assert.fail('no job was started'))
+  }
+  assert.ok([...model.ready.values()].every(({ group }) => group !== 'a'))
+  model.drain()
+  assert.equal(model.ready.size, 0)
+})
+
 it('the jobs of a group keep their order across modules', () => {
   const model = new Model({ perGroup: 1 })
   for (const module of 'mmmmmnmnnm') model.add('a', { module })

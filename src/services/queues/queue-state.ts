@@ -91,6 +91,7 @@ export class QueueState {
     read.onPage({
       jobs: known.map(({ key, revision }) => ({ key, revision })),
       through: more ? entries.at(-1)?.key : undefined,
+      revision: this.#revision,
     })
   }
 
