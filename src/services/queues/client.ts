@@ -39,11 +39,18 @@ interface Parts {
   readonly runs: Runs
 }
 
+interface Declaration {
+  readonly limits: Uint8Array
+  readonly isStored: Promise<boolean>
+}
+
 export class Queues {
   readonly #parts: Parts
   /** A place is looked up again every second, so a queue that was destroyed meanwhile is entered again. */
   readonly #entered = new WeakSet<Place>()
   readonly #finders = new WeakMap<object, Finder>()
+  /** The latest declaration of each queue, while it is being stored. */
+  readonly #declaring = new Map<PlaceTarget, Declaration>()
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -53,13 +60,13 @@ export class Queues {
   open(target: PlaceTarget, options: QueueOptions | undefined): Queue {
     checkTarget(target, 'queue')
     let limits = options === undefined ? undefined : encodeRow(checkedLimits(options))
+    const isStored = limits && this.#declareInTurn(target, limits)
     const find: Finder = async (use, given) => {
-      const value = limits
-      if (value !== undefined) await this.#declare(await this.#find(target, steer, given), value, given)
+      const place = await this.#findDeclared(target, use, given)
+      if ((await isStored) === false && limits !== undefined) await this.#declare(target, limits, given)
       limits = undefined
-      return await this.#find(target, use, given)
+      return place
     }
-    if (limits !== undefined) find(steer, {}).catch(endQuietly)
     const queue = new QueueClient(this.#parts, find)
     this.#finders.set(queue, find)
     return queue
@@ -68,7 +75,7 @@ export class Queues {
   /** Checks that this process may add jobs, and makes sure that the queue gets an owner. */
   async idOf(target: Queue | PlaceTarget, options: RunCallOptions = {}): Promise<string> {
     const find = this.#finders.get(target as object)
-    return (await (find?.(enqueue, options) ?? this.#find(target as PlaceTarget, enqueue, options))).id
+    return (await (find?.(enqueue, options) ?? this.#findDeclared(target as PlaceTarget, enqueue, options))).id
   }
 
   /** For the command line: every queue, also one whose name was removed. */
@@ -98,10 +105,14 @@ export class Queues {
           hint: 'Let them end, or cancel them with "cardumen work queues PATH --cancel".',
         })
     const keys = (['limits', 'paused', 'starts'] as const).map((name) => settingKeyOf(id, name))
-    // A failed job may still be retried, and then needs an owner.
-    if ((await engine.list(queuePrefixOf(id, 'failed'), { entriesMax: 1 })).entries.length === 0)
-      keys.push(registryPrefix + id)
-    await engine.transact({ then: keys.map((key) => ({ kind: 'delete', key })) })
+    await engine.transact({ then: [...keys, registryPrefix + id].map((key) => ({ kind: 'delete', key })) })
+  }
+
+  async #findDeclared(target: PlaceTarget, use: PlaceUse, options: RunCallOptions): Promise<Place> {
+    const declaration = this.#declaring.get(target)
+    const place = await this.#find(target, use, options)
+    if (declaration !== undefined) await ask(this.#parts.member, place, options, () => declaration.isStored)
+    return place
   }
 
   async #find(
@@ -125,10 +136,25 @@ export class Queues {
     return place
   }
 
-  #declare(place: Place, value: Uint8Array, options: RunCallOptions): Promise<void> {
+  #declareInTurn(target: PlaceTarget, limits: Uint8Array): Promise<boolean> {
+    const earlier = this.#declaring.get(target)
+    if (earlier !== undefined && equalBytes(earlier.limits, limits)) return earlier.isStored
+    const isStored: Promise<boolean> = Promise.resolve(earlier?.isStored)
+      .then(() => this.#declare(target, limits, {}))
+      .then(
+        () => true,
+        (error: unknown) => endQuietly(error) ?? false,
+      )
+      .finally(() => this.#declaring.get(target)?.isStored === isStored && this.#declaring.delete(target))
+    this.#declaring.set(target, { limits, isStored })
+    return isStored
+  }
+
+  async #declare(target: PlaceTarget, value: Uint8Array, options: RunCallOptions): Promise<void> {
     const { member } = this.#parts
+    const place = await this.#find(target, steer, options)
     const key = settingKeyOf(place.id, 'limits')
-    return ask(member, place, options, async () => {
+    await ask(member, place, options, async () => {
       const stored = await member.engine.get(key)
       if (stored === undefined || !equalBytes(stored.value, value)) await member.engine.put(key, value)
     })

@@ -172,6 +172,29 @@ describe('a queue', () => {
     }),
   )
 
+  it('still runs the jobs that reach it after it was destroyed', slow, () =>
+    play({}, async ({ world, system, add }) => {
+      const cancelled = await add('a', { delayMs: 60_000 })
+      await cancelled.cancel()
+      await world.on('m2', (other) => other.standard(path).destroy())
+      const late = await add('b')
+      await cancelled.retry()
+      for (const job of [late, cancelled]) await job.result({ timeoutMs: 30_000 })
+      await system.sleep(30_000)
+      assert.deepEqual((await system.member.engine.list('queue')).entries, [])
+    }),
+  )
+
+  it('has the limits that were declared last, through whichever object it is used', () =>
+    play({ concurrency: 1 }, async ({ system, queue }) => {
+      await queue.describe()
+      for (const concurrency of [2, 1]) system.queue(path, { concurrency })
+      await system.sleep(500)
+      assert.equal((await queue.describe()).concurrency, 1)
+      for (const concurrency of [3, 4, 5]) system.queue(path, { concurrency })
+      assert.equal((await queue.describe()).concurrency, 5)
+    }))
+
   it('refuses limits that are misspelt or out of range, and a path of another kind', () =>
     play({}, async ({ system, add }) => {
       const wrong: unknown[] = [

@@ -72,6 +72,18 @@ function unlessUnreadable(error: unknown): undefined {
   return undefined
 }
 
+/** The queues that have jobs or settings, with one read for each. */
+export async function idsWithRows(engine: Engine): Promise<readonly string[]> {
+  const prefix = 'queue/'
+  const ids: string[] = []
+  for (let after = prefix; ; ) {
+    const id = (await engine.list(prefix, { after, entriesMax: 1 })).entries[0]?.key.split('/', 2)[1]
+    if (id === undefined) return ids
+    ids.push(id)
+    after = beyond(queuePrefixOf(id))
+  }
+}
+
 export async function* entriesOf(engine: Engine, prefix: string): AsyncGenerator<Entry> {
   for await (const page of pagesOf(engine, prefix)) yield* page.entries
 }

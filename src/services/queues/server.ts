@@ -6,9 +6,13 @@ import { type Signal, signalSource, type SignalSource } from '../../base/signal.
 import { toUtf8 } from '../../base/text.ts'
 import { follow } from '../../kernel/follow.ts'
 import type { Member } from '../../kernel/member.ts'
+import { sleep } from '../../kernel/sleep.ts'
 import { dispatcherAmong, endQuietly, patiently, pause, type Runners } from '../durable/client.ts'
 import { ownQueue } from './owner.ts'
-import { ownerKeyOf, queuesFeature, registryPrefix } from './rows.ts'
+import { idsWithRows, ownerKeyOf, queuesFeature, registryPrefix } from './rows.ts'
+
+/** Jobs hold the id of their queue, so they can reach one that was destroyed. It has an owner until they are gone. */
+const strayLookMs = 10_000
 
 export class QueueServer {
   readonly #member: Member
@@ -54,19 +58,30 @@ export class QueueServer {
       queues.get(key)?.abort()
       queues.delete(key)
     }
+    let registered = new Set<string>()
+    const ownOnly = (keys: ReadonlySet<string>): void => {
+      for (const key of queues.keys()) if (!keys.has(key)) remove(key)
+      for (const key of keys) add(key)
+    }
+    signal.addEventListener('abort', () => ownOnly(new Set()))
     const following = await patiently(clock, signal, () =>
       follow(engine, clock, registryPrefix, {
-        onListing: (entries) => {
-          const keys = new Set(entries.map(({ key }) => key))
-          for (const key of queues.keys()) if (!keys.has(key)) remove(key)
-          for (const key of keys) add(key)
+        onListing: (entries) => ownOnly((registered = new Set(entries.map(({ key }) => key)))),
+        onChange: ({ kind, key }) => {
+          registered[kind === 'put' ? 'add' : 'delete'](key)
+          return kind === 'put' ? add(key) : remove(key)
         },
-        onChange: ({ kind, key }) => (kind === 'put' ? add(key) : remove(key)),
       }),
     )
-    if (!signal.aborted) await new Promise<void>((resolve) => signal.addEventListener('abort', resolve))
-    for (const key of queues.keys()) remove(key)
-    await following.close()
+    try {
+      for (;;) {
+        await sleep(clock, strayLookMs, signal, { background: true })
+        const ids = await patiently(clock, signal, () => idsWithRows(engine))
+        ownOnly(new Set([...registered, ...ids.map((id) => registryPrefix + id)]))
+      }
+    } finally {
+      await following.close()
+    }
   }
 
   /** @throws CardumenError `cancelled` when the signal has aborted. */
