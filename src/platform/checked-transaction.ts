@@ -74,6 +74,8 @@ function checkPart(part: readonly (Condition | Operation)[]): number {
 
 function checkValue(value: Uint8Array): number {
   if (!(value instanceof Uint8Array)) throw new CardumenError('option-invalid', 'A value must be a Uint8Array.')
+  if (value.length === 0 && (value.buffer as { readonly detached?: boolean }).detached === true)
+    throw new CardumenError('option-invalid', 'The buffer of a value was transferred; write a copy of it.')
   if (value.length <= valueBytesMax) return value.length
   throw new CardumenError('value-too-large', `A value has ${value.length} bytes; at most ${valueBytesMax} are allowed.`)
 }

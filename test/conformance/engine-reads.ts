@@ -155,6 +155,17 @@ export function describeReads(makeEngines: MakeEngines): void {
       await writing
     })
 
+    it('a value whose buffer was transferred is refused, and the write beside it is stored', async () => {
+      await using engines = await makeEngines()
+      const engine = await engines.open()
+      const gone = new Uint8Array(8)
+      gone.buffer.transfer()
+      const refused = engine.put('a', gone)
+      await Promise.allSettled([refused, engine.put('b', bytes('x'))])
+      assert.deepEqual((await engine.get('b'))?.value, bytes('x'))
+      await failsWith(refused, 'option-invalid')
+    })
+
     it('a key that is empty or no well-formed Unicode is refused', async () => {
       await using engines = await makeEngines()
       const engine = await engines.open()
