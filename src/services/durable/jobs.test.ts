@@ -153,10 +153,11 @@ describe('starting jobs', () => {
       assert.deepEqual((await system.member.engine.list('durable/run/')).entries, [])
     }))
 
-  it('is refused as a plain call, which would pass the queue', () =>
+  it('is refused as a plain call, which would ignore its options', () =>
     play(async ({ system }) => {
       const { echo } = system.import<{ echo(): void }>('file:///work.ts')
-      await assert.rejects(echo.with({ queue })(), { code: 'option-invalid', message: /\.start/ })
+      for (const options of [{ queue }, { delayMs: 5 }, { attempts: 3 }])
+        await assert.rejects(echo.with(options)(), { code: 'option-invalid', message: /\.start/ })
     }))
 
   it('from steps obeys the queue, and brings the results back', () =>
@@ -168,7 +169,10 @@ describe('starting jobs', () => {
       await system.queue('/queues/other').resume()
       assert.deepEqual(await run.result(), ['k/child', ...range(40).slice(1)])
       await assert.rejects((await start('fanOut', { key: 'x' })).result(), /"key"/)
-      await assert.rejects((await start('fanOut', { queue: '/queues' })).result(), { code: 'run-stopped' })
+      await assert.rejects((await start('fanOut', { queue: '/queues' })).result(), {
+        code: 'run-stopped',
+        message: /cannot add a job to "\/queues"/,
+      })
     }))
 })
 

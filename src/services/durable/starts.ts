@@ -5,7 +5,7 @@
  *     template    records the module's version and finds the queue; it can be stored, and used on any member
  *     change      adds the key and the time
  */
-import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { checkDuration } from '../../base/option-names.ts'
 import { incarnationOf } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
@@ -129,9 +129,12 @@ export class Starts {
   async resolve(settings: JobSettings, signal: Signal): Promise<JobSettings> {
     const { job } = settings
     if (job === undefined) return settings
-    return {
-      ...settings,
-      job: { ...job, queue: await this.#parts.queueIdOf(job.queue, { signal, timeoutMs: Infinity }) },
+    try {
+      const queue = await this.#parts.queueIdOf(job.queue, { signal, timeoutMs: Infinity })
+      return { ...settings, job: { ...job, queue } }
+    } catch (error) {
+      if (!isCardumenError(error)) throw error
+      throw restated(error, { message: `A step cannot add a job to ${JSON.stringify(job.queue)}: ${error.message}` })
     }
   }
 

@@ -313,9 +313,9 @@ class ModuleCaller implements FunctionCaller {
   }
 
   #start(plan: CallPlan, args: readonly unknown[]): Promise<unknown> {
-    const { queue, delayMs } = this.#own as StartOptions
-    if (queue !== undefined || delayMs !== undefined) {
-      const message = `${plan.functionName}: a plain call would ignore the queue and the delay; use with({ … }).start(…).`
+    const { queue, delayMs, attempts } = this.#own as StartOptions
+    if (queue !== undefined || delayMs !== undefined || attempts !== undefined) {
+      const message = `${plan.functionName}: a plain call would ignore queue, delayMs and attempts; use with({ … }).start(…).`
       return Promise.reject(new CardumenError('option-invalid', message))
     }
     return answerOf((resolve, reject) =>
