@@ -59,6 +59,21 @@ it('etcd with its default limits takes a transaction over 50 objects', slowWithE
   for (const each of many) assert.equal(await system.open(SharedPurse, each).balance(), 101)
 })
 
+it('etcd with its default limits takes the runs and the removal of a busy object', slowWithEtcd, async () => {
+  await using shop = await Shop.on('etcd')
+  const system = await shop.join()
+  const { tick } = system.import<{ tick(this: void, when: object): number }>(import.meta.resolve('./fixtures/ticks.ts'))
+  await system.serve(SharedPurse, {
+    ...purseHandlers(system),
+    pad: (plannedAtMs, { start }) => void start(tick.with({ delayMs: 3_600_000 }), { plannedAtMs }),
+  })
+  const purse = system.open(SharedPurse, '/a')
+  await Promise.all(Array.from({ length: 200 }, (_, index) => purse.pad(index, patiently)))
+  await Promise.all(Array.from({ length: 200 }, (_, index) => purse.add(1, { key: `k${index}`, ...patiently })))
+  await system.standard('/a').destroy()
+  assert.deepEqual((await system.member.engine.list('object/')).entries, [])
+})
+
 it('a transaction starts the runs of its objects only if it commits', slow, async () => {
   await using shop = await Shop.on('SQLite')
   const system = await shop.join()

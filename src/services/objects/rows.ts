@@ -15,6 +15,8 @@ import { decodeRow, scoped, timedKey } from '../durable/client.ts'
 import type { StoredCaller } from './call-numbers.ts'
 
 export const objectPrefix = 'object/row/'
+/** Each has a condition, and by default etcd takes fewer of those than of writes. */
+const removalsAtOnce = operationsPerTransactionMax / 2
 
 export interface Alarm {
   readonly atMs: number
@@ -102,7 +104,7 @@ export async function removeObject(engine: Engine, id: string): Promise<void> {
 export async function removeRows(engine: Engine, prefix: string, isDue: (entry: Entry) => boolean): Promise<void> {
   for await (const { entries } of pagesOf(engine, prefix))
     for (const due = entries.filter(isDue); due.length > 0; ) {
-      const rows = due.splice(0, operationsPerTransactionMax)
+      const rows = due.splice(0, removalsAtOnce)
       await engine.transact({
         conditions: rows.map(({ key, revision }) => ({ kind: 'revision', key, equals: revision })),
         then: deletionsOf(...rows.map(({ key }) => key)),
