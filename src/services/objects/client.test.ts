@@ -71,6 +71,20 @@ describe('a call of an object', () => {
       assert.ok(capability.equals(await system.createObject(Counter, path)))
     }))
 
+  it("follows the owner's definition where the caller's is laxer", () =>
+    withOwner(async (system) => {
+      const Lax = defineService('counter', { add: operations.get, addLater: { input: z.number() } }, { state })
+      const writer = (await system.createObject(Counter, path)).restrict({ rights: 'modify' })
+      const refusal = { code: 'right-missing', executed: 'no' }
+      await assert.rejects(system.open(Lax, writer).addLater(1), refusal)
+      await assert.rejects(
+        system.transaction(({ open }) => open(Lax, writer).addLater(1)),
+        refusal,
+      )
+      await assert.rejects(system.open(Lax, path).add(), { code: 'option-invalid', executed: 'no' })
+      assert.equal(await system.open(Counter, path).get(), 0)
+    }))
+
   it('is not looked up again until its path changes or its capability is revoked', () =>
     withOwner(async (system) => {
       const capability = await system.createObject(Counter, path)

@@ -157,6 +157,7 @@ export class Objects {
       operation.operation,
       input,
       operation.reads ? null : (given.key ?? number ?? null),
+      place.rights,
     ] as const
     try {
       const result = await owners.ask(id, subject, options, (owner, each) => owner.call(request, each))

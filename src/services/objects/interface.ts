@@ -3,7 +3,8 @@
  * of transactions.
  *
  * Its capability is in the member's offer (`places/offers.ts`), which only the runtime reads. The calling member has
- * checked the program's capability for the object, as it does for a lock.
+ * checked the program's capability for the object, as it does for a lock. It sends that capability's rights along,
+ * because its definition of the service may ask for fewer than the owner's.
  */
 import {
   bytes,
@@ -35,6 +36,7 @@ type Request = readonly [
   operation: string,
   input: Uint8Array,
   once: string | CallNumber | null,
+  rights: number,
 ]
 
 const name = text(128)
@@ -48,7 +50,10 @@ export const ObjectOwner = defineService('object-owner', {
   /** Gives a transaction the object to itself, under a new token. False if it would have to wait for another one. */
   hold: { input: objectOf({ ref, token, mayWait: truth() }), output: truth() },
   /** Runs on the hold's copy. Undefined if the operation's guard does not hold. */
-  callHeld: { input: objectOf({ token, operation: name, input: encoded }), output: optional(encoded) },
+  callHeld: {
+    input: objectOf({ token, operation: name, input: encoded, rights: wholeNumber() }),
+    output: optional(encoded),
+  },
   /** Returns the writes for the caller to commit. */
   prepare: { input: token, output: checked('a change', isChange) },
   /** Fails if the hold had ended before. */
@@ -78,13 +83,14 @@ export type ObjectOwners = Owners<OwnerOperations>
 
 function isRequest(value: unknown): value is Request {
   if (!Array.isArray(value)) return false
-  const [id, object, operation, input, once] = value as unknown[]
+  const [id, object, operation, input, once, rights] = value as unknown[]
   const isOnce = once === null || typeof once === 'string' || isCallNumber(once)
   return (
     typeof id === 'string' &&
     typeof object === 'number' &&
     typeof operation === 'string' &&
     input instanceof Uint8Array &&
+    typeof rights === 'number' &&
     isOnce
   )
 }

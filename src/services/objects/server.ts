@@ -3,13 +3,14 @@ import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
 import type { Signal } from '../../base/signal.ts'
 import { handlerOf } from '../../kernel/calls/served-service.ts'
+import { hasRights, rightsText } from '../../kernel/capabilities/rights.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { OwnedPlaces, readPlace } from '../places/client.ts'
 import { Holds } from './holds.ts'
 import type { ObjectOwners, ObjectRef, OwnerOperations } from './interface.ts'
 import { guardIsFalse } from './invocation.ts'
 import { LiveObject, type LiveObjectParts } from './live-object.ts'
-import { operationsOf } from './operations.ts'
+import { type ObjectOperation, operationsOf } from './operations.ts'
 import { readObject } from './rows.ts'
 import { checkReadable, versionOf } from './state.ts'
 import type { ObjectServeOptions, ServedObjects } from './types.ts'
@@ -36,14 +37,17 @@ export async function serveObjects(
       await LiveObject.open({ ...parts, id: ref.id, path: await pathOf(member.engine, ref), owned, onEnded }),
   })
   const holds = new Holds(member, active.closing)
+  const operations = new Map(operationsOf(service).map((each) => [each.operation, each]))
   const served = await active.serve({
-    call: ([id, object, operation, input, once], context) => {
+    call: ([id, object, operation, input, once, rights], context) => {
+      checkAllowed(operations.get(operation), rights, once === null)
       const key = typeof once === 'string' ? once : undefined
       const number = typeof once === 'string' || once === null ? undefined : once
       return active.use({ id, object }, (live) => live.call({ operation, input, key, number, context }))
     },
     hold: ({ ref, token, mayWait }, context) => active.use(ref, (live) => holds.take(live, token, mayWait, context)),
-    callHeld: async ({ token, ...call }) => {
+    callHeld: async ({ token, rights, ...call }) => {
+      checkAllowed(operations.get(call.operation), rights, false)
       try {
         return await holds.get(token).call(call)
       } catch (error) {
@@ -67,6 +71,22 @@ export async function serveObjects(
     served: { close: (given) => served.close(given), [Symbol.asyncDispose]: () => served.close() },
     closing: active.closing,
   }
+}
+
+/** A read has neither key nor number, so as a change it could take effect twice. */
+function checkAllowed(operation: ObjectOperation | undefined, held: number, isSentAsRead: boolean): void {
+  if (operation === undefined) return
+  const { rights, reads, refusal } = operation
+  if (!hasRights(held, rights))
+    throw new CardumenError(
+      'right-missing',
+      `${refusal.subject} needs the right ${rightsText(rights)}; you have ${rightsText(held)}.`,
+    )
+  if (isSentAsRead && !reads)
+    throw new CardumenError(
+      'option-invalid',
+      `${refusal.subject} has "reads" in the caller's definition but not in the owner's; use the same one.`,
+    )
 }
 
 /** Read under the claim, so that a late call cannot bring a destroyed object back. */

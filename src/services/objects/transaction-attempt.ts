@@ -146,7 +146,8 @@ export class TransactionAttempt {
         'wrong-kind',
         `${place.path} is an object of the service ${actual.name}, not of ${service.name}.`,
       )
-    const result = await this.#vital(owner.callHeld({ token, operation: use.operation, input }, this.#options))
+    const request = { token, operation: use.operation, input, rights: place.rights }
+    const result = await this.#vital(owner.callHeld(request, this.#options))
     if (result !== undefined) return resultOf(use, result)
     throw (this.failure = new CardumenError(
       'try-again',

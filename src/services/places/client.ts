@@ -180,7 +180,7 @@ export class Places {
     const { object } = Capability.partsOf(capability)
     const [grant, row] = await Promise.all([issuer.verify(capability), readPlace(this.#member.engine, object)])
     if (row === undefined) throw new CardumenError('object-unknown', `${subjectOf(target)} was destroyed.`)
-    return { place: { ...row, capability, object }, grant }
+    return { place: { ...row, capability, object, rights: grant.rights }, grant }
   }
 
   async #lookUp(path: string, kind: PlaceKind): Promise<Capability> {

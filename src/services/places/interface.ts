@@ -24,6 +24,8 @@ export interface Place {
   /** The path under which it was created, from the root directory of the process that did so. */
   readonly path: string
   readonly capability: Capability
+  /** The rights of the capability. */
+  readonly rights: number
   /** The object number of the capability. */
   readonly object: number
 }

@@ -16,7 +16,7 @@ const formatVersion = 1
 const objectCount = 2 ** 40
 const firstObject = 0x1f5a * objectCount
 
-export type PlaceRow = Omit<Place, 'capability' | 'object'>
+export type PlaceRow = Pick<Place, 'id' | 'kind' | 'path'>
 
 export function drawObject(random: Random): number {
   return firstObject + random.below(2 ** 20) * 2 ** 20 + random.below(2 ** 20)
