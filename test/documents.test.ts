@@ -69,7 +69,12 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['State of an object, or a result', 'src/services/objects/state.ts', 'stateBytesMax'],
   ['Time for a handler of an object', 'src/services/objects/live-object.ts', 'timeLimitMsDefault'],
   ["Objects of a service in a member's memory", 'src/services/places/owned-places.ts', 'activeMaxDefault'],
-  ['Calls of one member in progress at one owner, guarded ones included', 'src/protocols/rpc/state.ts', 'slotsMax'],
+  [
+    'Calls of one member that wait at one owner for guards or transactions',
+    'src/services/objects/waiting-calls.ts',
+    'waitingCallsMax',
+  ],
+  ['Transactions that one member runs at once', 'src/services/objects/waiting-calls.ts', 'attemptsAtOnceMax'],
   ['Runs that one call starts', 'src/services/objects/invocation.ts', 'startsPerCallMax'],
   ['Objects in a transaction', 'src/services/objects/transaction-attempt.ts', 'objectsPerTransactionMax'],
   ['Threads of a process, and of others that use its locks', 'src/threads/memory/arena.ts', 'partiesMax', 1],

@@ -35,6 +35,7 @@ import { removeObject } from './rows.ts'
 import { type OwnerParts, serveObjects } from './server.ts'
 import { Transactions } from './transactions.ts'
 import type { ObjectCallOptions, ObjectClient, ObjectServeOptions, ServedObjects } from './types.ts'
+import { WaitingCalls } from './waiting-calls.ts'
 
 export { objectKeyOf } from './rows.ts'
 export type { ObjectHandlers, ObjectServeOptions } from './types.ts'
@@ -46,12 +47,13 @@ const creation: PlaceUse = { rights: 0, operation: 'create' }
 const noOptions: ObjectCallOptions = {}
 
 type Call = (argument: unknown, options?: ObjectCallOptions) => Promise<unknown>
-type Parts = Omit<OwnerParts, 'service' | 'handlers'> & { readonly places: Places }
+type Parts = Omit<OwnerParts, 'service' | 'handlers' | 'waitingCalls'> & { readonly places: Places }
 
 export class Objects {
   readonly transactions: Transactions
   readonly #parts: Parts
   readonly #numbers: CallNumbers
+  readonly #waitingCalls = new WaitingCalls()
   readonly #owners = new Map<string, ObjectOwners>()
   /** By the name of each replicated service that this member serves. */
   readonly #replicas = new Map<string, Replicas>()
@@ -75,7 +77,8 @@ export class Objects {
 
   async serve(service: ObjectService, handlers: object, options: ObjectServeOptions = {}): Promise<ServedObjects> {
     const parts = { ...this.#parts, service, handlers: handlers as OwnerParts['handlers'] }
-    const { served, closing } = await serveObjects(this.ownersOf(service.name), parts, options)
+    const owners = this.ownersOf(service.name)
+    const { served, closing } = await serveObjects(owners, { ...parts, waitingCalls: this.#waitingCalls }, options)
     if (service.objects.replicated !== true || closing.aborted) return served
     const replicas = new Replicas(parts, options)
     this.#replicas.set(service.name, replicas)

@@ -5,6 +5,7 @@ import { z } from 'zod'
 import { slow } from '../../../test/effort.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { decode, encode } from '../../base/codec.ts'
+import type { Address } from '../../base/identifiers.ts'
 import { defineService, type ObjectOptions } from '../../kernel/service.ts'
 import { playOnHosts } from '../../simulator/members/fixtures/on-hosts.ts'
 import type { DurableClient } from '../durable/client.ts'
@@ -13,11 +14,13 @@ import { CallNumbers } from './call-numbers.ts'
 import { LiveObject, type ObjectCall } from './live-object.ts'
 import { readObject, removeObject } from './rows.ts'
 import type { ChangeContext } from './types.ts'
+import { WaitingCalls } from './waiting-calls.ts'
 
 const schema = z.object({ sum: z.number().min(0).default(0), data: z.unknown().optional() })
 const operations = { change: { input: z.number() }, read: { input: z.number(), reads: true }, ring: {} }
 type Body = (context: ChangeContext<z.output<typeof schema>>) => unknown
 
+const caller = 'm1#1' as Address
 const add: Body = ({ state }) => ++state.sum
 const sum: Body = ({ state }) => state.sum
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
@@ -28,7 +31,7 @@ const bodies: Body[] = []
 
 function callOf(operation: string, body: Body, more: Partial<ObjectCall> = {}): ObjectCall {
   if (!bodies.includes(body)) bodies.push(body)
-  return { operation, input: encode(bodies.indexOf(body)), context: { signal: undefined }, ...more }
+  return { operation, input: encode(bodies.indexOf(body)), context: { caller, signal: undefined }, ...more }
 }
 
 async function open(system: System, options: Partial<ObjectOptions> = {}, ring = add) {
@@ -40,6 +43,7 @@ async function open(system: System, options: Partial<ObjectOptions> = {}, ring =
     starts: (system.runs as DurableClient).starts,
     service: defineService('box', operations, { state: schema, ...options }),
     handlers: { change: run, read: run, ring: run },
+    waitingCalls: new WaitingCalls(),
     id: 'id',
     path: '/box',
     owned: member.ownership.adopt('claim', await member.engine.put('claim', encode(0))),
@@ -159,7 +163,9 @@ describe('a change', () => {
       const hang: Body = ({ state, signal }) =>
         new Promise((resolve) => signal.addEventListener('abort', () => resolve((state.sum = ++aborts))))
       const ends = ['cancelled', 'timed-out'].map((code) => assert.rejects(change(hang), { code }))
-      ends.push(assert.rejects(change(add, { context: { signal: AbortSignal.abort() } }), { code: 'cancelled' }))
+      ends.push(
+        assert.rejects(change(add, { context: { caller, signal: AbortSignal.abort() } }), { code: 'cancelled' }),
+      )
       const last = change(add)
       assert.deepEqual([await read(sum), object.inspect().waiting, object.skip()], [0, 3, ['change']])
       await Promise.all(ends)
@@ -221,7 +227,7 @@ describe('a guard', () => {
     play(async ({ object, change, read }, system) => {
       const leaving = new AbortController()
       const seen = read(({ state, guard }) => guard(state.sum === 2))
-      const left = change(take, { context: leaving })
+      const left = change(take, { context: { caller, signal: leaving.signal } })
       const taken = [change(take), change(take)]
       const moved = assert.rejects(change(take), { code: 'lease-lost' })
       await system.sleep(11_000)

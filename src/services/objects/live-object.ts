@@ -8,6 +8,7 @@
 import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec.ts'
+import type { Address } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
 import { messageOf } from '../../base/thrown.ts'
 import type { Cancel } from '../../platform/clock.ts'
@@ -15,6 +16,7 @@ import { endQuietly, type PlannedStart, type RunChange } from '../durable/client
 import { definitionOf, type Effect, guardIsFalse, Invocation, type Snapshot, withoutAlarm } from './invocation.ts'
 import { mustReopen, ObjectRecord, type RecordedCall, type RecordParts } from './object-record.ts'
 import { nextAlarmOf } from './rows.ts'
+import { tooManyWait, type WaitingCalls } from './waiting-calls.ts'
 
 export const timeLimitMsDefault = 10_000
 /** The wall clock may jump, so the timer of an alarm looks at it this often. */
@@ -26,13 +28,14 @@ const guardTestsPerPause = 1_000
 const problemCharactersMax = 200
 
 export interface LiveObjectParts extends RecordParts {
+  readonly waitingCalls: WaitingCalls
   /** A commit has failed, and the object has closed itself. */
   onEnded(error: CardumenError): void
 }
 
 export interface ObjectCall extends RecordedCall {
   /** The signal is asked for only if the call has to wait, because creating one is costly. */
-  readonly context: { readonly signal: Signal | undefined }
+  readonly context: { readonly caller: Address; readonly signal: Signal | undefined }
 }
 
 /** An object that a transaction has to itself. Like a call, it has a time limit and can be skipped. */
@@ -78,6 +81,8 @@ export class LiveObject {
   /** Counts the turns that may have been long. A call that has waited for one checks whether its caller still does. */
   #longTurns = 0
   #guardTests = 0
+  /** Transactions that hold the object or wait for it. */
+  #holds = 0
   #isTakingTurns = false
   #isClosed = false
   /** While set, a transaction may have committed a state that this member has not seen. */
@@ -129,7 +134,12 @@ export class LiveObject {
 
   /** Waits for a turn like a change, and keeps it until the hold is released. */
   hold(signal?: Signal): Promise<Hold> {
-    return new Promise((resolve, fail) => {
+    this.#holds++
+    return new Promise((resolve, reject) => {
+      const fail = (error: unknown): void => {
+        this.#holds--
+        reject(error)
+      }
       const take = async (): Promise<void> => {
         await this.#record.pending
         this.#checkIsOurs()
@@ -137,6 +147,7 @@ export class LiveObject {
         const before = this.#record.latest
         await new Promise<void>((onReleased) => resolve(this.#newHold(onReleased)))
         this.#onChanged(before)
+        this.#holds--
       }
       this.#add({ take, fail })
     })
@@ -183,10 +194,14 @@ export class LiveObject {
 
   #enqueue(call: ObjectCall, earlier?: Promise<Uint8Array | undefined>): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
+      const { waitingCalls } = this.#parts
+      let isWaiting = this.#holds > 0
+      if (isWaiting && !waitingCalls.tryEnter(call.context.caller)) throw tooManyWait
       const longTurns = this.#longTurns
       let onAbort: (() => void) | undefined
       const finish = (answer: () => void): undefined => {
         if (onAbort !== undefined) call.context.signal?.removeEventListener('abort', onAbort)
+        if (isWaiting) waitingCalls.leave(call.context.caller)
         this.#guarded.delete(turn)
         const { pending } = this.#record
         if (pending !== undefined) pending.then(answer, reject)
@@ -208,6 +223,8 @@ export class LiveObject {
           const { signal } = call.context
           if (this.#isClosed) return turn.fail(mustReopen(this.#parts.path))
           if (signal?.aborted === true) return turn.fail(callerLeft())
+          isWaiting ||= waitingCalls.tryEnter(call.context.caller)
+          if (!isWaiting) return turn.fail(tooManyWait)
           this.#guarded.add(turn)
           onAbort ??= () => void (this.#guarded.has(turn) && turn.fail(callerLeft()))
           signal?.addEventListener('abort', onAbort)

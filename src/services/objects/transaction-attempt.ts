@@ -17,6 +17,7 @@ import type { Place } from '../places/interface.ts'
 import type { ObjectOwners, OwnerOperations } from './interface.ts'
 import { checkHasState, type ObjectOperation, operationsOf, resultOf } from './operations.ts'
 import type { TransactionClient } from './types.ts'
+import type { AttemptQueue } from './waiting-calls.ts'
 
 /** Each takes two of the engine's conditions. This many also fit etcd's default limit. */
 const objectsPerTransactionMax = 50
@@ -25,6 +26,7 @@ const over = new CardumenError('closed', 'The transaction has ended; await each 
 
 export interface AttemptParts {
   readonly places: Places
+  readonly queue: AttemptQueue
   ownersOf(service: string): ObjectOwners
   /** Unique in the system. */
   drawToken(): string
@@ -47,6 +49,8 @@ export class TransactionAttempt {
   failure: CardumenError | undefined
   /** The object that the attempt is waiting for. */
   awaited: Participant | undefined
+  /** Whether it is waiting for other attempts of this member to end. */
+  isQueued = false
   readonly #parts: AttemptParts
   readonly #held = new Map<string, Held>()
   readonly #ending = signalSource()
@@ -66,7 +70,12 @@ export class TransactionAttempt {
     return [...all.values()].slice(0, objectsPerTransactionMax)
   }
 
-  async holdAll(participants: readonly Participant[]): Promise<void> {
+  /** Waits for its turn, and then holds these objects. */
+  async begin(participants: readonly Participant[]): Promise<void> {
+    this.isQueued = true
+    await this.#parts.queue.enter(this.#ending.signal)
+    this.isQueued = false
+    this.#checkMayContinue()
     for (const each of participants.toSorted((left, right) => (left.place.id < right.place.id ? -1 : 1)))
       await this.#hold(each)
   }

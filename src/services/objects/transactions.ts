@@ -19,11 +19,12 @@ import { encodeBounded } from './state.ts'
 import { type AttemptParts, TransactionAttempt } from './transaction-attempt.ts'
 import { TransactionRecords } from './transaction-records.ts'
 import type { ObjectTransaction, TransactionOptions } from './types.ts'
+import { AttemptQueue, attemptsAtOnceMax } from './waiting-calls.ts'
 
 const againMsMax = 250
 const subject = 'system.transaction'
 
-export interface TransactionParts extends Omit<AttemptParts, 'drawToken'> {
+export interface TransactionParts extends Omit<AttemptParts, 'drawToken' | 'queue'> {
   readonly member: Member
   readonly contents: Contents
   /** The caller may now know a newer state of this object than the member's replica; without an id, of any object. */
@@ -45,7 +46,7 @@ export class Transactions {
   #tokens = 0
 
   constructor(parts: TransactionParts) {
-    this.#parts = { ...parts, drawToken: () => `${parts.member.address}/${this.#tokens++}` }
+    this.#parts = { ...parts, queue: new AttemptQueue(), drawToken: () => `${parts.member.address}/${this.#tokens++}` }
     this.#records = new TransactionRecords(parts.member, parts.contents)
   }
 
@@ -99,7 +100,7 @@ export class Transactions {
   async #try<Result>(progress: Progress<Result>): Promise<Result> {
     const { work, key, signal, attempt, previous } = progress
     throwIfAborted(signal)
-    await attempt.holdAll(previous?.expected ?? [])
+    await attempt.begin(previous?.expected ?? [])
     const result = await work({ open: (service, target) => attempt.open(service, target) })
     let change = await attempt.prepare()
     if (key !== undefined) {
@@ -147,6 +148,7 @@ function givenUp(
   const sentences = [
     `The transaction did not end within ${timeoutMs} ms; ${outcome}.`,
     previous?.failure?.message,
+    attempt.isQueued && `It was waiting for one of this member's ${attemptsAtOnceMax} other transactions to end.`,
     awaited && `It was waiting for ${awaited.place.path}: that is busy, or no member serves ${awaited.service.name}.`,
   ]
   return new CardumenError('timed-out', sentences.filter(Boolean).join(' '), { executed })
