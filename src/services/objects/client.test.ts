@@ -113,6 +113,7 @@ describe('a call of an object', () => {
       const refused: [code: string, call: () => Promise<unknown>][] = [
         ['wrong-kind', system.open(Other, path).get],
         ['wrong-kind', system.open(Counter, '/counters').get],
+        ['input-refused', () => counter.add({ key: 'k' } as never)],
         ['name-invalid', () => counter.add(undefined, { key: '' })],
         ['option-invalid', () => counter.add(undefined, { timeoutMs: -1 })],
         ['option-invalid', () => system.serve(Counter, handlers, { activeMax: 0 })],

@@ -10,7 +10,7 @@ import type { ObjectService, OperationDefinition } from '../../kernel/service.ts
 import type { PlannedStart, Starts } from '../durable/client.ts'
 import type { Alarms } from './rows.ts'
 import { copyOfState, encodeBounded, encodeState, frozenState } from './state.ts'
-import type { ChangeContext } from './types.ts'
+import type { ChangeContext, ObjectCallOptions } from './types.ts'
 
 const startsPerCallMax = 50
 /** Shared, because a stack trace for each test of a guard would be costly. */
@@ -127,6 +127,9 @@ export class Invocation implements ChangeContext<unknown> {
     } catch (cause) {
       throw isCardumenError(cause) ? refused(refusal, 'it cannot be read', cause) : cause
     }
+    // Without its key, a repeated call would take effect twice.
+    if (this.#definition.input === undefined && (argument as ObjectCallOptions | null)?.key !== undefined)
+      throw refused(refusal, `it takes none; write ${this.#operation}(undefined, { key })`)
     return checked(this.#definition.input, argument, refusal, (accepted) =>
       this.#handle(accepted, (value) => this.#effectOf(value)),
     )
