@@ -10,7 +10,7 @@ import { measureStopped } from './stopped.ts'
 import { measureTakeOver } from './take-over.ts'
 import { measureTopics } from './topics.ts'
 
-export const durableSuite: Suite = inParts('durable', 'durable functions and locks, beside DBOS and Restate', {
+export const durableSuite: Suite = inParts('durable', 'durable functions, jobs, objects, locks and topics, beside DBOS, Restate and three queues', {
   functions: measureFunctions,
   jobs: measureJobs,
   'waiting-jobs': measureWaitingJobs,
