@@ -9,7 +9,7 @@ import { plain } from '../plain-value.ts'
 import { ProgressBar } from '../progress-bar.ts'
 import type { Column } from '../table.ts'
 import { note, outputDrained, print } from '../terminal.ts'
-import { changeEach, unlessRemoved } from './work-runs.ts'
+import { changeEach, unlessRemoved } from '../run-changes.ts'
 
 const actions = ['pause', 'resume', 'failed', 'retry', 'cancel'] as const
 const counted = ['ready', 'running', 'waiting', 'failed'] as const

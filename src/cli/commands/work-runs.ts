@@ -1,5 +1,4 @@
 /** `cardumen work runs`: lists the runs of durable functions, shows one with its steps, and retries or cancels them. */
-import { isCardumenError } from '../../base/cardumen-error.ts'
 import { shellWord } from '../../node/simulation/command-word.ts'
 import {
   type RunDescription,
@@ -15,6 +14,7 @@ import { errorFacts, oneLine, printFacts, timeText, valueText } from '../facts.t
 import { usageError } from '../failure.ts'
 import { joinExisting } from '../joined.ts'
 import { plain } from '../plain-value.ts'
+import { change, changesAtOnce, changeSome } from '../run-changes.ts'
 import { type Column, tableOf } from '../table.ts'
 import { note, outputDrained, print } from '../terminal.ts'
 import { duration } from '../units.ts'
@@ -32,11 +32,8 @@ interface Options extends StandardOptions {
   readonly force?: true
 }
 
-type Keyed = Pick<RunSummary, 'key'>
-
 const tableRowsDefault = 100
 const rowsPerPage = 1_000
-const changesAtOnce = 64
 
 export const runsCommand: CommandDefinition = {
   name: 'runs',
@@ -130,39 +127,6 @@ async function list(runs: Runs, options: Options): Promise<void> {
 
 async function changeAll(runs: Runs, options: Options): Promise<void> {
   for await (const page of pagesOf(runs, options, changesAtOnce)) await changeSome(runs, page, options)
-}
-
-/** Retries or cancels the runs, with a line for each. Resolves to their number. */
-export async function changeEach(runs: Runs, found: AsyncIterable<Keyed>, options: Options): Promise<number> {
-  const page: Keyed[] = []
-  let count = 0
-  for await (const run of found) {
-    count++
-    if (page.push(run) === changesAtOnce) await changeSome(runs, page.splice(0), options)
-  }
-  await changeSome(runs, page, options)
-  return count
-}
-
-async function changeSome(runs: Runs, page: readonly Keyed[], options: Options): Promise<void> {
-  await Promise.all(page.map(({ key }) => change(runs, key, options).catch(unlessRemoved)))
-  await outputDrained()
-}
-
-export function unlessRemoved(error: unknown): void {
-  if (!isCardumenError(error, 'run-unknown')) throw error
-}
-
-async function change(runs: Runs, key: string, { retry, skipUnasked, force, json }: Options): Promise<boolean> {
-  const run = runs.get(key)
-  const isChanged = await (retry ? run.retry({ skipUnasked }) : run.cancel({ force }))
-  if (json === true) print(JSON.stringify({ key, [retry ? 'retried' : 'cancelled']: isChanged }))
-  else if (isChanged) print(`${oneLine(key)}: ${retry ? 'retried' : force ? 'cancelled' : 'asked to cancel'}`)
-  else
-    note(
-      `${oneLine(key)}: ${retry ? 'not retried, since it is done or under way' : 'not cancelled, since it has ended'}`,
-    )
-  return isChanged
 }
 
 function show(run: RunDescription): void {
