@@ -10,16 +10,20 @@ import { measureStopped } from './stopped.ts'
 import { measureTakeOver } from './take-over.ts'
 import { measureTopics } from './topics.ts'
 
-export const durableSuite: Suite = inParts('durable', 'durable functions, jobs, objects, locks and topics, beside DBOS, Restate and three queues', {
-  functions: measureFunctions,
-  jobs: measureJobs,
-  'waiting-jobs': measureWaitingJobs,
-  'take-over': measureTakeOver,
-  objects: measureObjects,
-  replicas: measureReplicas,
-  transactions: measureTransactions,
-  locks: measureLocks,
-  topics: measureTopics,
-  sleepers: measureSleepers,
-  stopped: measureStopped,
-})
+export const durableSuite: Suite = inParts(
+  'durable',
+  'durable functions, jobs, objects, locks and topics, beside DBOS, Restate and three queues',
+  {
+    functions: measureFunctions,
+    jobs: measureJobs,
+    'waiting-jobs': measureWaitingJobs,
+    'take-over': measureTakeOver,
+    objects: measureObjects,
+    replicas: measureReplicas,
+    transactions: measureTransactions,
+    locks: measureLocks,
+    topics: measureTopics,
+    sleepers: measureSleepers,
+    stopped: measureStopped,
+  },
+)
