@@ -31,6 +31,7 @@ import { jobSuite } from './job/suite.ts'
 import { poolsSuite } from './pools/suite.ts'
 import { processesSuite } from './processes/suite.ts'
 import { locksSuite } from './locks/suite.ts'
+import { servicesSuite } from './services/suite.ts'
 import { simSuite } from './sim/suite.ts'
 import { startSuite } from './start/suite.ts'
 import { tasksSuite } from './tasks/suite.ts'
@@ -38,7 +39,7 @@ import { tasksSuite } from './tasks/suite.ts'
 const SUITES: readonly Suite[] = [
   ...[callsSuite, bulkSuite, tasksSuite, engineSuite, startSuite, growthSuite, jobSuite, hostsSuite, durableSuite],
   ...[simSuite, floodsSuite, capabilitiesSuite, locksSuite, dataSuite, poolsSuite, processesSuite, deadlockSuite],
-  consoleSuite,
+  ...[consoleSuite, servicesSuite],
 ]
 
 const PARTS = SUITES.flatMap(partsOf)

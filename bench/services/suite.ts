@@ -1,0 +1,4 @@
+/** Suite `services`: what keeps programs running and talking across members. */
+import { inParts, type Suite } from '../harness/suite.ts'
+
+export const servicesSuite: Suite = inParts('services', 'kept services, groups, and modules on other hosts', {})
