@@ -1,19 +1,30 @@
 /** The process of a host's agent. `up` starts it like a daemon; `cardumen host serve` runs it in the foreground. */
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { agentName, writeDaemonRecord } from '../node/daemons/daemon-records.ts'
+import { agentName, setDaemonState, writeDaemonRecord } from '../node/daemons/daemon-records.ts'
 import { keepRunning } from '../node/daemons/keep-running.ts'
 import { ignoreLogErrors, log, logFormatOf, setLogFormat } from '../node/daemons/log.ts'
-import { serveAgent } from '../node/hosts/agent.ts'
+import { type AgentEvents, serveAgent } from '../node/hosts/agent.ts'
 import { stateFolderOf } from '../node/state-folder.ts'
 import { Interruption } from './interruption.ts'
 import { settleSoon } from './settle.ts'
 
 /** Resolves when the signal has aborted, or the host is no longer enrolled. */
-export async function runAgent(folder: string, signal: AbortSignal): Promise<void> {
+export async function runAgent(
+  folder: string,
+  signal: AbortSignal,
+  onConnected?: AgentEvents['onConnected'],
+): Promise<void> {
   process.once('exit', writeDaemonRecord(folder, agentName))
   settleSoon()
-  await keepRunning(folder, agentName, signal, () => serveAgent(folder, signal, (text) => log(agentName, text)))
+  const events: AgentEvents = {
+    log: (text) => log(agentName, text),
+    onConnected,
+    onServing: () => setDaemonState(folder, agentName, 'serving'),
+  }
+  await keepRunning(folder, agentName, signal, () =>
+    serveAgent(folder, signal, events).finally(() => setDaemonState(folder, agentName, undefined)),
+  )
   log(agentName, 'ended')
 }
 

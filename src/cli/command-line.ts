@@ -17,6 +17,7 @@ import { consoleCommand } from './commands/console.ts'
 import { downCommand, upCommand } from './commands/daemons.ts'
 import { demoCommand } from './commands/demo.ts'
 import { doctorCommand } from './commands/doctor.ts'
+import { drainCommand } from './commands/drain.ts'
 import { etcdConfigCommand, initCommand, joinCommand } from './commands/enrol.ts'
 import { exploreCommand } from './commands/explore.ts'
 import { hostCommand, tokenCommand } from './commands/hosts.ts'
@@ -114,6 +115,7 @@ export const commands: readonly CommandDefinition[] = [
   tokenCommand,
   joinCommand,
   hostCommand,
+  drainCommand,
   backupCommand,
   restoreCommand,
   migrateCommand,

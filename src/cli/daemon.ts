@@ -3,11 +3,11 @@
  *
  * `up` (`src/node/daemons/up.ts`) starts it, with its output going to a log in the state folder. It exits with 0 if it was
  * stopped or another daemon has its name, and with 1 if it could not join, was considered dead, or its engine failed.
- * On an enrolled host it joins again instead.
+ * On an enrolled host it joins again instead, and stays out of the system while the host is drained.
  */
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { leaveMsMax, writeDaemonRecord } from '../node/daemons/daemon-records.ts'
+import { leaveMsMax, setDaemonState, writeDaemonRecord } from '../node/daemons/daemon-records.ts'
 import { type CloseOptions, closeTimeoutMsDefault } from '../kernel/closing-time.ts'
 import type { Ending } from '../kernel/ending.ts'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
@@ -38,12 +38,10 @@ async function runDaemon(options: DaemonOptions): Promise<number> {
   try {
     setLogFormat(name, logFormatOf())
     const folder = stateFolderOf(options)
-    const daemon = new Daemon(options)
+    const daemon = new Daemon(options, folder)
     process.once('exit', writeDaemonRecord(folder, name))
     if (!isEnrolled(folder)) return (await daemon.live()) === 'left' ? 0 : 1
-    await keepRunning(folder, name, daemon.stopped, async () => {
-      if ((await daemon.live()) !== 'left') throw new CardumenError('lease-lost', 'It is no longer a member.')
-    })
+    await keepRunning(folder, name, daemon.stopped, () => daemon.liveOnHost())
     return 0
   } catch (error) {
     if (isCardumenError(error, 'name-taken')) {
@@ -60,17 +58,21 @@ async function runDaemon(options: DaemonOptions): Promise<number> {
 
 class Daemon {
   readonly #options: DaemonOptions
+  readonly #folder: string
   readonly #stopping = new AbortController()
   readonly stopped = this.#stopping.signal
   /** Undefined while it is joining. */
   #system: System | undefined
+  /** From the moment it leaves a drained host until it joins again. */
+  #isDrained = false
 
-  constructor(options: DaemonOptions) {
+  constructor(options: DaemonOptions, folder: string) {
     this.#options = options
+    this.#folder = folder
     let isSignalled = false
     for (const signal of ['SIGTERM', 'SIGINT'] as const)
       process.on(signal, () => {
-        if (isSignalled || this.#system === undefined) process.exit(signalExitCode(signal))
+        if (isSignalled || (this.#system === undefined && !this.#isDrained)) process.exit(signalExitCode(signal))
         isSignalled = true
         // A signal to a daemon that is already leaving means that the jobs have had enough time.
         this.#stop(signal, this.stopped.aborted ? { timeoutMs: 0 } : {})
@@ -79,18 +81,52 @@ class Daemon {
       process.stdin.once('end', () => this.#stop('the process that started it has ended')).resume()
   }
 
-  /** Joins, and serves until it is no longer a member. */
-  async live(): Promise<Ending> {
+  /** Lives until it is stopped, with a pause for each drain. @throws CardumenError if it should be called again. */
+  async liveOnHost(): Promise<void> {
+    const { name } = this.#options
+    const { leaveWhenDrained, untilUndrained } = await import('../node/daemons/draining.ts')
+    const onJoined = async (system: System): Promise<boolean> => {
+      await leaveWhenDrained(system, () => {
+        this.#isDrained = true
+        setDaemonState(this.#folder, name, 'drained')
+        log(name, 'leaving: this host is drained')
+      })
+      return !this.#isDrained
+    }
+    try {
+      while (!this.stopped.aborted) {
+        if (this.#isDrained) {
+          setDaemonState(this.#folder, name, 'drained')
+          await untilUndrained(this.#folder, this.stopped)
+          this.#isDrained = false
+          setDaemonState(this.#folder, name, undefined)
+        } else {
+          const how = await this.live(onJoined, () =>
+            setDaemonState(this.#folder, name, this.#isDrained ? 'drained' : 'serving'),
+          )
+          if (how !== 'left') throw new CardumenError('lease-lost', 'It is no longer a member.')
+          if (!this.#isDrained) return
+        }
+      }
+    } finally {
+      setDaemonState(this.#folder, name, undefined)
+    }
+  }
+
+  /** Joins, and serves until it is no longer a member. It offers nothing unless `mayServe` agrees. */
+  async live(mayServe?: (system: System) => Promise<boolean>, onServing?: () => void): Promise<Ending> {
     const { name } = this.#options
     const threads = Number(this.#options.threads)
     const system = await join({ ...this.#options, tags: { daemon: 1, threads }, signal: this.stopped })
     this.#system = system
     try {
       system.onStop((options) => this.#stop('asked to', options))
+      if ((await mayServe?.(system)) === false) return await system.ended
       system.presence.announce()
       await system.offerRun({ threads })
       await system.offerDirectory()
       log(name, `joined as ${system.member.address}, pid ${process.pid}`, { address: system.member.address })
+      onServing?.()
       system.member.refused.add((text) => log(name, text, { level: 'warn' }))
       offerSamplingSoon(system)
       settleSoon()
@@ -111,8 +147,10 @@ class Daemon {
   #stop(why: string, options: CloseOptions = {}): void {
     this.#stopping.abort()
     log(this.#options.name, `leaving: ${why}`)
-    setTimeout(() => process.exit(1), (options.timeoutMs ?? closeTimeoutMsDefault) + leaveMsMax).unref()
-    void this.#system?.close(options)
+    // Always given, because it must shorten the close of a drain, which has no limit.
+    const { timeoutMs = closeTimeoutMsDefault } = options
+    setTimeout(() => process.exit(1), timeoutMs + leaveMsMax).unref()
+    void this.#system?.close({ timeoutMs })
   }
 }
 

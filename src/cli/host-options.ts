@@ -10,6 +10,7 @@ import { note, print, styledError } from './terminal.ts'
 
 export interface HostOptions extends StandardOptions, PlaceOptions, DaemonOptions {
   readonly global?: boolean
+  readonly start?: boolean
 }
 
 export const placeOptions = [
@@ -21,7 +22,11 @@ export const placeOptions = [
   ),
   option('--ports <first-last>', 'ports to listen on, for firewalls (default: any free ones)', portRange),
 ]
-export const hostOptions = [...placeOptions, ...daemonOptions]
+export const hostOptions = [
+  ...placeOptions,
+  ...daemonOptions,
+  option('--no-start', 'only enrol; "up" or "host serve" starts the host later'),
+]
 export const globalOption = option('--global', 'use ~/.cardumen, which serves every project without state of its own')
 export const engineCaOption = option(
   '--engine-ca <file>',
@@ -38,9 +43,11 @@ export async function startHost(folder: string, options: HostOptions): Promise<v
   const { name, site, address, engine } = enrolledHost(folder)
   if (options.json !== true) print(`This machine is the host "${name}" at ${address}, enrolled in ${folder}.`)
   await adviseNewHost(folder, options)
-  const daemons = await startDaemons({ ...options, ...locationAt(folder) })
-  if (options.json !== true) return tellDaemons(daemons)
-  print(JSON.stringify({ name, site, address, engine: engine.address, stateFolder: folder, daemons }))
+  const isStarted = options.start !== false
+  const daemons = isStarted ? await startDaemons({ ...options, ...locationAt(folder) }) : []
+  if (options.json === true)
+    print(JSON.stringify({ name, site, address, engine: engine.address, stateFolder: folder, daemons }))
+  else if (isStarted) tellDaemons(daemons)
 }
 
 /** Points out an address that is probably wrong, and a root password that may exist nowhere else. */

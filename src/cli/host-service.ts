@@ -3,23 +3,27 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
 import { type DaemonStart, startDaemon } from '../node/daemons/daemon-process.ts'
-import { agentName, runningDaemons } from '../node/daemons/daemon-records.ts'
+import { agentName, runningDaemons, unreadyDaemons } from '../node/daemons/daemon-records.ts'
 import { down } from '../node/daemons/down.ts'
 import { log, logFormatOf, setLogFormat } from '../node/daemons/log.ts'
 import { plannedDaemons, type UpOptions } from '../node/daemons/up.ts'
 import { enrolledHost } from '../node/hosts/host-file.ts'
 import { locationAt, stateFolderOf } from '../node/state-folder.ts'
+import { removeMarkUntilRestart } from '../services/drained-hosts.ts'
 import { runAgent } from './agent.ts'
 import { Interruption } from './interruption.ts'
+import { systemdNotifier } from './systemd-notify.ts'
 
 const restartPauseMs = 1_000
+const readyLookMs = 50
 
 /** @throws CardumenError `state-in-use` if daemons are running in the background. */
 export async function serveHost(options: UpOptions): Promise<void> {
   const logFormat = logFormatOf(options.logFormat)
   setLogFormat(agentName, logFormat)
   const folder = stateFolderOf(options)
-  const { names, threads } = plannedDaemons(options, enrolledHost(folder))
+  const host = enrolledHost(folder)
+  const { names, threads } = plannedDaemons(options, host)
   const [running] = runningDaemons(folder)
   if (running !== undefined)
     throw new CardumenError('state-in-use', `This host is already up: ${running.name} runs with pid ${running.pid}.`, {
@@ -27,9 +31,23 @@ export async function serveHost(options: UpOptions): Promise<void> {
     })
   using interruption = new Interruption()
   const { signal } = interruption
-  for (const name of names) void keepStarted(name, { ...locationAt(folder), threads, tied: true, logFormat }, signal)
-  await runAgent(folder, signal)
-  await down(locationAt(folder))
+  const notify = systemdNotifier((text) => log(agentName, text, { level: 'warn' }))
+  const announce = async (): Promise<void> => {
+    while (!signal.aborted && unreadyDaemons(folder, [agentName, ...names]).length > 0) await delay(readyLookMs)
+    if (signal.aborted) return
+    log(agentName, 'this host is ready')
+    await notify('READY=1')
+  }
+  let isStarted = false
+  await runAgent(folder, signal, async (engine) => {
+    if (isStarted) return
+    // Before the daemons start, so that none of them reports a drain that is about to end.
+    await removeMarkUntilRestart(engine, host.name)
+    isStarted = true
+    for (const name of names) void keepStarted(name, { ...locationAt(folder), threads, tied: true, logFormat }, signal)
+    void announce()
+  })
+  await Promise.all([notify('STOPPING=1'), down(locationAt(folder))])
 }
 
 /** A daemon that was asked to leave is not started again. */

@@ -48,4 +48,6 @@ export function tellDaemons(daemons: readonly DaemonInfo[]): void {
   print(fresh === 0 ? 'All members were already running.' : `${counted(fresh, 'member')} started.`)
   if (daemons.some((daemon) => daemon.isWaiting))
     note(styledError('yellow', 'etcd cannot be reached; the members join when it is back. See "cardumen doctor".'))
+  if (daemons.some((daemon) => daemon.isDrained))
+    note(styledError('yellow', 'This host is drained; the members join after "cardumen drain --undo".'))
 }

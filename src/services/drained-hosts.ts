@@ -1,6 +1,6 @@
 /**
- * The hosts that take no new work. `cardumen drain` writes the row `drained/<host>`, which is empty and has no lease, so
- * it outlasts a reboot. `<host>` is the `host` of a member's entry.
+ * The hosts that take no new work. `cardumen drain` writes the row `drained/<host>`, which has no lease, so it outlasts a
+ * reboot. `<host>` is the `host` of a member's entry.
  */
 import { isCardumenError } from '../base/cardumen-error.ts'
 import { pagesOf } from '../kernel/engine-rows.ts'
@@ -13,14 +13,27 @@ import type { Engine, Entry } from '../platform/engine.ts'
 export const drainedPrefix = 'drained/'
 const drainFeature = 'drain'
 const retryMs = 200
+/** The value of a mark that `host serve` removes when it starts. Other marks are empty. */
+const untilRestartValue = Uint8Array.of(1)
 
 export function drainedKeyOf(host: string): string {
   return drainedPrefix + host
 }
 
-export async function markDrained(engine: Engine, host: string): Promise<void> {
+/** A mark until the restart never replaces a lasting one. */
+export async function markDrained(engine: Engine, host: string, { untilRestart = false } = {}): Promise<void> {
+  const key = drainedKeyOf(host)
   await engine.transact({
-    then: [{ kind: 'put', key: drainedKeyOf(host), value: new Uint8Array(0) }, inUseMark(drainFeature)],
+    conditions: untilRestart ? [{ kind: 'absent', key }] : [],
+    then: [{ kind: 'put', key, value: untilRestart ? untilRestartValue : new Uint8Array(0) }, inUseMark(drainFeature)],
+  })
+}
+
+export async function removeMarkUntilRestart(engine: Engine, host: string): Promise<void> {
+  const key = drainedKeyOf(host)
+  await engine.transact({
+    conditions: [{ kind: 'value', key, equals: untilRestartValue }],
+    then: [{ kind: 'delete', key }],
   })
 }
 

@@ -4,6 +4,7 @@ import type { HostReport } from '../../node/hosts/host-rows.ts'
 import type { PasswordOptions } from '../../node/hosts/root-access.ts'
 import { stateFolderOf } from '../../node/state-folder.ts'
 import { argument, type CommandDefinition, jsonOption, option, type StandardOptions, timeOption } from '../command.ts'
+import { exitCode } from '../exit-code.ts'
 import { usageError } from '../failure.ts'
 import { engineCaOption, passwordOption } from '../host-options.ts'
 import { type Column, tableOf } from '../table.ts'
@@ -83,7 +84,11 @@ const hostColumns: readonly Column<HostReport>[] = [
   { title: 'NAME', cell: ({ name }) => name },
   { title: 'SITE', cell: ({ site }) => site ?? '-' },
   { title: 'ADDRESS', cell: ({ address }) => address },
-  { title: 'STATE', cell: ({ state }) => styled(state === 'up' ? 'green' : 'red', state) },
+  {
+    title: 'STATE',
+    cell: ({ state, drain }) =>
+      styled(state === 'up' ? 'green' : 'red', state) + (drain ? `, ${styled('yellow', drain)}` : ''),
+  },
   { title: 'AGENT', cell: ({ hasAgent, agent }) => (hasAgent && agent) || '-' },
 ]
 
@@ -137,11 +142,31 @@ const serveHost: CommandDefinition = {
   name: 'serve',
   summary: 'run this host in the foreground',
   description:
-    'Does what "up" does, but stays in the foreground, for systemd or a container. It waits for etcd, and restarts members that die.\nOn SIGTERM or Ctrl-C, members may finish their work for 10 s.',
+    'Does what "up" does, but stays in the foreground, for systemd or a container. It waits for etcd, and restarts members that die.\nOn SIGTERM or Ctrl-C, members may finish their work for 10 s. It notifies systemd when it is ready and when it stops.',
   inputs: daemonOptions,
   examples: [['cardumen host serve --members 4', 'the agent and four members']],
   async run(options: StandardOptions & DaemonOptions) {
     await (await import('../host-service.ts')).serveHost(options)
+  },
+}
+
+const hostReady: CommandDefinition = {
+  name: 'ready',
+  summary: 'check that this host has joined, for a probe',
+  description:
+    'Succeeds if the agent and the running members of this host have joined the system, or are drained.\nIt reads only the state folder, so it answers at once while etcd is away.',
+  examples: [['cardumen host ready', 'the health check of a container']],
+  exitCodes: '0 ready, 1 not ready.',
+  async run(options: StandardOptions) {
+    const { enrolledHost } = await import('../../node/hosts/host-file.ts')
+    const { agentName, runningDaemons, unreadyDaemons } = await import('../../node/daemons/daemon-records.ts')
+    const folder = stateFolderOf(options)
+    const { name } = enrolledHost(folder)
+    const unready = unreadyDaemons(folder, [
+      ...new Set([agentName, ...runningDaemons(folder).map((each) => each.name)]),
+    ])
+    print(`The host "${name}" is ${unready.length === 0 ? 'ready' : `waiting for ${unready.join(', ')}`}.`)
+    return unready.length === 0 ? exitCode.ok : exitCode.failed
   },
 }
 
@@ -173,7 +198,7 @@ export const hostCommand: CommandDefinition = {
     ['cardumen host ls', 'which hosts are up'],
     ['cardumen host expel c', 'remove one that is lost'],
   ],
-  parts: [listHosts, expelHost, leaveHost, serveHost, changeEngine],
+  parts: [listHosts, expelHost, leaveHost, serveHost, hostReady, changeEngine],
 }
 
 async function administer(options: AdminOptions): Promise<Administration> {

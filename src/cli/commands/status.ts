@@ -101,10 +101,11 @@ function hostsText(hosts: readonly HostReport[], reports: readonly MemberReport[
   for (const [site, ofSite] of Map.groupBy(hosts, (host) => host.site)) {
     if (site !== undefined) lines.push(styled('bold', `site ${site}`))
     const margin = site === undefined ? '' : '  '
-    for (const { name, address, state, hasAgent } of ofSite) {
+    for (const { name, address, state, hasAgent, drain } of ofSite) {
       const up = hasAgent ? styled('green', 'up') : styled('yellow', 'no agent')
+      const drained = drain === undefined ? '' : `, ${styled('yellow', drain)}`
       lines.push(
-        `${margin}${styled('bold', `host ${name}`)}  ${address}  ${state === 'up' ? up : styled('red', state)}`,
+        `${margin}${styled('bold', `host ${name}`)}  ${address}  ${state === 'up' ? up : styled('red', state)}${drained}`,
       )
       const members = reports.filter((report) => report.host === name)
       if (state === 'up')

@@ -5,7 +5,7 @@
  * than its lease: it is no longer a member, but must still be found in order to end it. A process is identified by its
  * number and its start time, so it is never confused with another one.
  */
-import { mkdirSync, readdirSync, readFileSync, unlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, renameSync, unlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Liveness, ownIdentity, type ProcessIdentity, ProcessProbe } from '../../workers/process-life.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
@@ -19,7 +19,11 @@ export interface DaemonRecord {
   /** Milliseconds since 1970. */
   readonly startedMs: number
   readonly holder: ProcessIdentity
+  /** Only on an enrolled host. Absent while the process starts or waits for etcd. */
+  readonly state?: DaemonState | undefined
 }
+
+export type DaemonState = 'serving' | 'drained'
 
 /** The agent of an enrolled host has a record too, although it is never a member. */
 export const agentName = 'agent'
@@ -32,6 +36,19 @@ export function writeDaemonRecord(stateFolder: string, name: string): () => void
   const record: DaemonRecord = { name, pid: process.pid, startedMs: Date.now(), holder: ownIdentity() }
   const path = writeRecordFile(stateFolder, `${name}.${process.pid}.json`, JSON.stringify(record))
   return () => removeQuietly(path)
+}
+
+/** Changes the record that this process has written. On a full disk, it stays as it was. */
+export function setDaemonState(stateFolder: string, name: string, state: DaemonState | undefined): void {
+  const file = `${name}.${process.pid}`
+  const path = join(folderOf(stateFolder), `${file}.json`)
+  const record = readRecord(path)
+  if (record === undefined || record.state === state) return
+  try {
+    renameSync(writeRecordFile(stateFolder, `${file}.new`, JSON.stringify({ ...record, state })), path)
+  } catch {
+    // The state only answers whether the host is ready; a daemon serves without it.
+  }
 }
 
 /**
@@ -71,6 +88,12 @@ export function livingDaemons(stateFolder: string): readonly DaemonRecord[] {
 /** Leaves out records from other PID namespaces, such as those of a container before its restart. */
 export function runningDaemons(stateFolder: string): readonly DaemonRecord[] {
   return livingDaemons(stateFolder).filter((record) => livenessOf(record) !== 'unknowable')
+}
+
+/** Those of `names` that have no running process, or one that has neither joined nor been drained. */
+export function unreadyDaemons(stateFolder: string, names: readonly string[]): string[] {
+  const ready = runningDaemons(stateFolder).filter((record) => record.state !== undefined)
+  return names.filter((name) => !ready.some((record) => record.name === name))
 }
 
 export function livenessOf(record: DaemonRecord): Liveness {

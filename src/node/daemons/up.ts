@@ -9,6 +9,7 @@ import { availableParallelism } from 'node:os'
 import { join as joinPath } from 'node:path'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
+import { drainedKeyOf } from '../../services/drained-hosts.ts'
 import { MemberService, memberServiceName } from '../../services/member/interface.ts'
 import { runName } from '../../services/run/interface.ts'
 import type { HostPlace } from '../hosts/host-file.ts'
@@ -49,6 +50,8 @@ export interface DaemonInfo {
   readonly isNew: boolean
   /** True if etcd could not be reached; the daemon joins when it can. */
   readonly isWaiting?: boolean
+  /** True if the host is drained; the daemon joins after `cardumen drain --undo`. */
+  readonly isDrained?: boolean
 }
 
 export const membersMax = 256
@@ -85,8 +88,13 @@ export async function up(options: UpOptions = {}): Promise<readonly DaemonInfo[]
     if (host !== undefined && isCardumenError(error, 'engine-failed')) return undefined
     throw error
   })
-  if (system === undefined) return await startWaiting(names, how, timeoutMs)
+  if (system === undefined) return await startWaiting(names, how, timeoutMs, { isWaiting: true })
   if (host !== undefined) await (await import('../hosts/copied-host.ts')).refuseCopy(folder, system.member.engine)
+  if (host !== undefined && (await system.member.engine.get(drainedKeyOf(host))) !== undefined) {
+    const daemons = await startWaiting(names, how, timeoutMs, { isDrained: true })
+    await untilAgentServes(system, host, timeoutMs)
+    return daemons
+  }
   await compileDaemon(folder)
   // After a host has restarted, its daemons may be listed until their leases end.
   const dead = new Set(
@@ -148,8 +156,13 @@ function refuseStopped(folder: string, names: readonly string[]): void {
   })
 }
 
-/** Starts the agent and the daemons while etcd is away, and resolves when their processes run. */
-async function startWaiting(names: readonly string[], how: DaemonStart, timeoutMs: number): Promise<DaemonInfo[]> {
+/** Starts the agent and the daemons while they cannot join, and resolves when their processes run. */
+async function startWaiting(
+  names: readonly string[],
+  how: DaemonStart,
+  timeoutMs: number,
+  why: Pick<DaemonInfo, 'isWaiting' | 'isDrained'>,
+): Promise<DaemonInfo[]> {
   const folder = stateFolderOf(how)
   const missing = (): string[] => [agentName, ...names].filter((name) => pidOf(folder, name) === undefined)
   const started = missing()
@@ -158,7 +171,7 @@ async function startWaiting(names: readonly string[], how: DaemonStart, timeoutM
     throw notReady(folder, missing(), timeoutMs)
   return runningDaemons(folder)
     .filter(({ name }) => names.includes(name))
-    .map(({ name, pid }) => ({ name, pid, isNew: started.includes(name), isWaiting: true }))
+    .map(({ name, pid }) => ({ name, pid, isNew: started.includes(name), ...why }))
 }
 
 async function untilAgentServes(system: System, host: string, timeoutMs: number): Promise<void> {

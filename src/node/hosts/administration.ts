@@ -12,10 +12,11 @@ import { leaseIdOf, leaseNumberOf } from '../../engines/etcd/layout.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
 import { decodePortRow, portPrefix } from '../../kernel/ports/server-rows.ts'
 import type { Engine, LeaseId } from '../../platform/engine.ts'
+import { drainedKeyOf } from '../../services/drained-hosts.ts'
 import { fingerprintOf, issueIntermediate } from './certificates.ts'
 import { addRole, addUser, deleteUser, ignoring, namesOf, newSecret, roleOf, userOf } from './etcd-users.ts'
 import { enrolledHost, type HostCredentials, hostFormat } from './host-file.ts'
-import { agentRows, hostReports, hostRows, memberRows, tokenRows } from './host-rows.ts'
+import { agentRows, hostReports, hostRows, memberRows, tokenRows, unknownHost } from './host-rows.ts'
 import { type PasswordOptions, type RootAccess, rootAccessOf } from './root-access.ts'
 import { seal } from './sealing.ts'
 import { storedAuthority, storeNewAuthority } from './stored-authority.ts'
@@ -113,8 +114,7 @@ export class Administration implements AsyncDisposable {
   async expel(name: string): Promise<void> {
     await this.clearUsers()
     const host = await hostRows.get(this.engine, name)
-    if (host === undefined)
-      throw new CardumenError('name-unknown', `No host is named "${name}".`, { hint: '"cardumen host ls" lists them.' })
+    if (host === undefined) throw unknownHost(name)
     // Without its user, the host cannot replace the members that are removed next.
     await deleteUser(this.#client, userOf(this.#client, host.value.id))
     await removeHost(this.engine, this.#client, { name, id: host.value.id })
@@ -168,6 +168,7 @@ export async function removeHost(
     if (lease === undefined) await engine.delete(key)
     else await client.call('Lease/LeaseRevoke', { 1: leaseNumberOf(lease) }).catch(ignoring('lease-absent'))
   }
+  await engine.delete(drainedKeyOf(name))
   await engine.delete(hostRows.key(name))
 }
 

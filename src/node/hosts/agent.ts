@@ -8,6 +8,7 @@ import { messageOf } from '../../base/thrown.ts'
 import { parseEtcdAddress } from '../../engines/etcd/address.ts'
 import { claimRow } from '../../kernel/engine-rows.ts'
 import { follow } from '../../kernel/follow.ts'
+import type { Engine } from '../../platform/engine.ts'
 import { hostClock } from '../../workers/clock.ts'
 import { refuseCopy } from './copied-host.ts'
 import { openHostEngine } from './host-engine.ts'
@@ -17,11 +18,19 @@ import { TokenServer } from './redeeming/token-server.ts'
 
 const leaseTtlMs = 10_000
 
+export interface AgentEvents {
+  log(text: string): void
+  /** Called when etcd has confirmed that this is the host, before the agent shows that it is up. */
+  onConnected?: ((engine: Engine) => Promise<void>) | undefined
+  onServing(): void
+}
+
 /**
  * Serves until the signal aborts.
  * @throws CardumenError `lease-lost`, `name-taken`, and the errors of the engine; the caller starts it again.
  */
-export async function serveAgent(folder: string, signal: AbortSignal, log: (text: string) => void): Promise<void> {
+export async function serveAgent(folder: string, signal: AbortSignal, events: AgentEvents): Promise<void> {
+  const log = (text: string): void => events.log(text)
   const host = enrolledHost(folder)
   await using engine = await openHostEngine(folder, host, signal)
   // Closing the engine ends the lease, and every request that waits for an etcd that is away.
@@ -30,6 +39,7 @@ export async function serveAgent(folder: string, signal: AbortSignal, log: (text
   if (row?.value.id !== host.id)
     throw new CardumenError('engine-refused', `The system has no host "${host.name}" any more.`)
   await refuseCopy(folder, engine)
+  await events.onConnected?.(engine)
   using server = new TokenServer(host, engine, log)
   const agentPort = await server.listen(row.value.agentPort)
   const lease = await engine.grantLease({ ttlMs: leaseTtlMs })
@@ -42,6 +52,7 @@ export async function serveAgent(folder: string, signal: AbortSignal, log: (text
   if (typeof claimed !== 'number')
     throw new CardumenError('name-taken', 'The lease of an earlier agent has not ended yet.')
   log(`listening on ${host.address}, port ${agentPort}, pid ${process.pid}`)
+  events.onServing()
   const adopt = ({ value }: { readonly value: Uint8Array }): void =>
     adoptAddress(folder, Buffer.from(value).toString(), log)
   const following = await follow(engine, hostClock, engineAddressKey, {

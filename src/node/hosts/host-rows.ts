@@ -8,8 +8,10 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
-import { objectOf, optional, type Schema, text, wholeNumber } from '../../kernel/schemas.ts'
+import type { Tags } from '../../kernel/membership.ts'
+import { checked, objectOf, optional, type Schema, text, wholeNumber } from '../../kernel/schemas.ts'
 import type { Condition, Engine, Entry, LeaseId, Operation } from '../../platform/engine.ts'
+import { drainedPrefix, readDrainedHosts } from '../../services/drained-hosts.ts'
 import { checkedJson } from './checked-json.ts'
 
 export interface Row<Value> {
@@ -54,6 +56,7 @@ class Rows<Value> {
 }
 
 const word = text(256)
+const tags = checked('an object', (value): value is Tags | null => typeof value === 'object')
 export const hostRows = new Rows(
   'host/',
   objectOf({ id: word, site: optional(word), address: word, agentPort: optional(wholeNumber(65_535)) }),
@@ -70,14 +73,18 @@ export const tokenRows = new Rows(
   }),
 )
 /** The kernel's rows, as far as they concern hosts. */
-export const memberRows = new Rows('member/', objectOf({ host: word }))
+export const memberRows = new Rows('member/', objectOf({ host: word, tags: optional(tags) }))
 export const engineAddressKey = 'engine-address'
 
 /** The rows that belong to the enrolment in one etcd, and are meaningless in any other engine. */
-export const hostsPrefixes = [engineAddressKey, hostRows.prefix, agentRows.prefix, tokenRows.prefix]
+export const hostsPrefixes = [engineAddressKey, hostRows.prefix, agentRows.prefix, tokenRows.prefix, drainedPrefix]
 
 export function isHostsKey(key: string): boolean {
   return hostsPrefixes.some((prefix) => key.startsWith(prefix))
+}
+
+export function unknownHost(name: string): CardumenError {
+  return new CardumenError('name-unknown', `No host is named "${name}".`, { hint: '"cardumen host ls" lists them.' })
 }
 
 export interface HostReport {
@@ -87,23 +94,28 @@ export interface HostReport {
   /** `up` if its agent or any member runs. */
   readonly state: 'up' | 'down'
   readonly hasAgent: boolean
+  /** Only after `cardumen drain`: `draining` while the host still has daemons. */
+  readonly drain?: 'draining' | 'drained' | undefined
   /** Where its agent listens, or last did, as `host:port`. */
   readonly agent?: string | undefined
 }
 
 /** Sorted by site, then by name. */
 export async function hostReports(engine: Engine): Promise<HostReport[]> {
-  const [hosts, agents, members] = await Promise.all([
+  const [hosts, agents, members, drained] = await Promise.all([
     hostRows.list(engine),
     agentRows.list(engine),
     memberRows.list(engine),
+    readDrainedHosts(engine),
   ])
   const reports = hosts.map(({ name, value: { site, address, agentPort } }): HostReport => {
     const hasAgent = agents.some((row) => row.name === name)
     const state = hasAgent || members.some((row) => row.value.host === name) ? 'up' : 'down'
     const agent =
       agentPort === undefined ? undefined : `${address.includes(':') ? `[${address}]` : address}:${agentPort}`
-    return { name, site, address, state, hasAgent, agent }
+    const hasDaemons = members.some(({ value }) => value.host === name && value.tags?.['daemon'] === 1)
+    const drain = hasDaemons ? 'draining' : 'drained'
+    return { name, site, address, state, hasAgent, agent, ...(drained.has(name) && { drain }) }
   })
   const order = new Intl.Collator('en', { numeric: true })
   return reports.toSorted(

@@ -1,0 +1,95 @@
+/**
+ * The work of `cardumen drain`: sets or removes the mark of a host, and reports what is still there. The keeper and the
+ * host's daemons act on the mark by themselves (`src/node/daemons/draining.ts`).
+ */
+import { setTimeout as delay } from 'node:timers/promises'
+import { CardumenError } from '../base/cardumen-error.ts'
+import type { MemberEntry } from '../kernel/membership.ts'
+import { runningDaemons } from '../node/daemons/daemon-records.ts'
+import { until } from '../node/daemons/until.ts'
+import { enrolledHost } from '../node/hosts/host-file.ts'
+import { hostRows, unknownHost } from '../node/hosts/host-rows.ts'
+import { stateFolderOf } from '../node/state-folder.ts'
+import { drainedKeyOf, markDrained, readDrainedHosts } from '../services/drained-hosts.ts'
+import { MemberService, memberServiceName } from '../services/member/interface.ts'
+import type { System } from '../services/system.ts'
+import type { DrainOptions } from './commands/drain.ts'
+import { joinAs, membersOf } from './joined.ts'
+import { note, print } from './terminal.ts'
+import { duration } from './units.ts'
+
+const lookMs = 200
+const answerTimeoutMs = 1_000
+
+export async function changeDrain(options: DrainOptions, given: string | undefined): Promise<void> {
+  const own = enrolledHost(stateFolderOf(options)).name
+  const host = given ?? own
+  await using system = await joinAs(options)
+  const { engine } = system.member
+  if ((await hostRows.get(engine, host)) === undefined) throw unknownHost(host)
+  if (options.undo !== true) return await drain(system, host, options)
+  const wasDrained = (await engine.delete(drainedKeyOf(host))) !== undefined
+  if (host === own) await untilBack(system.stateFolder, options.timeout)
+  print(`The host "${host}" ${wasDrained ? 'may take work again' : 'was not drained'}.`)
+}
+
+async function drain(system: System, host: string, { untilRestart, timeout }: DrainOptions): Promise<void> {
+  const { engine } = system.member
+  if (daemonsOn(system, host).length > 0 && !(await hasOtherHost(system, host)))
+    throw new CardumenError('state-in-use', `No other host has members that could take the work of "${host}".`, {
+      hint: 'Start another host, or end its drain with --undo. To stop the work instead, run "cardumen down" there.',
+    })
+  await markDrained(engine, host, { untilRestart })
+  const deadlineMs = performance.now() + timeout
+  let told: string | undefined
+  for (let left = await leftOn(system, host); left !== ''; left = await leftOn(system, host)) {
+    if ((await engine.get(drainedKeyOf(host))) === undefined)
+      throw new CardumenError('cancelled', `The drain of "${host}" was undone before the host was empty.`)
+    if (performance.now() >= deadlineMs)
+      throw new CardumenError('timed-out', `After ${duration(timeout)}, the host "${host}" still has ${left}.`, {
+        hint: `The drain continues. Repeat this command to wait longer, interrupt the work with "cardumen down" on that host, or run "cardumen drain ${host} --undo".`,
+      })
+    if (left !== told) note(`Waiting for ${left}.`)
+    told = left
+    await delay(lookMs)
+  }
+  print(`The host "${host}" is drained.`)
+  const others = membersOf(system).filter((entry) => entry.host === host)
+  if (others.length > 0)
+    note(`These joined on their own, and still run there: ${others.map(({ id }) => id).join(', ')}.`)
+}
+
+function daemonsOn(system: System, host: string): MemberEntry[] {
+  return membersOf(system).filter((entry) => entry.tags['daemon'] === 1 && entry.host === host)
+}
+
+async function hasOtherHost(system: System, host: string): Promise<boolean> {
+  const excluded = (await readDrainedHosts(system.member.engine)).add(host)
+  return system.members().some((entry) => entry.tags['daemon'] === 1 && !excluded.has(entry.host))
+}
+
+/** What is still on the host, in words; empty if nothing is. */
+async function leftOn(system: System, host: string): Promise<string> {
+  const daemons = await Promise.all(daemonsOn(system, host).map((entry) => describe(system, entry)))
+  return daemons.join(', ')
+}
+
+async function describe(system: System, { id }: MemberEntry): Promise<string> {
+  const operations = await system
+    .open(MemberService, memberServiceName(id))
+    .status(undefined, { timeoutMs: answerTimeoutMs })
+    .then(
+      ({ operationsRunning }) => [...new Set(operationsRunning)].filter((name) => !name.startsWith('member.')),
+      () => [], // It is about to leave, or its lease is about to end.
+    )
+  return operations.length === 0 ? `the member ${id}` : `the member ${id} (running ${operations.toSorted().join(', ')})`
+}
+
+/** Only the records of a host tell which daemons it has, so this is known only there. */
+async function untilBack(folder: string, timeoutMs: number): Promise<void> {
+  const away = (): string[] => runningDaemons(folder).flatMap(({ name, state }) => (state === 'serving' ? [] : [name]))
+  if (await until(() => away().length === 0, timeoutMs)) return
+  throw new CardumenError('timed-out', `Not back after ${duration(timeoutMs)}: ${away().join(', ')}.`, {
+    hint: 'A member that had begun to leave first finishes its work; "cardumen status" shows it.',
+  })
+}
