@@ -84,6 +84,7 @@ async function stagePackage(): Promise<void> {
   // The pages about protocols refer to the recorded runs that tests compare with.
   for (const { path } of [
     ...sourceFiles(root, ['docs'], ['.md', '.pnml', '.png']),
+    ...sourceFiles(root, ['deploy'], ['']),
     ...sourceFiles(root, ['src/protocols', 'src/lab'], ['.txt']),
   ])
     stage(join(root, path), path)
@@ -133,6 +134,7 @@ function publishedManifest(): object {
     ...{ bin, dependencies },
     files: [
       'bin',
+      'deploy',
       'dist',
       'docs',
       'examples/*/**',
