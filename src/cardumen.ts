@@ -88,7 +88,7 @@ export {
 } from './services/topics/interface.ts'
 export type { Ending } from './kernel/ending.ts'
 export type { CloseOptions } from './kernel/closing-time.ts'
-export type { Served, ServeOptions } from './kernel/serving.ts'
+export type { Accepting, Arrival, MoveOptions, Served, ServeOptions } from './kernel/serving.ts'
 export type { MemberEntry } from './kernel/membership.ts'
 export type { RunServer } from './services/run/server.ts'
 export type {

@@ -58,6 +58,7 @@ export const errorCodes = {
   'value-too-large': 'A value is over 1 MiB, or a key over 4 KiB.',
   // Ports, objects and the directory
   'port-taken': 'A live member already serves this identity.',
+  'move-refused': 'The member is not alive, does not accept the service, or refused it; the service has not moved.',
   'object-unknown': 'The server has no such object, or has destroyed it.',
   'state-refused': 'The state of a durable object does not fit its schema, or a migration threw; nothing was stored.',
   'key-reused': 'The key belongs to a call of another operation, or with another argument.',

@@ -43,7 +43,7 @@ import { ServerEntries } from './ports/server-entries.ts'
 import { type Lookup, RouteByCapability, routeByName } from './ports/route.ts'
 import { RpcDriver } from './calls/rpc-driver.ts'
 import { type RefusalCounts, Refusals } from './capabilities/refusals.ts'
-import type { KernelServeOptions, Served } from './serving.ts'
+import type { Accepting, KernelServeOptions, OnArrival, Served } from './serving.ts'
 import type { Client, Handlers, Operations, Service } from './service.ts'
 import { Tenure } from './tenure.ts'
 import { Traces } from './traces.ts'
@@ -255,6 +255,8 @@ export class Member implements AsyncDisposable {
       ...{ engine, clock, crypto, self, ownership },
       ...{ names: this.#names, entries, locate: this.#locate, dispatch: this.#dispatch },
       ...{ audit: this.audit, refusals: this.#refusals, publicKeyOf },
+      handlersAt: (port) => this.#driver.state.mailboxes.get(port)?.running ?? 0,
+      open: (service, capability) => this.openFound(service, capability),
     })
     this.#calls = new Calls({
       ...{ ports: this.#ports, hosting: this.#hosting, clock, random, submit, scope: platform.scope },
@@ -316,6 +318,12 @@ export class Member implements AsyncDisposable {
   ): Promise<Served> {
     if (this.#farewell !== undefined) throw refusalAfter(this.#farewell, service.name)
     return await this.#hosting.serve(service, handlers, options)
+  }
+
+  /** See `System.accept`. */
+  async accept(service: Service, onArrival: OnArrival<Operations>): Promise<Accepting> {
+    if (this.#farewell !== undefined) throw refusalAfter(this.#farewell, service.name)
+    return await this.#hosting.accept(service, onArrival)
   }
 
   /** Makes a capability with all rights for an object of a kept identity, whichever member serves it now. */

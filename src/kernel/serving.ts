@@ -7,6 +7,7 @@ import type { Address } from '../base/identifiers.ts'
 import type { Condition } from '../platform/engine.ts'
 import type { Capability } from './capabilities/capability.ts'
 import type { CloseOptions } from './closing-time.ts'
+import type { Handlers, Operations } from './service.ts'
 import type { ObjectHooks } from './standard/standard-objects.ts'
 import type { Rights } from './capabilities/rights.ts'
 
@@ -44,6 +45,39 @@ export interface KernelServeOptions extends ServeOptions {
   readonly isBare?: boolean
 }
 
+export interface MoveOptions {
+  /** Returns what the receiver gets as `arrival.state`. It is called when no handler runs any more. */
+  readonly state?: () => unknown
+  /** Time for the whole move, after which the service continues here. Default 10,000. */
+  readonly timeoutMs?: number
+}
+
+/** A service that another member wants to move here. Its calls wait meanwhile. */
+export interface Arrival<Ops extends Operations = Operations> {
+  /** What the mover's `state` returned. It is not checked against any schema. */
+  readonly state: unknown
+  /** The name of the member that it comes from. */
+  readonly from: string
+  /**
+   * Takes the service over, with its name, capabilities and revocations. `concurrency` and `mailbox` stay as they were
+   * unless they are given.
+   * @throws CardumenError `move-refused` if the mover has given up or died; `closed`, `option-invalid`, `port-taken`.
+   */
+  readonly serve: (
+    handlers: Handlers<Ops>,
+    options?: Pick<ServeOptions, 'objects' | 'concurrency' | 'mailbox'>,
+  ) => Promise<Served>
+}
+
+/** Refuses the service if it throws or returns before it has called `arrival.serve`. */
+export type OnArrival<Ops extends Operations> = (arrival: Arrival<Ops>) => unknown
+
+/** A member's offer to take a service. */
+export interface Accepting extends AsyncDisposable {
+  /** Accepts no further moves. Services that have arrived stay. */
+  close(options?: CloseOptions): Promise<void>
+}
+
 /** Controls a service while it is served. */
 export interface Served extends AsyncDisposable {
   /** Capability for the service itself (object 0) with all rights: the super-capability. */
@@ -75,6 +109,14 @@ export interface Served extends AsyncDisposable {
   readonly fence: readonly Condition[]
   /** Whether this server may still answer: false if another member may be serving its identity. */
   isOurs(): boolean
+  /**
+   * Moves the service to a member that accepts it (`system.accept`). Running calls end here, waiting ones go there, and
+   * endless streams are interrupted. Afterwards this object controls nothing. Does not wait for the call whose handler
+   * moves the service.
+   * @throws CardumenError with `executed: 'no'` if the service has not moved, such as `move-refused` or `timed-out`; with
+   * `'unknown'` if it may have.
+   */
+  moveTo(member: string, options?: MoveOptions): Promise<void>
   /**
    * Stops accepting calls, which then go to another server of the name, and resolves when the running ones have ended.
    * Does not wait for the call whose handler closes the service.

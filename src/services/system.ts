@@ -27,9 +27,9 @@ import {
   type Operations,
   type Service,
 } from '../kernel/service.ts'
-import type { Served, ServeOptions } from '../kernel/serving.ts'
+import type { Accepting, OnArrival, Served, ServeOptions } from '../kernel/serving.ts'
 import { Standard, type StandardClient } from '../kernel/standard/standard-service.ts'
-import { CardumenError } from '../base/cardumen-error.ts'
+import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { checkName } from '../base/name.ts'
 import type { Random } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
@@ -285,6 +285,24 @@ export class System implements AsyncDisposable {
     const { tracer } = this.#member
     const given = handlers as Handlers<Operations>
     return await this.#member.serve(service, tracer ? handlersWithSpans(tracer, service, given) : given, options)
+  }
+
+  /**
+   * Lets other members move this service here (`served.moveTo`). `onArrival` is called for each move, and takes the
+   * service with `arrival.serve(handlers)`; if it throws or returns before that, the service stays where it is.
+   * @throws CardumenError `closed`, `option-invalid`, and what the engine throws.
+   */
+  accept<Ops extends Operations>(service: Service<Ops>, onArrival: OnArrival<Ops>): Promise<Accepting>
+  async accept(service: Service, onArrival: OnArrival<Operations>): Promise<Accepting> {
+    if (typeof onArrival !== 'function') throw invalidOption('The second argument of accept', onArrival, 'a function')
+    if (hasState(service)) throw invalidOption('The service to accept', service.name, 'one without durable objects')
+    const { tracer } = this.#member
+    return await this.#member.accept(service, (arrival) =>
+      onArrival({
+        ...arrival,
+        serve: (given, options) => arrival.serve(tracer ? handlersWithSpans(tracer, service, given) : given, options),
+      }),
+    )
   }
 
   /**

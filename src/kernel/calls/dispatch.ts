@@ -128,9 +128,28 @@ export class Dispatch {
 
   /** A close requested by a handler does not wait for that handler, because it may itself be waiting for the close. */
   excuseCaller(): void {
-    const call = this.#scope.current()
-    const running = call instanceof ServedCall ? this.#find(call) : undefined
+    const running = this.#current()
     if (running !== undefined) excuse(running)
+  }
+
+  /**
+   * Returns a function that counts the handlers which a move of the service does not wait for: endless streams, and the
+   * handler that is asking now.
+   */
+  sparedByMove({ port }: ServedService): () => number {
+    const asking = this.#current()
+    const isSpared = (each: Pick<Running, 'operation'>): boolean =>
+      each === asking || each.operation?.definition.endless === true
+    return () => this.handlers().filter((each) => each.port === port && isSpared(each)).length
+  }
+
+  interruptEndless({ port }: ServedService): void {
+    for (const running of this.#awaited(port)) if (running.operation?.definition.endless) this.#interrupt(running)
+  }
+
+  #current(): Running | undefined {
+    const call = this.#scope.current()
+    return call instanceof ServedCall ? this.#find(call) : undefined
   }
 
   /**

@@ -12,7 +12,7 @@ import { Authority, checkExpiry, checkHolder, type Grant } from '../capabilities
 import { Capability } from '../capabilities/capability.ts'
 import type { Identity } from '../capabilities/identity.ts'
 import { forged, RefusedCapability } from '../capabilities/refusals.ts'
-import { type Keeping, Revocations } from '../capabilities/revocations.ts'
+import { type Keeping, Revocations, type Revoked } from '../capabilities/revocations.ts'
 import type { RefusalReason } from '../capabilities/refusals.ts'
 import { allRights, hasRights, type Rights, rightsOf, rightsText } from '../capabilities/rights.ts'
 import type { Refusal } from '../../base/schema-check.ts'
@@ -129,6 +129,20 @@ export class ServedService {
   /** Loads the revocations of earlier servers of this identity. Call this before the service is served. */
   load(keeping: Keeping): Promise<void> {
     return this.#revocations.load(keeping)
+  }
+
+  revoked(): Revoked {
+    return this.#revocations.all()
+  }
+
+  /** See `Revocations.inherit`. Call this before the service is served. */
+  inherit(revoked: Revoked): void {
+    this.#revocations.inherit(revoked)
+  }
+
+  /** See `Revocations.keep`. */
+  keep(keeping: Keeping): void {
+    this.#revocations.keep(keeping)
   }
 
   /** Whether this server is still the one to answer new calls. */

@@ -15,9 +15,12 @@ import { getPortBytes, putPortOf } from '../ports/port-proof.ts'
 
 const keyBytes = 32
 const keyIdBytes = 4
+export const secretsBytes = getPortBytes + keyBytes + keyIdBytes
 const identityPrefix = 'identity/'
 
 export interface Identity {
+  /** The bytes from which `identityOf` makes everything else. */
+  readonly secrets: Uint8Array
   /** Secret of the server: anyone who has it can impersonate the server. */
   readonly getPort: Uint8Array
   readonly port: Port
@@ -60,14 +63,15 @@ export function identityRows(name: string, of: 'generation' | 'revoked'): string
 }
 
 function drawnSecrets(crypto: Crypto): Uint8Array {
-  return crypto.randomBytes(getPortBytes + keyBytes + keyIdBytes)
+  return crypto.randomBytes(secretsBytes)
 }
 
-function identityOf(crypto: Crypto, secrets: Uint8Array, keptAs: string | undefined): Identity {
+export function identityOf(crypto: Crypto, secrets: Uint8Array, keptAs: string | undefined): Identity {
   const own = concatBytes([secrets])
   const getPort = own.subarray(0, getPortBytes)
   const signer = crypto.signerOf(getPort)
   return {
+    secrets: own,
     getPort,
     port: putPortOf(crypto, signer.publicKey),
     signer,

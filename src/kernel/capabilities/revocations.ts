@@ -36,6 +36,12 @@ export interface Keeping {
   readonly portRevision: Revision
 }
 
+/** All revocations of a server, as they travel when it moves. */
+export interface Revoked {
+  readonly generations: readonly { readonly object: number; readonly generation: number }[]
+  readonly branches: readonly { readonly object: number; readonly branch: string; readonly expiresAtMs: number }[]
+}
+
 export class Revocations {
   readonly #wallMs: () => number
   readonly #generations = new Map<number, number>()
@@ -59,6 +65,26 @@ export class Revocations {
       const [object = '', branch = ''] = name.split('/')
       this.#branchesOf(Number(object)).set(branch, value)
     })
+  }
+
+  all(): Revoked {
+    return {
+      generations: [...this.#generations].map(([object, generation]) => ({ object, generation })),
+      branches: [...this.#branches].flatMap(([object, branches]) =>
+        [...branches].map(([branch, expiresAtMs]) => ({ object, branch, expiresAtMs })),
+      ),
+    }
+  }
+
+  /** Continues with the revocations of the server that has moved here. They include all that are stored. */
+  inherit({ generations, branches }: Revoked): void {
+    for (const { object, generation } of generations) this.#generations.set(object, generation)
+    for (const { object, branch, expiresAtMs } of branches) this.#branchesOf(object).set(branch, expiresAtMs)
+  }
+
+  /** Stores further revocations, without reading the earlier ones. */
+  keep(keeping: Keeping): void {
+    this.#keeping = keeping
   }
 
   generationOf(object: number): number {

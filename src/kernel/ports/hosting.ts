@@ -1,5 +1,5 @@
 /**
- * Starts and ends the services of a member.
+ * Starts, moves and ends the services of a member.
  *
  * A service with a drawn identity takes calls first and is registered afterwards. A kept identity is claimed first,
  * through the row of its port, since at most one live member may serve it. Then the server reads the revocations of
@@ -9,12 +9,14 @@
  * When a service closes, running handlers may finish. A drawn identity is unregistered first and refuses calls
  * afterwards, so that few calls are refused. A kept identity must not be served elsewhere while a handler still runs
  * here: calls wait in the mailbox until its row is deleted, and then look for the next server.
+ *
+ * A service that moves (`moves.ts`) pauses in the same way, but its rows are replaced instead of deleted.
  */
 import type { Clock } from '../../platform/clock.ts'
 import type { Crypto } from '../../platform/crypto.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
-import { type Address, type Port, revision, type Revision } from '../../base/identifiers.ts'
+import { type Address, memberOf, type Port, revision, type Revision } from '../../base/identifiers.ts'
 import { checkName } from '../../base/name.ts'
 import { defaultConcurrency, defaultMailbox, type Dispatch } from '../calls/dispatch.ts'
 import { type Audit, type AuditNote, recordBeside } from '../standard/audit.ts'
@@ -24,11 +26,12 @@ import { drawnIdentity, type Identity, keptIdentity } from '../capabilities/iden
 import type { Refusals } from '../capabilities/refusals.ts'
 import { ServedService } from '../calls/served-service.ts'
 import type { Handlers, Operations, Service } from '../service.ts'
-import type { KernelServeOptions, Served } from '../serving.ts'
+import type { Accepting, KernelServeOptions, MoveOptions, OnArrival, Served } from '../serving.ts'
 import { addStandardOperations } from '../standard/standard-operations.ts'
 import { enginePatienceMs } from '../engine-rows.ts'
 import type { Ownership } from '../ownership.ts'
 import type { LocateDriver } from './locate-driver.ts'
+import { type Arriving, checkMove, Moves, type MovesOptions } from './moves.ts'
 import type { Names, ServerEntry } from './names.ts'
 import type { ServerEntries, ServerRows } from './server-entries.ts'
 
@@ -51,22 +54,31 @@ export interface HostingOptions {
   readonly refusals: Refusals
   /** Returns the key that a member proved when its link was made. */
   readonly publicKeyOf: (of: Address) => Uint8Array | undefined
+  /** Counts the running handlers of a port, also those whose callers are gone. */
+  readonly handlersAt: (port: Port) => number
+  readonly open: MovesOptions['open']
 }
 
 interface Serving {
+  readonly operations: readonly string[]
   readonly service: ServedService
   readonly options: KernelServeOptions
   /** Undefined until the rows are written. */
   rows?: ServerRows
   /** The service was revoked before its rows were written, so the name must be updated. */
   isToBeRenamed?: true
-  /** For a kept identity: true once its row is ours and the revocations are loaded. */
+  /** True once its row is ours and the revocations are loaded; false again when another member may have the port. */
   takesCalls: boolean
+  /** Set while it arrives or departs. Resolves when it is known which member serves it. */
+  moving?: Promise<void> | undefined
+  /** It has moved away, or may have. */
+  hasLeft?: true
   closing?: Promise<void> | undefined
 }
 
 export class Hosting {
   readonly #options: HostingOptions
+  readonly #moves: Moves
   /**
    * The latest server of each port on this member. When an earlier one ends, it must not remove anything of the latest.
    */
@@ -78,6 +90,7 @@ export class Hosting {
 
   constructor(options: HostingOptions) {
     this.#options = options
+    this.#moves = new Moves({ ...options, serve: this.serve.bind(this), arrive: this.#arrive.bind(this) })
   }
 
   /**
@@ -89,10 +102,7 @@ export class Hosting {
     handlers: Handlers<Ops>,
     options: KernelServeOptions,
   ): Promise<Served> {
-    if (this.isLeaving && options.closesLast !== true) throw refusalAfter(farewells.left, of.name)
-    if (options.name !== undefined) checkName(options.name)
-    atLeast(1, 'concurrency', options.concurrency ?? defaultConcurrency)
-    atLeast(0, 'mailbox', options.mailbox ?? defaultMailbox)
+    this.#checkMayServe(of, options)
     const identity = await this.#identityOf(options)
     const serving = this.#servingOf(of, handlers as unknown as Handlers<Operations>, identity, options)
     try {
@@ -103,6 +113,11 @@ export class Hosting {
     } catch (cause) {
       throw this.#farewell === undefined ? cause : refusalAfter(this.#farewell, of.name, cause)
     }
+  }
+
+  async accept(of: Service, onArrival: OnArrival<Operations>): Promise<Accepting> {
+    const offer = await this.#moves.accept(of, onArrival)
+    return { close: (options) => offer.close(options), [Symbol.asyncDispose]: () => offer.close() }
   }
 
   /** Closes all services; those that handlers of the others may need are closed last. */
@@ -128,6 +143,13 @@ export class Hosting {
     this.#farewell = farewell
   }
 
+  #checkMayServe(of: Service, options: KernelServeOptions): void {
+    if (this.isLeaving && options.closesLast !== true) throw refusalAfter(farewells.left, of.name)
+    if (options.name !== undefined) checkName(options.name)
+    atLeast(1, 'concurrency', options.concurrency ?? defaultConcurrency)
+    atLeast(0, 'mailbox', options.mailbox ?? defaultMailbox)
+  }
+
   async #identityOf({ identity }: KernelServeOptions): Promise<Identity> {
     const { engine, crypto } = this.#options
     return identity === undefined ? drawnIdentity(crypto) : await keptIdentity(engine, crypto, identity)
@@ -149,7 +171,7 @@ export class Hosting {
       onServiceRevoked: () => this.#rename(serving),
     })
     addStandardOperations(service, options.objects ?? {}, { audit, publicKeyOf, refusals })
-    const serving: Serving = { service, options, takesCalls: !isKept }
+    const serving: Serving = { operations: Object.keys(of.operations), service, options, takesCalls: !isKept }
     return serving
   }
 
@@ -192,16 +214,98 @@ export class Hosting {
     }
   }
 
+  /** Callers can see the new rows before this member hears that they are written, so it listens first. */
+  async #arrive(of: Service, handlers: Handlers<Operations>, arriving: Arriving): Promise<Served> {
+    const { identity, revoked, options, ticket } = arriving
+    const { engine, entries, ownership } = this.#options
+    const { port, keptAs } = identity
+    // The service may come back before this member has heard that it has left.
+    await this.#latest.get(port)?.moving
+    this.#checkMayServe(of, options)
+    if (this.#latest.has(port)) throw new CardumenError('port-taken', `this member already serves ${of.name}.`)
+    const serving = this.#servingOf(of, handlers, identity, options)
+    const { service } = serving
+    service.inherit(revoked)
+    const endMove = beginMove(serving)
+    this.#listen(serving, 0)
+    try {
+      const capability = service.capabilityFor(0, options.nameRights)
+      const rows = await entries.takeOver({ name: options.name, capability, identity }, ticket)
+      if (!this.#isLatest(serving)) {
+        await entries.remove(rows)
+        throw new CardumenError('closed', `${of.name} was closed as it arrived.`)
+      }
+      if (keptAs !== undefined && rows.owned !== undefined) {
+        service.keep({ engine, identity: keptAs, port, portRevision: rows.owned.revision })
+        ownership.watchTenure()
+      }
+      this.#announce(serving, rows)
+      this.#resume(serving)
+      return this.#servedOf(serving, rows)
+    } catch (error) {
+      if (this.#isLatest(serving)) this.#forget(serving)
+      throw error
+    } finally {
+      endMove()
+    }
+  }
+
+  async #move(serving: Serving, rows: ServerRows, to: string, given: MoveOptions): Promise<void> {
+    const { dispatch, self, handlersAt } = this.#options
+    const { service, operations, options } = serving
+    const checkIsOpen = (): void => {
+      if (this.#farewell !== undefined) throw refusalAfter(this.#farewell, service.name)
+      if (serving.closing !== undefined || !this.#isLatest(serving)) throw notHere(service)
+    }
+    checkMove(to, given)
+    checkIsOpen()
+    if (serving.moving !== undefined) throw new CardumenError('try-again', `${service.name} is already moving.`)
+    if (to === memberOf(self)) return
+    const spared = dispatch.sparedByMove(service)
+    const endMove = beginMove(serving)
+    const pause = (): void => dispatch.pause(service, options.mailbox ?? defaultMailbox)
+    const isBusy = (): boolean => handlersAt(service.port) > spared()
+    const seal = (): void => {
+      serving.takesCalls = false
+      dispatch.interruptEndless(service)
+    }
+    const end = (hasLeft: boolean): void => {
+      endMove()
+      if (hasLeft) this.#onLeft(serving, rows)
+      else this.#resume(serving)
+    }
+    await this.#moves.send({ service, operations, options, rows, checkIsOpen, pause, isBusy, seal, end }, to, given)
+  }
+
+  /** Starts the calls that have waited for a move, unless a close has waited too. */
+  #resume(serving: Serving): void {
+    if (this.#farewell !== undefined || !this.#isLatest(serving)) return
+    serving.takesCalls = true
+    if (serving.closing === undefined) this.#listen(serving)
+  }
+
+  /** Refuses the waiting calls, whose callers then send them to the next server. */
+  #onLeft(serving: Serving, { port }: ServerRows): void {
+    const { names, locate, self: address } = this.#options
+    const { service, options } = serving
+    serving.hasLeft = true
+    if (this.#farewell !== undefined || !this.#isLatest(serving)) return
+    if (options.name !== undefined)
+      names.forgetServer(options.name, { capability: service.capabilityFor(0), address, port, isProven: true })
+    locate.withdraw(service.port)
+    this.#forget(serving)
+  }
+
   #load(service: ServedService, identity: string, portRevision: Revision): Promise<void> {
     const { engine } = this.#options
     return service.load({ engine, identity, port: service.port, portRevision })
   }
 
-  #listen(serving: Serving): void {
+  #listen(serving: Serving, concurrency = serving.options.concurrency ?? defaultConcurrency): void {
     const { service, options } = serving
     this.#latest.set(service.port, serving)
     this.#options.dispatch.add(service, {
-      concurrency: options.concurrency ?? defaultConcurrency,
+      concurrency,
       mailboxMax: options.mailbox ?? defaultMailbox,
     })
   }
@@ -213,24 +317,23 @@ export class Hosting {
 
   #announce(serving: Serving, rows: ServerRows): void {
     const { service } = serving
-    const { port, identity } = service
-    const { proof } = rows
+    const { port } = service
+    const { proof, isKept } = rows
     this.#options.locate.serve(port, {
       proof,
-      isKept: identity.keptAs !== undefined,
-      isOurs: () => service.isOurs(),
+      isKept,
+      isOurs: () => serving.takesCalls && service.isOurs(),
     })
     serving.rows = rows
     if (serving.isToBeRenamed) void this.#rename(serving)
     else this.#announceName(serving, rows)
   }
 
-  #announceName({ service, options }: Serving, { proof }: ServerRows): void {
+  #announceName({ service, options }: Serving, { proof, isKept }: ServerRows): void {
     const { name, nameRights } = options
     if (name === undefined) return
-    const { port, identity } = service
+    const { port } = service
     const capability = service.capabilityFor(0, nameRights)
-    const isKept = identity.keptAs !== undefined
     this.#options.names.add({ name, capability, address: this.#options.self, port, proof, isKept })
   }
 
@@ -264,19 +367,21 @@ export class Hosting {
     return {
       capability: service.capabilityFor(0),
       capabilityFor: (object, rights) => service.capabilityFor(object, rights),
-      revokeAll: (object) => this.#revoke(service, { what: 'revoked', object }, () => service.revokeAll(object)),
+      revokeAll: (object) => this.#revoke(serving, { what: 'revoked', object }, () => service.revokeAll(object)),
       revokeBranch: (object, branch, expiresAtMs) =>
-        this.#revoke(service, { what: 'branch-revoked', object, branch }, () =>
+        this.#revoke(serving, { what: 'branch-revoked', object, branch }, () =>
           service.revokeBranch(object, branch, expiresAtMs),
         ),
       opens: (capability, { operation, caller } = {}) => {
         const publicKey = caller === undefined ? undefined : this.#options.publicKeyOf(caller)
+        if (serving.hasLeft) return undefined
         const grant = service.opens(capability, { publicKey, ...(operation !== undefined && { operation }) })
         // A copy: the service's cached grant holds the capability's secret and decides what the capability allows.
         return grant && Object.freeze({ object: grant.object, rights: grant.rights })
       },
       fence: rows.owned === undefined ? [] : [rows.owned.fence],
-      isOurs: () => service.isOurs(),
+      isOurs: () => serving.takesCalls && service.isOurs(),
+      moveTo: (member, options = {}) => this.#move(serving, rows, member, options),
       close,
       [Symbol.asyncDispose]: () => close(),
     }
@@ -287,11 +392,15 @@ export class Hosting {
    * ended, even while its engine is still open.
    */
   async #revoke(
-    { name, port }: ServedService,
+    serving: Serving,
     note: Pick<AuditNote, 'what' | 'object' | 'branch'>,
     act: () => Promise<void>,
   ): Promise<void> {
+    const { name, port } = serving.service
+    // The receiver of a move may already have its copy of the revocations.
+    while (serving.moving !== undefined && !serving.takesCalls) await serving.moving
     if (this.#farewell !== undefined) throw refusalAfter(this.#farewell, name)
+    if (serving.hasLeft) throw notHere(serving.service)
     const { audit, self: who } = this.#options
     try {
       await recordBeside(audit, { ...note, who, port, name }, act())
@@ -310,7 +419,8 @@ export class Hosting {
   }
 
   async #end(serving: Serving, time: ClosingTime): Promise<void> {
-    if (this.#farewell !== undefined) return
+    if (serving.moving !== undefined) await time.allows(serving.moving)
+    if (this.#farewell !== undefined || serving.hasLeft) return
     const { service, options } = serving
     const { dispatch } = this.#options
     const isKept = service.identity.keptAs !== undefined
@@ -364,6 +474,20 @@ export class Hosting {
     this.#latest.delete(service.port)
     this.#options.dispatch.remove(service)
   }
+}
+
+/** Returns the function that ends the move. */
+function beginMove(serving: Serving): () => void {
+  let onEnded = (): void => {}
+  serving.moving = new Promise((resolve) => (onEnded = resolve))
+  return () => {
+    serving.moving = undefined
+    onEnded()
+  }
+}
+
+function notHere({ name }: ServedService): CardumenError {
+  return new CardumenError('closed', `This server of ${name} has closed, or has moved to another member.`)
 }
 
 function atLeast(least: number, option: string, value: number): void {

@@ -9,13 +9,14 @@
 import type { Crypto } from '../../platform/crypto.ts'
 import type { Condition, Engine, Entry } from '../../platform/engine.ts'
 import { assert } from '../../base/assert.ts'
+import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Address, Port } from '../../base/identifiers.ts'
 import type { Capability } from '../capabilities/capability.ts'
 import type { Identity } from '../capabilities/identity.ts'
 import { type Claim, Owned, type Ownership } from '../ownership.ts'
 import { provenMemberKey, provePort } from './port-proof.ts'
-import { decodePortRow, encodeNameRow, encodePortRow, nameKeyOf, portKeyOf } from './server-rows.ts'
+import { decodePortRow, encodeNameRow, encodePortRow, nameKeyOf, portKeyOf, ticketKeyOf } from './server-rows.ts'
 
 export interface Entering {
   readonly name: string | undefined
@@ -30,8 +31,18 @@ export interface ServerRows {
   /** The value of the port's row. As long as it is unchanged, all of the rows are still ours. */
   readonly value: Uint8Array
   readonly proof: Uint8Array
+  /** Callers wait for the port when it vanishes (`server-rows.ts`). */
+  readonly isKept: boolean
   /** The claim of the port, if the identity is kept. */
   readonly owned: Owned | undefined
+}
+
+/** A server's permission for another member to take over its port. It holds until either of them deletes it. */
+export interface Ticket {
+  /** Random, so that the ticket of an earlier attempt is useless. */
+  readonly value: Uint8Array
+  /** The value of the port's row, as the server wrote it. */
+  readonly portRow: Uint8Array
 }
 
 export interface ServerEntriesOptions {
@@ -54,19 +65,74 @@ export class ServerEntries {
   /**
    * @throws CardumenError `port-taken` while another live member serves the kept identity; also what the engine throws.
    */
-  async enter({ name, capability, identity }: Entering): Promise<ServerRows> {
+  async enter(entering: Entering): Promise<ServerRows> {
+    const { port, keptAs } = entering.identity
+    const { rows, key, value, also } = this.#rowsOf(entering, keptAs !== undefined)
+    if (keptAs !== undefined) return { ...rows, owned: await this.#claim(port, keptAs, { key, value, also }) }
+    await this.#put(rows, [{ key, value }, ...also])
+    return rows
+  }
+
+  async putTicket(port: Port, { value }: Ticket): Promise<void> {
+    const { engine, ownership } = this.#options
+    await engine.put(ticketKeyOf(port), value, { lease: ownership.leaseId })
+  }
+
+  /**
+   * Deletes the ticket and returns who serves the port then, which no receiver can change any more. Waits for an engine
+   * that is away.
+   */
+  async withdrawTicket(rows: ServerRows): Promise<'unchanged' | Address | undefined> {
+    const { succeeded, reads } = await this.#options.ownership.transact({
+      conditions: [unchanged(rows)],
+      then: [{ kind: 'delete', key: ticketKeyOf(rows.port) }],
+      otherwise: [{ kind: 'get', key: portKeyOf(rows.port) }],
+    })
+    return succeeded ? 'unchanged' : reads[0] && decodePortRow(reads[0].value)?.address
+  }
+
+  /**
+   * Replaces the rows of the server that has issued the ticket. Waits for an engine that is away.
+   * @throws CardumenError `move-refused` if the ticket no longer holds; see also `Ownership.transact`.
+   */
+  async takeOver(entering: Entering, ticket: Ticket): Promise<ServerRows> {
+    const { ownership } = this.#options
+    const { rows, key, value, also } = this.#rowsOf(entering, true)
+    const ticketKey = ticketKeyOf(rows.port)
+    const puts = [{ key, value }, ...also].map((row) => ({ kind: 'put', ...row, lease: ownership.leaseId }) as const)
+    const { reads, ...result } = await ownership
+      .transact({
+        conditions: [
+          { kind: 'value', key: ticketKey, equals: ticket.value },
+          { kind: 'value', key, equals: ticket.portRow },
+        ],
+        then: [...puts, { kind: 'delete', key: ticketKey }],
+        otherwise: [{ kind: 'get', key }],
+      })
+      .catch((error: unknown) => {
+        ownership.removeLater(unchanged(rows), rows.keys)
+        throw error
+      })
+    // An attempt whose answer was lost may have written the rows.
+    const written = result.succeeded ? result : reads.find((row) => row !== undefined && equalBytes(row.value, value))
+    if (written === undefined) throw new CardumenError('move-refused', 'the move was called off.')
+    return entering.identity.keptAs === undefined ? rows : { ...rows, owned: ownership.adopt(key, written.revision) }
+  }
+
+  #rowsOf(
+    { name, capability, identity }: Entering,
+    isKept: boolean,
+  ): Required<Pick<Claim, 'key' | 'value' | 'also'>> & { readonly rows: ServerRows } {
     const { engine, self, publicKey } = this.#options
-    const { port, signer, keptAs } = identity
+    const { port, signer } = identity
     const proof = provePort(signer, { systemId: engine.systemId, port, address: self }, publicKey)
-    const row = { address: self, proof, isKept: keptAs !== undefined, serial: ++this.#serials }
+    const row = { address: self, proof, isKept, serial: ++this.#serials }
     const value = encodePortRow(row)
     const also =
       name === undefined ? [] : [{ key: nameKeyOf(name, port), value: encodeNameRow({ ...row, capability }) }]
     const key = portKeyOf(port)
-    const rows = { port, keys: [key, ...also.map((each) => each.key)], value, proof, owned: undefined }
-    if (keptAs !== undefined) return { ...rows, owned: await this.#claim(port, keptAs, { key, value, also }) }
-    await this.#put(rows, [{ key, value }, ...also])
-    return rows
+    const rows = { port, keys: [key, ...also.map((each) => each.key)], value, proof, isKept, owned: undefined }
+    return { rows, key, value, also }
   }
 
   /**

@@ -6,9 +6,9 @@
  *   name/<name>/<port>   capability address proof kept|drawn serial
  *
  * Anyone who can write to the engine can write a row, but cannot forge the proof in it (`port-proof.ts`): readers check
- * it before they send anything there. `kept` means that the port outlives its server's process, so it may come back
- * after it vanishes. The serial number distinguishes servers that one member has run on the same port. These are pure
- * functions; `server-entries.ts` writes the rows.
+ * it before they send anything there. `kept` means that the port outlives its server's process, or has moved before,
+ * so it may come back after it vanishes. The serial number distinguishes servers that one member has run on the same
+ * port. These are pure functions; `server-entries.ts` writes the rows.
  */
 import { fromHex, toHex } from '../../base/bytes.ts'
 import { type Address, memberOf, type Port } from '../../base/identifiers.ts'
@@ -37,6 +37,11 @@ export interface NameRow extends PortRow {
 
 export function portKeyOf(port: Port): string {
   return portPrefix + port
+}
+
+/** The row that allows another member to take the port over (`moves.ts`). */
+export function ticketKeyOf(port: Port): string {
+  return `move/${port}`
 }
 
 export function nameKeyOf(name: string, port: Port): string {

@@ -27,12 +27,12 @@ import type { CalleeSlot, Caller, Mailbox, State } from './state.ts'
 const nothing = new Uint8Array(0)
 
 /** If the port is served again while handlers from before are still running, those still count. */
-export function onListen(state: State, call: CallOf<'listen'>): void {
+export function onListen(state: State, call: CallOf<'listen'>, context: Context, effects: Sink): void {
   const { port, concurrency, mailboxMax } = call
   const known = state.mailboxes.get(port)
   if (known !== undefined) {
     Object.assign(known, { concurrency, mailboxMax, listening: true })
-    return
+    return runWaiting(state, known, context, effects)
   }
   state.mailboxes.set(port, emptyMailbox(concurrency, mailboxMax))
 }
@@ -248,13 +248,17 @@ function onHandlerEnded(state: State, port: Port, of: Address, context: Context,
   const mailbox = state.mailboxes.get(port)
   assert(mailbox !== undefined, 'a handler replies once')
   onEnded(mailbox, of)
+  runWaiting(state, mailbox, context, effects)
+  if (!mailbox.listening && mailbox.running === 0) state.mailboxes.delete(port)
+}
+
+function runWaiting(state: State, mailbox: Mailbox, context: Context, effects: Sink): void {
   for (let next = nextToRun(mailbox); next !== undefined; next = nextToRun(mailbox)) {
     take(mailbox, next)
     const caller = state.callers.get(next.caller)
     assert(caller !== undefined, 'a call that waits has a caller')
     run(state, caller, mailbox, next, context, effects)
   }
-  if (!mailbox.listening && mailbox.running === 0) state.mailboxes.delete(port)
 }
 
 function takeFromMailbox(state: State, slot: CalleeSlot): void {

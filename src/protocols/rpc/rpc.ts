@@ -85,7 +85,7 @@ function onDriverCall(state: State, call: Call, context: Context, effects: Sink)
     case 'cancel':
       return caller.onCancel(state, call, context, effects)
     case 'listen':
-      return callee.onListen(state, call)
+      return callee.onListen(state, call, context, effects)
     case 'deafen':
       return callee.onDeafen(state, call.port, context, effects)
     case 'relinked':
