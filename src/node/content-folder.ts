@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
 import type { ContentFiles } from '../platform/content-files.ts'
+import { isConfined } from './bundles/sent-code.ts'
 
 export function contentsPath(stateFolder: string): string {
   return join(stateFolder, 'contents')
@@ -65,7 +66,8 @@ export class ContentFolder implements ContentFiles {
   /** Another process may have created the folder and died before it synced. */
   async #create(): Promise<void> {
     const created = await mkdir(this.path, { recursive: true, mode: 0o700 })
-    if (created === undefined && this.#areParentsSynced) return
+    // A confined program may not open them.
+    if (created === undefined && (this.#areParentsSynced || isConfined())) return
     await syncFolder(dirname(this.path))
     await syncFolder(dirname(dirname(this.path)))
     this.#areParentsSynced = true

@@ -18,6 +18,7 @@ import type { Signal } from '../base/signal.ts'
 import { capabilitiesVariable, parseCapabilities } from '../services/environment.ts'
 import { joiningCancelled, System, type SystemEnvironment } from '../services/system.ts'
 import { hostClock } from '../workers/clock.ts'
+import { isConfined, lazyBundleFiles, projectVariable } from './bundles/sent-code.ts'
 import { ContentFolder } from './content-folder.ts'
 import { hostCrypto } from './crypto.ts'
 import type { HostFile } from './hosts/host-file.ts'
@@ -77,8 +78,9 @@ async function joinNow(options: JoinOptions): Promise<System> {
   try {
     const { DurableWork } = await loading
     const reopen = (): Promise<string> => openSocketFolder(folder)
+    // Confined code has no access to the folder of the sockets.
     const network = new UnixTcpNetwork(
-      options.network === 'tcp' ? { kind: 'tcp' } : { kind: 'unix', folder: await reopen(), reopen },
+      options.network === 'tcp' || isConfined() ? { kind: 'tcp' } : { kind: 'unix', folder: await reopen(), reopen },
     )
     const random = seededRandom(new DataView(hostCrypto.randomBytes(4).buffer).getUint32(0))
     const platform = {
@@ -138,12 +140,16 @@ function userName(): string {
 
 /** @param host - the name of this host, if it is enrolled. */
 function hostEnvironment(stateFolder: string, engine: Engine, host?: string): Omit<SystemEnvironment, 'DurableWork'> {
+  const contentFiles = new ContentFolder(stateFolder, engine.systemId)
+  const projectFolder = process.env[projectVariable] ?? projectFolderOf(stateFolder)
   return {
     stateFolder,
-    contentFiles: new ContentFolder(stateFolder, engine.systemId),
+    contentFiles,
+    bundleFiles: lazyBundleFiles({ stateFolder, projectFolder, contentFolder: contentFiles.path }),
     workers: workerThreads,
     processes: host === undefined ? childProcesses : processesOfHost(stateFolder),
-    project: new ProjectFiles(projectFolderOf(stateFolder), host),
+    // Confined code counts as a host of its own, so that the modules which it sends are confined here too.
+    project: new ProjectFiles(projectFolder, isConfined() ? `${host} (confined)` : host),
     threadsDefault: availableParallelism(),
     freeMegabytes: () => Math.floor(freemem() / 1_048_576),
     processStatus,

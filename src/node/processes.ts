@@ -28,7 +28,13 @@ async function start(spec: ProcessSpec, events: ProcessEvents): Promise<ChildPro
   leaveRemovedFolder()
   const child = spawn(
     process.execPath,
-    ['--import', siblingModule(import.meta.url, 'end-with-parent').href, path, ...spec.args],
+    [
+      ...(spec.nodeArguments ?? []),
+      '--import',
+      siblingModule(import.meta.url, 'end-with-parent').href,
+      path,
+      ...spec.args,
+    ],
     {
       stdio: ['pipe', 'pipe', 'pipe', 'pipe'],
       env: { ...process.env, ...spec.env },

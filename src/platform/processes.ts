@@ -12,6 +12,8 @@ export interface ProcessSpec {
   readonly args: readonly string[]
   readonly env: Readonly<Record<string, string>>
   readonly workingFolder?: string | undefined
+  /** Options for Node itself. Callers cannot set them. */
+  readonly nodeArguments?: readonly string[]
 }
 
 export interface ChildProcess {

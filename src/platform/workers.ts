@@ -27,6 +27,8 @@ export interface WorkerOptions {
   /** Limit for heap and buffers together; above it, the worker ends with the reason `out-of-memory`. */
   readonly memoryMegabytesMax: number
   readonly project?: Project | undefined
+  /** The URL of a module in a bundle. Every job then runs this one, whatever module and terms it names. */
+  readonly sentModule?: string | undefined
 }
 
 /** What a caller wants to receive before the result: progress reports, or those and the items of a generator. */

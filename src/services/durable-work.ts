@@ -9,6 +9,7 @@ import type { Member } from '../kernel/member.ts'
 import type { Waits } from '../kernel/waits.ts'
 import type { ContentFiles } from '../platform/content-files.ts'
 import type { Project } from '../platform/project.ts'
+import { type BundleEnvironment, Bundles } from './bundles/client.ts'
 import { Contents } from './contents/client.ts'
 import type { Directory } from './directory/client.ts'
 import { DurableClient } from './durable/client.ts'
@@ -28,7 +29,7 @@ import { ScheduleClient } from './schedules/client.ts'
 import { ScheduleServer } from './schedules/server.ts'
 import { removeTopic, Topics } from './topics/client.ts'
 
-export interface WorkEnvironment {
+export interface WorkEnvironment extends BundleEnvironment {
   readonly contentFiles: ContentFiles
   /** Left out in a simulation, where modules are not files. */
   readonly project?: Project
@@ -40,6 +41,7 @@ export interface WorkEnvironment {
 
 export class DurableWork {
   readonly contents: Contents
+  readonly bundles: Bundles
   readonly places: Places
   readonly runs: DurableClient
   readonly runner: DurableServer
@@ -56,6 +58,7 @@ export class DurableWork {
   constructor(member: Member, machine: WorkEnvironment, root: () => Directory, ownThreads: () => Promise<Threads>) {
     this.#member = member
     this.contents = new Contents(member, machine.contentFiles)
+    this.bundles = new Bundles(member, this.contents, machine)
     const runners = new Runners(member)
     const versions = new Versions(member.engine, machine.project)
     // A simulation has no project, and counts a warning as a failure.

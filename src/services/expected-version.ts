@@ -16,7 +16,7 @@ import {
 
 export interface Difference {
   readonly file: string
-  readonly kind: 'content' | 'absent-there' | 'absent-here'
+  readonly kind: 'content' | 'computed' | 'absent-there' | 'absent-here'
 }
 
 export class ExpectedVersion {
@@ -39,6 +39,15 @@ export class ExpectedVersion {
 
   get isGroup(): boolean {
     return this.#group !== ''
+  }
+
+  get host(): string | undefined {
+    return this.#project?.host
+  }
+
+  /** Of the version in the latest terms. */
+  get digest(): string | undefined {
+    return this.#version?.digest
   }
 
   /** The terms for a job that is sent now. */
@@ -65,7 +74,7 @@ export class ExpectedVersion {
     for (const [path, digest] of Object.entries(computed)) {
       const own = version.computedFile(path)
       const differs = own !== undefined && own.digest !== digest
-      if (differs) difference ??= { file: own.name, kind: 'content' }
+      if (differs) difference ??= { file: own.name, kind: 'computed' }
       if (!differs && executed !== 'no') continue
       this.#computed = { ...this.#computed, [path]: own?.digest ?? anyDigest }
       this.#terms = undefined
@@ -101,6 +110,7 @@ export function moduleDiffers(
 ): CardumenError {
   const reason = {
     content: `on host ${host} differs from the caller's copy`,
+    computed: `on host ${host} differs from the caller's copy, and cannot be sent because its name is computed`,
     'absent-there': `does not exist on host ${host}`,
     'absent-here': `exists on host ${host}, but the caller has no copy to compare it with`,
   }[kind]

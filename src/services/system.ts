@@ -35,6 +35,7 @@ import type { Random } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
 import { sleep } from '../kernel/sleep.ts'
 import { messageOf } from '../base/thrown.ts'
+import type { Bundles } from './bundles/client.ts'
 import type { Contents } from './contents/client.ts'
 import { contentHandlers } from './contents/server.ts'
 import type { Directory } from './directory/client.ts'
@@ -107,6 +108,8 @@ export interface OfferOptions {
   readonly threads?: number
   /** Memory limit of each thread, for its heap and buffers. A thread that needs more ends, and its jobs fail. Default 1,024. */
   readonly memoryMegabytesMax?: number
+  /** If false, modules that other hosts send are refused. Default: true, unless `CARDUMEN_ACCEPT_CODE` is `no`. */
+  readonly acceptCode?: boolean
   /** @deprecated Use `memoryMegabytesMax`. */
   readonly heapMegabytesMax?: number
 }
@@ -172,6 +175,7 @@ export class System implements AsyncDisposable {
     this.#directories = new DirectoryHost(member, (capability) => this.#work.places.ensureServed(capability))
     this.#runs = new RunClient(member, {
       project: machine.project,
+      bundles: this.#work.bundles,
       startLocal: () => this.#startOwnRun(),
       startRun: (...call) => this.#work.runs.start(...call),
     })
@@ -192,6 +196,11 @@ export class System implements AsyncDisposable {
   /** @internal For Cardumen's own tools, like `member`. */
   get contents(): Contents {
     return this.#work.contents
+  }
+
+  /** @internal For Cardumen's own tools, like `member`. */
+  get bundles(): Bundles {
+    return this.#work.bundles
   }
 
   /** @internal For Cardumen's own tools, like `member`. */
@@ -608,6 +617,7 @@ export class System implements AsyncDisposable {
       workers: this.#machine.workers,
       processes: this.#machine.processes,
       project: this.#machine.project,
+      openBundle: (bundle) => this.#work.bundles.open(bundle, options.acceptCode),
       threadsMax: options.threads ?? this.#machine.threadsDefault,
       freeMegabytes: () => this.#machine.freeMegabytes(),
       memoryMegabytesMax: options.memoryMegabytesMax ?? options.heapMegabytesMax,
@@ -616,6 +626,7 @@ export class System implements AsyncDisposable {
     this.#offers.push(server)
     if (options.isPublic) this.#work.runner.onOffered(server.threads)
     this.#work.contents.startUpkeep()
+    this.#work.bundles.startUpkeep()
     return server
   }
 

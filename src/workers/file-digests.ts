@@ -47,6 +47,10 @@ export class FileDigests {
     return target
   }
 
+  get links(): ReadonlyMap<string, string> {
+    return this.#links
+  }
+
   /** The digest of each file and the target of each link, by path. */
   get digests(): Readonly<Record<string, string>> {
     return Object.fromEntries([

@@ -18,7 +18,7 @@ export interface ImportedFile {
   readonly digest: string
 }
 
-const script = /\.[cm]?[jt]sx?$/
+export const script = /\.[cm]?[jt]sx?$/
 /** Only at the start of a line, where they cannot be part of a quoted string or a regular expression. */
 const comments = /^[ \t]*(?:\/\/.*|\/\*[^]*?\*\/)/gm
 const typeImports = /\b(?:import|export)\s+type\s*(?:\{[^{}]*\}|\*(?:\s*as\s+\w+)?|\s\w+)\s*from\b|\btypeof\s+import\b/g
@@ -26,6 +26,9 @@ const declaration = /(?<![\w$'"`.-])(?:from|import)\s*(['"])([^'"\n]+)\1/
 const call =
   /\b(?:import|require|new (?:Thread|Process|Pool|Worker)(?:<.*?>)?\(\s*new URL)\s*\(\s*['"`]([^'"`\n]+)['"`]\s*[,)]/
 const imports = new RegExp(`${declaration.source}|${call.source}`, 'g')
+const computedImport =
+  /(?<![\w$.'"`#])(?:import|require)\((?!\s*(?:'[^'\n]*'|"[^"\n]*"|`[^`$\n]*`)\s*[,)]|\s*\)).{0,60}/
+const ownUrls = /\bnew URL\(\s*['"`](\.[^'"`$\n]+)['"`]\s*,\s*import\.meta\.url/g
 const packageSpecifier = /^((?:@[\w.-]+\/)?\w[\w.-]*)(\/.*)?$/
 const endings = ['.js', '.json', '.ts', '/index.js', '/index.ts']
 const conditions = new Set(['node', 'import', 'require', 'default'])
@@ -50,6 +53,27 @@ export function specifiersIn(source: string): string[] {
     .filter((name) => !name.includes('${'))
 }
 
+/** The beginning of the first `import()` or `require()` without a literal name. */
+export function computedImportIn(source: string): string | undefined {
+  return computedImport.exec(source.replace(comments, '').replace(/ \/\/ .*|(?<=\(\s*)\/\*.*?\*\//g, ''))?.[0]
+}
+
+/** The relative names in `new URL('./…', import.meta.url)`. */
+export function urlsIn(source: string): string[] {
+  return [...source.replace(comments, '').matchAll(ownUrls)].map((found) => found[1] as string)
+}
+
+/** The package.json of each dependency that is installed, before links are followed. Cardumen is left out. */
+export function installedDependencies(manifest: string, digests: FileDigests, more: readonly string[] = []): string[] {
+  const { dependencies, optionalDependencies, peerDependencies } = manifestOf(manifest)
+  return [
+    ...[dependencies, optionalDependencies, peerDependencies].flatMap((table) => Object.keys(table ?? {})),
+    ...more,
+  ]
+    .filter((name) => packageSpecifier.exec(name)?.[1] === name && !ownPackage.test(name))
+    .flatMap((name) => nearest(dirname(manifest), join('node_modules', name, 'package.json'), digests) ?? [])
+}
+
 /** Undefined for what is neither an absolute path nor the URL of a local file. */
 export function pathOfModule(module: string): string | undefined {
   try {
@@ -59,7 +83,7 @@ export function pathOfModule(module: string): string | undefined {
   }
 }
 
-function fileOf(specifier: string, folder: string, digests: FileDigests): string | undefined {
+export function fileOf(specifier: string, folder: string, digests: FileDigests): string | undefined {
   if (isBuiltin(specifier) || ownPackage.test(specifier)) return undefined
   const path = specifier.startsWith('.') ? resolve(folder, specifier.replace(/\?.*/, '')) : pathOfModule(specifier)
   if (path !== undefined) return fileAt(path, digests)
@@ -82,7 +106,7 @@ function fileAt(path: string, digests: FileDigests): string {
   return found === undefined ? path : representativeOf(digests.realPathOf(found))
 }
 
-function nearest(from: string, name: string, digests: FileDigests): string | undefined {
+export function nearest(from: string, name: string, digests: FileDigests): string | undefined {
   for (let folder = from; ; folder = dirname(folder)) {
     if (digests.of(join(folder, name)) !== noDigest) return join(folder, name)
     if (folder === dirname(folder)) return undefined

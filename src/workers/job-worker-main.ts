@@ -66,10 +66,10 @@ interface ThreadJob {
 
 assert(parentPort !== null, 'this module is the main module of a worker thread')
 const owner = parentPort
-const { claims, projectFolder, host, member } = workerData as WorkerStart
+const { claims, projectFolder, host, member, sentModule } = workerData as WorkerStart
 const loaded = new Map<string, ProgramModule>()
 const loading = new Map<string, Promise<ProgramModule>>()
-const code = new LoadedCode()
+const code = new LoadedCode(sentModule === undefined)
 const termsOf = termsReader(new ProjectFiles(projectFolder, host), code)
 const requests = new RequestReader()
 /** The jobs that have begun and have no answer yet, by slot. */
@@ -155,7 +155,8 @@ function onJob({ id: slot, label, content }: Parcel): void {
   const job: ThreadJob = { slot, label, running, terms: undefined, replayer: undefined, span: undefined }
   jobs[slot] = job
   try {
-    const request = requests.read(content)
+    const given = requests.read(content)
+    const request = sentModule === undefined ? given : ofSentModule(given, sentModule)
     const terms = request[3] === undefined ? undefined : termsOf(request[0], request[3])
     job.terms = terms
     if (terms?.isPinned !== true && isOutdated()) return giveBack(job)
@@ -168,6 +169,10 @@ function onJob({ id: slot, label, content }: Parcel): void {
   } catch (error) {
     answer(job, malformedAnswer(error))
   }
+}
+
+function ofSentModule([, name, args, , ...traceContext]: JobRequest, url: string): JobRequest {
+  return [url, name, args, undefined, ...traceContext]
 }
 
 function isOutdated(): boolean {

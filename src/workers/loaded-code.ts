@@ -17,9 +17,10 @@ export class LoadedCode extends FileDigests {
   /** Of a linked copy of Cardumen only the entry point is recorded; otherwise each check would cover hundreds of files. */
   readonly #ownFiles = new Set<string>()
 
-  /** From now on, records every file from which a module is loaded. */
-  constructor() {
+  /** From now on, records every file from which a module is loaded, unless they cannot change. */
+  constructor(canChange = true) {
     super()
+    if (!canChange) return
     nodeModule.registerHooks({
       resolve: (specifier, context, next) => {
         const found = next(specifier, context)

@@ -58,4 +58,5 @@ export interface WorkerStart {
   readonly projectFolder: string
   readonly host: string | undefined
   readonly member: string | undefined
+  readonly sentModule: string | undefined
 }

@@ -39,12 +39,13 @@ class WorkerThread implements JobWorker {
 
   constructor(options: WorkerOptions, events: WorkerEvents) {
     this.#events = events
-    const { name, member, memoryMegabytesMax, project } = options
+    const { name, member, memoryMegabytesMax, project, sentModule } = options
     const workerData: WorkerStart = {
       claims: this.#claims,
       projectFolder: project?.folder ?? '/',
       host: project?.host,
       member,
+      sentModule,
     }
     this.#name = name
     const main = siblingModule(import.meta.url, 'job-worker-main')

@@ -27,10 +27,10 @@ it(
     const b = await machines.join('b', 1)
     {
       await using system = await join({ home: a.home })
-      const { folder } = system.import<{ folder(): string }>(a.write('job.ts', job))
+      const { folder } = system.import<{ folder(): string }>(a.write('job.ts', job), { sendCode: false })
       b.write('job.ts', `${job} // edited`)
       await assert.rejects(folder(), { code: 'module-differs', executed: 'no', message: /: job\.ts on host b differs/ })
-      await assertFails(a.run(['run', 'job.ts']), /\[module-differs\].*: job\.ts on host b differs/)
+      await assertFails(a.run(['run', '--no-send-code', 'job.ts']), /\[module-differs\].*: job\.ts on host b differs/)
       b.write('job.ts', job)
       assert.equal(await folder(), b.folder)
       assert.equal(await a.output(['run', 'job.ts']), b.folder)

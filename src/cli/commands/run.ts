@@ -17,6 +17,7 @@ import { flushOutput, note, styledError } from '../terminal.ts'
 
 interface Options extends StandardOptions {
   readonly on?: string
+  readonly sendCode: boolean
   readonly env: Readonly<Record<string, string>>
 }
 
@@ -33,6 +34,7 @@ export const runCommand: CommandDefinition = {
     argument('[args...]', 'its arguments'),
     option('--on <member>', 'run it on this member'),
     option('-e, --env <name=value>', 'add to its environment; may be repeated', addVariable, {}),
+    option('--no-send-code', 'run it only on a host that has this version of it'),
   ],
   passesOptionsOn: true,
   examples: [
@@ -45,6 +47,7 @@ export const runCommand: CommandDefinition = {
     const program = await system.run(moduleUrl(file), {
       args,
       env: options.env,
+      sendCode: options.sendCode,
       stdin: process.stdin,
       workingFolder: process.cwd(),
       ...(options.on !== undefined && { on: memberId(options.on) }),

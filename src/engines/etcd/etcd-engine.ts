@@ -83,6 +83,8 @@ function makeFolder(folder: string): void {
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 })
   } catch (cause) {
+    // Code that was sent to this host may not write there, and does not need to.
+    if ((cause as NodeJS.ErrnoException).code === 'ERR_ACCESS_DENIED') return
     const hint = 'Choose another folder with the option or with CARDUMEN_HOME.'
     throw new CardumenError('state-unwritable', `The state folder ${folder} cannot be created.`, { cause, hint })
   }

@@ -43,8 +43,12 @@ export class Contents {
    * @throws CardumenError `too-large`, `disk-full`, `disk-failed`, `unreachable`, `cancelled`, and those of the engine.
    */
   async store(bytes: Uint8Array, holder: string, signal?: Signal): Promise<StoredValue> {
+    return bytes.length <= inlineBytesMax ? bytes : await this.storeFile(bytes, holder, signal)
+  }
+
+  /** Like `store`, but small values become files too. */
+  async storeFile(bytes: Uint8Array, holder: string, signal?: Signal): Promise<ContentReference> {
     const sizeBytes = bytes.length
-    if (sizeBytes <= inlineBytesMax) return bytes
     if (sizeBytes > contentBytesMax)
       throw new CardumenError(
         'too-large',

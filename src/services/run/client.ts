@@ -18,6 +18,8 @@ import { CardumenError, invalidOption, isCardumenError } from '../../base/cardum
 import type { Address } from '../../base/identifiers.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
 import { encode } from '../../base/codec.ts'
+import type { Bundles } from '../bundles/client.ts'
+import { cannotSend } from '../bundles/interface.ts'
 import type { DurableClient, RunHandle, StartOptions } from '../durable/client.ts'
 import type { RemoteTarget } from '../durable/interface.ts'
 import { capabilitySet } from '../environment.ts'
@@ -25,6 +27,7 @@ import { ExpectedVersion } from '../expected-version.ts'
 import { allocations, Allocator } from './allocator.ts'
 import { Process } from './interface.ts'
 import { Joins } from './joins.ts'
+import { isFailureOfSending, ModuleSender, notSent, receiveTimeoutMs } from './module-sender.ts'
 import { RemoteCall } from './remote-call.ts'
 import type { CallPlan, CallSites, Interruptions, Refusals } from './remote-call.ts'
 import { FunctionMap } from './remote-map.ts'
@@ -56,7 +59,12 @@ export interface RunClientOptions {
   readonly startRun?: DurableClient['start']
   /** Left out: versions of modules are not compared. */
   readonly project?: Project | undefined
+  /** Left out: modules are not sent to other hosts. */
+  readonly bundles?: Bundles
 }
+
+/** The version that calls expect, and what sends it. */
+type Code = Pick<CallPlan, 'version' | 'sender'>
 
 export class RunClient implements CallSites {
   readonly clock: Member['clock']
@@ -97,7 +105,7 @@ export class RunClient implements CallSites {
         hint: "Use new URL('./job.ts', import.meta.url).",
       })
     }
-    return remoteModule(new ModuleCaller(this, url, this.#versionForCalls(url), options), url)
+    return remoteModule(new ModuleCaller(this, url, this.#codeForCalls(url), options), url)
   }
 
   /**
@@ -109,7 +117,7 @@ export class RunClient implements CallSites {
     for (let refusals: Refusals | undefined; ; ) {
       const site = await this.choose({ module: url, on: options.on }, undefined, refusals)
       try {
-        return await this.#startProgram(site, url, options)
+        return await this.#startOrSend(site, url, options)
       } catch (error) {
         if (!isCardumenError(error, 'module-differs')) throw error
         this.onRefusal(site, url)
@@ -118,11 +126,31 @@ export class RunClient implements CallSites {
     }
   }
 
+  async #startOrSend(site: Worksite, url: string, options: ProgramOptions): Promise<RemoteProgram> {
+    const { bundles } = this.#options
+    try {
+      return await this.#startProgram(site, url, options)
+    } catch (refusal) {
+      if (options.bundle !== undefined)
+        throw isCardumenError(refusal, 'operation-unknown')
+          ? cannotSend(`${site.memberId} is of an earlier release.`)
+          : refusal
+      if (!isCardumenError(refusal, 'module-differs') || bundles === undefined || options.sendCode === false)
+        throw refusal
+      try {
+        return await this.#startProgram(site, url, { ...options, bundle: await bundles.storeBriefly(url) })
+      } catch (error) {
+        throw isFailureOfSending(error) ? notSent(refusal, error) : error
+      }
+    }
+  }
+
   async #startProgram(site: Worksite, url: string, options: ProgramOptions): Promise<RemoteProgram> {
-    const { args = [], env = {}, workingFolder, detached = false } = options
+    const { args = [], env = {}, workingFolder, detached = false, bundle } = options
     const capabilities = capabilitySet(options.capabilities ?? {})
     const { project } = this.#options
-    const abroad = project?.host !== undefined &&
+    const abroad = bundle === undefined &&
+      project?.host !== undefined &&
       project.host !== this.hostOf(site) && {
         expected: {
           module: project.placeOf(url),
@@ -132,9 +160,18 @@ export class RunClient implements CallSites {
       }
     site.inFlight++
     try {
-      const started = await site.run.start(
-        { module: url, args, env, capabilities: { ...capabilities }, workingFolder, detached, ...abroad },
-        { timeoutMs: programStartTimeoutMs },
+      const started = await site.run[bundle === undefined ? 'start' : 'startBundle'](
+        {
+          module: url,
+          args,
+          env,
+          capabilities: { ...capabilities },
+          workingFolder,
+          detached,
+          ...abroad,
+          ...(bundle && { bundle }),
+        },
+        { timeoutMs: bundle === undefined ? programStartTimeoutMs : receiveTimeoutMs(bundle) },
       )
       const of = { capability: started.process, memberId: site.memberId }
       const asker = { clock: this.clock, hasLeft: () => this.closed.aborted }
@@ -191,13 +228,19 @@ export class RunClient implements CallSites {
     return 2 * sites.reduce((sum, site) => sum + site.threads, 0)
   }
 
-  #versionForCalls(module: string): ExpectedVersion | undefined {
-    const { project } = this.#options
-    return project?.host === undefined ? undefined : new ExpectedVersion(project, module)
+  #codeForCalls(module: string): Code {
+    return this.#options.project?.host === undefined ? {} : this.#codeOf(module, '')
   }
 
-  versionForMap(module: string): ExpectedVersion {
-    return new ExpectedVersion(this.#options.project, module, `${this.#member.address} ${++this.#groups}`)
+  codeForMap(module: string): Code {
+    return this.#codeOf(module, `${this.#member.address} ${++this.#groups}`)
+  }
+
+  #codeOf(module: string, group: string): Code {
+    const { project, bundles } = this.#options
+    const version = new ExpectedVersion(project, module, group)
+    const canSend = bundles !== undefined && project?.host !== undefined
+    return { version, sender: canSend ? new ModuleSender(bundles, this.clock, module, version) : undefined }
   }
 
   /** Aborts when this member leaves. The reason is the error that its calls then fail with. */
@@ -275,22 +318,16 @@ export class RunClient implements CallSites {
 class ModuleCaller implements FunctionCaller {
   readonly #client: RunClient
   readonly #module: string
-  readonly #version: ExpectedVersion | undefined
+  readonly #code: Code
   readonly #imported: ImportOptions
   readonly #own: RemoteCallOptions
   readonly #plans = new Map<string, CallPlan>()
   readonly #callOptions: CallOptions
 
-  constructor(
-    client: RunClient,
-    module: string,
-    version: ExpectedVersion | undefined,
-    imported: ImportOptions,
-    own: RemoteCallOptions = {},
-  ) {
+  constructor(client: RunClient, module: string, code: Code, imported: ImportOptions, own: RemoteCallOptions = {}) {
     this.#client = client
     this.#module = module
-    this.#version = version
+    this.#code = code
     this.#imported = imported
     this.#own = own
     this.#callOptions = callOptionsOf(this.#timeoutMs, own.signal)
@@ -314,7 +351,7 @@ class ModuleCaller implements FunctionCaller {
       call: (item, signal, counts) => {
         plan ??= {
           ...this.#planFor(name, callOptionsOf(this.#timeoutMs, signal), [this.#client.interruptions, counts]),
-          version: this.#client.versionForMap(this.#module),
+          ...this.#allowed(this.#client.codeForMap(this.#module)),
         }
         return this.#start(plan, [item])
       },
@@ -330,7 +367,7 @@ class ModuleCaller implements FunctionCaller {
   }
 
   with(options: RemoteCallOptions): FunctionCaller {
-    return new ModuleCaller(this.#client, this.#module, this.#version, this.#imported, { ...this.#own, ...options })
+    return new ModuleCaller(this.#client, this.#module, this.#code, this.#imported, { ...this.#own, ...options })
   }
 
   #start(plan: CallPlan, args: readonly unknown[]): Promise<unknown> {
@@ -363,10 +400,14 @@ class ModuleCaller implements FunctionCaller {
       timeoutMs: this.#timeoutMs,
       options,
       counts,
-      version: this.#version,
+      ...this.#allowed(this.#code),
       wanted: this.#own.onProgress && 'progress',
       onProgress: this.#own.onProgress,
     }
+  }
+
+  #allowed({ version, sender }: Code): Code {
+    return { version, sender: (this.#own.sendCode ?? this.#imported.sendCode) === false ? undefined : sender }
   }
 
   get #timeoutMs(): number {

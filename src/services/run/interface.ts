@@ -10,6 +10,8 @@
  *                       id job   label 3 item, 4 progress   an encoded value
  *                       id jobs unfinished at the server   label 2   u32 threads, u32 free memory in MB
  *
+ * A job of a module that was sent adds its ticket times `labelsPerTicket` to its label.
+ *
  * Each answer begins with the last kind, so a caller learns how busy the server is without asking. Programs are started
  * with `start`, which returns the capability of a process object.
  */
@@ -28,6 +30,7 @@ import {
   truth,
   wholeNumber,
 } from '../../kernel/schemas.ts'
+import { bundleReference } from '../bundles/interface.ts'
 import { capabilitiesMax } from '../environment.ts'
 
 /** The service name of members that offer to run functions and programs. */
@@ -51,6 +54,7 @@ export const modulesListedMax = 256
 
 /** The output that a job's caller wants, by the label of the job's parcel. */
 export const wantedByLabel = [undefined, 'progress', 'items'] as const
+export const labelsPerTicket = 4
 export const jobLabel = { job: 0, done: 0, failed: 1, load: 2, item: 3, progress: 4, found: 5 } as const
 
 const capability = anyCapability()
@@ -98,6 +102,8 @@ const program = objectOf({
   workingFolder: optional(text(4_096)),
   /** If true, the program keeps running when the member that started it is gone. */
   detached: truth(),
+  /** Runs this instead of the host's own copy of the module. */
+  bundle: optional(bundleReference),
   /** Sent to other hosts: the places of module and working folder in the project, and the digests of the module's files. */
   expected: optional(
     objectOf({ module: optional(moduleUrl), workingFolder: optional(moduleUrl), files: listOf(text(64), 65_536) }),
@@ -118,6 +124,10 @@ export const Run = defineService('run', {
   },
   load: { right: 'read', output: load, idempotent: true },
   start: { right: 'create', input: program, output: objectOf({ process: capability, info: processInfo }) },
+  /** `start` with a bundle. Members of earlier releases refuse it, whereas they would ignore the field. */
+  startBundle: { right: 'create', input: program, output: objectOf({ process: capability, info: processInfo }) },
+  /** Fetches a module for jobs, and returns the ticket for them. */
+  receive: { right: 'create', input: bundleReference, output: count, idempotent: true },
   /** Lists the processes with their capabilities, and therefore needs the right `admin`. */
   processes: {
     right: ['read', 'admin'],

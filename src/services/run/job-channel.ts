@@ -13,7 +13,7 @@ import { CardumenError, isCardumenError, restated } from '../../base/cardumen-er
 import { throwIfCancelled } from '../../platform/running-job.ts'
 import { decode } from '../../base/codec.ts'
 import { packParcels, parcel, unpackParcels } from '../../base/parcels.ts'
-import { jobLabel, wantedByLabel } from './interface.ts'
+import { jobLabel, labelsPerTicket, wantedByLabel } from './interface.ts'
 import type { Run } from './interface.ts'
 
 /** Most jobs in one message. */
@@ -29,6 +29,8 @@ export interface OutgoingJob {
   readonly request: Uint8Array
   readonly options: CallOptions
   readonly wanted: WantedOutput | undefined
+  /** Set if the job is to run the module that was sent to this member. */
+  readonly ticket?: number | undefined
   onProgress(progress: unknown): void
   /** @throws CardumenError if the next items come from another version of the module. */
   onFound(found: FoundCode): void
@@ -97,7 +99,7 @@ export class JobChannel {
   }
 
   async #sendTogether(jobs: (OutgoingJob | undefined)[]): Promise<void> {
-    const request = packParcels(jobs.map((job, id) => parcel(id, jobLabel.job, job?.request)))
+    const request = packParcels(jobs.map((job, id) => parcel(id, labelOf(job), job?.request)))
     const options = jobs[0]?.options
     this.#underWay.add(jobs)
     try {
@@ -128,7 +130,7 @@ export class JobChannel {
   }
 
   async *#itemsOf(job: OutgoingJob, isElsewhere: () => boolean): JobItems {
-    const request = packParcels([parcel(0, wantedByLabel.indexOf(job.wanted), job.request)])
+    const request = packParcels([parcel(0, labelOf(job), job.request)])
     for await (const message of this.#run.callMany(request, job.options)) {
       if (isElsewhere()) return undefined
       if (job.wanted === 'items') throwIfCancelled(job.options.signal)
@@ -156,6 +158,10 @@ export class JobChannel {
       }
     }
   }
+}
+
+function labelOf(job: OutgoingJob | undefined): number {
+  return wantedByLabel.indexOf(job?.wanted) + labelsPerTicket * (job?.ticket ?? 0)
 }
 
 function answer(job: OutgoingJob, content: Uint8Array): void {

@@ -13,13 +13,14 @@ import type { CallContext } from '../../kernel/service.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { packParcels, parcel, unpackParcels } from '../../base/parcels.ts'
 import type { Parcel } from '../../base/parcels.ts'
-import { jobLabel, jobsPerMessageMax, wantedByLabel } from './interface.ts'
-import { encodeFailure } from '../../platform/job-replies.ts'
+import { jobLabel, jobsPerMessageMax, labelsPerTicket, wantedByLabel } from './interface.ts'
+import { encodeFailure, unexpectedAnswer } from '../../platform/job-replies.ts'
 import type { JobPool, PoolJob } from './job-pool.ts'
 
 /** What both operations need. */
 export interface JobDesk {
   readonly pool: JobPool
+  readonly sent?: { poolOf(ticket: number): JobPool | undefined }
   readonly clock: Clock
   /** Returns the server's load, for the first parcel of each answer. */
   load(): Parcel
@@ -48,6 +49,8 @@ export class JobBatch implements AsyncIterableIterator<Uint8Array> {
   /** The caller's number for each job of the message, and at the same index the job until it is answered. */
   readonly #ids: number[] = []
   readonly #jobs: (PoolJob | undefined)[] = []
+  /** The pool of each job that has a ticket. */
+  readonly #pools: (JobPool | undefined)[] = []
   readonly #done: Parcel[] = []
   #unanswered: number
   #wake: (() => void) | undefined
@@ -85,8 +88,11 @@ export class JobBatch implements AsyncIterableIterator<Uint8Array> {
 
   #submit({ id, label, content: request }: Parcel): void {
     const index = this.#ids.push(id) - 1
-    const wanted = wantedByLabel[label]
-    const job = this.#desk.pool.submit(
+    const wanted = wantedByLabel[label % labelsPerTicket]
+    const ticket = Math.floor(label / labelsPerTicket)
+    const pool = ticket === 0 ? this.#desk.pool : (this.#pools[index] = this.#desk.sent?.poolOf(ticket))
+    if (pool === undefined) return this.#onReply(index, jobLabel.failed, unexpectedAnswer({}).reply)
+    const job = pool.submit(
       request,
       (status, reply) => this.#onReply(index, status === 'ok' ? jobLabel.done : jobLabel.failed, reply),
       wanted && { wanted, onOutput: (kind, value) => this.#onOutput(index, kind, value) },
@@ -95,11 +101,15 @@ export class JobBatch implements AsyncIterableIterator<Uint8Array> {
     if (job === undefined) this.#onReply(index, jobLabel.failed, encodeFailure(noRoom))
   }
 
+  #abandon(index: number, job: PoolJob): boolean {
+    return (this.#pools[index] ?? this.#desk.pool).abandon(job)
+  }
+
   #onOutput(index: number, kind: OutputKind, value: Uint8Array): void {
     const job = this.#jobs[index]
     if (job === undefined) return
     if (value.length + headBytesMax > bodyBytesMax) {
-      this.#desk.pool.abandon(job)
+      this.#abandon(index, job)
       return this.#onReply(index, jobLabel.failed, encodeFailure(tooLarge(kind, value.length)))
     }
     // Reports need no credit, so for a caller that does not read, each replaces the one before.
@@ -141,7 +151,7 @@ export class JobBatch implements AsyncIterableIterator<Uint8Array> {
     const isLate = this.#desk.clock.now() >= this.#deadline
     for (const [index, job] of this.#jobs.entries()) {
       if (job === undefined) continue
-      const executed = this.#desk.pool.abandon(job) ? 'no' : 'unknown'
+      const executed = this.#abandon(index, job) ? 'no' : 'unknown'
       const message = isLate ? 'The call did not finish before its deadline.' : 'The call was cancelled.'
       this.#onReply(
         index,

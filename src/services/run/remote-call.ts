@@ -5,7 +5,8 @@
  * happens when it may have run. Interrupted calls are counted. The call remembers what earlier attempts may have done,
  * so that the error of the last one does not claim that nothing ran. All other errors are left to the caller.
  *
- * A member that has another version of the module refuses the call. It then goes to each of the others in turn.
+ * A member that has another version of the module refuses the call, and is sent the module. If that is not possible, the
+ * call goes to each of the others in turn.
  *
  * The call of a generator function resolves to a generator, which makes a second call when it is first read. That call
  * ends with the first item, so a stream is never repeated after its reader has seen a part of it.
@@ -20,9 +21,10 @@ import { answerOf, showCallSite } from '../../base/call-site.ts'
 import { CardumenError, type Executed, restated } from '../../base/cardumen-error.ts'
 import type { Address, Instant } from '../../base/identifiers.ts'
 import { decode, encode } from '../../base/codec.ts'
-import { type ExpectedVersion, moduleDiffers } from '../expected-version.ts'
+import { type Difference, type ExpectedVersion, moduleDiffers } from '../expected-version.ts'
 import type { Allocation, Allocator } from './allocator.ts'
 import type { JobItems, OutgoingJob } from './job-channel.ts'
+import { isFailureOfSending, type ModuleSender, notSent } from './module-sender.ts'
 import { errorOfFailure } from '../../platform/job-replies.ts'
 import type { Worksite } from './worksites.ts'
 
@@ -52,6 +54,7 @@ export interface CallPlan {
   readonly options: CallOptions
   readonly counts: readonly Interruptions[]
   readonly version?: ExpectedVersion | undefined
+  readonly sender?: ModuleSender | undefined
   readonly wanted?: WantedOutput | undefined
   readonly onProgress?: ((progress: unknown) => void) | undefined
 }
@@ -80,6 +83,7 @@ type StreamStart =
 export class RemoteCall implements OutgoingJob {
   request: Uint8Array
   options: CallOptions
+  ticket: number | undefined
   readonly #plan: CallPlan
   readonly #sites: CallSites
   readonly #startedAt: Instant
@@ -210,9 +214,65 @@ export class RemoteCall implements OutgoingJob {
 
   /** If no file differs, the terms were only out of date or incomplete, and the member may get the call again. */
   #onUnexpected(site: Worksite, found: FoundCode): void {
-    const error = this.#versionError(site, found, 'no')
+    const { sender, version } = this.#plan
+    if (this.ticket !== undefined && sender !== undefined) return this.#sendModule(site, sender, undefined)
+    const difference = version?.compare(found, 'no')
+    const error = difference && this.#errorOfDifference(site, difference, 'no')
+    if (error === undefined || sender === undefined || !this.#maySend(site, difference))
+      return this.#tryAgain(site, error)
+    this.#tries--
+    this.#sendModule(site, sender, error)
+  }
+
+  /** On the caller's own host, files differ only after an edit during a map. */
+  #maySend(site: Worksite, difference: Difference | undefined): boolean {
+    return difference?.kind !== 'computed' && this.#sites.hostOf(site) !== this.#plan.version?.host
+  }
+
+  /** @param refusal - undefined if the member has only forgotten its ticket. */
+  #sendModule(site: Worksite, sender: ModuleSender, refusal: CardumenError | undefined): void {
+    const late = (): void => this.#fail(new CardumenError('timed-out', `${this.#subject}: ${tooLate}`))
+    let isWaiting = true
+    const stop = (): void => {
+      isWaiting = false
+      stopTimer?.()
+      this.#leave()
+    }
+    const goOn = this.#unlessGivenUp((next: () => void) => {
+      if (!isWaiting) return
+      stop()
+      if (this.#remainingMs <= 0) late()
+      else next()
+    }, stop)
+    const stopTimer =
+      this.#plan.timeoutMs > timerMsMax
+        ? undefined
+        : this.#sites.clock.after(Math.max(0, this.#remainingMs), () => goOn(late))
+    // The call counts towards the member's load meanwhile.
+    this.#site = site
+    site.inFlight++
+    const onTicket = (ticket: number): void => {
+      if (this.#tries >= sitesPerCallMax) return this.#tryAgain(site, undefined)
+      this.#shortenTo(this.#remainingMs)
+      this.#send(site, ticket)
+    }
+    const onError = (error: unknown): void => {
+      if (refusal === undefined) return this.#tryAgain(site, undefined)
+      this.#tries++
+      if (isFailureOfSending(error)) this.#tryAgain(site, notSent(refusal, error))
+      else this.#onFailure(site, error instanceof CardumenError ? restated(error, { executed: 'no' }) : error)
+    }
+    sender.sendTo(site).then(
+      (ticket) => goOn(() => onTicket(ticket)),
+      (error: unknown) => goOn(() => onError(error)),
+    )
+  }
+
+  /** @param error - why this member must not get the call again. */
+  #tryAgain(site: Worksite, error: CardumenError | undefined): void {
     if (error !== undefined) {
       this.#tries--
+      this.#sites.onRefusal(site, this.#plan.module)
       this.#refusals = { by: new Set(this.#refusals?.by).add(site.address), error }
     }
     const remainingMs = this.#remainingMs
@@ -230,8 +290,12 @@ export class RemoteCall implements OutgoingJob {
     const difference = version?.compare(found, executed)
     if (difference === undefined) return undefined
     this.#sites.onRefusal(site, module)
+    return this.#errorOfDifference(site, difference, executed)
+  }
+
+  #errorOfDifference(site: Worksite, difference: Difference, executed: Executed): CardumenError {
     const host = this.#sites.hostOf(site) ?? `of ${site.memberId}`
-    if (version?.wasEdited !== true)
+    if (this.#plan.version?.wasEdited !== true)
       return moduleDiffers(`${this.#subject} at ${site.memberId}`, difference, host, executed)
     const message = `${this.#subject}: ${difference.file} was edited while the map ran, and results of both versions would be mixed.`
     return new CardumenError('module-failed', message, { executed, hint: 'Run the map again.' })
@@ -273,7 +337,8 @@ export class RemoteCall implements OutgoingJob {
     return { ...failure, code: 'timed-out', message: tooLate }
   }
 
-  #send(site: Worksite): void {
+  #send(site: Worksite, ticket = this.#plan.sender?.ticketAt(site)): void {
+    this.ticket = ticket
     this.#site = site
     this.#tries++
     site.inFlight++

@@ -92,6 +92,8 @@ export interface RemoteCallOptions {
    * load first. By default it leaves at once, which is faster for short jobs.
    */
   readonly allocation?: Allocation
+  /** If false, it runs only on hosts that have this version of the module. Default true. */
+  readonly sendCode?: boolean
   /** Receives what the function passes to `reportProgress`. If it throws, the call is given up with that error. */
   onProgress?(this: void, progress: unknown): void
 }

@@ -14,6 +14,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import type { MemberId } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
+import type { BundleReference } from '../bundles/interface.ts'
 import { inputBytesMax, type Process, type signalNames } from './interface.ts'
 import { type Asker, untilAnswered } from '../until-answered.ts'
 
@@ -45,6 +46,10 @@ export interface ProgramOptions {
   readonly signal?: Signal
   /** If true, the program keeps running when this member is gone. Default false. */
   readonly detached?: boolean
+  /** If false, it runs only on hosts that have this version of the module. Default true. */
+  readonly sendCode?: boolean
+  /** @internal Runs exactly this version, from `system.bundles.store`. */
+  readonly bundle?: BundleReference
 }
 
 /** Bytes kept of an output that is not read, and buffered of one that is read slowly. */

@@ -5,6 +5,7 @@
  * programs (`program-table.ts`), and closes both. Threads and processes only start when there is work, so an unused
  * server costs nothing. It has no state that must survive: if it dies, callers use another member.
  */
+import type { OpenBundle } from '../../platform/bundle-files.ts'
 import type { Processes } from '../../platform/processes.ts'
 import type { Project } from '../../platform/project.ts'
 import type { Workers } from '../../platform/workers.ts'
@@ -18,6 +19,7 @@ import { signalSource } from '../../base/signal.ts'
 import { decode, encode } from '../../base/codec.ts'
 import { type Parcel, parcel } from '../../base/parcels.ts'
 import type { JobReply, JobRequest } from '../../platform/workers.ts'
+import { type BundleReference, cannotSend } from '../bundles/interface.ts'
 import { capabilitiesText, capabilitiesVariable, capabilitySet } from '../environment.ts'
 import { differenceOf, moduleDiffers } from '../expected-version.ts'
 import { jobLabel, Process, processesListedMax, Run, runName, type Threads } from './interface.ts'
@@ -26,6 +28,7 @@ import { JobPool } from './job-pool.ts'
 import { errorOfFailure } from '../../platform/job-replies.ts'
 import { ProgramTable } from './program-table.ts'
 import type { RunningProgram } from './running-program.ts'
+import { SentPools } from './sent-pools.ts'
 
 /** Messages with jobs that are handled at once, and that wait beyond those. Each can contain many jobs. */
 export const messagesRunningMax = 4_096
@@ -38,6 +41,8 @@ export interface RunServerOptions {
   readonly workers: Workers
   readonly processes: Processes
   readonly project?: Project | undefined
+  /** Resolves to undefined in a simulation, where the module itself is run. */
+  openBundle?(bundle: BundleReference): Promise<OpenBundle | undefined>
   readonly threadsMax: number
   /** Free memory of the machine. Called at most once a second. */
   freeMegabytes(): number
@@ -56,6 +61,7 @@ export class RunServer {
   readonly #member: Member
   readonly #options: RunServerOptions
   readonly #pool: JobPool
+  readonly #sent: SentPools
   readonly #programs: ProgramTable
   readonly #closers: (() => Promise<void> | void)[] = []
   readonly #closed = signalSource()
@@ -66,14 +72,16 @@ export class RunServer {
   private constructor(member: Member, options: RunServerOptions) {
     this.#member = member
     this.#options = options
-    this.#pool = new JobPool(options.workers, member.clock, {
+    const poolOptions = {
       name: `${member.id} worker`,
       member: member.id,
       threadsMax: options.threadsMax,
       memoryMegabytesMax: options.memoryMegabytesMax ?? memoryMegabytesDefault,
       project: options.project,
       idleMs: options.threadIdleMs ?? threadIdleMs,
-    })
+    }
+    this.#pool = new JobPool(options.workers, member.clock, poolOptions)
+    this.#sent = new SentPools(member.clock, poolOptions)
     this.#programs = new ProgramTable(options.processes, member.clock)
   }
 
@@ -102,6 +110,7 @@ export class RunServer {
   async close(): Promise<void> {
     this.#closed.abort()
     this.#pool.close()
+    this.#sent.close()
     this.#programs.close()
     for (const close of this.#closers.splice(0)) await close()
   }
@@ -132,19 +141,23 @@ export class RunServer {
   /** Lets programs of other members finish, like jobs. Programs that this member started for itself end with it. */
   async #onClosing(): Promise<void> {
     this.#pool.giveBack()
+    this.#sent.giveBack()
     this.#programs.onMemberParted(this.#member.address)
     await Promise.all(this.#programs.entries().map(([, program]) => program.wait()))
   }
 
   #runHandlers(): Handlers<RunOperations> {
-    const load = (): Parcel => parcel(this.#pool.unfinished, jobLabel.load, this.#loadBytes())
-    const desk = { pool: this.#pool, clock: this.#member.clock, load }
+    const load = (): Parcel =>
+      parcel(this.#pool.unfinished + this.#sent.count('unfinished'), jobLabel.load, this.#loadBytes())
+    const desk = { pool: this.#pool, sent: this.#sent, clock: this.#member.clock, load }
     return {
       call: (input, context) => runOne(desk, input, context),
       callMany: (input, context) => new JobBatch(desk, input, context),
       prepare: ({ module }) => this.#prepare(module),
       load: () => this.#load(),
       start: (spec, context) => this.#startProgram(spec, context),
+      startBundle: (spec, context) => this.#startProgram(spec, context),
+      receive: (bundle) => this.#sent.ticketFor(bundle.digest, () => this.#openForJobs(bundle)),
       processes: () =>
         this.#programs
           .entries()
@@ -227,13 +240,13 @@ export class RunServer {
 
   #load(): Awaited<ReturnType<Handlers<RunOperations>['load']>> {
     return {
-      unfinished: this.#pool.unfinished,
-      threads: this.#pool.threads,
+      unfinished: this.#pool.unfinished + this.#sent.count('unfinished'),
+      threads: this.#pool.threads + this.#sent.count('threads'),
       threadsMax: this.#options.threadsMax,
       freeMegabytes: Math.floor(this.#options.freeMegabytes()),
       modules: this.#pool.modules,
       processes: this.#programs.runningCount,
-      replaced: this.#pool.replacedCount,
+      replaced: this.#pool.replacedCount + this.#sent.count('replacedCount'),
       replacements: this.#pool.replacements,
     }
   }
@@ -254,8 +267,22 @@ export class RunServer {
     const { capabilities, ...rest } = this.#onThisHost(spec)
     // Always set, even if empty: otherwise the program would inherit this member's capabilities.
     const env = { ...spec.env, [capabilitiesVariable]: capabilitiesText(capabilitySet(capabilities)) }
-    const { number, program } = await this.#programs.start({ ...rest, env, owner: context.caller }, context.signal)
-    return this.#listed(number, program)
+    const opened = spec.bundle && (await this.#options.openBundle?.(spec.bundle))
+    try {
+      const given = { ...rest, env, owner: context.caller }
+      const { number, program } = await this.#programs.start({ ...given, ...opened?.program(given) }, context.signal)
+      if (opened !== undefined) void program.wait().then(() => opened.close())
+      return this.#listed(number, program)
+    } catch (error) {
+      opened?.close()
+      throw error
+    }
+  }
+
+  async #openForJobs(bundle: BundleReference): Promise<OpenBundle> {
+    const opened = await this.#options.openBundle?.(bundle)
+    if (opened === undefined) throw cannotSend(`${this.#member.id} keeps no bundles.`)
+    return opened
   }
 
   /** Finds a program from another host in this host's project. @throws CardumenError `module-differs` */

@@ -1,0 +1,152 @@
+/**
+ * `BundleFiles` in the state folder, which all members of the host share.
+ *
+ *     bundles/<digest>-<copy>                     a bundle, unpacked for one installed copy of Cardumen
+ *     bundles/<digest>-<copy>.<life>.<random>     one use of it by a member: the temporary folder of the sent code,
+ *                                                 or a bundle that is being unpacked or removed
+ */
+import { hash, randomUUID } from 'node:crypto'
+import { existsSync, renameSync, statSync, utimesSync } from 'node:fs'
+import { mkdir, readdir, realpath, rename, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import type { BundleFiles, OpenBundle, PackedModule } from '../../platform/bundle-files.ts'
+import { cannotSend } from '../../services/bundles/interface.ts'
+import { isCertainlyDead, ownLife } from '../../workers/process-life.ts'
+import { writeFailure } from '../write-failure.ts'
+import type { ArchiveIndex } from './archive.ts'
+import { confinedWorkers } from './confined-workers.ts'
+import { type HostPaths, jobArguments, programArguments } from './confinement.ts'
+import { ownFolder } from './own-package.ts'
+import { pack, thisPlatform } from './pack.ts'
+import { bundlesPath, confinedVariable, projectVariable } from './sent-code.ts'
+import { filesOf, unpack, verified } from './unpacked.ts'
+
+export const bundleUnusedMsMax = 3_600_000
+const copyName = hash('sha256', ownFolder).slice(0, 8)
+
+export class BundleFolder implements BundleFiles {
+  readonly #host: HostPaths
+  readonly #path: string
+  readonly #unpacking = new Map<string, Promise<ArchiveIndex>>()
+
+  constructor(host: HostPaths) {
+    this.#host = host
+    this.#path = bundlesPath(host.stateFolder)
+  }
+
+  pack(module: string): Promise<PackedModule> {
+    return pack(module, this.#host.projectFolder)
+  }
+
+  async open(digest: string, fetch: () => Promise<Uint8Array>, isConfined: boolean): Promise<OpenBundle> {
+    let scratch: string | undefined
+    try {
+      await mkdir(this.#path, { recursive: true, mode: 0o700 })
+      // Node loads modules by their real paths, and checks permissions against those.
+      const folder = join(await realpath(this.#path), `${digest}-${copyName}`)
+      scratch = useOf(folder)
+      await mkdir(scratch, { mode: 0o700 })
+      const unpacking =
+        this.#unpacking.get(digest) ?? intact(folder, digest, fetch).finally(() => this.#unpacking.delete(digest))
+      this.#unpacking.set(digest, unpacking)
+      const index = await unpacking
+      const { addon } = index
+      if (addon !== undefined && addon.platform !== thisPlatform)
+        throw cannotSend(`${addon.path} is a native addon for ${addon.platform}, and the host is ${thisPlatform}.`)
+      return this.#opened(folder, scratch, index, isConfined)
+    } catch (error) {
+      if (scratch !== undefined) await remove(scratch)
+      throw isCardumenError(error) ? error : writeFailure(this.#path, error)
+    }
+  }
+
+  async sweep(): Promise<void> {
+    for (const name of await readdir(this.#path)) {
+      const [, life] = name.split('.')
+      if (life !== undefined && isCertainlyDead(Number(life))) await remove(join(this.#path, name))
+    }
+    const names = await readdir(this.#path)
+    const used = new Set(names.filter((name) => name.includes('.')).map((name) => name.split('.')[0]))
+    const unused = names.filter((name) => !name.includes('.') && !used.has(name)).map((name) => join(this.#path, name))
+    for (const folder of unused) {
+      const usedMs = statSync(folder, { throwIfNoEntry: false })?.mtimeMs ?? Date.now()
+      if (Date.now() - usedMs > bundleUnusedMsMax) await discard(folder)
+    }
+  }
+
+  #opened(folder: string, scratch: string, index: ArchiveIndex, isConfined: boolean): OpenBundle {
+    const module = join(filesOf(folder), index.module)
+    const project = join(filesOf(folder), index.project)
+    const rights = { folder, scratch, hasAddon: index.addon !== undefined }
+    // NODE_OPTIONS could grant more, or preload a file that the process may not read.
+    const variables = { [projectVariable]: project, [confinedVariable]: '1', TMPDIR: scratch, NODE_OPTIONS: '' }
+    return {
+      workers: confinedWorkers({
+        module: pathToFileURL(module).href + index.query,
+        nodeArguments: () => jobArguments(rights),
+        env: variables,
+        workingFolder: project,
+      }),
+      program: ({ env, workingFolder }) =>
+        isConfined
+          ? {
+              module,
+              nodeArguments: programArguments(rights, this.#host),
+              env: { ...env, ...variables },
+              workingFolder: project,
+            }
+          : { module, env: { ...env, [projectVariable]: project }, workingFolder },
+      close() {
+        touch(folder)
+        void remove(scratch)
+      },
+    }
+  }
+}
+
+/** Other members of the host may do the same at the same time; the first rename wins. */
+async function intact(folder: string, digest: string, fetch: () => Promise<Uint8Array>): Promise<ArchiveIndex> {
+  const wasThere = existsSync(folder)
+  touch(folder)
+  const found = await verified(folder, digest)
+  if (found !== undefined) return found
+  const draft = useOf(folder)
+  try {
+    await unpack(await fetch(), digest, draft)
+    if (wasThere && (await verified(folder, digest)) === undefined) await discard(folder)
+    await rename(draft, folder).catch((error: unknown) => {
+      if (!existsSync(folder)) throw error
+    })
+  } finally {
+    await remove(draft)
+  }
+  const index = await verified(folder, digest)
+  if (index === undefined) throw new Error('its files changed while it was unpacked')
+  return index
+}
+
+function useOf(folder: string): string {
+  return `${folder}.${ownLife()}.${randomUUID().slice(0, 8)}`
+}
+
+function touch(folder: string): void {
+  try {
+    utimesSync(folder, new Date(), new Date())
+  } catch {
+    // It has not been unpacked yet, or was removed.
+  }
+}
+
+/** Renames it first, so that no member finds half of it. */
+async function discard(folder: string): Promise<void> {
+  const aside = useOf(folder)
+  if (existsSync(folder)) renameSync(folder, aside)
+  await remove(aside)
+}
+
+/** What cannot be removed now is swept when this process has ended. */
+function remove(path: string): Promise<void> {
+  return rm(path, { recursive: true, force: true }).catch(() => undefined)
+}

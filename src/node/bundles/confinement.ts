@@ -1,0 +1,47 @@
+/**
+ * What sent code may do: the arguments for Node's permission model.
+ *
+ * Threads are allowed, because jobs run on one and a member renews its lease on one. Code that means to can leave the
+ * model through a thread, so this guards against mistakes (docs/security.md).
+ */
+import { mkdirSync } from 'node:fs'
+import { hostFilePath } from '../state-folder.ts'
+import { ownPaths } from './own-package.ts'
+
+export interface HostPaths {
+  readonly stateFolder: string
+  readonly projectFolder: string
+  /** The folder of this system's large values. */
+  readonly contentFolder: string
+}
+
+export interface BundleRights {
+  readonly folder: string
+  /** The only folder that a job can write to. */
+  readonly scratch: string
+  readonly hasAddon: boolean
+}
+
+export function jobArguments({ folder, scratch, hasAddon }: BundleRights): string[] {
+  return [
+    '--permission',
+    '--allow-worker',
+    '--disable-warning=SecurityWarning',
+    ...(process.allowedNodeEnvironmentFlags.has('--allow-net') ? ['--allow-net'] : []),
+    ...(hasAddon ? ['--allow-addons'] : []),
+    ...[...new Set([folder, scratch, ...ownPaths()])].map((path) => `--allow-fs-read=${path}`),
+    `--allow-fs-write=${scratch}`,
+  ]
+}
+
+/** To join, a program needs the host's credentials, and as a member it keeps large values. */
+export function programArguments(rights: BundleRights, { stateFolder, contentFolder }: HostPaths): string[] {
+  // Node grants the contents of a folder only if it exists.
+  mkdirSync(contentFolder, { recursive: true, mode: 0o700 })
+  return [
+    ...jobArguments(rights),
+    `--allow-fs-read=${hostFilePath(stateFolder)}`,
+    `--allow-fs-read=${contentFolder}`,
+    `--allow-fs-write=${contentFolder}`,
+  ]
+}

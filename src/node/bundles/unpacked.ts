@@ -1,0 +1,64 @@
+/**
+ * The folder of one unpacked bundle.
+ *
+ *     head                    the archive up to its first file
+ *     package.json            ends Node's search for one, which would otherwise reach the host's project
+ *     node_modules/cardumen   a link to the host's own copy
+ *     files/                  the files of the archive
+ *
+ * Nothing is synced. Instead, the digest is computed again from the folder before each use.
+ */
+import { createHash } from 'node:crypto'
+import { mkdir, readFile, realpath, symlink, writeFile } from 'node:fs/promises'
+import { dirname, join, relative } from 'node:path'
+import { type ArchiveIndex, damagedBundle, readHead } from './archive.ts'
+import { ownFolder } from './own-package.ts'
+
+const ownLink = 'node_modules/cardumen'
+const filesAtOnce = 32
+
+export function filesOf(folder: string): string {
+  return join(folder, 'files')
+}
+
+/** @throws CardumenError `state-damaged` before anything is written; the errors of the file system. */
+export async function unpack(archive: Uint8Array, digest: string, folder: string): Promise<void> {
+  if (createHash('sha256').update(archive).digest('hex') !== digest) throw damagedBundle(`its hash is not ${digest}`)
+  const { index, headBytes } = readHead(archive)
+  const root = filesOf(folder)
+  let end = headBytes
+  const files = index.files.map(({ path, sizeBytes }) => ({ path, bytes: archive.subarray(end, (end += sizeBytes)) }))
+  if (end !== archive.length) throw damagedBundle('its size is not that of its files')
+  const parents = [...files, ...index.links, ...index.ownLinks].map(({ path }) => dirname(join(root, path)))
+  for (const each of new Set([dirname(join(folder, ownLink)), join(root, index.project), ...parents]))
+    await mkdir(each, { recursive: true, mode: 0o700 })
+  for (let start = 0; start < files.length; start += filesAtOnce) {
+    const some = files.slice(start, start + filesAtOnce)
+    await Promise.all(some.map(({ path, bytes }) => writeFile(join(root, path), bytes, { flag: 'wx' })))
+  }
+  for (const { path, target } of index.links)
+    await symlink(relative(dirname(join(root, path)), join(root, target)) || '.', join(root, path))
+  for (const { path, target } of index.ownLinks) await symlink(join(ownFolder, target), join(root, path))
+  await symlink(ownFolder, join(folder, ownLink), 'junction')
+  await writeFile(join(folder, 'package.json'), '{}\n')
+  await writeFile(join(folder, 'head'), archive.subarray(0, headBytes))
+}
+
+/** Undefined if the folder is missing, or its files are not those of the archive. */
+export async function verified(folder: string, digest: string): Promise<ArchiveIndex | undefined> {
+  try {
+    const head = await readFile(join(folder, 'head'))
+    const { index } = readHead(head)
+    const hash = createHash('sha256').update(head)
+    for (let start = 0; start < index.files.length; start += filesAtOnce) {
+      const some = index.files.slice(start, start + filesAtOnce)
+      for (const bytes of await Promise.all(some.map(({ path }) => readFile(join(filesOf(folder), path)))))
+        hash.update(bytes)
+    }
+    JSON.parse(await readFile(join(folder, 'package.json'), 'utf8'))
+    await realpath(join(folder, ownLink))
+    return hash.digest('hex') === digest ? index : undefined
+  } catch {
+    return undefined
+  }
+}
