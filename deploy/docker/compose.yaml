@@ -51,22 +51,23 @@ services:
           cardumen init --existing --no-start --home /hosts/$$host --name $$host --address $$host \
             --engine etcd://etcd:2379/shop --engine-ca /engine/nodes/ca.pem --password-file /engine/password
         done
-    volumes: ['engine:/engine:ro', 'a:/hosts/a', 'b:/hosts/b', 'c:/hosts/c']
+    volumes: ['engine:/engine:ro', 'state-a:/hosts/a', 'state-b:/hosts/b', 'state-c:/hosts/c']
     depends_on: [etcd]
     healthcheck: { disable: true }
 
   a:
     <<: *host
-    volumes: ['a:/state']
+    volumes: ['state-a:/state']
   b:
     <<: *host
-    volumes: ['b:/state']
+    volumes: ['state-b:/state']
   c:
     <<: *host
-    volumes: ['c:/state']
+    volumes: ['state-c:/state']
 
+# Compose would take a name of one letter for a drive of Windows.
 volumes:
   engine:
-  a:
-  b:
-  c:
+  state-a:
+  state-b:
+  state-c:

@@ -37,7 +37,8 @@ describe('the image', () => {
   })
 
   test('runs hosts that cannot read the root password', () => {
-    for (const host of ['a', 'b', 'c'] as const) assert.deepEqual(composeServices()[host].volumes, [`${host}:/state`])
+    for (const host of ['a', 'b', 'c'] as const)
+      assert.deepEqual(composeServices()[host].volumes, [`state-${host}:/state`])
     assert.deepEqual(podOf('hosts.yaml').containers[0].volumeMounts, [{ name: 'state', mountPath: '/state' }])
   })
 })
