@@ -125,4 +125,5 @@ export type {
   Schedules,
 } from './services/schedules/interface.ts'
 export type { MapOptions, MapProgress, RemoteMap } from './services/run/remote-map.ts'
+export type { ExecOptions } from './services/run/exec.ts'
 export type { ProgramOptions, RemoteProgram } from './services/run/remote-program.ts'

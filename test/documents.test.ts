@@ -57,6 +57,8 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Memory of a thread, heap and buffers', 'src/services/run/server.ts', 'memoryMegabytesDefault'],
   ['Unread output kept of a program', 'src/services/run/remote-program.ts', 'outputKeptBytesMax'],
   ['Ended programs that a member remembers', 'src/services/run/program-table.ts', 'programsEndedMax'],
+  ['Runs of `exec -n` at a time', 'src/cli/commands/exec.ts', 'atOnceDefault'],
+  ['Line that `exec -n` keeps whole', 'src/cli/whole-lines.ts', 'lineBytesMax'],
   ['Durable runs on the threads of a member', 'src/platform/durable/journal.ts', 'executionsMax'],
   ['Records of a durable run', 'src/platform/durable/journal.ts', 'entriesMax'],
   ['Characters in the name of a step', 'src/platform/durable/step-requests.ts', 'nameLengthMax'],

@@ -87,6 +87,7 @@ export const errorCodes = {
   'run-stopped': 'The run cannot continue with the current code, and waits for a retry.',
   'subscription-unknown': 'The topic has no subscription of this name: it was removed, or never used.',
   'process-failed': 'A process could not be started, or its priority could not be changed.',
+  'executable-unavailable': 'No host can run the executable.',
   'process-unknown': 'No running process has this identifier.',
   // Threads and processes of one host
   'would-block': 'A blocking wait was requested where blocking is not allowed: on the main thread of a process.',

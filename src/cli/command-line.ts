@@ -19,6 +19,7 @@ import { demoCommand } from './commands/demo.ts'
 import { doctorCommand } from './commands/doctor.ts'
 import { drainCommand } from './commands/drain.ts'
 import { etcdConfigCommand, initCommand, joinCommand } from './commands/enrol.ts'
+import { execCommand } from './commands/exec.ts'
 import { exploreCommand } from './commands/explore.ts'
 import { hostCommand, tokenCommand } from './commands/hosts.ts'
 import { labCommand } from './commands/lab.ts'
@@ -85,6 +86,7 @@ export const commands: readonly CommandDefinition[] = [
   metricsCommand,
   psCommand,
   runCommand,
+  execCommand,
   killCommand,
   callCommand,
   workCommand,
@@ -133,7 +135,8 @@ const programDefinition: CommandDefinition = {
     ['cardumen run job.ts --depth 3', 'run a program on the most suitable member'],
     ['cardumen down', 'stop the members'],
   ],
-  exitCodes: '0 done, 1 failed, 2 wrong usage, 3 nothing is running; "run" ends with the code of its program.',
+  exitCodes:
+    '0 done, 1 failed, 2 wrong usage, 3 nothing is running; "run" and "exec" end with the code of their program.',
   parts: commands,
 }
 
@@ -219,8 +222,8 @@ function nameOf(command: Command): string {
   return command.parent === null ? command.name() : `${nameOf(command.parent)} ${command.name()}`
 }
 
-/** Checked before parsing, since usage errors are coloured too. Arguments after the file of `run` belong to the program. */
+/** Checked before parsing, since usage errors are coloured too. Arguments after the file of `run` or `exec` belong to the program. */
 function isColourRefused(args: readonly string[]): boolean {
-  const run = args.indexOf('run')
+  const run = args.findIndex((word) => word === 'run' || word === 'exec')
   return (run === -1 ? args : args.slice(0, run)).includes('--no-color')
 }

@@ -1,13 +1,13 @@
 /**
  * The exit codes of the command line; `docs/command-line.md` has the table for users.
  *
- * `run` exits with the code of its program instead, or with 128 plus the number of the signal that ended it, as in a shell.
+ * `run` and `exec` exit with the code of their program instead, or with 128 plus the number of the signal that ended it, as in a shell.
  */
 import { constants } from 'node:os'
 import { isCardumenError } from '../base/cardumen-error.ts'
 import type { ErrorCode } from '../base/error-codes.ts'
 
-export const exitCode = { ok: 0, failed: 1, usage: 2, nothingRunning: 3 } as const
+export const exitCode = { ok: 0, failed: 1, usage: 2, nothingRunning: 3, notExecutable: 127 } as const
 
 /** Errors in what the user typed. */
 const usageCodes: readonly ErrorCode[] = [
@@ -21,6 +21,7 @@ const usageCodes: readonly ErrorCode[] = [
 export function exitCodeOf(error: unknown): number {
   if (!isCardumenError(error)) return exitCode.failed
   if (error.code === 'system-absent') return exitCode.nothingRunning
+  if (error.code === 'executable-unavailable') return exitCode.notExecutable
   return usageCodes.includes(error.code) ? exitCode.usage : exitCode.failed
 }
 

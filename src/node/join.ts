@@ -161,6 +161,7 @@ function hostEnvironment(stateFolder: string, engine: Engine, host?: string): Om
 /** Programs join through this host's state folder, even if their caller passes on the variables of its own. */
 function processesOfHost(stateFolder: string): Processes {
   return {
+    ...childProcesses,
     start: (spec, events) =>
       childProcesses.start({ ...spec, env: { ...spec.env, ...variablesFor(stateFolder) } }, events),
   }

@@ -4,12 +4,11 @@
  * A child runs the same Node version, with the module as its main module. It must not outlive its member, but no system
  * call ensures that. So the child holds one end of a socket and the member the other; when the socket closes, for any
  * reason, a preloaded module (`end-with-parent.ts`) ends the child. A child in an endless loop does not notice until the
- * loop ends.
+ * loop ends. Executables other than Node are in `executables/`.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { stat } from 'node:fs/promises'
-import type { Socket } from 'node:net'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { existsSync } from 'node:fs'
 import type { ChildProcess, Processes, ProcessEvents, ProcessSpec } from '../platform/processes.ts'
@@ -19,11 +18,16 @@ import { programModule } from '../workers/program-module.ts'
 import { outsideRequests } from '../workers/async-scope.ts'
 import { siblingModule } from '../workers/sibling-module.ts'
 import { leaveRemovedFolder } from '../workers/working-folder.ts'
-import { outputsRead } from './child-outputs.ts'
+import { type ChildStreams, hostedChild } from './hosted-child.ts'
 
-export const childProcesses: Processes = { start: (spec, events) => outsideRequests(() => start(spec, events)) }
+export const childProcesses: Processes = {
+  start: (spec, events) => outsideRequests(() => start(spec, events)),
+  findExecutable: async (query) => (await import('./executables/search.ts')).findExecutable(query),
+}
 
 async function start(spec: ProcessSpec, events: ProcessEvents): Promise<ChildProcess> {
+  if (spec.executable !== undefined)
+    return (await import('./executables/start.ts')).startExecutable(spec, spec.executable, events)
   const path = await pathOf(spec.module)
   leaveRemovedFolder()
   const child = spawn(
@@ -55,26 +59,13 @@ async function start(spec: ProcessSpec, events: ProcessEvents): Promise<ChildPro
 }
 
 function hosted(child: ChildProcessWithoutNullStreams, events: ProcessEvents): ChildProcess {
-  const { stdin, stdio } = child
-  const outputs = [child.stdout, child.stderr] as Socket[]
-  for (const stream of ['stdout', 'stderr'] as const)
-    child[stream].on('data', (chunk: Uint8Array) => events.onOutput(stream, plain(chunk)))
-  stdin.on('drain', () => events.onInputDrain())
-  // A child may stop reading its input; the rest of the input is then dropped.
-  stdin.on('error', () => events.onInputDrain())
-  stdio[3]?.on('error', () => undefined)
-  void outputsRead(outputs, once(child, 'exit')).then(() => {
-    stdio[3]?.destroy()
-    events.onExit({ code: child.exitCode ?? undefined, signal: child.signalCode ?? undefined })
+  const lifeline = child.stdio[3]?.on('error', () => undefined)
+  const exited = once(child, 'exit').then(() => {
+    lifeline?.destroy()
+    return { code: child.exitCode ?? undefined, signal: child.signalCode ?? undefined }
   })
-  return {
-    pid: child.pid ?? 0,
-    writeInput: (chunk) => !stdin.writable || stdin.write(chunk),
-    endInput: () => void stdin.end(),
-    pauseOutput: () => outputs.forEach((output) => output.pause()),
-    resumeOutput: () => outputs.forEach((output) => output.resume()),
-    signal: (name) => void child.kill(name),
-  }
+  const streams = child as typeof child & ChildStreams
+  return { ...hostedChild(streams, exited, events), pid: child.pid ?? 0, signal: (name) => void child.kill(name) }
 }
 
 /** @throws CardumenError `process-failed` */
@@ -96,9 +87,4 @@ function foundPath(module: string): string {
 function noFile(message: string, cause?: unknown): CardumenError {
   const hint = 'Give the path or file: URL of a JavaScript or TypeScript file.'
   return new CardumenError('process-failed', message, { cause, hint })
-}
-
-/** Returns a plain view of the chunk, since the `slice` of Node's Buffer does not copy. */
-function plain(chunk: Uint8Array): Uint8Array {
-  return new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.byteLength)
 }

@@ -1,14 +1,59 @@
 /**
- * Child processes of a member, for `system.run`.
+ * Child processes of a member, for `system.run` and `system.exec`.
  */
 export interface Processes {
   /** @throws CardumenError `process-failed` if the process cannot be started. */
   start(spec: ProcessSpec, events: ProcessEvents): Promise<ChildProcess>
+  /** Left out where there are no executables, as in a simulation. */
+  readonly findExecutable?: (query: ExecutableQuery) => Promise<ExecutableOffer>
 }
+
+export interface ExecutableQuery {
+  /** A path if it contains "/", else a name in `searchPath`. */
+  readonly file: string
+  readonly workingFolder: string
+  /** Default: the member's PATH. */
+  readonly searchPath?: string | undefined
+}
+
+/** Has either `url` or `obstacle`. */
+export interface ExecutableOffer {
+  readonly url?: string | undefined
+  /** Why this host cannot run the executable, as part of a sentence. */
+  readonly obstacle?: string | undefined
+  readonly arch: string
+  readonly cores: number
+  /** The load average of the last minute. */
+  readonly load: number
+}
+
+export const executablePriorities = ['normal', 'low', 'lowest'] as const
+export type ExecutablePriority = (typeof executablePriorities)[number]
+
+export interface ExecutableTerms {
+  readonly priority: ExecutablePriority
+  readonly timeoutMs?: number | undefined
+  readonly memoryMegabytesMax?: number | undefined
+}
+
+export const signalNames = [
+  'SIGSTOP',
+  'SIGCONT',
+  'SIGTERM',
+  'SIGKILL',
+  'SIGINT',
+  'SIGHUP',
+  'SIGQUIT',
+  'SIGUSR1',
+  'SIGUSR2',
+] as const
+export type SignalName = (typeof signalNames)[number]
 
 export interface ProcessSpec {
   /** URL or path of a JavaScript or TypeScript module. */
   readonly module: string
+  /** If given, `module` is the `url` of an `ExecutableOffer`. */
+  readonly executable?: ExecutableTerms
   readonly args: readonly string[]
   readonly env: Readonly<Record<string, string>>
   readonly workingFolder?: string | undefined
@@ -24,7 +69,9 @@ export interface ChildProcess {
   /** `pauseOutput` and `resumeOutput` stop and restart reading of both outputs, for back-pressure. */
   pauseOutput(): void
   resumeOutput(): void
-  signal(name: 'SIGSTOP' | 'SIGCONT' | 'SIGTERM' | 'SIGKILL' | 'SIGINT'): void
+  /** The child's next write to this output fails, or ends it with SIGPIPE. */
+  closeOutput?(stream: 'stdout' | 'stderr'): void
+  signal(name: SignalName): void
 }
 
 export interface ProcessEvents {
@@ -37,4 +84,6 @@ export interface ProcessEvents {
 export interface ExitStatus {
   readonly code: number | undefined
   readonly signal: string | undefined
+  /** The limit at which an executable was ended. */
+  readonly limit?: 'time' | 'memory'
 }

@@ -67,6 +67,7 @@ import type { Queues } from './queues/client.ts'
 import type { Queue, QueueOptions } from './queues/interface.ts'
 import { readRoot } from './root.ts'
 import { RunClient } from './run/client.ts'
+import type { ExecOptions } from './run/exec.ts'
 import type { DurableModule, ImportOptions } from './run/remote-module.ts'
 import type { ProgramOptions, RemoteProgram } from './run/remote-program.ts'
 import { RunServer } from './run/server.ts'
@@ -459,6 +460,17 @@ export class System implements AsyncDisposable {
    */
   run(module: string | { readonly href: string }, options?: ProgramOptions): Promise<RemoteProgram> {
     return this.#runs.runProgram(module, { capabilities: this.environment, ...options })
+  }
+
+  /**
+   * Runs any executable, without a shell, on the host that suits best among those that have it. Resolves when it has
+   * started. Read its `stdout`: it waits for a reader, as with a pipe.
+   * @throws CardumenError `executable-unavailable`, `name-unknown`, `option-invalid`, `cancelled`.
+   */
+  async exec(file: string, options: ExecOptions = {}): Promise<RemoteProgram> {
+    const { exec } = await import('./run/exec.ts')
+    const caller = { client: this.#runs, member: this.#member, project: this.#machine.project }
+    return await exec(caller, file, { ...options, capabilities: options.capabilities ?? this.environment })
   }
 
   /**

@@ -9,7 +9,7 @@ import { InvalidArgumentError } from 'commander'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { type MemberId, memberOf } from '../../base/identifiers.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
-import type { signalNames } from '../../services/run/interface.ts'
+import type { SignalName } from '../../platform/processes.ts'
 import type { ProcessInfo } from '../../services/run/remote-program.ts'
 import type { System } from '../../services/system.ts'
 import { argument, type CommandDefinition, jsonOption, option, type StandardOptions } from '../command.ts'
@@ -26,7 +26,7 @@ interface PsOptions extends StandardOptions {
 export const psCommand: CommandDefinition = {
   name: 'ps',
   summary: 'list the programs that run on the members',
-  description: 'Lists the programs that "run" started, on all members.',
+  description: 'Lists the programs that "run" and "exec" started, on all members.',
   inputs: [option('-a, --all', 'include programs that have ended recently'), jsonOption],
   examples: [
     ['cardumen ps', 'a table'],
@@ -68,7 +68,13 @@ const signals: Readonly<Record<string, SignalName>> = {
   TERM: 'SIGTERM',
   STOP: 'SIGSTOP',
   CONT: 'SIGCONT',
+  HUP: 'SIGHUP',
+  QUIT: 'SIGQUIT',
+  USR1: 'SIGUSR1',
+  USR2: 'SIGUSR2',
+  1: 'SIGHUP',
   2: 'SIGINT',
+  3: 'SIGQUIT',
   9: 'SIGKILL',
   15: 'SIGTERM',
 }
@@ -80,7 +86,12 @@ export const killCommand: CommandDefinition = {
     'Sends a signal to a program that a member runs, given by its process id or its file name; with --member, to a member on this machine.',
   inputs: [
     argument('<pid|name>', 'process id, PID@MEMBER or file name of a program, or the name of a member'),
-    option('-s, --signal <name>', 'TERM, KILL, INT, STOP (suspend) or CONT (resume)', signalNamed, 'SIGTERM'),
+    option(
+      '-s, --signal <name>',
+      'TERM, KILL, INT, HUP, QUIT, USR1, USR2, STOP (suspend) or CONT (resume)',
+      signalNamed,
+      'SIGTERM',
+    ),
     option('--member', 'signal a member instead of a program'),
   ],
   examples: [
@@ -118,7 +129,7 @@ async function signalMember(system: System, wanted: string, name: SignalName): P
 function signalNamed(text: string): SignalName {
   const signal = signals[text.toUpperCase().replace(/^SIG/, '')]
   if (signal !== undefined) return signal
-  throw new InvalidArgumentError('It must be one of TERM, KILL, INT, STOP, CONT.')
+  throw new InvalidArgumentError('It must be one of TERM, KILL, INT, STOP, CONT, HUP, QUIT, USR1, USR2.')
 }
 
 interface ListedProgram {
@@ -132,8 +143,6 @@ interface Programs {
   /** Members that did not answer. */
   readonly silent: readonly MemberId[]
 }
-
-type SignalName = (typeof signalNames)[number]
 
 const answerTimeoutMs = 1_000
 

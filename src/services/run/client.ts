@@ -34,7 +34,7 @@ import { FunctionMap } from './remote-map.ts'
 import type { MapOptions, RemoteMap } from './remote-map.ts'
 import { remoteModule } from './remote-module.ts'
 import type { DurableModule, FunctionCaller, ImportOptions, Items, RemoteCallOptions } from './remote-module.ts'
-import { type ProgramOptions, RemoteProgram } from './remote-program.ts'
+import { type ProgramOptions, RemoteProgram, type StreamOptions } from './remote-program.ts'
 import { doubt, loadTimeoutMs, Worksite, Worksites } from './worksites.ts'
 
 /** Jobs often take long, so their default timeout is longer than that of other calls. */
@@ -158,21 +158,24 @@ export class RunClient implements CallSites {
           files: project.versionOf(url).files,
         },
       }
+    const request = { module: url, args, env, capabilities: { ...capabilities }, workingFolder, detached, ...abroad }
+    const start: Parameters<RunClient['startOn']>[2] = (callOptions) =>
+      bundle === undefined
+        ? site.run.start(request, callOptions)
+        : site.run.startBundle({ ...request, bundle }, { timeoutMs: receiveTimeoutMs(bundle) })
+    return await this.startOn(site, url, start, options)
+  }
+
+  /** @internal Starts a program or an executable with the call that `start` makes. */
+  async startOn(
+    site: Worksite,
+    url: string,
+    start: (options: { timeoutMs: number }) => ReturnType<Worksite['run']['start']>,
+    options: StreamOptions,
+  ): Promise<RemoteProgram> {
     site.inFlight++
     try {
-      const started = await site.run[bundle === undefined ? 'start' : 'startBundle'](
-        {
-          module: url,
-          args,
-          env,
-          capabilities: { ...capabilities },
-          workingFolder,
-          detached,
-          ...abroad,
-          ...(bundle && { bundle }),
-        },
-        { timeoutMs: bundle === undefined ? programStartTimeoutMs : receiveTimeoutMs(bundle) },
-      )
+      const started = await start({ timeoutMs: programStartTimeoutMs })
       const of = { capability: started.process, memberId: site.memberId }
       const asker = { clock: this.clock, hasLeft: () => this.closed.aborted }
       const program = { module: url, site: site.address, pid: started.info.pid }
@@ -182,6 +185,14 @@ export class RunClient implements CallSites {
       site.inFlight--
       this.allocator.onChange()
     }
+  }
+
+  /** @internal The members that offer to run programs; this member itself if there are none, or `on` names it. */
+  async sitesForExecutables(on: string | undefined): Promise<readonly Worksite[]> {
+    if (this.closed.aborted) throw refusalAfter(this.#member.farewell ?? farewells.left, 'exec')
+    if (on === this.#member.id) return [await this.#siteOn(on)]
+    const sites = this.#sites.all()
+    return sites.length > 0 ? sites : [await this.#localSite()]
   }
 
   startRun(...call: Parameters<DurableClient['start']>): Promise<RunHandle> {

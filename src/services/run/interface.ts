@@ -13,14 +13,16 @@
  * A job of a module that was sent adds its ticket times `labelsPerTicket` to its label.
  *
  * Each answer begins with the last kind, so a caller learns how busy the server is without asking. Programs are started
- * with `start`, which returns the capability of a process object.
+ * with `start` and executables with `exec`, which return the capability of a process object.
  */
 import type { Signal } from '../../base/signal.ts'
 import type { Execute } from '../../platform/durable/journal.ts'
+import { executablePriorities, signalNames } from '../../platform/processes.ts'
 import { defineService } from '../../kernel/service.ts'
 import {
   anyCapability,
   bytes,
+  finiteNumber,
   listOf,
   objectOf,
   oneOf,
@@ -47,6 +49,9 @@ export interface Threads {
 export const jobsPerMessageMax = 256
 export const argumentsMax = 1_024
 export const argumentCharactersMax = 131_072
+export const pathCharactersMax = 4_096
+/** The longest time limit of an executable, which is that of a timer. */
+export const executableMsMax = 2_147_483_647
 export const environmentMax = 1_024
 export const inputBytesMax = 262_144
 export const processesListedMax = 1_024
@@ -80,7 +85,8 @@ const load = objectOf({
   replacements: listOf(replacement, 64),
 })
 
-export const exitStatus = objectOf({ code: optional(wholeNumber()), signal: optional(text(32)) })
+const exitFields = { code: optional(wholeNumber()), signal: optional(text(32)) }
+const exitStatus = objectOf(exitFields)
 
 export const processInfo = objectOf({
   pid: count,
@@ -93,12 +99,16 @@ export const processInfo = objectOf({
   exit: optional(exitStatus),
 })
 
-const program = objectOf({
-  module: moduleUrl,
+const programFields = {
   args: listOf(text(argumentCharactersMax), argumentsMax),
   env: recordOf(text(argumentCharactersMax), environmentMax),
   /** The capabilities that the program starts with: its `system.environment`. */
   capabilities: recordOf(capability, capabilitiesMax),
+}
+
+const program = objectOf({
+  module: moduleUrl,
+  ...programFields,
   workingFolder: optional(text(4_096)),
   /** If true, the program keeps running when the member that started it is gone. */
   detached: truth(),
@@ -108,6 +118,14 @@ const program = objectOf({
   expected: optional(
     objectOf({ module: optional(moduleUrl), workingFolder: optional(moduleUrl), files: listOf(text(64), 65_536) }),
   ),
+})
+
+const executableQuery = objectOf({
+  file: text(pathCharactersMax),
+  workingFolder: optional(text(pathCharactersMax)),
+  searchPath: optional(text(argumentCharactersMax)),
+  /** Sent to other hosts: the places of those two paths that lie in the project. */
+  places: optional(objectOf({ file: optional(moduleUrl), workingFolder: optional(moduleUrl) })),
 })
 
 export const Run = defineService('run', {
@@ -128,6 +146,32 @@ export const Run = defineService('run', {
   startBundle: { right: 'create', input: program, output: objectOf({ process: capability, info: processInfo }) },
   /** Fetches a module for jobs, and returns the ticket for them. */
   receive: { right: 'create', input: bundleReference, output: count, idempotent: true },
+  /** Tells whether this host can run an executable, and how busy it is. It reveals files, so it needs `create`. */
+  findExecutable: {
+    right: 'create',
+    input: executableQuery,
+    output: objectOf({
+      obstacle: optional(text(4 * pathCharactersMax)),
+      arch: text(32),
+      cores: count,
+      load: finiteNumber(),
+      freeMegabytes: count,
+      processes: count,
+    }),
+  },
+  exec: {
+    right: 'create',
+    input: objectOf({
+      query: executableQuery,
+      ...programFields,
+      terms: objectOf({
+        priority: oneOf(...executablePriorities),
+        timeoutMs: optional(wholeNumber(executableMsMax)),
+        memoryMegabytesMax: optional(count),
+      }),
+    }),
+    output: objectOf({ process: capability, info: processInfo }),
+  },
   /** Lists the processes with their capabilities, and therefore needs the right `admin`. */
   processes: {
     right: ['read', 'admin'],
@@ -135,8 +179,6 @@ export const Run = defineService('run', {
     idempotent: true,
   },
 })
-
-export const signalNames = ['SIGSTOP', 'SIGCONT', 'SIGTERM', 'SIGKILL', 'SIGINT'] as const
 
 /** No operation is idempotent: a process ends with its member, so a repeated call could not go to another one. */
 export const Process = defineService('process', {
@@ -150,9 +192,11 @@ export const Process = defineService('process', {
   /** Answers when the process has accepted the input. */
   write: { right: 'modify', input: objectOf({ chunk: bytes(inputBytesMax) }) },
   endInput: { right: 'modify' },
+  /** Closes the reading end of an output. That usually ends the process, with SIGPIPE. */
+  closeOutput: { right: 'destroy', input: objectOf({ stream: oneOf('stdout', 'stderr') }) },
   signal: { right: 'destroy', input: objectOf({ name: oneOf(...signalNames) }) },
   /** Answers when the process has ended. */
-  wait: { right: 'read', output: exitStatus },
+  wait: { right: 'read', output: objectOf({ ...exitFields, limit: optional(oneOf('time', 'memory')) }) },
   /** Removes a process from the table, and kills it if it is still running. */
   release: { right: 'destroy' },
 })

@@ -3,26 +3,26 @@
  *
  * Both outputs arrive in one stream. If an output is being read slowly, the program has to wait, as with a pipe. If
  * nobody has begun to read an output, its latest part is kept and the rest is dropped and counted, so that the program
- * never waits for a reader that does not exist.
+ * never waits for a reader that does not exist. The standard output of an executable is a true pipe instead: it loses
+ * nothing, and a reader that leaves early closes it.
  */
-import type { ExitStatus } from '../../platform/processes.ts'
+import type { ExitStatus, SignalName } from '../../platform/processes.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { defaultTimeoutMs } from '../../kernel/calls/calls.ts'
 import type { Client } from '../../kernel/service.ts'
 import { concatBytes } from '../../base/bytes.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { MemberId } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
 import type { BundleReference } from '../bundles/interface.ts'
-import { inputBytesMax, type Process, type signalNames } from './interface.ts'
+import { inputBytesMax, type Process } from './interface.ts'
 import { type Asker, untilAnswered } from '../until-answered.ts'
 
 export type ProcessClient = Client<(typeof Process)['operations']>
 export type ProcessInfo = Omit<Awaited<ReturnType<ProcessClient['info']>>, 'exit'> & {
   readonly exit: ExitStatus | undefined
 }
-export type SignalName = (typeof signalNames)[number]
 export type ProgramInput = string | Uint8Array | AsyncIterable<string | Uint8Array>
 
 export interface ProgramOptions {
@@ -52,6 +52,9 @@ export interface ProgramOptions {
   readonly bundle?: BundleReference
 }
 
+/** `isExecutable`: its standard streams behave as in a pipeline. */
+export type StreamOptions = Pick<ProgramOptions, 'stdin' | 'signal'> & { readonly isExecutable?: boolean }
+
 /** Bytes kept of an output that is not read, and buffered of one that is read slowly. */
 export const outputKeptBytesMax = 1_048_576
 /** Calls that wait for the process to do something have no deadline. */
@@ -68,18 +71,30 @@ export class ProgramOutput implements AsyncIterable<Uint8Array> {
   #end: { readonly error: Error | undefined } | undefined
   #wake: (() => void)[] = []
 
+  readonly #closePipe: (() => void) | undefined
+  #isClosed = false
+
+  /** @param closePipe - makes this output a pipe, and is called if its reader leaves before the end. */
+  constructor(closePipe?: () => void) {
+    this.#closePipe = closePipe
+  }
+
   /** Allows only one reader. Throws the error that broke the stream, for example `member-died`. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void> {
     this.#isRead = true
-    for (;;) {
-      const chunk = this.#chunks.shift()
-      if (chunk !== undefined) {
-        this.#keptBytes -= chunk.length
-        this.#changed()
-        yield chunk
-      } else if (this.#end === undefined) await this.#change()
-      else if (this.#end.error !== undefined) throw this.#end.error
-      else return
+    try {
+      while (!this.#isClosed) {
+        const chunk = this.#chunks.shift()
+        if (chunk !== undefined) {
+          this.#keptBytes -= chunk.length
+          this.#changed()
+          yield chunk
+        } else if (this.#end === undefined) await this.#change()
+        else if (this.#end.error !== undefined) throw this.#end.error
+        else return
+      }
+    } finally {
+      this.#onReaderLeft()
     }
   }
 
@@ -96,11 +111,12 @@ export class ProgramOutput implements AsyncIterable<Uint8Array> {
 
   /** Adds output of the program. Resolves when there is room for more. */
   async push(chunk: Uint8Array): Promise<void> {
+    if (this.#isClosed) return
     this.#chunks.push(chunk.slice())
     this.#keptBytes += chunk.length
     this.#changed()
     while (this.#keptBytes > outputKeptBytesMax) {
-      if (this.#isRead) await this.#change()
+      if (this.#isRead || this.#closePipe !== undefined) await this.#change()
       else this.#dropOldest()
     }
   }
@@ -108,6 +124,15 @@ export class ProgramOutput implements AsyncIterable<Uint8Array> {
   finish(error: Error | undefined): void {
     this.#end ??= { error }
     this.#changed()
+  }
+
+  #onReaderLeft(): void {
+    if (this.#closePipe === undefined || this.#end !== undefined) return
+    this.#isClosed = true
+    this.#chunks.length = 0
+    this.#keptBytes = 0
+    this.#changed()
+    this.#closePipe()
   }
 
   #dropOldest(): void {
@@ -136,7 +161,7 @@ function firstCharacterOf(bytes: Uint8Array): number {
 export class RemoteProgram {
   readonly capability: Capability
   readonly memberId: MemberId
-  readonly stdout = new ProgramOutput()
+  readonly stdout: ProgramOutput
   readonly stderr = new ProgramOutput()
   /**
    * The exit status. Rejects if it can no longer be known: the program's member died (`member-died`,
@@ -146,12 +171,14 @@ export class RemoteProgram {
   declare readonly exit: Promise<ExitStatus>
   readonly #process: ProcessClient
   readonly #asker: Asker
+  /** Why the input of an executable broke off. */
+  #inputFailure: { readonly error: unknown } | undefined
 
-  /** Made by `system.run`. */
+  /** Made by `system.run` and `system.exec`. */
   constructor(
     process: ProcessClient,
     of: { readonly capability: Capability; readonly memberId: MemberId },
-    { stdin, signal }: ProgramOptions,
+    { stdin, signal, isExecutable = false }: StreamOptions,
     asker: Asker,
     onJoin?: (exit: Promise<unknown>) => void,
   ) {
@@ -159,6 +186,7 @@ export class RemoteProgram {
     this.memberId = of.memberId
     this.#process = process
     this.#asker = asker
+    this.stdout = new ProgramOutput(isExecutable ? () => this.#closeStdout() : undefined)
     const exit = this.#awaitExit(signal)
     exit.catch(() => undefined)
     const get = (): Promise<ExitStatus> => {
@@ -168,7 +196,13 @@ export class RemoteProgram {
     // A getter of the class would be lost in `{ ...program }`, and would fail behind a Proxy.
     Object.defineProperty(this, 'exit', { get, enumerable: true, configurable: true })
     void this.#readOutput()
-    if (stdin !== undefined) this.#feed(stdin).catch(() => undefined)
+    if (stdin === undefined) return
+    this.#feed(stdin).catch((error: unknown) => {
+      if (!isExecutable) return
+      // Ending the input would pass off a part of it as the whole.
+      this.#inputFailure = { error }
+      this.kill('SIGKILL', waiting).catch(() => undefined)
+    })
   }
 
   info(): Promise<ProcessInfo> {
@@ -211,13 +245,23 @@ export class RemoteProgram {
     signal?.addEventListener('abort', onAbort)
     if (signal?.aborted === true) onAbort()
     try {
-      const { code, signal: endedBy } = await untilAnswered(this.#asker, { mayRunTwice: true }, (options) =>
-        this.#process.wait(undefined, options),
-      )
-      return { code, signal: endedBy }
+      const {
+        code,
+        signal: endedBy,
+        limit,
+      } = await untilAnswered(this.#asker, { mayRunTwice: true }, (options) => this.#process.wait(undefined, options))
+      if (this.#inputFailure !== undefined && endedBy === 'SIGKILL') throw this.#inputFailure.error
+      return { code, signal: endedBy, ...(limit !== undefined && { limit }) }
     } finally {
       signal?.removeEventListener('abort', onAbort)
     }
+  }
+
+  /** An error that prevents this also makes `exit` reject, unless the program has ended. */
+  #closeStdout(): void {
+    untilAnswered(this.#asker, { mayRunTwice: true }, (options) =>
+      this.#process.closeOutput({ stream: 'stdout' }, options),
+    ).catch(() => undefined)
   }
 
   async #readOutput(): Promise<void> {
@@ -234,10 +278,16 @@ export class RemoteProgram {
     this.stderr.finish(failure)
   }
 
-  /** Errors are ignored by the caller: a program may end without reading all of its input. */
   async #feed(input: ProgramInput): Promise<void> {
-    if (typeof input === 'string' || input instanceof Uint8Array) await this.#feedOne(input)
-    else for await (const piece of input) await this.#feedOne(piece)
+    for await (const piece of typeof input === 'string' || input instanceof Uint8Array ? [input] : input) {
+      try {
+        await this.#feedOne(piece)
+      } catch (error) {
+        // A program may end without reading all of its input.
+        if (isCardumenError(error, 'process-unknown')) return
+        throw error
+      }
+    }
     await untilAnswered(this.#asker, { mayRunTwice: true }, (options) => this.#process.endInput(undefined, options))
   }
 

@@ -4,7 +4,7 @@
  * It buffers a bounded part of the output and then stops reading, so a slow reader slows the program down instead of
  * using up memory. `program-table.ts` decides who may use it.
  */
-import type { ChildProcess, ExitStatus, ProcessEvents } from '../../platform/processes.ts'
+import type { ChildProcess, ExitStatus, ProcessEvents, SignalName } from '../../platform/processes.ts'
 import { assert } from '../../base/assert.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { ProgramSpec } from './program-table.ts'
@@ -17,8 +17,6 @@ export interface OutputChunk {
   readonly stream: 'stdout' | 'stderr'
   readonly chunk: Uint8Array
 }
-
-type SignalName = Parameters<ChildProcess['signal']>[0]
 
 export class RunningProgram implements ProcessEvents {
   readonly spec: ProgramSpec
@@ -121,6 +119,10 @@ export class RunningProgram implements ProcessEvents {
 
   endInput(): void {
     if (this.#status === undefined) this.#started().endInput()
+  }
+
+  closeOutput(stream: OutputChunk['stream']): void {
+    if (this.#status === undefined) this.#started().closeOutput?.(stream)
   }
 
   signal(name: SignalName): void {

@@ -6,7 +6,7 @@
  * server costs nothing. It has no state that must survive: if it dies, callers use another member.
  */
 import type { OpenBundle } from '../../platform/bundle-files.ts'
-import type { Processes } from '../../platform/processes.ts'
+import type { ExecutableOffer, Processes } from '../../platform/processes.ts'
 import type { Project } from '../../platform/project.ts'
 import type { Workers } from '../../platform/workers.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
@@ -26,7 +26,7 @@ import { jobLabel, Process, processesListedMax, Run, runName, type Threads } fro
 import { JobBatch, runOne } from './job-messages.ts'
 import { JobPool } from './job-pool.ts'
 import { errorOfFailure } from '../../platform/job-replies.ts'
-import { ProgramTable } from './program-table.ts'
+import { type ProgramSpec, ProgramTable } from './program-table.ts'
 import type { RunningProgram } from './running-program.ts'
 import { SentPools } from './sent-pools.ts'
 
@@ -155,9 +155,19 @@ export class RunServer {
       callMany: (input, context) => new JobBatch(desk, input, context),
       prepare: ({ module }) => this.#prepare(module),
       load: () => this.#load(),
-      start: (spec, context) => this.#startProgram(spec, context),
-      startBundle: (spec, context) => this.#startProgram(spec, context),
+      start: (spec, context) => this.#startProgram(this.#onThisHost(spec), context),
+      startBundle: (spec, context) => this.#startProgram(this.#onThisHost(spec), context),
       receive: (bundle) => this.#sent.ticketFor(bundle.digest, () => this.#openForJobs(bundle)),
+      findExecutable: async (query) => {
+        const { obstacle, arch, cores, load: average } = await this.#findExecutable(query)
+        const { freeMegabytes, processes } = this.#load()
+        return { obstacle, arch, cores, load: average, freeMegabytes, processes }
+      },
+      exec: async ({ query, terms, ...spec }, context) => {
+        const { url, obstacle = '', workingFolder } = await this.#findExecutable(query)
+        if (url === undefined) throw new CardumenError('process-failed', obstacle)
+        return this.#startProgram({ ...spec, module: url, workingFolder, executable: terms, detached: false }, context)
+      },
       processes: () =>
         this.#programs
           .entries()
@@ -173,6 +183,7 @@ export class RunServer {
       output: (_, context) => programOf(context).output(),
       write: ({ chunk }, context) => programOf(context).write(chunk),
       endInput: (_, context) => programOf(context).endInput(),
+      closeOutput: ({ stream }, context) => programOf(context).closeOutput(stream),
       signal: ({ name }, context) => programOf(context).signal(name),
       wait: (_, context) => programOf(context).wait(),
       release: (_, context) => this.#programs.release(context.object),
@@ -263,8 +274,11 @@ export class RunServer {
     return bytes
   }
 
-  async #startProgram(spec: ProgramInput, context: CallContext): Promise<ListedProcess> {
-    const { capabilities, ...rest } = this.#onThisHost(spec)
+  async #startProgram(
+    spec: Omit<ProgramSpec, 'owner'> & Pick<ProgramInput, 'capabilities' | 'bundle'>,
+    context: CallContext,
+  ): Promise<ListedProcess> {
+    const { capabilities, ...rest } = spec
     // Always set, even if empty: otherwise the program would inherit this member's capabilities.
     const env = { ...spec.env, [capabilitiesVariable]: capabilitiesText(capabilitySet(capabilities)) }
     const opened = spec.bundle && (await this.#options.openBundle?.(spec.bundle))
@@ -299,12 +313,24 @@ export class RunServer {
     return { ...spec, module, workingFolder }
   }
 
+  async #findExecutable(query: QueryInput): Promise<ExecutableOffer & { readonly workingFolder: string }> {
+    const { processes, project } = this.#options
+    if (processes.findExecutable === undefined)
+      throw new CardumenError('process-failed', 'A simulated member has no executables.')
+    const here = (place: string | undefined): string | undefined => place && project?.pathOf(place)
+    const folder = here(query.places?.workingFolder) ?? query.workingFolder ?? '.'
+    const workingFolder = folder.startsWith('/') ? folder : `${project?.folder ?? '.'}/${folder}`
+    const file = here(query.places?.file) ?? query.file
+    return { ...(await processes.findExecutable({ file, workingFolder, searchPath: query.searchPath })), workingFolder }
+  }
+
   #listed(number: number, program: RunningProgram): ListedProcess {
     return { process: this.#processFor(number), info: infoOf(program) }
   }
 }
 
 type ProgramInput = Parameters<Handlers<RunOperations>['start']>[0]
+type QueryInput = Parameters<Handlers<RunOperations>['findExecutable']>[0]
 type ListedProcess = Awaited<ReturnType<Handlers<RunOperations>['start']>>
 type ProcessInfo = ListedProcess['info']
 

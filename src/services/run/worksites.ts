@@ -23,7 +23,7 @@ import { JobChannel } from './job-channel.ts'
 import type { ReportedLoad, RunService } from './job-channel.ts'
 
 /** More free memory than this does not make a member more suitable. */
-const memoryMegabytesUseful = 4_096
+export const memoryMegabytesUseful = 4_096
 /** Share of the best suitability that still counts as close to it. */
 const nearBest = 0.9
 /** How long to wait for a member's first load report, and between attempts to get one. */
