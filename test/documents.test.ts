@@ -105,6 +105,13 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Steps of a search for a valid order', 'src/simulator/checkers/linearizable.ts', 'configurationsMax'],
   ['Events of a trace in one picture', 'src/simulator/traces/trace-window.ts', 'windowEventsMax'],
   ['Run of a seed in the console', 'src/console/traces/seed-runs.ts', 'seedRunMsMax'],
+  ['Body of an HTTP request', 'src/http/handler.ts', 'bodyBytesMaxDefault'],
+  ['Calls and streams of an HTTP handler at once', 'src/http/handler.ts', 'callsAtOnceMax'],
+  ['Time that an HTTP client may leave a stream unread', 'src/http/answers.ts', 'unreadMsMax'],
+  ['Headers of an HTTP request', 'src/http/listener.ts', 'headerBytesMax'],
+  ['Time for those headers to arrive', 'src/http/listener.ts', 'headersMsMax'],
+  ['Time for a whole HTTP request to arrive', 'src/http/listener.ts', 'requestMsMax'],
+  ['Connections to an HTTP port', 'src/http/listener.ts', 'connectionsMax'],
 ]
 /** What the text of docs/limits.md says about hostile peers. */
 const limitsInText: readonly (readonly [phrase: string, file: string, name: string])[] = [

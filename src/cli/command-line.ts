@@ -22,6 +22,7 @@ import { etcdConfigCommand, initCommand, joinCommand } from './commands/enrol.ts
 import { execCommand } from './commands/exec.ts'
 import { exploreCommand } from './commands/explore.ts'
 import { hostCommand, tokenCommand } from './commands/hosts.ts'
+import { httpCommand } from './commands/http.ts'
 import { labCommand } from './commands/lab.ts'
 import { lsCommand } from './commands/ls.ts'
 import { metricsCommand } from './commands/metrics.ts'
@@ -89,6 +90,7 @@ export const commands: readonly CommandDefinition[] = [
   execCommand,
   killCommand,
   callCommand,
+  httpCommand,
   workCommand,
   lsCommand,
   treeCommand,

@@ -1,7 +1,7 @@
 /** How the commands of `cardumen work` show stored values, times and names. */
 import { isCardumenError } from '../base/cardumen-error.ts'
 import { headlineOf } from '../base/thrown.ts'
-import { plain } from './plain-value.ts'
+import { plain } from '../node/plain-value.ts'
 import { type Column, tableOf } from './table.ts'
 import { note, print } from './terminal.ts'
 

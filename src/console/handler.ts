@@ -8,14 +8,16 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import process from 'node:process'
 import { CardumenError, invalidOption, isCardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
+import { failureOf, Refusal } from '../http/failure.ts'
+import { parsedBody, readBody } from '../http/request-body.ts'
+import { isForLoopback } from '../http/request-source.ts'
 import { Capability } from '../kernel/capabilities/capability.ts'
 import { hasRights, rights } from '../kernel/capabilities/rights.ts'
 import type { System } from '../services/system.ts'
 import { consoleAssets } from './assets.ts'
 import { CapabilityCheck } from './capability-check.ts'
-import type { Failure, Operation } from './operation.ts'
+import type { Operation } from './operation.ts'
 import { operationsOf } from './operations.ts'
-import { redacted } from './redaction.ts'
 import { Sessions } from './sessions.ts'
 
 export interface ConsoleOptions {
@@ -54,7 +56,6 @@ export interface Session {
 
 export const requestBytesMax = 65_536
 const queryMsMax = 30_000
-const loopbackHost = /^(?:localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d+)?$/
 const headers = new Map([
   [
     'content-security-policy',
@@ -67,18 +68,6 @@ const headers = new Map([
   ['cache-control', 'no-store'],
 ])
 
-/** A request that is refused before an operation runs. */
-class Refusal extends Error {
-  readonly status: number
-  readonly code: string
-
-  constructor(status: number, code: string, message: string) {
-    super(message)
-    this.status = status
-    this.code = code
-  }
-}
-
 /** @throws CardumenError `option-invalid`; `right-missing` if the capability does not grant what the page may do. */
 export function consoleHandler(system: System, options: ConsoleOptions): ConsoleHandler {
   const server = new ConsoleServer(system, options)
@@ -88,11 +77,6 @@ export function consoleHandler(system: System, options: ConsoleOptions): Console
     close,
     [Symbol.dispose]: close,
   })
-}
-
-/** A name that resolves to a loopback address does not count: any site can make its own name do that. */
-export function isForLoopback(request: IncomingMessage): boolean {
-  return loopbackHost.test(request.headers.host ?? '')
 }
 
 class ConsoleServer {
@@ -237,18 +221,11 @@ function pageUrl(given: string | URL | undefined): URL {
 }
 
 async function jsonOf(request: IncomingMessage): Promise<unknown> {
-  // A body parser of the user's server has read it.
-  if (request.readableEnded) return (request as { readonly body?: unknown }).body
-  const chunks: Buffer[] = []
-  let sizeBytes = 0
-  for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
-    sizeBytes += chunk.length
-    if (sizeBytes > requestBytesMax)
-      throw new Refusal(413, 'too-large', `The request is over ${requestBytesMax} bytes.`)
-    chunks.push(chunk)
-  }
+  const parsed = parsedBody(request)
+  if (parsed !== undefined) return parsed.body
+  const body = await readBody(request, requestBytesMax)
   try {
-    return JSON.parse(Buffer.concat(chunks).toString())
+    return JSON.parse(body.toString())
   } catch {
     throw new Refusal(400, 'input-refused', 'The request is not valid JSON.')
   }
@@ -263,11 +240,4 @@ function answer(response: ServerResponse, status: number, body: unknown): void {
 function statusOf(error: unknown): number {
   if (error instanceof Refusal) return error.status
   return isCardumenError(error) ? 422 : 500
-}
-
-function failureOf(error: unknown): Failure {
-  const message = redacted(messageOf(error))
-  if (isCardumenError(error)) return { code: error.code, message, executed: error.executed, hint: error.hint }
-  if (error instanceof Refusal) return { code: error.code, message, executed: 'no' }
-  return { code: 'internal', message, executed: 'unknown' }
 }

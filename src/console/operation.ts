@@ -24,14 +24,6 @@ export interface Operation<Input = never, Result = unknown> {
   run(input: Input, signal: AbortSignal): Result | Promise<Result>
 }
 
-/** The server's answer to a request that failed. */
-export interface Failure {
-  readonly code: string
-  readonly message: string
-  readonly executed: 'no' | 'yes' | 'unknown'
-  readonly hint?: string | undefined
-}
-
 /** A query must change nothing, and its result must contain no secret. */
 export function query<Input, Result>(
   input: Schema<Input>,

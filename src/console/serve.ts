@@ -1,13 +1,11 @@
 /** The console on a loopback port of its own, as `cardumen console` serves it. */
 import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import type { RequestListener } from 'node:http'
 import process from 'node:process'
-import { CardumenError } from '../base/cardumen-error.ts'
-import { messageOf } from '../base/thrown.ts'
+import { listen } from '../http/listener.ts'
+import { isForLoopback } from '../http/request-source.ts'
 import type { System } from '../services/system.ts'
-import { consoleHandler, type ConsoleOptions, isForLoopback } from './handler.ts'
+import { consoleHandler, type ConsoleOptions } from './handler.ts'
 import { metricsHandler } from './metrics/handler.ts'
 
 export interface ServeConsoleOptions extends Pick<ConsoleOptions, 'allowChanges' | 'traceFiles'> {
@@ -38,22 +36,19 @@ export async function serveConsole(system: System, options: ServeConsoleOptions)
     onLinkUsed,
   })
   const metrics = metricsHandler(system)
-  const server = createServer((request, response) => {
+  const route: RequestListener = (request, response) => {
     const next = (): void => handler(request, response)
     return isForLoopback(request) ? metrics(request, response, next) : next()
+  }
+  const listener = await listen('The console', route, { port }).catch((error: unknown) => {
+    handler.close()
+    throw error
   })
   const close = (): void => {
     handler.close()
-    server.close().closeAllConnections()
+    void listener.close()
   }
-  try {
-    await once(server.listen(port, '127.0.0.1'), 'listening')
-  } catch (cause) {
-    close()
-    const hint = 'Choose another port, or leave it out.'
-    throw new CardumenError('option-invalid', `The console cannot listen: ${messageOf(cause)}.`, { hint, cause })
-  }
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
+  const url: string = listener.url
   const link = handler.link(url) + view
   options.onLink(link)
   if (open) openBrowser(link)

@@ -3,7 +3,8 @@
  *
  * Only hashes are kept, so the time of a look-up tells nothing about a secret. Sessions end with the console.
  */
-import { createHash, randomBytes } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
+import { hashOf } from '../http/bearer.ts'
 
 /** Beyond this many unused tokens, or sessions, the oldest is dropped. */
 export const secretsMax = 1_000
@@ -39,8 +40,4 @@ function addSecret(hashes: Set<string>): string {
   if (hashes.size >= secretsMax) hashes.delete(oldest)
   hashes.add(hashOf(secret))
   return secret
-}
-
-function hashOf(secret: string): string {
-  return createHash('sha256').update(secret).digest('base64')
 }

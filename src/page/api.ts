@@ -6,7 +6,7 @@
 import { signal } from '@preact/signals'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { Session } from '../console/handler.ts'
-import type { Failure } from '../console/operation.ts'
+import type { Failure } from '../http/failure.ts'
 import type { Operations } from '../console/operations.ts'
 
 export type InputOf<Name extends keyof Operations> = Parameters<Operations[Name]['run']>[0]

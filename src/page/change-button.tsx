@@ -6,7 +6,7 @@
 import { signal } from '@preact/signals'
 import type { ComponentChildren, JSX } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
-import type { Failure } from '../console/operation.ts'
+import type { Failure } from '../http/failure.ts'
 import { failureOf, refresh, session } from './api.ts'
 import { words } from './language.ts'
 import { Problem, visible } from './parts.tsx'

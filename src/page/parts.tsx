@@ -1,7 +1,7 @@
 /** The elements that all views are made of. None of them talks to the server. */
 import type { ComponentChildren, JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { Failure } from '../console/operation.ts'
+import type { Failure } from '../http/failure.ts'
 import { addressOf, type Parameters, parameter } from './address.ts'
 import { words } from './language.ts'
 import './parts.css'

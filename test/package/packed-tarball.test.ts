@@ -167,7 +167,7 @@ describe('the packed tarball in an empty project', () => {
     const modules = files.flatMap((url) => modulesIn(new URL(url)))
     assert.ok(files.length < 30 && modules.length > 200, stdout)
     assert.deepEqual(
-      modules.filter((path) => /^src\/(?:lab|simulator|threads|cli|console|engines\/etcd)\//.test(path)),
+      modules.filter((path) => /^src\/(?:lab|simulator|threads|cli|console|http|engines\/etcd)\//.test(path)),
       [],
     )
     assert.match(stderr, /at checkRevokeOptions \(.*\n +at System\.revoke \(/)
@@ -204,6 +204,18 @@ describe('the packed tarball in an empty project', () => {
       for (const file of ['console.js', 'console.css'])
         console.log((await (await fetch(served.url + file)).text()).includes('departures'))`
     assert.deepEqual(run(['--input-type=module', '-e', program]), { status: 0, stdout: 'true\ntrue\n', stderr: '' })
+  })
+
+  it('serves a service over HTTP', () => {
+    const program = `
+      import { defineService, join } from 'cardumen'
+      import { serveHttp } from 'cardumen/http'
+      await using system = await join()
+      const Bell = defineService('bell', { ring: {} })
+      await system.serve(Bell, { ring() {} }, { name: 'bell' })
+      await using http = await serveHttp(system, Bell)
+      console.log(String((await fetch(http.url + 'ring', { method: 'POST' })).status))`
+    assert.deepEqual(run(['--input-type=module', '-e', program]), { status: 0, stdout: '204\n', stderr: '' })
   })
 
   it('runs threads and a process that share a lock', () => {

@@ -1,8 +1,5 @@
 /** `cardumen metrics`: prints the measurements of all members, or serves them to a scraper until it is interrupted. */
 import { once } from 'node:events'
-import type { AddressInfo } from 'node:net'
-import { CardumenError } from '../../base/cardumen-error.ts'
-import { messageOf } from '../../base/thrown.ts'
 import { type CommandDefinition, jsonOption, option, type StandardOptions, wholeNumber } from '../command.ts'
 import { usageError } from '../failure.ts'
 import { Interruption } from '../interruption.ts'
@@ -52,22 +49,16 @@ async function printOnce(options: Options): Promise<void> {
 async function serve(options: Options): Promise<number | undefined> {
   if (options.json === true) throw usageError('--json cannot be used with --port.')
   using interruption = new Interruption()
-  const { createServer } = await import('node:http')
+  const { listen } = await import('../../http/listener.ts')
   const { metricsHandler } = await import('../../console/metrics/handler.ts')
   await using system = await joinExisting(options)
-  const server = createServer(metricsHandler(system, { hosts: options.acceptHost }))
+  const listener = await listen('The server', metricsHandler(system, { hosts: options.acceptHost }), options)
   try {
-    // An empty address would mean every interface.
-    await once(server.listen(options.port, options.listen || '127.0.0.1'), 'listening').catch((cause: unknown) => {
-      const hint = 'Choose another --port, or an address of this machine for --listen.'
-      throw new CardumenError('option-invalid', `The server cannot listen: ${messageOf(cause)}.`, { hint, cause })
-    })
-    const { address, family, port } = server.address() as AddressInfo
-    print(`http://${family === 'IPv6' ? `[${address}]` : address}:${port}/metrics`)
+    print(`${listener.url}metrics`)
     if (!interruption.signal.aborted) await Promise.race([once(interruption.signal, 'abort'), system.ended])
     if (system.member.farewell !== undefined) throw system.member.farewell
     return interruption.exitCode
   } finally {
-    server.close().closeAllConnections()
+    await listener.close()
   }
 }

@@ -5,7 +5,7 @@ import { oneLine, printByPath, printFacts, timeText, valueText } from '../facts.
 import { usageError } from '../failure.ts'
 import { joinExisting } from '../joined.ts'
 import { checkedPath } from '../path-text.ts'
-import { plain } from '../plain-value.ts'
+import { plain } from '../../node/plain-value.ts'
 import type { Column } from '../table.ts'
 import { note, outputDrained, print } from '../terminal.ts'
 import { duration, size } from '../units.ts'

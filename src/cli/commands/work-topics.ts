@@ -9,7 +9,7 @@ import { countColumn, errorFacts, oneLine, printByPath, timeText, valueText } fr
 import { usageError } from '../failure.ts'
 import { joinExisting } from '../joined.ts'
 import { checkedPath, isPath } from '../path-text.ts'
-import { plain } from '../plain-value.ts'
+import { plain } from '../../node/plain-value.ts'
 import { type Column, tableOf } from '../table.ts'
 import { note, print } from '../terminal.ts'
 import { counted, duration, parseDuration } from '../units.ts'

@@ -5,9 +5,9 @@
  * to this server; a request for a bare IP address cannot be such a page's.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { isIP } from 'node:net'
-import { invalidOption } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
+import { Refusal } from '../../http/failure.ts'
+import { acceptedHosts, checkHost } from '../../http/request-source.ts'
 import type { Member } from '../../kernel/member.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
 import { Readings } from '../../services/metrics/readings.ts'
@@ -28,7 +28,7 @@ const engineAnswerMsMax = 2_000
 
 /** @throws CardumenError `option-invalid`. */
 export function metricsHandler({ member }: System, { hosts = [] }: MetricsOptions = {}): MetricsHandler {
-  const names = checkedHosts(hosts)
+  const names = acceptedHosts(hosts)
   const readings = new Readings(member, { isRecorded: false })
   const whileLive = (answer: () => Promise<Answer>) => async (): Promise<Answer> =>
     member.farewell === undefined ? await answer() : [503, `${member.farewell.message}\n`]
@@ -37,18 +37,16 @@ export function metricsHandler({ member }: System, { hosts = [] }: MetricsOption
     ['/livez', whileLive(async () => [200, 'ok\n'])],
     ['/readyz', whileLive(shared(() => readinessOf(member)))],
   ])
-  const answerTo = async ({ headers, method }: IncomingMessage, route?: () => Promise<Answer>): Promise<Answer> => {
-    const host = URL.parse(`http://${headers.host ?? ''}`)?.hostname ?? ''
-    if (!names.has(host) && isIP(host.replace(/^\[|\]$/g, '')) === 0)
-      return [403, 'This host name is not accepted: use an IP address, or add the name to the accepted hosts.\n']
+  const answerTo = async (request: IncomingMessage, route?: () => Promise<Answer>): Promise<Answer> => {
+    checkHost(request, names)
     if (route === undefined) return [404, `Only ${[...routes.keys()].join(', ')} are here.\n`]
-    return method === 'GET' || method === 'HEAD' ? await route() : [405, 'Use GET.\n']
+    return request.method === 'GET' || request.method === 'HEAD' ? await route() : [405, 'Use GET.\n']
   }
   return (request, response, next) => {
     const route = routes.get(request.url?.split('?')[0] ?? '')
     if (route === undefined && next !== undefined) return next()
     void answerTo(request, route)
-      .catch((error: unknown): Answer => [500, `${messageOf(error)}\n`])
+      .catch((error: unknown): Answer => [error instanceof Refusal ? error.status : 500, `${messageOf(error)}\n`])
       .then((answer) => send(response, answer))
   }
 }
@@ -75,11 +73,4 @@ function send(response: ServerResponse, [status, text, type = 'text/plain; chars
   if (response.headersSent) return
   const headers = { 'content-type': type, 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' }
   response.writeHead(status, { ...headers, ...(status === 405 && { allow: 'GET, HEAD' }) }).end(text)
-}
-
-function checkedHosts(hosts: unknown): ReadonlySet<string> {
-  const isName = (host: unknown): host is string => typeof host === 'string' && /^[\w.-]+$/.test(host)
-  if (Array.isArray(hosts) && hosts.every(isName))
-    return new Set(['localhost', ...hosts.map((host) => host.toLowerCase())])
-  throw invalidOption('hosts', String(hosts), 'a list of host names without ports, such as ["shop.example.com"]')
 }

@@ -16,7 +16,7 @@ import { namesIn } from '../../services/directory/paths.ts'
 import { mayBePlace } from '../../services/places/rows.ts'
 import type { System } from '../../services/system.ts'
 import { type ConsoleContext, change, query } from '../operation.ts'
-import { redacted } from '../redaction.ts'
+import { redacted } from '../../http/redaction.ts'
 import { auditPage, mayReadAudit } from './audit.ts'
 import { pageOfRows, rowAt } from './rows.ts'
 

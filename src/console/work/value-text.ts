@@ -1,8 +1,8 @@
 /** Values of users as texts of bounded length, without the secret of any capability. */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { headlineOf } from '../../base/thrown.ts'
-import { plain } from '../../cli/plain-value.ts'
-import { redacted } from '../redaction.ts'
+import { plain } from '../../node/plain-value.ts'
+import { redacted } from '../../http/redaction.ts'
 
 const valueCharactersMax = 4_000
 const lineCharactersMax = 200

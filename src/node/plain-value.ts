@@ -3,7 +3,7 @@
  *
  * Bytes become base64, maps and sets become lists, large integers become strings. Capabilities are redacted, as in logs,
  * since output is often saved; their secret text is included only on request. The result is for reading and for scripts: it
- * cannot be converted back to the same value.
+ * can be converted back only with a schema (`src/http/revived-value.ts`).
  */
 import { Capability } from '../kernel/capabilities/capability.ts'
 

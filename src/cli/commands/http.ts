@@ -1,0 +1,106 @@
+/** `cardumen http`: serves a service as JSON over HTTP until it is interrupted, or prints its OpenAPI document. */
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import process from 'node:process'
+import { pathToFileURL } from 'node:url'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { messageOf } from '../../base/thrown.ts'
+import type { Service } from '../../kernel/service.ts'
+import { argument, type CommandDefinition, option, type StandardOptions, timeOption, wholeNumber } from '../command.ts'
+import { usageError } from '../failure.ts'
+import { Interruption } from '../interruption.ts'
+import { joinExisting } from '../joined.ts'
+import { clientTargetOf, targetHelp } from '../target.ts'
+import { note, print } from '../terminal.ts'
+
+interface Options extends StandardOptions {
+  readonly service?: string
+  readonly port?: number
+  readonly listen?: string
+  readonly acceptHost?: readonly string[]
+  readonly tokenEnv?: string
+  readonly acceptCapabilities?: boolean
+  readonly timeout?: number
+  readonly bodyBytes?: number
+  readonly openapi?: boolean
+}
+
+export const httpCommand: CommandDefinition = {
+  name: 'http',
+  summary: 'serve a service as JSON over HTTP',
+  description:
+    'Lets any HTTP client call a service: POST /OPERATION calls it, and GET /openapi.json describes it. Beyond loopback it needs --token-env or --accept-capabilities. For durable objects, a TARGET that ends with "/" is a directory of them: POST /OBJECT/OPERATION.',
+  inputs: [
+    argument('<contract>', 'module that exports the result of defineService'),
+    argument('[target]', 'what to call (default: the name of the service)'),
+    option('--service <name>', 'which service, if the module exports several'),
+    option('--port <number>', 'port to listen on (default: a free one)', wholeNumber(0, 65_535)),
+    option('--listen <address>', 'address to listen on (default: 127.0.0.1)'),
+    option<readonly string[]>(
+      '--accept-host <name>',
+      'also answer under this host name; may be repeated',
+      (name, before = []) => [...before, name],
+    ),
+    option('--token-env <variable>', 'requests need the bearer token in this environment variable'),
+    option('--accept-capabilities', 'requests show a capability as their bearer token, and call its object'),
+    timeOption('--timeout <time>', 'time for a call (default: 30 s)'),
+    option('--body-bytes <number>', 'largest body of a request (default: 1 MiB)', wholeNumber(1, 128 * 1_024 * 1_024)),
+    option('--openapi', 'only print the OpenAPI document'),
+  ],
+  notes: [targetHelp],
+  examples: [
+    ['cardumen http greeter.ts --port 8080', 'for clients on this machine'],
+    ['cardumen http account.ts /accounts/', 'the durable objects of a directory'],
+    ['cardumen http greeter.ts --listen 10.0.0.5 --token-env TOKEN', 'for a private network'],
+    ['cardumen http greeter.ts --openapi', 'for a generator of clients'],
+  ],
+  async run(options: Options, contract: string, target?: string) {
+    const { directoryOf, openApiOf, schemasOf } = await import('../../http/open-api.ts')
+    const service = chosenService(await importContract(contract), contract, options.service)
+    for (const gap of schemasOf(service).gaps) note(`${gap}.`)
+    const { port, listen, acceptHost: hosts, tokenEnv, acceptCapabilities, timeout, bodyBytes } = options
+    const access = { acceptCapabilities, ...(tokenEnv !== undefined && { token: process.env[tokenEnv] ?? '' }) }
+    if (options.openapi === true) return print(JSON.stringify(openApiOf(service, { target, ...access }), undefined, 2))
+    if (access.token === '') throw usageError('The variable that --token-env names is empty or not set.')
+    using interruption = new Interruption()
+    const { serveHttp } = await import('../../http/serve.ts')
+    await using system = await joinExisting(options)
+    await using served = await serveHttp(system, service, {
+      target:
+        target === undefined ? undefined : (directoryOf(service, { target }) ?? (await clientTargetOf(system, target))),
+      ...access,
+      port,
+      listen,
+      hosts,
+      timeoutMs: timeout,
+      bodyBytesMax: bodyBytes,
+    })
+    print(served.url)
+    if (!interruption.signal.aborted) await Promise.race([once(interruption.signal, 'abort'), system.ended])
+    if (system.member.farewell !== undefined) throw system.member.farewell
+    return interruption.exitCode
+  },
+}
+
+async function importContract(file: string): Promise<object> {
+  if (!existsSync(file)) throw new CardumenError('module-failed', `The file ${file} does not exist.`)
+  try {
+    return (await import(pathToFileURL(file).href)) as object
+  } catch (cause) {
+    throw new CardumenError('module-failed', `${file} cannot be loaded: ${messageOf(cause)}`, { cause })
+  }
+}
+
+function chosenService(exported: object, file: string, wanted: string | undefined): Service {
+  const services = [...new Set(Object.values(exported))].filter(isService)
+  const [service, ...others] = services.filter(({ name }) => wanted === undefined || name === wanted)
+  if (service !== undefined && others.length === 0) return service
+  if (services.length === 0) throw usageError(`${file} exports no service.`, 'Export the result of defineService.')
+  const names = services.map(({ name }) => name).join(', ')
+  throw usageError(`${file} exports these services: ${names}.`, 'Choose one of them with --service.')
+}
+
+function isService(value: unknown): value is Service {
+  const { name, operations } = (value ?? {}) as Partial<Service>
+  return typeof name === 'string' && typeof operations === 'object' && operations !== null
+}

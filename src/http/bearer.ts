@@ -1,0 +1,25 @@
+/** The credentials of a request: a shared token, or the text of a capability, in `Authorization: Bearer`. */
+import { createHash } from 'node:crypto'
+import type { IncomingMessage } from 'node:http'
+import { CardumenError } from '../base/cardumen-error.ts'
+import { Capability } from '../kernel/capabilities/capability.ts'
+
+export function bearerOf({ headers }: IncomingMessage): string | undefined {
+  return /^Bearer +(\S+)$/i.exec(headers.authorization ?? '')?.[1]
+}
+
+/** Compare secrets by their hashes, so that the time of a comparison tells nothing about them. */
+export function hashOf(secret: string): string {
+  return createHash('sha256').update(secret).digest('base64')
+}
+
+/**
+ * A capability that a client has shown, for this member to use on its behalf. Only a call shows whether it is genuine.
+ * @throws CardumenError `capability-invalid`; `capability-refused` if it is bound to a holder, since anybody may have
+ * seen such a capability, and this member may be its holder.
+ */
+export function presentedCapability(text: string): Capability {
+  const capability = Capability.parse(text)
+  if (Capability.partsOf(capability).caveats.every(({ kind }) => kind !== 'holder')) return capability
+  throw new CardumenError('capability-refused', 'A capability that is bound to a member cannot be used over HTTP.')
+}
