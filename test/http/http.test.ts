@@ -222,10 +222,12 @@ describe('a service over HTTP', withCurl, () => {
 
   it('holds a stream back while its client does not read, and ends it when the client leaves', async () => {
     const response = await open(`${url}flood`)
-    // Each call gives the stream several turns.
-    for (let round = 0; round < 300; round++) await text(await open(`${url}reset`))
     const floodEnded = once(events, 'flood-ended')
-    assert.ok(floodedCount < 2_000, `${floodedCount} items were made`)
+    // Each call gives the stream several turns, so a stream that nothing holds back runs to its end.
+    for (let countBefore = -1; countBefore !== floodedCount; ) {
+      countBefore = floodedCount
+      for (let round = 0; round < 50; round++) await text(await open(`${url}reset`))
+    }
     response.destroy()
     await floodEnded
     assert.ok(floodedCount < 2_000, `${floodedCount} items were made`)
