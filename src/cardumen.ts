@@ -86,6 +86,7 @@ export {
   type Topic,
   type TopicOptions,
 } from './services/topics/interface.ts'
+export { FaultHandler, type ProgramFault } from './services/faults/interface.ts'
 export type { Ending } from './kernel/ending.ts'
 export type { CloseOptions } from './kernel/closing-time.ts'
 export type { Accepting, Arrival, MoveOptions, Served, ServeOptions } from './kernel/serving.ts'

@@ -21,6 +21,8 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Items of a stream that wait at the reader', 'src/kernel/calls/calls.ts', 'streamWindow'],
   ['Size of an argument or result', 'src/base/cells.ts', 'messageBytesMax'],
   ['Nesting of arrays and objects', 'src/base/travels.ts', 'depthMax'],
+  ['Time for a service to move', 'src/kernel/ports/moves.ts', 'moveTimeoutMsDefault'],
+  ['Time for a fault handler to answer', 'src/platform/processes.ts', 'faultTimeoutMs'],
   ['Operations of a service', 'src/kernel/service.ts', 'operationsPerServiceMax'],
   ['Time that a process may be stopped', 'src/kernel/member.ts', 'leaseTtlMsDefault'],
   ['Time for running calls when a member or service closes', 'src/kernel/closing-time.ts', 'closeTimeoutMsDefault'],

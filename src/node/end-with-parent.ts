@@ -1,7 +1,7 @@
 /**
  * Preloaded into the programs that a member runs: ends the program when the member has ended.
  *
- * The member holds the other end of the socket at descriptor 3 and never writes to it.
+ * The member holds the other end of the socket at descriptor 3 and writes to it only to answer `report-faults.ts`.
  */
 import { Socket } from 'node:net'
 

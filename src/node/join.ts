@@ -16,6 +16,7 @@ import type { Processes } from '../platform/processes.ts'
 import { seededRandom } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
 import { capabilitiesVariable, parseCapabilities } from '../services/environment.ts'
+import { faultsVariable } from '../services/faults/interface.ts'
 import { joiningCancelled, System, type SystemEnvironment } from '../services/system.ts'
 import { hostClock } from '../workers/clock.ts'
 import { isConfined, lazyBundleFiles, projectVariable } from './bundles/sent-code.ts'
@@ -152,6 +153,7 @@ function hostEnvironment(stateFolder: string, engine: Engine, host?: string): Om
     project: new ProjectFiles(projectFolder, isConfined() ? `${host} (confined)` : host),
     threadsDefault: availableParallelism(),
     freeMegabytes: () => Math.floor(freemem() / 1_048_576),
+    faultsTo: process.env[faultsVariable] || undefined,
     processStatus,
     killProcess: (pid) => void process.kill(pid, 'SIGKILL'),
     warn: (text) => process.emitWarning(text, { type: 'CardumenWarning' }),

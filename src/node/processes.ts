@@ -9,6 +9,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { stat } from 'node:fs/promises'
+import type { Duplex } from 'node:stream'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { existsSync } from 'node:fs'
 import type { ChildProcess, Processes, ProcessEvents, ProcessSpec } from '../platform/processes.ts'
@@ -18,6 +19,7 @@ import { programModule } from '../workers/program-module.ts'
 import { outsideRequests } from '../workers/async-scope.ts'
 import { siblingModule } from '../workers/sibling-module.ts'
 import { leaveRemovedFolder } from '../workers/working-folder.ts'
+import { answerFaults } from './fault-reports.ts'
 import { type ChildStreams, hostedChild } from './hosted-child.ts'
 
 export const childProcesses: Processes = {
@@ -36,6 +38,7 @@ async function start(spec: ProcessSpec, events: ProcessEvents): Promise<ChildPro
       ...(spec.nodeArguments ?? []),
       '--import',
       siblingModule(import.meta.url, 'end-with-parent').href,
+      ...(events.onFault === undefined ? [] : ['--import', siblingModule(import.meta.url, 'report-faults').href]),
       path,
       ...spec.args,
     ],
@@ -60,6 +63,7 @@ async function start(spec: ProcessSpec, events: ProcessEvents): Promise<ChildPro
 
 function hosted(child: ChildProcessWithoutNullStreams, events: ProcessEvents): ChildProcess {
   const lifeline = child.stdio[3]?.on('error', () => undefined)
+  if (events.onFault !== undefined) answerFaults(lifeline as Duplex, events.onFault)
   const exited = once(child, 'exit').then(() => {
     lifeline?.destroy()
     return { code: child.exitCode ?? undefined, signal: child.signalCode ?? undefined }

@@ -77,8 +77,20 @@ export interface ChildProcess {
 export interface ProcessEvents {
   onOutput(stream: 'stdout' | 'stderr', chunk: Uint8Array): void
   onInputDrain(): void
+  /** If present, the process stops at an uncaught error, and waits for the answer. Must not reject. */
+  readonly onFault?: (fault: UncaughtError) => Promise<'continue' | 'end'>
   /** The last event, called after both outputs have ended. */
   onExit(status: ExitStatus): void
+}
+
+/** Time for the answer to a fault. */
+export const faultTimeoutMs = 10_000
+/** Longer texts of an error are cut. */
+export const faultCharactersMax = 16_384
+
+export interface UncaughtError {
+  readonly kind: 'uncaught-exception' | 'unhandled-rejection'
+  readonly error: { readonly name: string; readonly message: string; readonly stack: string }
 }
 
 export interface ExitStatus {

@@ -45,6 +45,7 @@ import type { DurableWork, WorkEnvironment } from './durable-work.ts'
 import type { DurableClient } from './durable/client.ts'
 import type { Runs } from './durable/types.ts'
 import { capabilitySet, type CapabilitySet, rootName } from './environment.ts'
+import { Faults } from './faults/client.ts'
 import type { Leader, LeadOptions, Term } from './leaders/interface.ts'
 import type { SystemLock, SystemSemaphore } from './locks/interface.ts'
 import type { Measurements } from './member/interface.ts'
@@ -91,6 +92,8 @@ export interface SystemEnvironment extends WorkEnvironment {
   readonly killProcess?: (pid: number) => void
   /** The capabilities that this process was given. Left out: the root directory, with all rights. */
   readonly capabilities?: CapabilitySet | undefined
+  /** The fault handler that this process was given, as text. */
+  readonly faultsTo?: string | undefined
 }
 
 /** Reads what was done to names and capabilities. */
@@ -125,6 +128,7 @@ export class System implements AsyncDisposable {
   readonly #presence: Presence
   readonly #measure: () => Measurements
   readonly #runs: RunClient
+  readonly #faults: Faults
   readonly #directories: DirectoryHost
   readonly #work: DurableWork
   readonly #machine: SystemEnvironment
@@ -174,6 +178,8 @@ export class System implements AsyncDisposable {
     const ownThreads = async (): Promise<RunServer['threads']> => (await this.#startOwnRun()).threads
     this.#work = new machine.DurableWork(member, machine, () => this.directory, ownThreads)
     this.#directories = new DirectoryHost(member, (capability) => this.#work.places.ensureServed(capability))
+    const directoryOf = (root: Capability): Directory => this.openDirectory(root)
+    this.#faults = new Faults({ member, inherited: machine.faultsTo, root: capabilities[rootName], directoryOf })
     this.#runs = new RunClient(member, {
       project: machine.project,
       bundles: this.#work.bundles,
@@ -459,7 +465,9 @@ export class System implements AsyncDisposable {
    * else with those of this process. Resolves when it has started.
    */
   run(module: string | { readonly href: string }, options?: ProgramOptions): Promise<RemoteProgram> {
-    return this.#runs.runProgram(module, { capabilities: this.environment, ...options })
+    const given = { capabilities: this.environment, ...options }
+    if (!this.#faults.concerns(given)) return this.#runs.runProgram(module, given)
+    return this.#faults.environmentOf(given).then((env) => this.#runs.runProgram(module, { ...given, env }))
   }
 
   /**
@@ -627,7 +635,7 @@ export class System implements AsyncDisposable {
   async #startRun(options: OfferOptions & { readonly isPublic: boolean }): Promise<RunServer> {
     const server = await RunServer.start(this.#member, {
       workers: this.#machine.workers,
-      processes: this.#machine.processes,
+      processes: this.#faults.reporting(this.#machine.processes),
       project: this.#machine.project,
       openBundle: (bundle) => this.#work.bundles.open(bundle, options.acceptCode),
       threadsMax: options.threads ?? this.#machine.threadsDefault,
@@ -649,6 +657,7 @@ export class System implements AsyncDisposable {
       ...this.#work.parts,
       this.#runs,
       ...this.#offers,
+      this.#faults,
       this.#directories,
       this.#presence,
       this.#member,

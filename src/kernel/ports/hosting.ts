@@ -217,7 +217,7 @@ export class Hosting {
   /** Callers can see the new rows before this member hears that they are written, so it listens first. */
   async #arrive(of: Service, handlers: Handlers<Operations>, arriving: Arriving): Promise<Served> {
     const { identity, revoked, options, ticket } = arriving
-    const { engine, entries, ownership } = this.#options
+    const { engine, clock, entries, ownership } = this.#options
     const { port, keptAs } = identity
     // The service may come back before this member has heard that it has left.
     await this.#latest.get(port)?.moving
@@ -240,7 +240,9 @@ export class Hosting {
         ownership.watchTenure()
       }
       this.#announce(serving, rows)
-      this.#resume(serving)
+      serving.takesCalls = true
+      // One turn later, so that handlers can use the `Served` that this resolves to.
+      clock.soon(() => serving.moving === undefined && this.#resume(serving))
       return this.#servedOf(serving, rows)
     } catch (error) {
       if (this.#isLatest(serving)) this.#forget(serving)
@@ -280,8 +282,9 @@ export class Hosting {
   /** Starts the calls that have waited for a move, unless a close has waited too. */
   #resume(serving: Serving): void {
     if (this.#farewell !== undefined || !this.#isLatest(serving)) return
+    if (serving.closing !== undefined) return
     serving.takesCalls = true
-    if (serving.closing === undefined) this.#listen(serving)
+    this.#listen(serving)
   }
 
   /** Refuses the waiting calls, whose callers then send them to the next server. */

@@ -66,6 +66,7 @@ class Counters {
     const move: Home['move'] = (to, options) => served.moveTo(to, { state: () => count, ...options })
     const handlers: Handlers<Ops> = {
       next: async (workMs) => {
+        assert.ok(served.isOurs())
         const read = count
         await system.sleep(workMs)
         count = read + 1

@@ -46,6 +46,11 @@ export interface ProgramOptions {
   readonly signal?: Signal
   /** If true, the program keeps running when this member is gone. Default false. */
   readonly detached?: boolean
+  /**
+   * The name, path or capability of a `FaultHandler`, which hears of the program's faults; null for none. Default: the
+   * handler of this process.
+   */
+  readonly faultsTo?: string | Capability | null
   /** If false, it runs only on hosts that have this version of the module. Default true. */
   readonly sendCode?: boolean
   /** @internal Runs exactly this version, from `system.bundles.store`. */
