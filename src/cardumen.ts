@@ -75,6 +75,18 @@ export type {
   Service,
   ServiceCallOptions,
 } from './kernel/service.ts'
+export {
+  type Config,
+  type CopyDescription,
+  type CopyOutput,
+  defineConfig,
+  type KeepOptions,
+  type ServiceDescription,
+  type ServiceRequestOptions,
+  type Services,
+  type ServiceSettings,
+  type ServiceState,
+} from './services/keeper/interface.ts'
 export type { Leader, LeadOptions, Term } from './services/leaders/interface.ts'
 export {
   defineTopic,

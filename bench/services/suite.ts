@@ -1,4 +1,7 @@
 /** Suite `services`: what keeps programs running and talking across members. */
 import { inParts, type Suite } from '../harness/suite.ts'
+import { measureRestart } from './restart.ts'
 
-export const servicesSuite: Suite = inParts('services', 'kept services, groups, and modules on other hosts', {})
+export const servicesSuite: Suite = inParts('services', 'kept services, groups, and modules on other hosts', {
+  restart: measureRestart,
+})

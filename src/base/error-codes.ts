@@ -109,6 +109,9 @@ export const errorCodes = {
   'thread-exited': 'The thread ended without a result: it was terminated, exited, or ran out of memory.',
   'program-failed': 'The program was ended by a signal, or exited with a code other than 0.',
   'home-lost': 'The process that owned this shared object has died, and the object with it.',
+  // Kept services
+  'service-failed': 'The service has failed too often in a row, and is no longer started.',
+  'upgrade-failed': 'The new version did not take over; the old one goes on.',
   // Simulation
   'history-invalid': 'A recorded history is malformed: its lines, their order or their operations are wrong.',
   'simulation-failed': 'A claim about a simulated run is broken; the message says which, and how to repeat the run.',

@@ -50,7 +50,10 @@ async function pass(from: AsyncIterable<Uint8Array>, to: NodeJS.WriteStream): Pr
   for await (const chunk of from) await new Promise((resolve) => to.write(chunk, resolve))
 }
 
-function addVariable(text: string, before: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
+export function addVariable(
+  text: string,
+  before: Readonly<Record<string, string>> | undefined,
+): Readonly<Record<string, string>> {
   const at = text.indexOf('=')
   if (at > 0) return { ...before, [text.slice(0, at)]: text.slice(at + 1) }
   throw new InvalidArgumentError('It must be NAME=VALUE.')

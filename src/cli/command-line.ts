@@ -31,6 +31,7 @@ import { infoCommand, paramsCommand, touchCommand } from './commands/objects.ts'
 import { killCommand, psCommand } from './commands/programs.ts'
 import { runCommand } from './commands/run.ts'
 import { scheduleCommand } from './commands/schedule.ts'
+import { serviceCommand, upgradeCommand } from './commands/service.ts'
 import { simulateCommand } from './commands/simulate.ts'
 import { statusCommand } from './commands/status.ts'
 import { tablesCommand } from './commands/tables.ts'
@@ -91,6 +92,8 @@ export const commands: readonly CommandDefinition[] = [
   killCommand,
   callCommand,
   httpCommand,
+  serviceCommand,
+  upgradeCommand,
   workCommand,
   lsCommand,
   treeCommand,

@@ -16,6 +16,7 @@ import { keepRunning } from '../node/daemons/keep-running.ts'
 import { ignoreLogErrors, log, logFormatOf, setLogFormat } from '../node/daemons/log.ts'
 import { isEnrolled, stateFolderOf } from '../node/state-folder.ts'
 import { join } from '../node/join.ts'
+import { keeperFeature } from '../services/keeper/interface.ts'
 import type { System } from '../services/system.ts'
 import { signalExitCode } from './exit-code.ts'
 import { settleSoon } from './settle.ts'
@@ -129,6 +130,7 @@ class Daemon {
       onServing?.()
       system.member.refused.add((text) => log(name, text, { level: 'warn' }))
       offerSamplingSoon(system)
+      system.member.onceInUse(keeperFeature, () => offerKeepingOf(system))
       settleSoon()
       const how = await system.ended
       const { failure } = system.member.engine
@@ -161,6 +163,16 @@ function offerSamplingSoon({ member, name }: System): void {
       .then(({ offerSampling }) => offerSampling(member))
       .catch((error: unknown) => log(name, `stopped sampling: ${messageOf(error)}`))
   setTimeout(offer, samplingDelayMs).unref()
+}
+
+function offerKeepingOf(system: System): void {
+  void import('../services/keeper/server.ts')
+    .then(({ offerKeeping }) => offerKeeping(system.member, (module, options) => system.run(module, options)))
+    .catch((error: unknown) => {
+      // Its copies would have no supervisor. Once it has left, other daemons replace them.
+      log(system.name, `stopped keeping services: ${messageOf(error)}`, { level: 'error' })
+      system.stop()
+    })
 }
 
 function wordsOf(how: Ending, failure: CardumenError | undefined): string {

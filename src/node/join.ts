@@ -17,6 +17,7 @@ import { seededRandom } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
 import { capabilitiesVariable, parseCapabilities } from '../services/environment.ts'
 import { faultsVariable } from '../services/faults/interface.ts'
+import { copyVariable } from '../services/keeper/interface.ts'
 import { joiningCancelled, System, type SystemEnvironment } from '../services/system.ts'
 import { hostClock } from '../workers/clock.ts'
 import { isConfined, lazyBundleFiles, projectVariable } from './bundles/sent-code.ts'
@@ -67,6 +68,9 @@ async function joinNow(options: JoinOptions): Promise<System> {
   // If the system started this process, the variable is set, possibly empty, and contains all of its capabilities.
   const text = process.env[capabilitiesVariable]
   const { capabilities = text === undefined ? undefined : parseCapabilities(text) } = options
+  // Only the first member of a copy speaks for it, and no process that it starts.
+  const copy = process.env[copyVariable]
+  if (copy !== undefined) Reflect.deleteProperty(process.env, copyVariable)
   const host = await hostOf(folder)
   const opening = openEngine(folder, host, options)
   const loading = import('../services/durable-work.ts')
@@ -100,7 +104,7 @@ async function joinNow(options: JoinOptions): Promise<System> {
     const member = await Member.join(platform, options)
     const system = await System.start(
       member,
-      { ...hostEnvironment(folder, engine, host?.name), DurableWork, capabilities },
+      { ...hostEnvironment(folder, engine, host?.name), DurableWork, capabilities, copy },
       options.signal,
     )
     metrics?.reportMetrics(system)

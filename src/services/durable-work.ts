@@ -17,6 +17,7 @@ import { Runners } from './durable/runners.ts'
 import { DurableServer } from './durable/server.ts'
 import { StuckWarnings } from './durable/stuck-warnings.ts'
 import { Versions } from './durable/versions.ts'
+import { KeptServices } from './keeper/kept-services.ts'
 import { Leaders } from './leaders/client.ts'
 import { LockClient, WaitQueues } from './locks/client.ts'
 import { Objects } from './objects/client.ts'
@@ -35,6 +36,8 @@ export interface WorkEnvironment extends BundleEnvironment {
   readonly project?: Project
   /** Left out on a host, which loads it at its first schedule. */
   readonly Cron?: CronClass
+  /** Set in a process that a daemon has started as a copy of a kept service. */
+  readonly copy?: string | undefined
   /** Shows people an error that no caller could catch. */
   warn(text: string): void
 }
@@ -47,6 +50,7 @@ export class DurableWork {
   readonly runner: DurableServer
   readonly queues: Queues
   readonly schedules: ScheduleClient
+  readonly kept: KeptServices
   readonly #member: Member
   readonly #servers: readonly { close(): Promise<void> }[]
   #waitQueues: WaitQueues | undefined
@@ -75,7 +79,9 @@ export class DurableWork {
       queue: (id) => this.queues.remove(id),
       topic: (id, removePlace) => removeTopic(member.engine, id, removePlace),
       schedule: (id) => this.schedules.onDestroyed(id),
+      service: async (id) => (await this.kept.client()).onDestroyed(id),
     })
+    this.kept = new KeptServices({ member, places: this.places, bundles: () => this.bundles }, machine.copy)
     const timed = { member, places: this.places, runners, durable: this.runs, Cron: machine.Cron }
     this.schedules = new ScheduleClient(timed)
     const scheduleServer = new ScheduleServer(timed)

@@ -46,6 +46,7 @@ import type { DurableClient } from './durable/client.ts'
 import type { Runs } from './durable/types.ts'
 import { capabilitySet, type CapabilitySet, rootName } from './environment.ts'
 import { Faults } from './faults/client.ts'
+import type { KeepOptions, ModuleUrl, ServiceDescription, Services } from './keeper/interface.ts'
 import type { Leader, LeadOptions, Term } from './leaders/interface.ts'
 import type { SystemLock, SystemSemaphore } from './locks/interface.ts'
 import type { Measurements } from './member/interface.ts'
@@ -291,7 +292,11 @@ export class System implements AsyncDisposable {
     options?: IfState<Schema, ObjectServeOptions, ServeOptions>,
   ): Promise<IfState<Schema, ServedObjects, Served>>
   async serve(service: Service, handlers: object, options?: ServeOptions & ObjectServeOptions): Promise<ServedObjects> {
-    if (hasState(service)) return await this.objects.serve(service, handlers, options)
+    if (hasState(service)) {
+      const objects = await this.objects.serve(service, handlers, options)
+      if (this.#machine.copy !== undefined) await this.services.reportReady()
+      return objects
+    }
     if (options?.identity === directoryIdentity)
       throw new CardumenError(
         'name-invalid',
@@ -300,7 +305,28 @@ export class System implements AsyncDisposable {
     if (options?.identity !== undefined) checkName(options.identity)
     const { tracer } = this.#member
     const given = handlers as Handlers<Operations>
-    return await this.#member.serve(service, tracer ? handlersWithSpans(tracer, service, given) : given, options)
+    const served = await this.#member.serve(
+      service,
+      tracer ? handlersWithSpans(tracer, service, given) : given,
+      options,
+    )
+    if (this.#machine.copy !== undefined)
+      await this.#work.kept.reportReady(served.capabilityFor(0, options?.nameRights))
+    return served
+  }
+
+  /**
+   * Has the daemons keep a program running, and leads `path` to the first service that it serves. Resolves when the
+   * declaration and the module are stored. An earlier declaration is replaced, as in an upgrade if the program differs.
+   * @throws CardumenError `option-invalid`, also for dependencies in a circle; `right-missing`, `module-failed`.
+   */
+  async keep(path: string, module: ModuleUrl, options?: KeepOptions): Promise<ServiceDescription> {
+    return await (await this.#work.kept.client()).keep(path, module, options, this.environment)
+  }
+
+  /** The kept services, whichever process has declared them. */
+  get services(): Services {
+    return this.#work.kept.services
   }
 
   /**
@@ -367,7 +393,11 @@ export class System implements AsyncDisposable {
     if (!isFound) return this.#member.open(service, target)
     return this.#member.openFound(service, async (options) => {
       const found = typeof target === 'string' ? (await this.directory.lookup(target, options)).capabilities : [target]
-      for (const capability of found.filter(mayBePlace)) await this.#work.places.ensureServed(capability)
+      for (const capability of found.filter(mayBePlace)) {
+        const copies = service === Standard ? undefined : await this.#work.kept.copiesAt(capability, options)
+        if (copies !== undefined) return { forNow: copies }
+        await this.#work.places.ensureServed(capability)
+      }
       return found
     })
   }

@@ -9,14 +9,20 @@ import type { Clock } from '../../platform/clock.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../base/error-codes.ts'
 import type { Port } from '../../base/identifiers.ts'
+import { isTemporary } from '../calls/call-failure.ts'
 import { Capability } from '../capabilities/capability.ts'
 import type { CallOptions } from '../service.ts'
 import type { Names, ServerEntry } from './names.ts'
 import type { Ports } from './ports.ts'
 
 export type LookupOptions = Pick<CallOptions, 'signal' | 'timeoutMs'>
-/** Finds the capabilities of replicas, each of which can take any call. */
-export type Lookup = (options: LookupOptions) => Promise<readonly Capability[]>
+/**
+ * Finds the capabilities of replicas, each of which can take any call. Those given as `forNow` come and go: they are
+ * looked up again while calls are made, and a call waits while there are none.
+ */
+export type Lookup = (
+  options: LookupOptions,
+) => Promise<readonly Capability[] | { readonly forNow: readonly Capability[] }>
 
 export interface Route {
   /** The name, if this is a route by name. */
@@ -67,6 +73,7 @@ export class RouteByCapability implements Route {
   #replicas: readonly Replica[] = []
   #servers: readonly ServerEntry[] = []
   #hasLost = false
+  #isChanging = false
   #searchedAt = 0
 
   /** @param to - one object, or a look-up of replicas. */
@@ -95,7 +102,7 @@ export class RouteByCapability implements Route {
       hasChanged = true
     }
     if (hasChanged) this.#servers = this.#replicas.flatMap(({ server }) => server ?? [])
-    if (this.#servers.length > 0 && (this.#hasLost || this.#servers.length < this.#replicas.length))
+    if (this.#servers.length > 0 && (this.#hasLost || this.#isChanging || this.#servers.length < this.#replicas.length))
       this.#searchBeside()
     return this.#servers
   }
@@ -108,7 +115,9 @@ export class RouteByCapability implements Route {
   async search(options: LookupOptions, known?: ReadonlySet<Port>): Promise<void> {
     this.#searchedAt = this.#clock.now()
     if (this.#lookup !== undefined) {
-      this.#replicas = (await this.#lookup(options)).map(replicaOf)
+      const found = await this.#lookup(options)
+      this.#isChanging = 'forNow' in found
+      this.#replicas = ('forNow' in found ? found.forNow : found).map(replicaOf)
       this.#servers = []
       this.#hasLost = false
     }
@@ -132,13 +141,15 @@ export class RouteByCapability implements Route {
   }
 
   isAwaited(): boolean {
-    return this.#replicas.some(({ port }) => this.#ports.isAwaited(port))
+    return this.#isChanging || this.#replicas.some(({ port }) => this.#ports.isAwaited(port))
   }
 
   #searchBeside(): void {
     if (this.#lookup === undefined || this.#clock.now() - this.#searchedAt < lookAgainMs) return
     this.search({}).catch((error: unknown) => {
       if (!isCardumenError(error)) throw error
+      // Only the look-up notices that access to such replicas was revoked.
+      if (this.#isChanging && !isTemporary(error)) this.#replicas = this.#servers = []
     })
   }
 }

@@ -36,6 +36,11 @@ export type AuditAct =
   | 'revoked'
   | 'branch-revoked'
   | 'destroyed'
+  | 'declared'
+  | 'restarted'
+  | 'upgraded'
+  | 'rolled-back'
+  | 'given-up'
 
 /** What was done, as reported by the server that did it. */
 export interface AuditNote {

@@ -20,6 +20,11 @@ const acts = words<Readonly<Record<ShownRecord['what'], string>>>(
     revoked: 'revoked all',
     'branch-revoked': 'revoked a branch',
     destroyed: 'destroyed',
+    declared: 'declared',
+    restarted: 'restarted',
+    upgraded: 'upgraded',
+    'rolled-back': 'rolled back',
+    'given-up': 'gave up on',
   },
   {
     entered: 'inscribió',
@@ -32,6 +37,11 @@ const acts = words<Readonly<Record<ShownRecord['what'], string>>>(
     revoked: 'revocó todas',
     'branch-revoked': 'revocó una rama',
     destroyed: 'destruyó',
+    declared: 'declaró',
+    restarted: 'reinició',
+    upgraded: 'actualizó',
+    'rolled-back': 'revirtió',
+    'given-up': 'dejó de reiniciar',
   },
 )
 

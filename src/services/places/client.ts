@@ -129,6 +129,13 @@ export class Places {
     throw wrongKind(target, `${withArticle(place.kind)}, not ${withArticle(expected)}`)
   }
 
+  /** Undefined unless the capability is that of a kept service. @throws CardumenError what refuses the capability. */
+  async keptService(capability: Capability): Promise<Pick<Known, 'place' | 'grant'> | undefined> {
+    if (!(await this.#isPlace(capability))) return undefined
+    const row = await readPlace(this.#member.engine, Capability.partsOf(capability).object)
+    return row?.kind === 'service' ? await this.#verify(capability, capability, row.kind) : undefined
+  }
+
   /** Makes sure that a member answers calls with this capability. False if it is not that of a place. */
   async ensureServed(capability: Capability): Promise<boolean> {
     if (!(await this.#isPlace(capability))) return false

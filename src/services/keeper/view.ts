@@ -1,0 +1,77 @@
+/** The rows of all kept services in memory: read once, or followed. */
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import type { Revision } from '../../base/identifiers.ts'
+import { pagesOf } from '../../kernel/engine-rows.ts'
+import { follow, type Following } from '../../kernel/follow.ts'
+import type { Member } from '../../kernel/member.ts'
+import type { Engine, Entry } from '../../platform/engine.ts'
+import { decodeRow } from '../durable/client.ts'
+import {
+  daemonPrefix,
+  type DaemonRow,
+  readyPrefix,
+  type ReadyRow,
+  reportPrefix,
+  type ReportRow,
+  rowPrefix,
+  servicePrefix,
+  type ServiceRow,
+  type StoredService,
+} from './rows.ts'
+
+export class View {
+  /** Each map has the rest of the row's key as its key. */
+  readonly services = new Map<string, ServiceRow>()
+  readonly ready = new Map<string, ReadyRow>()
+  readonly reports = new Map<string, ReportRow>()
+  readonly daemons = new Map<string, DaemonRow>()
+  readonly #revisions = new Map<string, Revision>()
+  readonly #tables: readonly (readonly [prefix: string, rows: Map<string, object>])[] = [
+    [rowPrefix, this.services],
+    [readyPrefix, this.ready],
+    [reportPrefix, this.reports],
+    [daemonPrefix, this.daemons],
+  ]
+
+  static async read(engine: Engine): Promise<View> {
+    const view = new View()
+    for await (const { entries } of pagesOf(engine, servicePrefix)) for (const entry of entries) view.#put(entry)
+    return view
+  }
+
+  /** Keeps this view up to date, and calls `onChange` after the first listing and after each revision. */
+  follow({ engine, clock }: Member, onChange: () => void): Promise<Following> {
+    return follow(engine, clock, servicePrefix, {
+      onListing: (entries) => {
+        this.#revisions.clear()
+        for (const [, rows] of this.#tables) rows.clear()
+        for (const entry of entries) this.#put(entry)
+      },
+      onChange: (change, revision) =>
+        change.kind === 'put' ? this.#put({ ...change, revision }) : this.#delete(change.key),
+      onRevision: onChange,
+    })
+  }
+
+  stored(id: string): StoredService | undefined {
+    const key = rowPrefix + id
+    const [row, equals] = [this.services.get(id), this.#revisions.get(key)]
+    return row && equals !== undefined ? { row, unchanged: { kind: 'revision', key, equals } } : undefined
+  }
+
+  /** A row that cannot be read is left as it was last seen, so that it stops no other service. */
+  #put(entry: Pick<Entry, 'key' | 'value' | 'revision'>): void {
+    try {
+      for (const [prefix, rows] of this.#tables)
+        if (entry.key.startsWith(prefix)) rows.set(entry.key.slice(prefix.length), decodeRow(entry))
+      this.#revisions.set(entry.key, entry.revision)
+    } catch (error) {
+      if (!isCardumenError(error)) throw error
+    }
+  }
+
+  #delete(key: string): void {
+    this.#revisions.delete(key)
+    for (const [prefix, rows] of this.#tables) if (key.startsWith(prefix)) rows.delete(key.slice(prefix.length))
+  }
+}
