@@ -11,6 +11,7 @@ import { enrolledHost } from '../node/hosts/host-file.ts'
 import { hostRows, unknownHost } from '../node/hosts/host-rows.ts'
 import { stateFolderOf } from '../node/state-folder.ts'
 import { drainedKeyOf, markDrained, readDrainedHosts } from '../services/drained-hosts.ts'
+import type { ServiceDescription } from '../services/keeper/interface.ts'
 import { MemberService, memberServiceName } from '../services/member/interface.ts'
 import type { System } from '../services/system.ts'
 import type { DrainOptions } from './commands/drain.ts'
@@ -35,10 +36,7 @@ export async function changeDrain(options: DrainOptions, given: string | undefin
 
 async function drain(system: System, host: string, { untilRestart, timeout }: DrainOptions): Promise<void> {
   const { engine } = system.member
-  if (daemonsOn(system, host).length > 0 && !(await hasOtherHost(system, host)))
-    throw new CardumenError('state-in-use', `No other host has members that could take the work of "${host}".`, {
-      hint: 'Start another host, or end its drain with --undo. To stop the work instead, run "cardumen down" there.',
-    })
+  await refuseWithoutOtherHost(system, host)
   await markDrained(engine, host, { untilRestart })
   const deadlineMs = performance.now() + timeout
   let told: string | undefined
@@ -63,15 +61,36 @@ function daemonsOn(system: System, host: string): MemberEntry[] {
   return membersOf(system).filter((entry) => entry.tags['daemon'] === 1 && entry.host === host)
 }
 
-async function hasOtherHost(system: System, host: string): Promise<boolean> {
+async function refuseWithoutOtherHost(system: System, host: string): Promise<void> {
+  if (daemonsOn(system, host).length === 0) return
   const excluded = (await readDrainedHosts(system.member.engine)).add(host)
-  return system.members().some((entry) => entry.tags['daemon'] === 1 && !excluded.has(entry.host))
+  const isOpen = (other: string): boolean => !excluded.has(other) && daemonsOn(system, other).length > 0
+  if (!system.members().some((entry) => isOpen(entry.host)))
+    throw new CardumenError('state-in-use', `No other host has members that could take the work of "${host}".`, {
+      hint: 'Start another host, or end its drain with --undo. To stop the work instead, run "cardumen down" there.',
+    })
+  const bound = (await servicesOn(system, host)).filter(({ hosts }) => hosts?.some(isOpen) === false)
+  if (bound.length > 0)
+    throw new CardumenError(
+      'state-in-use',
+      `No other host that is up may run ${bound.map(({ path }) => path).join(', ')}.`,
+      {
+        hint: 'Allow another host with "cardumen service add --host", or remove the service.',
+      },
+    )
+}
+
+async function servicesOn(system: System, host: string): Promise<ServiceDescription[]> {
+  return (await system.services.list()).filter(({ copies }) => copies.some((copy) => copy.host === host))
 }
 
 /** What is still on the host, in words; empty if nothing is. */
 async function leftOn(system: System, host: string): Promise<string> {
+  const services = (await servicesOn(system, host)).map(
+    ({ path, reason }) => `the service ${path}${reason === undefined ? '' : ` (${reason})`}`,
+  )
   const daemons = await Promise.all(daemonsOn(system, host).map((entry) => describe(system, entry)))
-  return daemons.join(', ')
+  return [...services, ...daemons].join(', ')
 }
 
 async function describe(system: System, { id }: MemberEntry): Promise<string> {
@@ -82,7 +101,9 @@ async function describe(system: System, { id }: MemberEntry): Promise<string> {
       ({ operationsRunning }) => [...new Set(operationsRunning)].filter((name) => !name.startsWith('member.')),
       () => [], // It is about to leave, or its lease is about to end.
     )
-  return operations.length === 0 ? `the member ${id}` : `the member ${id} (running ${operations.toSorted().join(', ')})`
+  return operations.length === 0
+    ? `the member ${id}`
+    : `the member ${id} (running ${operations.toSorted((left, right) => left.localeCompare(right)).join(', ')})`
 }
 
 /** Only the records of a host tell which daemons it has, so this is known only there. */

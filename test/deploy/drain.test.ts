@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import { after, before, describe, test } from 'node:test'
-import { join } from '../../src/cardumen.ts'
+import { defineService, join } from '../../src/cardumen.ts'
+import { text } from '../../src/kernel/schemas.ts'
 import { until } from '../cli/fixtures/sandbox.ts'
 import { slowWithEtcd } from '../engine/fixtures/etcd.ts'
 import { assertFails, Machine, Machines } from '../enrolment/fixtures/machines.ts'
@@ -22,6 +23,17 @@ export async function hold(began, released) {
   while (!existsSync(released)) await delay(20)
   return where()
 }
+`
+
+const Where = defineService('where', { ask: { output: text(4_096) } })
+const serviceText = `
+import { defineService, join } from 'cardumen'
+const output = { '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value }) } }
+await using system = await join()
+await system.serve(defineService('where', { ask: { output } }), {
+  ask: () => system.sleep(10).then(() => process.env.CARDUMEN_HOME),
+})
+await system.ended
 `
 
 describe('drain', slowWithEtcd, () => {
@@ -50,7 +62,7 @@ describe('drain', slowWithEtcd, () => {
   })
 
   test('lets a job finish and names it at the timeout, while new jobs and the directory go elsewhere', async () => {
-    await using system = await join({ home: a.home })
+    await using system = await join({ home: a.home, leaseTtlMs: 120_000 })
     const jobs = system.import<Jobs>(jobsUrl())
     const held = jobs.hold(`${b.folder}/began`, `${b.folder}/released`)
     await until('the job runs', () => existsSync(`${b.folder}/began`))
@@ -81,6 +93,54 @@ describe('drain', slowWithEtcd, () => {
     assert.equal(await b.output(['drain', '--undo']), 'The host "b" may take work again.')
     assert.equal(await daemons(), 'a.m1,b.m1')
     assert.doesNotMatch(await a.output(['host', 'ls']), /drain/)
+  })
+
+  test('moves a kept service, jobs and durable runs under load, and no call fails', async () => {
+    await using system = await join({ home: a.home, leaseTtlMs: 120_000 })
+    const module = pathToFileURL(a.write('where.js', serviceText))
+    const patient = { readyTimeoutMs: 120_000, hangTimeoutMs: 120_000 }
+    await system.keep('/where', module, { ...patient, hosts: ['b'] })
+    await system.services.whenRunning('/where')
+    await assertFails(a.run(['drain', 'b']), /No other host that is up may run \/where/)
+    await system.keep('/where', module, { ...patient, hosts: ['a', 'b'] })
+    const jobs = system.import<Jobs>(jobsUrl())
+    const where = system.open(Where, '/where')
+    const kinds = {
+      call: () => where.ask(),
+      job: () => jobs.where(),
+      run: async () => (await jobs.where.start()).result(),
+      name: () => system.directory.lookup('/where').then(() => ''),
+    }
+    const failures: unknown[] = []
+    const seen = new Set<string>()
+    let isLoaded = true
+    const load = [...Object.entries(kinds), ...Object.entries(kinds)].map(async ([kind, call]) => {
+      // oxlint-disable-next-line no-unmodified-loop-condition -- the test ends the load
+      while (isLoaded) {
+        await call().then(
+          (home) => seen.add(`${kind} ${home}`),
+          (error: unknown) => failures.push(error),
+        )
+        await system.sleep(5)
+      }
+    })
+    const untilAnswers = (machine: Machine, ...wanted: readonly string[]): Promise<void> =>
+      until(`${machine.name} answers`, () => wanted.every((kind) => seen.has(`${kind} ${machine.home}`)))
+    try {
+      await untilAnswers(b, 'call')
+      await until('a run has ended', () => [a, b].some(({ home }) => seen.has(`run ${home}`)))
+      await a.output(['drain', 'b'])
+      assert.deepEqual(
+        system.members().filter(({ host }) => host === 'b'),
+        [],
+      )
+      seen.clear()
+      await untilAnswers(a, 'call', 'job', 'run')
+    } finally {
+      isLoaded = false
+      await Promise.all(load)
+    }
+    assert.deepEqual(failures, [])
   })
 
   test('does not pass to a new host of the same name', async () => {

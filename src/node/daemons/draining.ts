@@ -1,29 +1,53 @@
 /**
- * What a daemon does on a drained host: it leaves as it would for `down`, but without a time limit, and its process waits
- * outside the system until the mark is gone. The row alone decides, so `cardumen drain` may be interrupted.
+ * What a daemon does on a drained host: when its copies of kept services have moved, it leaves as it would for `down`, but
+ * without a time limit. Its process then waits outside the system until the mark is gone. The row alone decides, so
+ * `cardumen drain` may be interrupted.
  */
 import { addAbortListener } from 'node:events'
+import { setTimeout as delay } from 'node:timers/promises'
+import { isCardumenError } from '../../base/cardumen-error.ts'
 import { revision } from '../../base/identifiers.ts'
 import { DrainedHosts, drainedKeyOf } from '../../services/drained-hosts.ts'
 import type { System } from '../../services/system.ts'
 import { openHostEngine } from '../hosts/host-engine.ts'
 import { enrolledHost } from '../hosts/host-file.ts'
 
-/** Closes the system when its host is drained, after calling `onLeaving`; before this resolves, if it is drained already. */
+const copiesLookMs = 250
+
+/**
+ * Closes the system, after calling `onLeaving`, once its host is drained and the keeper has moved this daemon's copies.
+ * If the host is drained already, that happens before this resolves.
+ */
 export async function leaveWhenDrained(system: System, onLeaving: () => void): Promise<void> {
   const { name } = enrolledHost(system.stateFolder)
-  let drained: DrainedHosts | undefined
-  let isLeaving = false
-  const review = (): void => {
-    if (isLeaving || drained?.has(name) !== true) return
-    isLeaving = true
+  let wake = (): void => undefined
+  const drained = await DrainedHosts.follow(system.member, () => wake())
+  void system.ended.then(() => drained.close())
+  const leave = (): void => {
     onLeaving()
     // The daemon awaits the same close, and reports its failure.
     system.close({ timeoutMs: Number.POSITIVE_INFINITY }).catch(() => undefined)
   }
-  drained = await DrainedHosts.follow(system.member, review)
-  void system.ended.then(() => drained.close())
-  review()
+  const leaveLater = async (): Promise<void> => {
+    for (;;) {
+      while (!drained.has(name)) await new Promise<void>((resolve) => (wake = resolve))
+      const isEmpty = !(await mayHaveCopies(system))
+      if (system.member.isClosing || system.member.farewell !== undefined) return
+      if (isEmpty && drained.has(name)) return leave()
+      await delay(copiesLookMs)
+    }
+  }
+  if (drained.has(name)) leave()
+  else void leaveLater()
+}
+
+async function mayHaveCopies(system: System): Promise<boolean> {
+  try {
+    return (await system.services.list()).some(({ copies }) => copies.some(({ daemon }) => daemon === system.name))
+  } catch (error) {
+    if (!isCardumenError(error)) throw error
+    return true
+  }
 }
 
 /** Resolves when this host is not drained. @throws CardumenError what the engine throws, also once the signal aborts. */

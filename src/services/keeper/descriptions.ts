@@ -22,6 +22,7 @@ export function describeService(row: ServiceRow, world: World, daemons: number):
     ...(row.next !== undefined && { nextVersion: row.next.number }),
     digest: row.current.bundle.digest,
     after: row.after.map(({ path }) => path),
+    ...(row.placement.hosts.length > 0 && { hosts: row.placement.hosts }),
     copiesWanted: row.placement.copies,
     copiesReady,
     copies: row.copies.filter(({ daemon }) => world.daemons.has(daemon)).map((copy) => describeCopy(copy, world)),

@@ -66,6 +66,8 @@ export interface ServiceDescription {
   /** The SHA-256 of the stored module and its imports. */
   readonly digest: string
   readonly after: readonly string[]
+  /** The only hosts that may run it; absent if all may. */
+  readonly hosts?: readonly string[]
   readonly copiesWanted: number
   /** The copies that take calls. */
   readonly copiesReady: number
