@@ -153,6 +153,6 @@ describe('exec on two hosts', slowWithEtcd, () => {
     await using system = await join({ home: a.home })
     await markDrained(system.member.engine, 'a')
     assert.equal(await a.output(['exec', '-n', '3', 'pwd']), [b.folder, b.folder, b.folder].join('\n'))
-    await assert.rejects(system.exec('true', { on: 'a' }), { message: /a: the host is drained/ })
+    await assert.rejects(system.exec('true', { on: 'a' }), { message: /The host a is drained/ })
   })
 })

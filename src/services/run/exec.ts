@@ -38,7 +38,7 @@ const answerTimeoutMs = 30_000
 const laterAnswersMs = 1_000
 const nodeArchitectures: Readonly<Record<string, string>> = { x86_64: 'x64', amd64: 'x64', aarch64: 'arm64' }
 
-interface Candidate {
+export interface Candidate {
   readonly site: Worksite
   readonly host: string
   offer?: Awaited<ReturnType<RunService['findExecutable']>> | undefined
@@ -87,11 +87,16 @@ async function candidatesOf(client: RunClient, member: Member, on: string | unde
   const sites = await client.sitesForExecutables(on)
   const all = sites.map((site) => ({ site, host: client.hostOf(site) ?? site.memberId }))
   const wanted = all.filter(({ site, host }) => on === undefined || on === host || on === site.memberId)
+  const drained = await readDrainedHosts(member.engine)
+  // The members of a drained host soon withdraw their offers, and are then no longer among the sites.
+  if (on !== undefined && drained.has(on))
+    throw new CardumenError('executable-unavailable', `The host ${on} is drained and takes no new work.`, {
+      hint: 'Choose another host, or name none.',
+    })
   if (wanted.length === 0)
     throw new CardumenError('name-unknown', `No host or member named "${on}" offers to run programs.`, {
       hint: '"cardumen status" lists the hosts and their members.',
     })
-  const drained = await readDrainedHosts(member.engine)
   return wanted.map((each) => ({ ...each, obstacle: drained.has(each.host) ? 'the host is drained' : undefined }))
 }
 
@@ -131,7 +136,7 @@ async function askAll(
  * The load average lags behind, so the programs that a host runs, and those that this member is starting there, count
  * as well. Within the best host, the member with the fewest programs is chosen.
  */
-function mostSuitable(candidates: readonly Candidate[]): Candidate | undefined {
+export function mostSuitable(candidates: readonly Candidate[]): Candidate | undefined {
   const programsOf = ({ offer, site }: Candidate): number => (offer?.processes ?? 0) + site.inFlight
   const hosts = new Map<string, number>()
   for (const { host, offer, obstacle } of candidates) {
