@@ -87,6 +87,17 @@ export {
   type ServiceSettings,
   type ServiceState,
 } from './services/keeper/interface.ts'
+export type {
+  Group,
+  GroupDelivery,
+  GroupJoinOptions,
+  GroupMember,
+  GroupSender,
+  GroupView,
+  GroupWaitOptions,
+  JoinedGroup,
+  SendToOneOptions,
+} from './services/groups/interface.ts'
 export type { Leader, LeadOptions, Term } from './services/leaders/interface.ts'
 export {
   defineTopic,

@@ -1,7 +1,9 @@
 /** Suite `services`: what keeps programs running and talking across members. */
 import { inParts, type Suite } from '../harness/suite.ts'
+import { measureGroups } from './groups.ts'
 import { measureRestart } from './restart.ts'
 
 export const servicesSuite: Suite = inParts('services', 'kept services, groups, and modules on other hosts', {
+  groups: measureGroups,
   restart: measureRestart,
 })

@@ -4,6 +4,7 @@
 import { capabilityMutants } from './capability-mutants.ts'
 import { directoryMutants } from './directory-mutants.ts'
 import { durableMutants } from './durable-mutants.ts'
+import { groupMutants } from './group-mutants.ts'
 import { hostMutants } from './host-mutants.ts'
 import { kernelMutants } from './kernel-mutants.ts'
 import { leaderMutants } from './leader-mutants.ts'
@@ -29,5 +30,6 @@ export const mutants: readonly Mutant[] = [
   ...lockMutants,
   ...objectMutants,
   ...topicMutants,
+  ...groupMutants,
   ...hostMutants,
 ]

@@ -86,6 +86,8 @@ export const errorCodes = {
   'run-ended': 'The run has ended, and takes no more messages.',
   'run-stopped': 'The run cannot continue with the current code, and waits for a retry.',
   'subscription-unknown': 'The topic has no subscription of this name: it was removed, or never used.',
+  'put-out': 'The member was put out of its group: it was too slow, lost its lease, or the group was destroyed.',
+  'group-empty': 'The group has no member that could take the message.',
   'process-failed': 'A process could not be started, or its priority could not be changed.',
   'executable-unavailable': 'No host can run the executable.',
   'process-unknown': 'No running process has this identifier.',

@@ -30,6 +30,7 @@ import { type Issuer, issuerOf } from './capabilities/issuer.ts'
 import { Dispatch } from './calls/dispatch.ts'
 import { type Ending, farewells, refusalAfter } from './ending.ts'
 import { Hosting } from './ports/hosting.ts'
+import { groupFrameKind, GroupFrames } from './links/group-frames.ts'
 import type { LinksStatus } from './links/link-peer.ts'
 import { Links } from './links/links.ts'
 import { Listeners } from './listeners.ts'
@@ -114,6 +115,7 @@ export class Member implements AsyncDisposable {
   readonly tracer: Tracer | undefined
   readonly audit: Audit
   readonly probed: Probed
+  readonly groupFrames: GroupFrames
   /** Reports the operations that were still running when the time limit of a close expired. */
   readonly late: Listeners<readonly string[]>
   readonly joined: Listeners<MemberEntry>
@@ -203,6 +205,7 @@ export class Member implements AsyncDisposable {
     const submit = (call: Call): void => this.#driver.call(call)
     const send: Links['send'] = (to, kind, priority, header, headerBytes, body) =>
       this.#links.send(to, kind, priority, header, headerBytes, body)
+    this.groupFrames = new GroupFrames(self, clock, send)
     this.#membership = new Membership({
       ...{ engine, clock },
       onJoined: (entry) => this.#onJoined(entry),
@@ -507,6 +510,7 @@ export class Member implements AsyncDisposable {
   ): void {
     if (this.#driver.onMessage(from, kind, bytes, start, end, time, extensions)) return
     if (this.#locate.onMessage(from, kind, bytes, start, end, time)) return
+    if (kind === groupFrameKind && this.groupFrames.onFrame(from, bytes.subarray(start, end))) return
     this.#messagesRefused++
     this.#refusals.onRefused(from, 'frame')
   }

@@ -18,10 +18,12 @@ import { DurableServer } from './durable/server.ts'
 import { StuckWarnings } from './durable/stuck-warnings.ts'
 import { Versions } from './durable/versions.ts'
 import { KeptServices } from './keeper/kept-services.ts'
+import type { Groups } from './groups/client.ts'
+import type { Group } from './groups/interface.ts'
 import { Leaders } from './leaders/client.ts'
 import { LockClient, WaitQueues } from './locks/client.ts'
 import { Objects } from './objects/client.ts'
-import { Places, type PlaceTarget } from './places/client.ts'
+import { checkTarget, Places, type PlaceTarget } from './places/client.ts'
 import { Queues } from './queues/client.ts'
 import { QueueServer } from './queues/server.ts'
 import type { Threads } from './run/interface.ts'
@@ -38,6 +40,8 @@ export interface WorkEnvironment extends BundleEnvironment {
   readonly Cron?: CronClass
   /** Set in a process that a daemon has started as a copy of a kept service. */
   readonly copy?: string | undefined
+  /** Left out on a host, which loads it at its first use of a group. */
+  readonly Groups?: typeof Groups
   /** Shows people an error that no caller could catch. */
   warn(text: string): void
 }
@@ -53,6 +57,8 @@ export class DurableWork {
   readonly kept: KeptServices
   readonly #member: Member
   readonly #servers: readonly { close(): Promise<void> }[]
+  readonly #Groups: typeof Groups | undefined
+  #groups: Promise<Groups> | undefined
   #waitQueues: WaitQueues | undefined
   #objects: Objects | undefined
   #leaders: Leaders | undefined
@@ -61,6 +67,7 @@ export class DurableWork {
 
   constructor(member: Member, machine: WorkEnvironment, root: () => Directory, ownThreads: () => Promise<Threads>) {
     this.#member = member
+    this.#Groups = machine.Groups
     this.contents = new Contents(member, machine.contentFiles)
     this.bundles = new Bundles(member, this.contents, machine)
     const runners = new Runners(member)
@@ -78,6 +85,7 @@ export class DurableWork {
       object: (id, removePlace) => this.objects.destroy(id, removePlace),
       queue: (id) => this.queues.remove(id),
       topic: (id, removePlace) => removeTopic(member.engine, id, removePlace),
+      group: async (id) => (await this.#loadGroups()).remove(id),
       schedule: (id) => this.schedules.onDestroyed(id),
       service: async (id) => (await this.kept.client()).onDestroyed(id),
     })
@@ -118,15 +126,32 @@ export class DurableWork {
     )
   }
 
+  group(target: PlaceTarget): Group {
+    checkTarget(target, 'group')
+    return {
+      join: async (options) => (await this.#loadGroups()).join(target, options),
+      members: async (options) => (await this.#loadGroups()).members(target, options),
+      send: async (message, options) => (await this.#loadGroups()).send(target, message, options),
+      sendToOne: async (message, options) => (await this.#loadGroups()).sendToOne(target, message, options),
+    }
+  }
+
   addWaits(to: Waits): void {
     this.#waitQueues?.addWaits(to)
   }
 
-  /** Call this when the member begins to leave. Resolves when it leads nothing any more. */
-  withdraw(options: CloseOptions): Promise<void> | undefined {
+  /** Call this when the member begins to leave. Resolves when it leads nothing any more, and is in no group. */
+  withdraw(options: CloseOptions): Promise<unknown> | undefined {
     this.#isLeaving = true
     this.#topics?.limitClosing(options)
-    return this.#leaders?.close(options)
+    const resigned = this.#leaders?.close(options)
+    return this.#groups ? Promise.all([resigned, this.#groups.then((groups) => groups.close(options))]) : resigned
+  }
+
+  #loadGroups(): Promise<Groups> {
+    const load = async (): Promise<Groups> =>
+      new (this.#Groups ?? (await import('./groups/client.ts')).Groups)(this.#member, this.places)
+    return (this.#groups ??= load())
   }
 
   get #waiting(): WaitQueues {

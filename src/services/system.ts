@@ -47,6 +47,7 @@ import type { Runs } from './durable/types.ts'
 import { capabilitySet, type CapabilitySet, rootName } from './environment.ts'
 import { Faults } from './faults/client.ts'
 import type { KeepOptions, ModuleUrl, ServiceDescription, Services } from './keeper/interface.ts'
+import type { Group } from './groups/interface.ts'
 import type { Leader, LeadOptions, Term } from './leaders/interface.ts'
 import type { SystemLock, SystemSemaphore } from './locks/interface.ts'
 import type { Measurements } from './member/interface.ts'
@@ -595,6 +596,15 @@ export class System implements AsyncDisposable {
   /** Inspects and steers the subscription that consumers name with `as`. */
   subscription(topic: Topic, name: string): Subscription {
     return this.#work.topics.subscription(topic, name)
+  }
+
+  /**
+   * A group of processes that get the same messages in the same order, named by a path or by its capability. A path is
+   * created at first use.
+   * @throws CardumenError `name-invalid`, `option-invalid`.
+   */
+  group<Message = unknown, State = unknown>(target: string | Capability): Group<Message, State> {
+    return this.#work.group(target) as Group<Message, State>
   }
 
   /** The live members, as last seen. */

@@ -10,7 +10,7 @@ import type { PlaceFinder } from './places.ts'
 const keyCharactersMax = 256
 
 export interface Found {
-  readonly kind: 'run' | 'member' | Exclude<Place['kind'], 'service'>
+  readonly kind: 'run' | 'member' | Exclude<Place['kind'], 'service' | 'group'>
   readonly id: string
 }
 
@@ -21,11 +21,12 @@ export async function search({ system }: ConsoleContext, places: PlaceFinder, te
     places.at(text),
     mayBeKey ? system.member.engine.list(runKeyOf(text), { entriesMax: rowsPerPage }) : undefined,
   ])
-  if (place !== undefined && place.kind !== 'service') return { rows: [{ kind: place.kind, id: text }], isCut: false }
+  if (place !== undefined && place.kind !== 'service' && place.kind !== 'group')
+    return { rows: [{ kind: place.kind, id: text }], isCut: false }
   const named = await places.all()
   const found: Found[] = [
     ...system.members().map(({ id }) => ({ kind: 'member', id }) as const),
-    ...named.rows.flatMap(({ kind, path }) => (kind === 'service' ? [] : { kind, id: path })),
+    ...named.rows.flatMap(({ kind, path }) => (kind === 'service' || kind === 'group' ? [] : { kind, id: path })),
     ...(listing?.entries ?? []).map(({ key }) => ({ kind: 'run', id: key.slice(runPrefix.length) }) as const),
   ].filter((each) => namesOf(each).some((name) => name.startsWith(text)))
   const whole = found.filter((each) => namesOf(each).includes(text))

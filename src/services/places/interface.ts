@@ -7,7 +7,16 @@ import { Capability } from '../../kernel/capabilities/capability.ts'
 import { defineService } from '../../kernel/service.ts'
 import { namesToRow } from '../directory/client.ts'
 
-export type PlaceKind = 'lock' | 'semaphore' | 'leader' | 'object' | 'queue' | 'schedule' | 'service' | 'topic'
+export type PlaceKind =
+  | 'lock'
+  | 'semaphore'
+  | 'leader'
+  | 'object'
+  | 'queue'
+  | 'schedule'
+  | 'service'
+  | 'topic'
+  | 'group'
 
 /**
  * For each kind that stores data: deletes that of a place that is being destroyed. Must be safe to repeat. The place

@@ -10,6 +10,7 @@ import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { Member, type MemberPlatform } from '../../kernel/member.ts'
 import { System } from '../../services/system.ts'
 import { DurableWork } from '../../services/durable-work.ts'
+import { Groups } from '../../services/groups/client.ts'
 import { virtualContentFiles } from '../disk/virtual-content-files.ts'
 import type { Later, VirtualDisk } from '../disk/virtual-disk.ts'
 import { randomStream } from '../random-streams.ts'
@@ -151,6 +152,7 @@ export class MemberLife {
           workers,
           processes,
           Cron,
+          Groups,
           threadsDefault: threadsOfMember,
           freeMegabytes: () => freeMegabytes,
           processStatus: () => ({

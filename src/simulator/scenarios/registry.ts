@@ -11,6 +11,7 @@ import { durableScenario } from './durable.ts'
 import { engineScenario } from './engine.ts'
 import { firstCallsScenario } from './first-calls.ts'
 import { forgeriesScenario } from './forgeries.ts'
+import { groupsScenario } from './groups.ts'
 import { hostsScenario } from './hosts.ts'
 import { leadersScenario } from './leaders.ts'
 import { leaseLockScenario } from './lease-lock.ts'
@@ -53,5 +54,6 @@ export const productScenarios: readonly Scenario[] = [
   queuesScenario(),
   schedulesScenario(),
   topicsScenario(),
+  groupsScenario(),
   engineScenario(),
 ]

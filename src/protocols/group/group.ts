@@ -1,0 +1,76 @@
+/** The machine of one seat in a group. `messages.ts` draws the protocol; `sequencer.ts` and `follower.ts` are its roles. */
+import type { Address } from '../../base/identifiers.ts'
+import type { Machine } from '../../base/machine.ts'
+import { onFollowerTick, onSequencerMessage, report, startFollowing, submit } from './follower.ts'
+import { lastOf } from './log.ts'
+import type { Call, Message, Outcome, Seat, Sink, Timer } from './messages.ts'
+import { advance, newSequencer, onFollowerMessage, onSeatsChanged, onSequencerTick } from './sequencer.ts'
+import { end, type State, tickMs } from './state.ts'
+
+export const group: Machine<State, Message, Timer, Call, Outcome> = {
+  name: 'group',
+
+  step(state, input, _context, effects) {
+    if (hasEnded(state)) return
+    if (input.kind === 'call') onCall(state, input.call, effects)
+    else if (input.kind === 'message') onMessage(state, input.from, input.message, effects)
+    else if (input.kind === 'timer') onTick(state, effects)
+    const { sequencer, seats, outbox } = state
+    if (hasEnded(state) || seats[0] === undefined) return
+    if (sequencer === undefined) submit(state, seats[0], effects)
+    else {
+      const sender = input.kind === 'message' ? sequencer.followers.get(input.message.from) : undefined
+      advance(state, sequencer, sender, effects)
+    }
+    if (state.leavesAt === undefined || outbox.messages.length > 0) return
+    state.leavesAt = Math.min(state.leavesAt, state.delivered)
+    if (state.stable >= state.leavesAt) end(state, 'left', effects)
+  },
+
+  inspect: ({ self, phase, seats, log, delivered, stable }) =>
+    `${self} ${phase}, sequencer ${seats[0]?.id}: stored ${lastOf(log)}, delivered ${delivered}, stable ${stable}`,
+}
+
+function hasEnded(state: State): boolean {
+  return state.phase === 'ended'
+}
+
+function onCall(state: State, call: Call, effects: Sink): void {
+  switch (call.kind) {
+    case 'seats':
+      return onSeats(state, call.seats, effects)
+    case 'send':
+      state.outbox.messages.push(call.bytes)
+      return
+    case 'loaded':
+      state.phase = 'ready'
+      if (state.seats[0] !== undefined) report(state, state.seats[0], effects)
+      return
+    case 'leave':
+      state.leavesAt ??= Infinity
+  }
+}
+
+function onSeats(state: State, seats: readonly Seat[], effects: Sink): void {
+  const [before] = state.seats
+  const [oldest] = seats
+  if (oldest === undefined || !seats.some(({ id }) => id === state.self)) return end(state, 'removed', effects)
+  if (oldest.id !== before?.id && state.phase === 'loading') return end(state, 'orphaned', effects)
+  state.seats = seats
+  if (before === undefined) effects.setTimer({ kind: 'tick' }, tickMs)
+  if (oldest.id === state.self) onSeatsChanged(state, (state.sequencer ??= newSequencer()), effects)
+  else if (oldest.id !== before?.id) startFollowing(state, oldest, effects)
+}
+
+function onMessage(state: State, address: Address, { from, body }: Message, effects: Sink): void {
+  const { sequencer, seats } = state
+  const follower = sequencer?.followers.get(from)
+  if (sequencer !== undefined && follower?.seat.address === address) onFollowerMessage(state, sequencer, follower, body)
+  else if (seats[0]?.id === from && seats[0].address === address) onSequencerMessage(state, seats[0], body, effects)
+}
+
+function onTick(state: State, effects: Sink): void {
+  effects.setTimer({ kind: 'tick' }, tickMs)
+  if (state.sequencer !== undefined) onSequencerTick(state, state.sequencer, effects)
+  else if (state.seats[0] !== undefined) onFollowerTick(state, state.seats[0], effects)
+}

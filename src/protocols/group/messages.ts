@@ -1,0 +1,103 @@
+/**
+ * The messages of the group protocol: Amoeba's sequencer, with a membership that is decided elsewhere.
+ *
+ *   sender        sequencer         others
+ *   | DATA -------->|                 |
+ *   |<----------- ORDER 7 ----------->|   final if the resilience r is 0, else tentative
+ *   |               |<-------- STATUS |   from r members
+ *   |<------ ORDER, accepted 7 ------>|   r + 1 members have it, so it outlasts r crashes: all deliver
+ *
+ * The driver reports the group's seats, oldest first. All members must see them change in the same order, though they
+ * may lag or skip changes, and a seat that is gone never returns. The oldest seat is the sequencer. When it goes:
+ *
+ *   next sequencer    every other seat
+ *   |<-------- STATUS |   how long its log is; from now on it ignores the old sequencer
+ *   | FETCH --------->|   to the one with the longest log
+ *   |<------- ENTRIES |
+ *   | ORDER --------->|   what each one lacks, then the new view
+ *
+ * It waits for every seat, not for a majority. So the logs of all seats are prefixes of one log, and none is ever cut back.
+ */
+import type { Effects } from '../../base/machine.ts'
+import type { Address } from '../../base/identifiers.ts'
+
+/** Names one stay of a member in one group. Unique in the system. */
+export type SeatId = string
+
+export interface Seat {
+  readonly id: SeatId
+  readonly address: Address
+  readonly host: string
+  /** The group has the highest resilience that one of its seats asks for. */
+  readonly resilience: number
+  /** How long the others wait for this seat before they put it out. */
+  readonly timeLimitMs: number
+}
+
+export interface MessageEntry {
+  readonly kind: 'message'
+  readonly sender: SeatId
+  /** Counts the messages of the sender, from 1. */
+  readonly count: number
+  readonly bytes: Uint8Array
+}
+
+export interface ViewEntry {
+  readonly kind: 'view'
+  /** `sent` is the count of the seat's last message before this view. */
+  readonly seats: readonly (Seat & { readonly sent: number })[]
+  /** The seats that need the state as it is at this view. The first seat provides it. */
+  readonly newcomers: readonly SeatId[]
+}
+
+export type Entry = MessageEntry | ViewEntry
+
+export type Body =
+  | { readonly kind: 'DATA'; readonly count: number; readonly bytes: Uint8Array }
+  /** Entries up to `accepted` may be delivered; those up to `stable` are stored by all. May have no entries. */
+  | {
+      readonly kind: 'ORDER'
+      readonly after: number
+      readonly entries: readonly Entry[]
+      readonly accepted: number
+      readonly stable: number
+      readonly wantsStatus: boolean
+    }
+  /** `stored` is the number of the last entry, or `noLog`. */
+  | { readonly kind: 'STATUS'; readonly stored: number; readonly hasState: boolean }
+  /** The newcomer's log begins behind `after`, and it delivers from the entry `view` on. */
+  | { readonly kind: 'WELCOME'; readonly after: number; readonly view: number }
+  | { readonly kind: 'FETCH'; readonly after: number }
+  | { readonly kind: 'ENTRIES'; readonly after: number; readonly entries: readonly Entry[] }
+
+export interface Message {
+  readonly kind: Body['kind']
+  readonly from: SeatId
+  readonly to: SeatId
+  readonly body: Body
+}
+
+export const noLog = -1
+
+export type Call =
+  | { readonly kind: 'seats'; readonly seats: readonly Seat[] }
+  /** Only after `loaded` or the outcome `founded`, and before `leave`. */
+  | { readonly kind: 'send'; readonly bytes: Uint8Array }
+  /** The newcomer has received the state. */
+  | { readonly kind: 'loaded' }
+  | { readonly kind: 'leave' }
+
+export type Outcome =
+  /** No seat had a state, so the group begins with this one's. */
+  | { readonly kind: 'founded' }
+  | { readonly kind: 'deliver'; readonly number: number; readonly entry: Entry }
+  /** The driver is to remove that seat, on condition that its own still exists. May be repeated. */
+  | { readonly kind: 'too-slow'; readonly seat: SeatId }
+  /**
+   * The last outcome; the driver is to remove the seat. `left`: all have what this seat has sent or delivered.
+   * `orphaned`: the sequencer went before this newcomer had the state, so it must take a new seat.
+   */
+  | { readonly kind: 'ended'; readonly how: 'left' | 'removed' | 'orphaned' }
+
+export type Timer = { readonly kind: 'tick' }
+export type Sink = Effects<Message, Timer, Outcome>
