@@ -20,7 +20,7 @@ import { faultsVariable } from '../services/faults/interface.ts'
 import { copyVariable } from '../services/keeper/interface.ts'
 import { joiningCancelled, System, type SystemEnvironment } from '../services/system.ts'
 import { hostClock } from '../workers/clock.ts'
-import { isConfined, lazyBundleFiles, projectVariable } from './bundles/sent-code.ts'
+import { bundleProject, isConfined, lazyBundleFiles } from './bundles/sent-code.ts'
 import { ContentFolder } from './content-folder.ts'
 import { hostCrypto } from './crypto.ts'
 import type { HostFile } from './hosts/host-file.ts'
@@ -146,7 +146,7 @@ function userName(): string {
 /** @param host - the name of this host, if it is enrolled. */
 function hostEnvironment(stateFolder: string, engine: Engine, host?: string): Omit<SystemEnvironment, 'DurableWork'> {
   const contentFiles = new ContentFolder(stateFolder, engine.systemId)
-  const projectFolder = process.env[projectVariable] ?? projectFolderOf(stateFolder)
+  const projectFolder = bundleProject() ?? projectFolderOf(stateFolder)
   return {
     stateFolder,
     contentFiles,

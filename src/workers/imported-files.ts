@@ -21,6 +21,7 @@ export interface ImportedFile {
 export const script = /\.[cm]?[jt]sx?$/
 /** Only at the start of a line, where they cannot be part of a quoted string or a regular expression. */
 const comments = /^[ \t]*(?:\/\/.*|\/\*[^]*?\*\/)/gm
+const innerComments = / \/\/ .*|(?<=\(\s*)\/\*.*?\*\//g
 const typeImports = /\b(?:import|export)\s+type\s*(?:\{[^{}]*\}|\*(?:\s*as\s+\w+)?|\s\w+)\s*from\b|\btypeof\s+import\b/g
 const declaration = /(?<![\w$'"`.-])(?:from|import)\s*(['"])([^'"\n]+)\1/
 const call =
@@ -55,7 +56,8 @@ export function specifiersIn(source: string): string[] {
 
 /** The beginning of the first `import()` or `require()` without a literal name. */
 export function computedImportIn(source: string): string | undefined {
-  return computedImport.exec(source.replace(comments, '').replace(/ \/\/ .*|(?<=\(\s*)\/\*.*?\*\//g, ''))?.[0]
+  if (!computedImport.test(source)) return undefined
+  return computedImport.exec(source.replace(comments, '').replace(innerComments, ''))?.[0]
 }
 
 /** The relative names in `new URL('./…', import.meta.url)`. */

@@ -32,7 +32,7 @@ export const crash = () => process.kill(process.pid, 'SIGKILL')
 export const loop = () => { for (;;); }
 export async function inThread() {
   const { Thread } = await import('cardumen/threads')
-  return await new Thread(new URL('./rate.ts', import.meta.url), 'twice', 2).join()
+  return await new Thread(new URL('./rate.ts', import.meta.url), 'twice', { args: [2] }).start().join()
 }
 const outcomeOf = (attempt) => { try { attempt(); return 'done' } catch (error) { return error.code } }
 export const attempts = (outside) => ({
@@ -71,12 +71,12 @@ describe('a module that is sent to another host', slowWithEtcd, () => {
     for (const [way, run] of Object.entries(ways)) assert.equal(await run(), expected, way)
   }
   const filesOn = (machine: Machine, pattern: string): string[] => globSync(joinPath(machine.stateFolder, pattern))
-  const restart = async (env = {}): Promise<void> => {
-    const runners = () => system.member.servers('run').length
-    await b.output(['down'])
-    await until('b has left', () => runners() === 0)
+  const runners = (): string[] => system.member.servers('run').map(({ address }) => address)
+  const restart = async (stop: () => Promise<unknown>, env = {}): Promise<void> => {
+    const [old] = runners()
+    await stop()
     await b.output(['up', '--members', '1', '--threads', '1'], { env })
-    await until('b is back', () => runners() === 1)
+    await until('b is back', () => runners().length === 1 && runners()[0] !== old)
   }
 
   before(async () => {
@@ -86,6 +86,7 @@ describe('a module that is sent to another host', slowWithEtcd, () => {
     system = await join({ home: a.home, leaseTtlMs: 60_000 })
     path = a.write('shop.ts', shopText)
     a.write('rate.ts', rateText(1))
+    await until('b offers to run jobs', () => runners().length === 1)
   })
   after(async () => {
     await system?.close()
@@ -194,11 +195,10 @@ describe('a module that is sent to another host', slowWithEtcd, () => {
   it('replaces the old version of a host that comes back, until the host has the right one', async () => {
     const { rate, pid } = shop()
     const confined = await pid()
-    await b.switchOff()
-    await until('the confined process has ended with its member', () => !isAlive(confined))
     b.write('shop.ts', shopText)
     b.write('rate.ts', rateText(1))
-    await restart()
+    await restart(() => b.switchOff())
+    await until('the confined process has ended with its member', () => !isAlive(confined))
     await assertEveryWay('5 confined')
     assert.equal(await rate(), '5 confined')
     b.write('rate.ts', rateText(5))
@@ -207,7 +207,7 @@ describe('a module that is sent to another host', slowWithEtcd, () => {
 
   it('is refused by a host that accepts no code', async () => {
     rmSync(joinPath(b.folder, 'rate.ts'))
-    await restart({ CARDUMEN_ACCEPT_CODE: 'no' })
+    await restart(() => b.output(['down']), { CARDUMEN_ACCEPT_CODE: 'no' })
     const message = /rate\.ts does not exist on host b\. The module cannot be sent: b\.m1 refuses code from other hosts/
     for (const [way, run] of Object.entries(ways))
       await assert.rejects(run(), { code: 'module-differs', executed: 'no', message }, way)

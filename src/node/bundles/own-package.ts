@@ -4,8 +4,11 @@ import { fileURLToPath } from 'node:url'
 import { FileDigests } from '../../workers/file-digests.ts'
 import { installedDependencies } from '../../workers/imported-files.ts'
 
-/** `src` in a checkout, `dist` in the package. */
-export const ownCodeFolder = join(dirname(fileURLToPath(import.meta.url)), '../..')
+/** Undefined in a user's CommonJS bundle. */
+const url: string | undefined = import.meta.url
+const here = url === undefined ? process.execPath : fileURLToPath(url)
+/** `src` in a checkout, `dist` in the package. If a user's bundler has merged Cardumen into a file, it is that file. */
+export const ownCodeFolder = /bundles[\\/]own-package\.[jt]s$/.test(here) ? join(here, '../../..') : here
 export const ownFolder = dirname(ownCodeFolder)
 
 /** What a process must be able to read to import Cardumen. */

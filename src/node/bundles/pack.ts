@@ -135,7 +135,8 @@ class Packing {
     if (known !== undefined) return known
     this.#sizeBytes += statSync(path).size
     if (this.#sizeBytes > bundleBytesMax || this.#files.size >= bundleFilesMax) throw tooLarge(this.#nameOf(path))
-    const bytes = path === join(ownFolder, 'package.json') ? scopeOfCheckout : readFileSync(path)
+    const isCheckout = path === join(ownFolder, 'package.json') && basename(ownCodeFolder) === 'src'
+    const bytes = isCheckout ? scopeOfCheckout : readFileSync(path)
     this.#files.set(path, bytes)
     return bytes
   }

@@ -9,8 +9,14 @@ export const projectVariable = 'CARDUMEN_BUNDLE_PROJECT'
 export const confinedVariable = 'CARDUMEN_CONFINED'
 const acceptVariable = 'CARDUMEN_ACCEPT_CODE'
 
+/** The variables alone prove nothing: a program may pass its whole environment on to one on another host. */
 export function isConfined(): boolean {
-  return process.env[confinedVariable] === '1'
+  return process.env[confinedVariable] === '1' && 'permission' in process
+}
+
+export function bundleProject(): string | undefined {
+  const folder = process.env[projectVariable]
+  return folder !== undefined && existsSync(folder) ? folder : undefined
 }
 
 export function bundlesPath(stateFolder: string): string {
