@@ -2,8 +2,10 @@
 import { inParts, type Suite } from '../harness/suite.ts'
 import { measureGroups } from './groups.ts'
 import { measureRestart } from './restart.ts'
+import { measureSentModules } from './sent-modules.ts'
 
 export const servicesSuite: Suite = inParts('services', 'kept services, groups, and modules on other hosts', {
   groups: measureGroups,
   restart: measureRestart,
+  modules: measureSentModules,
 })

@@ -74,7 +74,8 @@ export const errorCodes = {
   'root-absent': 'This process was given no root directory.',
   // Running
   'module-failed': 'The module could not be loaded by the thread or process that should run it.',
-  'module-differs': "The host that should run the module lacks the caller's version of it, and it could not be sent there.",
+  'module-differs':
+    "The host that should run the module lacks the caller's version of it, and it could not be sent there.",
   'function-unknown': 'The module exports no function with this name.',
   'worker-exited': 'The worker that ran the job exited or ran out of memory; it was replaced.',
   'not-durable':

@@ -32,7 +32,9 @@ export const crash = () => process.kill(process.pid, 'SIGKILL')
 export const loop = () => { for (;;); }
 export async function inThread() {
   const { Thread } = await import('cardumen/threads')
-  return await new Thread(new URL('./rate.ts', import.meta.url), 'twice', { args: [2] }).start().join()
+  const thread = new Thread(new URL('./rate.ts', import.meta.url), 'twice', { args: [2] })
+  thread.start()
+  return await thread.join()
 }
 const outcomeOf = (attempt) => { try { attempt(); return 'done' } catch (error) { return error.code } }
 export const attempts = (outside) => ({
@@ -136,7 +138,8 @@ describe('a module that is sent to another host', slowWithEtcd, () => {
     await assert.rejects(system.import<Shop>(broken).rate(), { code: 'module-failed', executed: 'no' })
     assert.match(await outputOf(broken), /broken\.ts:1.*SyntaxError/s)
     a.write('broken.ts', 'export const rate = (name) => import(name)')
-    const message = /broken\.ts does not exist on host b\. The module cannot be sent: broken\.ts imports a computed name/
+    const message =
+      /broken\.ts does not exist on host b\. The module cannot be sent: broken\.ts imports a computed name/
     await assert.rejects(system.import<Shop>(broken).rate(), { code: 'module-differs', executed: 'no', message })
     await assert.rejects(outputOf(broken), { code: 'module-differs', executed: 'no', message })
   })
@@ -156,6 +159,7 @@ describe('a module that is sent to another host', slowWithEtcd, () => {
     const output = program.stdout[Symbol.asyncIterator]()
     const { value } = await output.next()
     assert.equal(value ? Buffer.from(value).toString() : await program.stderr.text(), '100000 1 confined\n')
+    await until('the service is seen', () => system.member.servers('shop').length === 1)
     await system.open(defineService('shop', { rate: { right: 'read' } })).rate()
     await program.kill('SIGKILL')
     await until('its death is noticed before its lease ends', () => system.member.servers('shop').length === 0)
@@ -174,7 +178,9 @@ describe('a module that is sent to another host', slowWithEtcd, () => {
     assert.equal(await outputOf(path, { bundle }), '3 confined')
     const corrupt = (machine: Machine): void => {
       const { digest } = bundle
-      for (const file of [`contents/*/${digest}`, `bundles/${digest}*/files/rate.ts`].flatMap((each) => filesOn(machine, each)))
+      for (const file of [`contents/*/${digest}`, `bundles/${digest}*/files/rate.ts`].flatMap((each) =>
+        filesOn(machine, each),
+      ))
         writeFileSync(file, readFileSync(file, 'latin1').replace('value = 3', 'value = 9'), 'latin1')
     }
     corrupt(b)

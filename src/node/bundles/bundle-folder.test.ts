@@ -118,7 +118,8 @@ describe('a bundle', () => {
     })
 
   it('tells computed imports from what only looks like one', () => {
-    for (const text of [`import('./a' + b)`, 'require(name)', 'import(\nname\n)']) assert.ok(computedImportIn(text), text)
+    for (const text of [`import('./a' + b)`, 'require(name)', 'import(\nname\n)'])
+      assert.ok(computedImportIn(text), text)
     for (const text of [
       `import(\n'./a.json', { with: { type: 'json' } })`,
       `import(/* lazy */ './a.ts')`,

@@ -16,6 +16,7 @@ import { ownFolder } from './own-package.ts'
 
 const ownLink = 'node_modules/cardumen'
 const filesAtOnce = 32
+const newFile = { flag: 'wx', mode: 0o600 } as const
 
 export function filesOf(folder: string): string {
   return join(folder, 'files')
@@ -34,14 +35,14 @@ export async function unpack(archive: Uint8Array, digest: string, folder: string
     await mkdir(each, { recursive: true, mode: 0o700 })
   for (let start = 0; start < files.length; start += filesAtOnce) {
     const some = files.slice(start, start + filesAtOnce)
-    await Promise.all(some.map(({ path, bytes }) => writeFile(join(root, path), bytes, { flag: 'wx' })))
+    await Promise.all(some.map(({ path, bytes }) => writeFile(join(root, path), bytes, newFile)))
   }
   for (const { path, target } of index.links)
     await symlink(relative(dirname(join(root, path)), join(root, target)) || '.', join(root, path))
   for (const { path, target } of index.ownLinks) await symlink(join(ownFolder, target), join(root, path))
   await symlink(ownFolder, join(folder, ownLink), 'junction')
-  await writeFile(join(folder, 'package.json'), '{}\n')
-  await writeFile(join(folder, 'head'), archive.subarray(0, headBytes))
+  await writeFile(join(folder, 'package.json'), '{}\n', newFile)
+  await writeFile(join(folder, 'head'), archive.subarray(0, headBytes), newFile)
 }
 
 /** Undefined if the folder is missing, or its files are not those of the archive. */
