@@ -1,3 +1,4 @@
+/** Packing, unpacking and removing bundles, on a real disk and without members. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { hash } from 'node:crypto'

@@ -5,7 +5,7 @@
  *     bundles/<digest>-<copy>.<life>.<random>     one use of it by a member: the temporary folder of the sent code,
  *                                                 or a bundle that is being unpacked or removed
  */
-import { hash, randomUUID } from 'node:crypto'
+import { createHash, randomUUID } from 'node:crypto'
 import { existsSync, renameSync, statSync, utimesSync } from 'node:fs'
 import { mkdir, readdir, realpath, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -24,7 +24,7 @@ import { bundlesPath, confinedVariable, projectVariable } from './sent-code.ts'
 import { filesOf, unpack, verified } from './unpacked.ts'
 
 export const bundleUnusedMsMax = 3_600_000
-const copyName = hash('sha256', ownFolder).slice(0, 8)
+const copyName = createHash('sha256').update(ownFolder).digest('hex').slice(0, 8)
 
 export class BundleFolder implements BundleFiles {
   readonly #host: HostPaths

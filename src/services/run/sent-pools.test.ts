@@ -1,3 +1,4 @@
+/** The lifetime of the pools for sent modules, with workers that never answer. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { OpenBundle } from '../../platform/bundle-files.ts'
