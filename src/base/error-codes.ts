@@ -51,6 +51,9 @@ export const errorCodes = {
   'token-invalid': 'The text is not a valid join token: it may be cut off or mistyped.',
   'token-refused': 'The join token was used, has expired, was revoked, or belongs to another system.',
   'clock-wrong': 'The clocks of two hosts differ by more than an hour.',
+  // Gateways
+  'invitation-invalid': 'The text is not a valid invitation to a gateway: it may be cut off or mistyped.',
+  'quota-exceeded': 'The partner has used up the calls or bytes that its grant allows for now.',
   // Engine
   compacted: 'The revision to watch from is older than what the engine keeps.',
   'lease-lost': 'The lease has ended.',

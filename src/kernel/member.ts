@@ -251,6 +251,7 @@ export class Member implements AsyncDisposable {
       ...{ clock, refusals: this.#refusals, publicKeyOf, scope: platform.scope, tenure: this.#tenure, submit },
       onLate: (operations) => this.late.tell(operations),
       isBackedUp: (caller) => this.#links.isBackedUp(caller),
+      readsStream: (caller, slot) => this.#driver.state.callers.get(caller)?.slots[slot]?.stream !== undefined,
       onBroken: (error) => this.#onBroken(error),
     })
     this.audit = new Audit({ engine, clock, self, userOf: (member) => this.#membership.userOf(member) })

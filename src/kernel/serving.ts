@@ -7,7 +7,7 @@ import type { Address } from '../base/identifiers.ts'
 import type { Condition } from '../platform/engine.ts'
 import type { Capability } from './capabilities/capability.ts'
 import type { CloseOptions } from './closing-time.ts'
-import type { Handlers, Operations } from './service.ts'
+import type { CallContext, Handlers, Operations } from './service.ts'
 import type { ObjectHooks } from './standard/standard-objects.ts'
 import type { Rights } from './capabilities/rights.ts'
 
@@ -43,6 +43,14 @@ export interface KernelServeOptions extends ServeOptions {
   readonly speaksForItself?: boolean
   /** True: only the port is checked, to measure what capabilities cost. For benchmarks only. */
   readonly isBare?: boolean
+  /** Takes the calls of all operations that the service does not declare. They need no right. */
+  readonly forwarder?: Forwarder | undefined
+}
+
+/** Passes calls on without knowing their contract. Arguments and results stay encoded; errors speak for themselves. */
+export interface Forwarder {
+  call(operation: string, body: Uint8Array, context: CallContext): Promise<Uint8Array>
+  stream(operation: string, body: Uint8Array, context: CallContext): AsyncIterable<Uint8Array>
 }
 
 export interface MoveOptions {

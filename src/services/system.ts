@@ -218,6 +218,11 @@ export class System implements AsyncDisposable {
   }
 
   /** @internal For Cardumen's own tools, like `member`. */
+  get kept(): DurableWork['kept'] {
+    return this.#work.kept
+  }
+
+  /** @internal For Cardumen's own tools, like `member`. */
   get queues(): Queues {
     return this.#work.queues
   }

@@ -75,7 +75,7 @@ const capRestrictCommand: CommandDefinition = {
   },
 }
 
-function expiryArgument(text: string): number {
+export function expiryArgument(text: string): number {
   const atMs = parseExpiry(text)
   if (atMs !== undefined) return atMs
   throw new InvalidArgumentError(expiryAdvice)

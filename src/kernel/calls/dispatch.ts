@@ -44,6 +44,8 @@ export interface DispatchOptions {
   publicKeyOf(caller: Address): Uint8Array | undefined
   /** Whether many messages wait to be sent to the caller. Default: never. */
   isBackedUp?(caller: Address): boolean
+  /** Whether the caller of a running call reads a stream. Default: never. */
+  readsStream?(caller: Address, slot: number): boolean
   /** Receives the operations that were still running when the time limit of a close expired. */
   onLate?(operations: readonly string[]): void
   /**
@@ -246,8 +248,11 @@ export class Dispatch {
     }
     const target = this.#admit(service, request)
     running.context.admitted(target, service)
-    const { definition, handler, refusal } = target.operation
-    running.operation = target.operation
+    const { asStream } = target.operation
+    const isForwardedStream =
+      asStream !== undefined && this.#options.readsStream?.(request.caller, request.slot) === true
+    running.operation = isForwardedStream ? asStream : target.operation
+    const { definition, handler, refusal } = running.operation
     if (service.identity.keptAs !== undefined && !target.operation.speaksForItself) running.ownership = 'held'
     const input = definition.raw === true ? request.body : readInput(request.body, refusal)
     const result = checked(definition.raw === true ? undefined : definition.input, input, refusal, (accepted) => {

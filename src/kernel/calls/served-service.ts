@@ -17,7 +17,15 @@ import type { RefusalReason } from '../capabilities/refusals.ts'
 import { allRights, hasRights, type Rights, rightsOf, rightsText } from '../capabilities/rights.ts'
 import type { Refusal } from '../../base/schema-check.ts'
 import { encodeSelector, operationIn, shownBytes, shownIn } from './selector.ts'
-import type { CallContext, Handlers, OperationDefinition, Operations, Service } from '../service.ts'
+import {
+  type CallContext,
+  type Handlers,
+  isOperationName,
+  type OperationDefinition,
+  type Operations,
+  type Service,
+} from '../service.ts'
+import type { Forwarder } from '../serving.ts'
 import { forKnownObjects, type ObjectHooks } from '../standard/standard-objects.ts'
 import { VerifiedCache } from '../capabilities/verified-cache.ts'
 
@@ -33,6 +41,8 @@ export interface ServedOperation {
   readonly needed: number
   /** Errors of the handler reach the caller unchanged, including `code` and `executed`. */
   readonly speaksForItself: boolean
+  /** For a forwarded operation, of which only the caller knows whether it is a stream: what runs if it is. */
+  readonly asStream?: ServedOperation
 }
 
 /** A cached grant, with the selector that it was checked for, and the operation if it was checked for a call. */
@@ -71,6 +81,7 @@ export interface ServedServiceOptions {
   wallMs(): number
   readonly speaksForItself?: boolean
   readonly isBare?: boolean
+  readonly forwarder?: Forwarder | undefined
   /** Tells whether an object exists. Without it, handlers are called for every object number. */
   readonly has?: ObjectHooks['has']
   /** False while another member may serve the identity. */
@@ -258,10 +269,22 @@ export class ServedService {
   #operationOf(name: string): ServedOperation {
     const served = this.#operations.get(name)
     if (served !== undefined) return served
+    const { forwarder } = this.#options
+    if (forwarder !== undefined && isOperationName(name)) return forwarded(forwarder, this.name, name)
     const known = Object.keys(this.#service.operations).join(', ')
     const text = `${this.name} has no operation "${name}"; it has ${known}.`
     throw new RefusedCapability('operation-unknown', 'operation', text)
   }
+}
+
+function forwarded(forwarder: Forwarder, service: string, name: string): ServedOperation {
+  const refusal: Refusal = { code: 'input-refused', executed: 'no', subject: `${service}.${name}` }
+  const as = (kind: keyof Forwarder): ServedOperation => ({
+    ...{ name, refusal, needed: 0, speaksForItself: true },
+    definition: { raw: true, stream: kind === 'stream' },
+    handler: (body, context) => forwarder[kind](name, body as Uint8Array, context),
+  })
+  return { ...as('call'), asStream: as('stream') }
 }
 
 const everything: Grant = {

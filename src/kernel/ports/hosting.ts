@@ -164,6 +164,7 @@ export class Hosting {
       wallMs: () => clock.wallMs(),
       speaksForItself: options.speaksForItself === true,
       isBare: options.isBare === true,
+      forwarder: options.forwarder,
       // Cardumen's own servers check that the object exists in the step that uses it.
       ...(options.speaksForItself !== true &&
         options.objects?.has && { has: options.objects.has.bind(options.objects) }),

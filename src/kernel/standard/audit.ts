@@ -41,6 +41,11 @@ export type AuditAct =
   | 'upgraded'
   | 'rolled-back'
   | 'given-up'
+  | 'granted'
+  | 'grant-revoked'
+  | 'partner-connected'
+  | 'partner-called'
+  | 'partner-refused'
 
 /** What was done, as reported by the server that did it. */
 export interface AuditNote {

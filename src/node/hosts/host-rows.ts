@@ -21,7 +21,7 @@ export interface Row<Value> {
 }
 
 /** The rows under one prefix. A row that does not fit the schema counts as absent. */
-class Rows<Value> {
+export class Rows<Value> {
   readonly prefix: string
   readonly #schema: Schema<Value>
 

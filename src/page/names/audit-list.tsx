@@ -25,6 +25,11 @@ const acts = words<Readonly<Record<ShownRecord['what'], string>>>(
     upgraded: 'upgraded',
     'rolled-back': 'rolled back',
     'given-up': 'gave up on',
+    granted: 'granted',
+    'grant-revoked': 'revoked a grant',
+    'partner-connected': 'admitted a partner',
+    'partner-called': 'served a partner',
+    'partner-refused': 'refused a partner',
   },
   {
     entered: 'inscribió',
@@ -42,6 +47,11 @@ const acts = words<Readonly<Record<ShownRecord['what'], string>>>(
     upgraded: 'actualizó',
     'rolled-back': 'revirtió',
     'given-up': 'dejó de reiniciar',
+    granted: 'concedió',
+    'grant-revoked': 'revocó una concesión',
+    'partner-connected': 'admitió a un socio',
+    'partner-called': 'atendió a un socio',
+    'partner-refused': 'rechazó a un socio',
   },
 )
 

@@ -129,16 +129,20 @@ export class Places {
     throw wrongKind(target, `${withArticle(place.kind)}, not ${withArticle(expected)}`)
   }
 
+  async isPlace(capability: Capability): Promise<boolean> {
+    return mayBePlace(capability) && Capability.portOf(capability) === (await this.#loadIssuer()).port
+  }
+
   /** Undefined unless the capability is that of a kept service. @throws CardumenError what refuses the capability. */
   async keptService(capability: Capability): Promise<Pick<Known, 'place' | 'grant'> | undefined> {
-    if (!(await this.#isPlace(capability))) return undefined
+    if (!(await this.isPlace(capability))) return undefined
     const row = await readPlace(this.#member.engine, Capability.partsOf(capability).object)
     return row?.kind === 'service' ? await this.#verify(capability, capability, row.kind) : undefined
   }
 
   /** Makes sure that a member answers calls with this capability. False if it is not that of a place. */
   async ensureServed(capability: Capability): Promise<boolean> {
-    if (!(await this.#isPlace(capability))) return false
+    if (!(await this.isPlace(capability))) return false
     this.#serving ??= servePlaces(this.#member, Capability.portOf(capability), this.#removers).finally(() => {
       this.#serving = undefined
     })
@@ -182,7 +186,7 @@ export class Places {
     capability: Capability,
     expected: string,
   ): Promise<Pick<Known, 'place' | 'grant'>> {
-    if (!(await this.#isPlace(capability))) throw wrongKind(target, `not ${withArticle(expected)} of this system`)
+    if (!(await this.isPlace(capability))) throw wrongKind(target, `not ${withArticle(expected)} of this system`)
     const issuer = await this.#loadIssuer()
     const { object } = Capability.partsOf(capability)
     const [grant, row] = await Promise.all([issuer.verify(capability), readPlace(this.#member.engine, object)])
@@ -200,10 +204,6 @@ export class Places {
     const issuer = await this.#loadIssuer()
     await (this.#creations ??= new Creations(this.#member, issuer, root)).create(namesToRow(path), kind)
     return (await root.lookup(path)).capability
-  }
-
-  async #isPlace(capability: Capability): Promise<boolean> {
-    return mayBePlace(capability) && Capability.portOf(capability) === (await this.#loadIssuer()).port
   }
 
   #loadIssuer(): Promise<Issuer> {

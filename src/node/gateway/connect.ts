@@ -1,0 +1,76 @@
+/**
+ * The gateway of the partner: a service at a path of its own directory that passes every call on to the other system.
+ * Its identity follows from the path, so capabilities for it still work after a restart or with a new invitation.
+ */
+import { createHash } from 'node:crypto'
+import { isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { checkOptionNames } from '../../base/option-names.ts'
+import { Capability } from '../../kernel/capabilities/capability.ts'
+import type { CloseOptions } from '../../kernel/closing-time.ts'
+import type { Directory } from '../../services/directory/client.ts'
+import type { System } from '../../services/system.ts'
+import { GatewayLink } from './gateway-link.ts'
+import { parseInvitation } from './invitation.ts'
+
+export interface ConnectGatewayOptions {
+  /** Replaces the `host:port` in the invitation. The certificate must still be the same. */
+  readonly address?: string | undefined
+}
+
+export interface ConnectedGateway extends AsyncDisposable {
+  /** Takes no more calls, and lets running ones finish for up to 10 seconds, or `timeoutMs`. The name stays. */
+  close(options?: CloseOptions): Promise<void>
+}
+
+/**
+ * Makes the service of an invitation available at `path`, until it or the system is closed. Creates missing directories.
+ * @throws CardumenError `invitation-invalid`, `unreachable`, `handshake-refused`, `capability-refused`,
+ * `capability-expired`, `name-exists`, `port-taken`.
+ */
+export async function connectGateway(
+  system: System,
+  invitation: string,
+  path: string,
+  options: ConnectGatewayOptions = {},
+): Promise<ConnectedGateway> {
+  checkOptionNames('A connection to a gateway', options, ['address'])
+  const parsed = parseInvitation(invitation)
+  const { directory } = system
+  const names = path.split('/').filter((name) => name !== '')
+  const place = [Capability.partsOf(directory.capability).object, ...names].join('/')
+  const identity = `gateway.${createHash('sha256').update(place).digest('hex').slice(0, 32)}`
+  const link = new GatewayLink({ ...parsed, address: options.address ?? parsed.address }, system.clock)
+  await using undo = new AsyncDisposableStack()
+  undo.defer(() => link.close())
+  await link.connect()
+  const served = await system.member
+    .serve({ name: 'gateway', operations: {} }, {}, { identity, forwarder: link })
+    .catch((error: unknown) => {
+      if (!isCardumenError(error, 'port-taken')) throw error
+      throw restated(error, { message: `A gateway already serves ${path}.`, hint: 'Stop it, or choose another path.' })
+    })
+  await enter(directory, names, undo.use(served).capability)
+  undo.move()
+  void system.ended.then(() => link.close())
+  const close = (closeOptions?: CloseOptions): Promise<void> => served.close(closeOptions).finally(() => link.close())
+  return { close, [Symbol.asyncDispose]: () => close() }
+}
+
+/** A row that an earlier gateway of this path has entered is kept, with its masks. */
+async function enter(directory: Directory, names: readonly string[], capability: Capability): Promise<void> {
+  const pathOf = (count: number): string => `/${names.slice(0, count).join('/')}`
+  const find = (path: string): Promise<Capability | undefined> =>
+    directory.lookup(path).then(
+      (found) => found.capability,
+      (error: unknown) => (isCardumenError(error, 'name-unknown') ? undefined : Promise.reject(error)),
+    )
+  for (let count = 1; count < names.length; count++) {
+    if ((await find(pathOf(count))) !== undefined) continue
+    await directory.create(pathOf(count)).catch((error: unknown) => {
+      if (!isCardumenError(error, 'name-exists')) throw error
+    })
+  }
+  const earlier = await find(pathOf(names.length))
+  if (earlier === undefined || Capability.portOf(earlier) !== Capability.portOf(capability))
+    await directory.enter(pathOf(names.length), capability)
+}
