@@ -1,3 +1,4 @@
+/** Runs the example as its reader would. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'

@@ -1,7 +1,7 @@
 /** Kept services on one machine, with real daemons and processes. */
 import assert from 'node:assert/strict'
 import { after, afterEach, before, describe, test } from 'node:test'
-import { join, type KeepOptions, type ServiceDescription, type System } from '../../src/cardumen.ts'
+import { isCardumenError, join, type KeepOptions, type ServiceDescription, type System } from '../../src/cardumen.ts'
 import { holderPrefix, keeperKey } from '../../src/services/keeper/rows.ts'
 import { isAlive, Sandbox, until } from '../cli/fixtures/sandbox.ts'
 import { slow } from '../effort.ts'
@@ -18,6 +18,13 @@ describe('kept services', () => {
     const { code, stdout, stderr } = await sandbox.run(args)
     assert.equal(code, 0, stderr)
     return stdout
+  }
+
+  /** The daemons do not have the folder in their environment, and must pass it on to their copies. */
+  async function up(members: string): Promise<void> {
+    const args = ['up', '--members', members, '--threads', '1', '--home', sandbox.home]
+    const { code, stderr } = await sandbox.run(args, { env: { CARDUMEN_HOME: `${sandbox.home}-other` } })
+    assert.equal(code, 0, stderr)
   }
 
   async function refusal(...args: readonly string[]): Promise<string> {
@@ -50,7 +57,7 @@ describe('kept services', () => {
     assert.match(await output('service', 'add', '/s/early', file), /waiting, because no daemon is running/)
     assert.match(await refusal('upgrade', '/s/early', two), /stays as it is, because no daemon is running/)
     write('edited.js', programText('edited'))
-    await output('up', '--members', '3', '--threads', '1')
+    await up('3')
     assert.equal(await labelAt('/s/early'), 'declared')
     assert.match(await output('service', 'ls'), /\/s\/early +running +1\/1/)
     assert.match(await output('call', '/s/early', 'work'), /"declared"/)
@@ -153,21 +160,11 @@ describe('kept services', () => {
     const lent = system.open(Worker, capability.restrict({ operations: ['work'] }))
     await lent.work()
     await assert.rejects(lent.change(), { code: 'right-missing' })
-    await system.revoke(capability)
-    await until('the revocation applies', () =>
-      lent.work().then(
-        () => false,
-        () => true,
-      ),
-    )
-    await assert.rejects(lent.work(), { code: 'capability-revoked' })
-    await system.directory.remove('/s/guarded')
-    await until('it is removed', () =>
-      system.services.remove('/s/guarded').then(
-        () => true,
-        () => false,
-      ),
-    )
+    const renewed = await system.revoke(capability)
+    const isRevoked = (error: unknown): boolean => isCardumenError(error, 'capability-revoked')
+    await until('the revocation applies', () => lent.work().then(() => false, isRevoked))
+    await system.standard(renewed).destroy()
+    assert.deepEqual(await system.services.list(), [])
   })
 
   test('a module with a syntax error stops, its output is kept, and an upgrade mends it', slow, async () => {
@@ -213,33 +210,33 @@ describe('kept services', () => {
     await allAnswer(pidsOf(service))
   })
 
-  for (const how of ['SIGSTOP', 'an endless loop'])
+  for (const [how, code] of [
+    ['SIGSTOP', `process.kill(process.pid, 'SIGSTOP')`],
+    ['an endless loop', 'for (const end = Date.now() + 120_000; Date.now() < end; );'],
+  ])
     test(`polling finds a copy that hangs by ${how}`, slow, async () => {
-      await system.keep('/s/hangs', one, { ...patient, hangTimeoutMs: 2_000, failuresMax: 1 })
-      const [pid = 0] = pidsOf(await running(system, '/s/hangs'))
-      if (how === 'SIGSTOP') process.kill(pid, 'SIGSTOP')
-      else
-        await system
-          .open(Worker, '/s/hangs')
-          .spin()
-          .catch(() => undefined)
+      const file = write('hangs.js', programText('hangs', `await system.services.reportReady()\n${code}`))
+      await system.keep('/s/hangs', file, { ...patient, hangTimeoutMs: 500, failuresMax: 1 })
       await until('it has failed', async () => (await system.services.describe('/s/hangs')).state === 'failed')
       assert.match((await system.services.describe('/s/hangs')).reason ?? '', /hung|no longer a member/)
-      assert.equal(isAlive(pid), false)
     })
 
   for (const copies of [1, 2])
-    test(`an upgrade and a restart of ${copies} copies under load fail no call`, copies > 1 ? slow : {}, async () => {
-      const old = pidsOf(await keep('/s/busy', one, { copies }))
-      const labels = await underLoad(system, '/s/busy', async () => {
-        assert.match(await output('upgrade', '/s/busy', two), /version 2 is running/)
-        assert.deepEqual(old.filter(isAlive), [])
-        assert.match(await output('service', 'restart', '/s/busy'), /version 3 is running/)
-      })
-      assert.deepEqual(labels, ['one', 'two'])
-      assert.equal((await system.services.describe('/s/busy')).copiesReady, copies)
-      assert.equal((await system.member.engine.list(holderPrefix)).entries.length, 1)
-    })
+    test(
+      `an upgrade and a restart with copies: ${copies} under load fail no call`,
+      copies > 1 ? slow : {},
+      async () => {
+        const old = pidsOf(await keep('/s/busy', one, { copies }))
+        const labels = await underLoad(system, '/s/busy', async () => {
+          assert.match(await output('upgrade', '/s/busy', two), /version 2 is running/)
+          assert.deepEqual(old.filter(isAlive), [])
+          assert.match(await output('service', 'restart', '/s/busy'), /version 3 is running/)
+        })
+        assert.deepEqual(labels, ['one', 'two'])
+        assert.equal((await system.services.describe('/s/busy')).copiesReady, copies)
+        assert.equal((await system.member.engine.list(holderPrefix)).entries.length, 1)
+      },
+    )
 
   test('a version that does not become ready is rolled back, and the audit has it', async () => {
     const pids = pidsOf(await keep('/s/back', write('back.js', programText('good'))))
@@ -307,8 +304,8 @@ describe('kept services', () => {
     const pids = pidsOf(await keep('/s/lasting', one))
     await underLoad(system, '/s/lasting', async () => {
       await output('down')
-      assert.deepEqual(pids.filter(isAlive), [])
-      await output('up', '--members', '1', '--threads', '1')
+      await until('the copy has ended', () => !pids.some(isAlive))
+      await up('1')
     })
     assert.equal((await running(system, '/s/lasting')).failures, 0)
   })

@@ -3,6 +3,7 @@ import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { ServiceDescription, ServiceSettings } from '../../services/keeper/interface.ts'
+import type { System } from '../../services/system.ts'
 import { addVariable } from '../attached-program.ts'
 import {
   argument,
@@ -29,6 +30,7 @@ interface SettingOptions
   readonly stopTimeout?: number
 }
 
+const tellEveryMs = 3_000
 const pathArgument = argument('<path>', 'path of the service')
 const repeated = (text: string, before: readonly string[] | undefined): readonly string[] => [...(before ?? []), text]
 const declarationInputs = [
@@ -134,6 +136,7 @@ const restartCommand: CommandDefinition = {
   examples: [['cardumen service restart /services/web', 'new processes, without a failed call']],
   async run(options: StandardOptions, path: string) {
     await using system = await joinExisting(options)
+    using _telling = tellingOfWaits(system, path)
     report(await system.services.restart(checkedPath(path)), options)
   },
 }
@@ -171,6 +174,7 @@ export const upgradeCommand: CommandDefinition = {
   examples: [['cardumen upgrade /services/web web.ts', 'run the file as it is now']],
   async run(options: SettingOptions, path: string, file: string, args: readonly string[]) {
     await using system = await joinExisting(options)
+    using _telling = tellingOfWaits(system, path)
     report(await system.services.upgrade(checkedPath(path), urlOf(file), settingsOf(options, args)), options)
   },
 }
@@ -180,6 +184,7 @@ async function declare(options: StandardOptions, declarations: readonly Declarat
   await using system = await joinAs(options)
   for (const { path, module, settings } of declarations) {
     const declared = await system.keep(path, module, settings)
+    using _telling = tellingOfWaits(system, path)
     const service = declared.state === 'waiting' ? declared : await system.services.whenRunning(path)
     report(service, options)
     if (declared.nextVersion !== undefined && service.state === 'running' && service.version < declared.nextVersion)
@@ -188,6 +193,16 @@ async function declare(options: StandardOptions, declarations: readonly Declarat
         `${path}: ${service.reason ?? 'another declaration has replaced this one'}`,
       )
   }
+}
+
+/** Says why the command takes long, until it is disposed. */
+function tellingOfWaits(system: System, path: string): Disposable {
+  let told: string | undefined
+  const tell = ({ state, reason }: ServiceDescription): void => {
+    if (reason !== undefined && reason !== told && state !== 'running') note(oneLine(`${path} is ${state}: ${reason}`))
+    told = reason
+  }
+  return setInterval(() => void system.services.describe(path).then(tell, () => undefined), tellEveryMs)
 }
 
 function report(service: ServiceDescription, { json }: StandardOptions): void {

@@ -61,8 +61,11 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
     options: KeepOptions = {},
     own: CapabilitySet = {},
   ): Promise<ServiceDescription> {
-    await this.#declare(path, 'keep', module, options, own)
-    return await this.describe(path, { signal: options.signal })
+    const { member } = this.#parts
+    // The row as it was written, because a version on trial may be dropped at any moment.
+    const row = await this.#declare(path, 'keep', module, options, own)
+    const asked = { subject: `keep ${path}`, signal: options.signal, executedIfGivenUp: 'yes' } as const
+    return await request(member, asked, async () => (await this.#describer(await View.read(member.engine)))(row))
   }
 
   async upgrade(path: string, module: ModuleUrl, options: KeepOptions = {}): Promise<ServiceDescription> {

@@ -1,6 +1,7 @@
+/** The keeper's decisions, on rows that are changed by hand. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
+import { fc } from '../../../test/seeded-properties.ts'
 import { address, type Address, incarnation, memberId } from '../../base/identifiers.ts'
 import { type Daemon, decide, type Obstacle, servingCopies } from './decisions.ts'
 import { describeService } from './descriptions.ts'
@@ -204,8 +205,9 @@ describe('the decisions of the keeper', () => {
         stage.declare('s', { copies, spread, failuresMax: 1_000 })
         for (const [kind, pick] of script) {
           const [host, copy] = [`h${pick % 3}`, stage.row().copies[pick % stage.row().copies.length]]
-          if (kind === 'obey' || kind === 'fail') copy && stage[kind](copy)
-          else if (kind === 'drain' || kind === 'undrain') stage.drained[kind === 'drain' ? 'add' : 'delete'](host)
+          if (kind === 'obey' || kind === 'fail') {
+            if (copy !== undefined) stage[kind](copy)
+          } else if (kind === 'drain' || kind === 'undrain') stage.drained[kind === 'drain' ? 'add' : 'delete'](host)
           else stage[kind](host)
           stage.nowMs += 200
           const before = servingCopies(stage.row(), stage).length

@@ -15,6 +15,8 @@ export const failuresLimitMax = 1_000
 export const launchCharactersMax = 32_768
 export const serviceTimeMsMin = 100
 export const serviceTimeMsMax = 3_600_000
+/** Room for those that the daemon sets. */
+const variablesAdded = 8
 
 const placementDefaults: Placement = { copies: 1, spread: 'members', hosts: [], failuresMax: 5 }
 const launchDefaults = { args: [], env: {}, readyTimeoutMs: 30_000, hangTimeoutMs: 10_000, stopTimeoutMs: 10_000 }
@@ -34,7 +36,7 @@ export function checkSettings(path: string, options: KeepOptions): void {
   checkTexts('hosts', hosts, hostsListedMax)
   checkTexts('args', args, argumentsMax)
   if (Object(env) !== env || Array.isArray(env)) throw invalidOption('env', env, 'an object with texts')
-  checkTexts('The list of values in env', Object.values(env), environmentMax - 2)
+  checkTexts('The list of values in env', Object.values(env), environmentMax - variablesAdded)
   after.forEach(checkPath)
   const characters = [...args, ...Object.entries(env).flat()].join('').length
   checkRange('The length of args and env', characters, 0, launchCharactersMax)

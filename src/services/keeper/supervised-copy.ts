@@ -22,6 +22,8 @@ export const steadyMs = 30_000
 const pollEveryMs = 1_000
 /** Time for a process to exit after it has left the system, or after SIGTERM. */
 const exitMsMax = 2_000
+/** A process that waits for a disk may outlast SIGKILL, and must not hold up its replacement forever. */
+const killedMsMax = 30_000
 
 export type StartProgram = RunClient['runProgram']
 type Program = Awaited<ReturnType<StartProgram>>
@@ -90,7 +92,7 @@ export class SupervisedCopy {
       return how
     } finally {
       if (!this.#hasExited) await program.kill('SIGKILL').catch(() => undefined)
-      await settlesWithin(this.#member.clock, exitMsMax, Promise.all([read, exit]))
+      await settlesWithin(this.#member.clock, killedMsMax, Promise.all([read, exit]))
     }
   }
 

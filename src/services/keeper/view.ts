@@ -19,6 +19,8 @@ import {
   type StoredService,
 } from './rows.ts'
 
+type Row = Pick<Entry, 'key' | 'value' | 'revision'>
+
 export class View {
   /** Each map has the rest of the row's key as its key. */
   readonly services = new Map<string, ServiceRow>()
@@ -33,6 +35,7 @@ export class View {
     [daemonPrefix, this.daemons],
   ]
 
+  /** @throws CardumenError `state-newer`, `state-damaged`. */
   static async read(engine: Engine): Promise<View> {
     const view = new View()
     for await (const { entries } of pagesOf(engine, servicePrefix)) for (const entry of entries) view.#put(entry)
@@ -45,10 +48,10 @@ export class View {
       onListing: (entries) => {
         this.#revisions.clear()
         for (const [, rows] of this.#tables) rows.clear()
-        for (const entry of entries) this.#put(entry)
+        for (const entry of entries) this.#putIfReadable(entry)
       },
       onChange: (change, revision) =>
-        change.kind === 'put' ? this.#put({ ...change, revision }) : this.#delete(change.key),
+        change.kind === 'put' ? this.#putIfReadable({ ...change, revision }) : this.#delete(change.key),
       onRevision: onChange,
     })
   }
@@ -59,12 +62,16 @@ export class View {
     return row && equals !== undefined ? { row, unchanged: { kind: 'revision', key, equals } } : undefined
   }
 
-  /** A row that cannot be read is left as it was last seen, so that it stops no other service. */
-  #put(entry: Pick<Entry, 'key' | 'value' | 'revision'>): void {
+  #put(entry: Row): void {
+    for (const [prefix, rows] of this.#tables)
+      if (entry.key.startsWith(prefix)) rows.set(entry.key.slice(prefix.length), decodeRow(entry))
+    this.#revisions.set(entry.key, entry.revision)
+  }
+
+  /** One row that cannot be read must not stop the other services. */
+  #putIfReadable(entry: Row): void {
     try {
-      for (const [prefix, rows] of this.#tables)
-        if (entry.key.startsWith(prefix)) rows.set(entry.key.slice(prefix.length), decodeRow(entry))
-      this.#revisions.set(entry.key, entry.revision)
+      this.#put(entry)
     } catch (error) {
       if (!isCardumenError(error)) throw error
     }
