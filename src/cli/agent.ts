@@ -1,7 +1,7 @@
 /** The process of a host's agent. `up` starts it like a daemon; `cardumen host serve` runs it in the foreground. */
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { agentName, setDaemonState, writeDaemonRecord } from '../node/daemons/daemon-records.ts'
+import { agentName, type DaemonState, setDaemonState, writeDaemonRecord } from '../node/daemons/daemon-records.ts'
 import { keepRunning } from '../node/daemons/keep-running.ts'
 import { ignoreLogErrors, log, logFormatOf, setLogFormat } from '../node/daemons/log.ts'
 import { type AgentEvents, serveAgent } from '../node/hosts/agent.ts'
@@ -9,21 +9,24 @@ import { stateFolderOf } from '../node/state-folder.ts'
 import { Interruption } from './interruption.ts'
 import { settleSoon } from './settle.ts'
 
+export interface AgentOptions extends Pick<AgentEvents, 'onConnected'> {
+  /** The agent's record is not ready before this, since daemons that are still starting have no record of their own. */
+  readonly daemonsReady?: Promise<void>
+}
+
 /** Resolves when the signal has aborted, or the host is no longer enrolled. */
-export async function runAgent(
-  folder: string,
-  signal: AbortSignal,
-  onConnected?: AgentEvents['onConnected'],
-): Promise<void> {
+export async function runAgent(folder: string, signal: AbortSignal, options: AgentOptions = {}): Promise<void> {
+  const { onConnected, daemonsReady = Promise.resolve() } = options
   process.once('exit', writeDaemonRecord(folder, agentName))
   settleSoon()
-  const events: AgentEvents = {
-    log: (text) => log(agentName, text),
-    onConnected,
-    onServing: () => setDaemonState(folder, agentName, 'serving'),
+  let state: DaemonState | undefined
+  const setState = (next: DaemonState | undefined): void => {
+    state = next
+    void daemonsReady.then(() => setDaemonState(folder, agentName, state))
   }
+  const events: AgentEvents = { log: (text) => log(agentName, text), onConnected, onServing: () => setState('serving') }
   await keepRunning(folder, agentName, signal, () =>
-    serveAgent(folder, signal, events).finally(() => setDaemonState(folder, agentName, undefined)),
+    serveAgent(folder, signal, events).finally(() => setState(undefined)),
   )
   log(agentName, 'ended')
 }

@@ -9,13 +9,14 @@ import { log, logFormatOf, setLogFormat } from '../node/daemons/log.ts'
 import { plannedDaemons, type UpOptions } from '../node/daemons/up.ts'
 import { enrolledHost } from '../node/hosts/host-file.ts'
 import { locationAt, stateFolderOf } from '../node/state-folder.ts'
+import type { Engine } from '../platform/engine.ts'
 import { removeMarkUntilRestart } from '../services/drained-hosts.ts'
 import { runAgent } from './agent.ts'
 import { Interruption } from './interruption.ts'
 import { systemdNotifier } from './systemd-notify.ts'
 
 const restartPauseMs = 1_000
-const readyLookMs = 50
+const readyLookMs = 100
 
 /** @throws CardumenError `state-in-use` if daemons are running in the background. */
 export async function serveHost(options: UpOptions): Promise<void> {
@@ -32,22 +33,26 @@ export async function serveHost(options: UpOptions): Promise<void> {
   using interruption = new Interruption()
   const { signal } = interruption
   const notify = systemdNotifier((text) => log(agentName, text, { level: 'warn' }))
-  const announce = async (): Promise<void> => {
-    while (!signal.aborted && unreadyDaemons(folder, [agentName, ...names]).length > 0) await delay(readyLookMs)
-    if (signal.aborted) return
-    log(agentName, 'this host is ready')
-    await notify('READY=1')
-  }
+  const daemonsReady = untilReady(folder, names, signal)
   let isStarted = false
-  await runAgent(folder, signal, async (engine) => {
+  const onConnected = async (engine: Engine): Promise<void> => {
     if (isStarted) return
     // Before the daemons start, so that none of them reports a drain that is about to end.
     await removeMarkUntilRestart(engine, host.name)
     isStarted = true
     for (const name of names) void keepStarted(name, { ...locationAt(folder), threads, tied: true, logFormat }, signal)
-    void announce()
+  }
+  void untilReady(folder, [agentName], signal).then(() => {
+    log(agentName, 'this host is ready')
+    return notify('READY=1')
   })
+  await runAgent(folder, signal, { onConnected, daemonsReady })
   await Promise.all([notify('STOPPING=1'), down(locationAt(folder))])
+}
+
+/** Never resolves once the signal has aborted. */
+async function untilReady(folder: string, names: readonly string[], signal: AbortSignal): Promise<void> {
+  while (signal.aborted || unreadyDaemons(folder, names).length > 0) await delay(readyLookMs, undefined, { ref: false })
 }
 
 /** A daemon that was asked to leave is not started again. */
