@@ -40,6 +40,7 @@ export const errorCodes = {
   'state-unwritable': 'The state folder cannot be created, entered or written.',
   'state-newer': 'The state folder, or the system in etcd, was written by a newer version of cardumen.',
   'state-damaged': 'The stored state is not valid, belongs to another system, or was removed or replaced while open.',
+  'drain-refused': 'The work of a host would have nowhere to go.',
   'state-in-use':
     'The state cannot be replaced or opened: members are running, it belongs to another system, or it has moved.',
   'disk-full': 'The disk of the state folder is full, or etcd is out of space.',

@@ -66,13 +66,13 @@ async function refuseWithoutOtherHost(system: System, host: string): Promise<voi
   const excluded = (await readDrainedHosts(system.member.engine)).add(host)
   const isOpen = (other: string): boolean => !excluded.has(other) && daemonsOn(system, other).length > 0
   if (!system.members().some((entry) => isOpen(entry.host)))
-    throw new CardumenError('state-in-use', `No other host has members that could take the work of "${host}".`, {
+    throw new CardumenError('drain-refused', `No other host has members that could take the work of "${host}".`, {
       hint: 'Start another host, or end its drain with --undo. To stop the work instead, run "cardumen down" there.',
     })
   const bound = (await servicesOn(system, host)).filter(({ hosts }) => hosts?.some(isOpen) === false)
   if (bound.length > 0)
     throw new CardumenError(
-      'state-in-use',
+      'drain-refused',
       `No other host that is up may run ${bound.map(({ path }) => path).join(', ')}.`,
       {
         hint: 'Allow another host with "cardumen service add --host", or remove the service.',
