@@ -26,10 +26,13 @@ export async function hold(began, released) {
 `
 
 const Where = defineService('where', { ask: { output: text(4_096) } })
+/** In the home that its first argument names, it serves only once the file of the second exists. */
 const serviceText = `
+import { existsSync } from 'node:fs'
 import { defineService, join } from 'cardumen'
 const output = { '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value }) } }
 await using system = await join()
+while (process.env.CARDUMEN_HOME === process.argv[2] && !existsSync(process.argv[3])) await system.sleep(20)
 await system.serve(defineService('where', { ask: { output } }), {
   ask: () => system.sleep(10).then(() => process.env.CARDUMEN_HOME),
 })
@@ -98,11 +101,11 @@ describe('drain', slowWithEtcd, () => {
   test('moves a kept service, jobs and durable runs under load, and no call fails', async () => {
     await using system = await join({ home: a.home, leaseTtlMs: 120_000 })
     const module = pathToFileURL(a.write('where.js', serviceText))
-    const patient = { readyTimeoutMs: 120_000, hangTimeoutMs: 120_000 }
-    await system.keep('/where', module, { ...patient, hosts: ['b'] })
+    const settings = { args: [a.home, `${a.folder}/may-serve`], readyTimeoutMs: 120_000, hangTimeoutMs: 120_000 }
+    await system.keep('/where', module, { ...settings, hosts: ['b'] })
     await system.services.whenRunning('/where')
     await assertFails(a.run(['drain', 'b']), /No other host that is up may run \/where/)
-    await system.keep('/where', module, { ...patient, hosts: ['a', 'b'] })
+    await system.keep('/where', module, { ...settings, hosts: ['a', 'b'] })
     const jobs = system.import<Jobs>(jobsUrl())
     const where = system.open(Where, '/where')
     const kinds = {
@@ -129,6 +132,10 @@ describe('drain', slowWithEtcd, () => {
     try {
       await untilAnswers(b, 'call')
       await until('a run has ended', () => [a, b].some(({ home }) => seen.has(`run ${home}`)))
+      await assertFails(a.run(['drain', 'b', '--timeout', '1s']), /still has the service \/where/)
+      seen.clear()
+      await untilAnswers(b, 'call')
+      a.write('may-serve', '')
       await a.output(['drain', 'b'])
       assert.deepEqual(
         system.members().filter(({ host }) => host === 'b'),
