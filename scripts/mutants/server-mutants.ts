@@ -32,8 +32,8 @@ export const serverMutants: readonly Mutant[] = [
     name: 'run-given-up-job-denied',
     breaks: 'A job that was cancelled while it ran is reported as not having run.',
     file: 'src/services/run/job-messages.ts',
-    find: "const executed = this.#desk.pool.abandon(job) ? 'no' : 'unknown'",
-    replace: "const executed = this.#desk.pool.abandon(job) ? 'no' : 'no'",
+    find: "const executed = this.#abandon(index, job) ? 'no' : 'unknown'",
+    replace: "const executed = this.#abandon(index, job) ? 'no' : 'no'",
     scenarios: ['run'],
   },
   {
