@@ -63,6 +63,7 @@ describe('an executable', () => {
       [file('bare', 'echo a shell ran this\n'), {}, /neither a Linux binary nor a script/],
       [file('foreign', foreign), {}, /was not built for/],
       [file('orphan', '#!/no/such/shell\n'), {}, /its interpreter or loader does not exist/],
+      ['true', { args: Array.from({ length: 900 }, () => 'x'.repeat(10_000)) }, /too long for this host/],
       ['true', { arch: 'vax' }, /its architecture is \w+, not vax/],
       ['true', { workingFolder: '/no/such/folder' }, /the working folder \/no\/such\/folder does not exist/],
     ] as const)
@@ -73,6 +74,8 @@ describe('an executable', () => {
     for (const options of [
       { args: ['a\0'] },
       { args: 'ab' },
+      { env: { 'A=B': 'c' } },
+      { stdin: 5 },
       { priority: 'high' },
       { timeoutMs: 0 },
       { timeoutMs: 2 ** 31 },
@@ -156,6 +159,19 @@ describe('an executable', () => {
   it('is ended at its time limit, even if it is suspended', async () => {
     const program = await bash('kill -STOP $$; sleep 600', { timeoutMs: 200 })
     assert.equal((await program.exit).limit, 'time')
+  })
+
+  it('reports its end while its output is unread, and keeps that output', { timeout: 60_000 }, async () => {
+    const program = await system.exec('yes', { timeoutMs: 1_000 })
+    assert.equal((await program.exit).limit, 'time')
+    assert.match(await program.stdout.text(), /^[y\n]*$/)
+  })
+
+  it('does not delay the close of its member with unread output', { timeout: 60_000 }, async () => {
+    await using own = await join({ home: sandbox.home, name: 'own' })
+    const program = await own.exec('yes', { on: 'own', timeoutMs: 1_000 })
+    await program.exit
+    await own.close({ timeoutMs: 600_000 })
   })
 
   it('is killed when a child of it takes too much memory, and not below the limit', async () => {

@@ -1,12 +1,9 @@
 /** An executable as the table of programs drives it. */
 import assert from 'node:assert/strict'
-import { existsSync } from 'node:fs'
-import { stat } from 'node:fs/promises'
 import { it } from 'node:test'
-import { setImmediate as eventLoopTurn } from 'node:timers/promises'
 import { startExecutable } from './start.ts'
 
-it('an output that was paused when its executable ended is read to its end', { timeout: 60_000 }, async () => {
+it('an executable with a paused output reports its end, after all of that output', { timeout: 60_000 }, async () => {
   const ended = Promise.withResolvers<unknown>()
   let readBytes = 0
   // The first part fills the buffer of the paused stream, so the second stays in the pipe.
@@ -18,11 +15,26 @@ it('an output that was paused when its executable ended is read to its end', { t
   )
   child.pauseOutput()
   child.endInput()
-  while (existsSync(`/proc/${child.pid}`)) await eventLoopTurn()
-  await eventLoopTurn()
-  // Resumes while the event loop handles I/O, as a message of the reader does.
-  await stat('/')
-  child.resumeOutput()
   await ended.promise
   assert.equal(readBytes, 95_536)
+})
+
+it('a child that has left the session cannot write on without limit', { timeout: 60_000 }, async () => {
+  const ended = Promise.withResolvers<unknown>()
+  let readBytes = 0
+  const child = await startExecutable(
+    { module: 'file:///bin/sh', args: ['-c', 'setsid head -c 100000000 /dev/zero & read go'], env: {} },
+    { priority: 'normal' },
+    {
+      onOutput(_, chunk) {
+        readBytes += chunk.length
+        child.pauseOutput()
+        child.endInput()
+      },
+      onInputDrain: () => undefined,
+      onExit: ended.resolve,
+    },
+  )
+  await ended.promise
+  assert.ok(readBytes < 8 * 1_048_576, `${readBytes} bytes were read`)
 })

@@ -27,7 +27,13 @@ import { type Guard, residentMegabytes, signalSession, startGuard } from './sess
 const memoryCheckMs = 200
 /** Time between SIGTERM and SIGKILL at the time limit. */
 const graceMs = 2_000
+/** More than the pipes and their streams can hold. Only a child that has left the session can write beyond it. */
+const lastOutputBytesMax = 4 * 1_048_576
 const niceness = { normal: 0, low: 10, lowest: 19 } as const
+const spawnFailures: Readonly<Record<string, string>> = {
+  ENOENT: 'its interpreter or loader does not exist',
+  E2BIG: 'its arguments and variables are too long for this host',
+}
 /** These reach the children too, as from a terminal. The others go to the executable alone, as from `kill`. */
 const sessionSignals: ReadonlySet<SignalName> = new Set(['SIGINT', 'SIGQUIT', 'SIGSTOP', 'SIGCONT', 'SIGKILL'])
 
@@ -60,8 +66,8 @@ export async function startExecutable(
   } catch (cause) {
     guard?.dismiss()
     if (pipes !== undefined) for (const name of ['stdin', 'stdout', 'stderr'] as const) pipes.streams[name].destroy()
-    const isAbsent = (cause as NodeJS.ErrnoException).code === 'ENOENT' && guard !== undefined
-    const why = isAbsent ? 'its interpreter or loader does not exist' : messageOf(cause)
+    const known = guard && spawnFailures[(cause as NodeJS.ErrnoException).code ?? '']
+    const why = known ?? messageOf(cause)
     throw new CardumenError('process-failed', `${path} could not be started: ${why}`, { cause })
   } finally {
     for (const fd of pipes?.childEnds ?? []) closeSync(fd)
@@ -86,6 +92,8 @@ function supervised(
   const timers: NodeJS.Timeout[] = []
   let limit: ExitStatus['limit']
   let hasExited = false
+  let bytesAtExit = 0
+  const readBytes = (): number => streams.stdout.bytesRead + streams.stderr.bytesRead
   const endAt = (reached: typeof limit, name: SignalName): void => {
     limit ??= reached
     signalSession(pid, name)
@@ -108,6 +116,9 @@ function supervised(
       signalSession(pid, 'SIGKILL')
       guard.dismiss()
       streams.stdin.destroy()
+      // The exit is reported after the output. Reading the rest now keeps it from waiting for a reader.
+      bytesAtExit = readBytes()
+      hosted.resumeOutput()
       settle({ code: code ?? undefined, signal: signal ?? undefined, ...(limit !== undefined && { limit }) })
     })
   })
@@ -117,5 +128,14 @@ function supervised(
     if (sessionSignals.has(name)) signalSession(pid, name)
     else child.kill(name)
   }
-  return { ...hostedChild(streams, exited, events), pid, signal }
+  const hosted = hostedChild(streams, exited, events)
+  const pauseOutput = (): void => {
+    if (!hasExited) hosted.pauseOutput()
+  }
+  // An escaped child must not fill the memory of a member that no longer pauses the output.
+  for (const output of [streams.stdout, streams.stderr])
+    output.on('data', () => {
+      if (hasExited && readBytes() - bytesAtExit > lastOutputBytesMax) output.destroy()
+    })
+  return { ...hosted, pauseOutput, pid, signal }
 }

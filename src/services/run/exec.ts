@@ -178,10 +178,17 @@ function check(file: string, options: ExecOptions): void {
     refuse(`args must be an array of at most ${argumentsMax} strings.`)
   if (![...args, ...Object.entries(env).flat()].every((each) => isText(each, argumentCharactersMax)))
     refuse(`Arguments and variables must be strings of at most ${argumentCharactersMax} characters, without NUL.`)
+  const badName = Object.keys(env).find((name) => name === '' || name.includes('='))
+  if (badName !== undefined) refuse(`The variable name "${badName}" is not valid: it must not be empty or contain "=".`)
+  if (!isInput(options.stdin ?? '')) refuse('stdin must be a string, a Uint8Array or an async iterable of those.')
   if (!executablePriorities.includes(priority)) throw invalidOption('priority', priority, 'normal, low or lowest')
   for (const name of ['timeoutMs', 'memoryMegabytesMax'] as const) {
     const value = options[name]
     if (value !== undefined && !(Number.isInteger(value) && value >= 1 && value <= executableMsMax))
       throw invalidOption(name, value, `a whole number from 1 to ${executableMsMax}`)
   }
+}
+
+function isInput(value: unknown): boolean {
+  return Symbol.asyncIterator in Object(value) || Symbol.iterator in Object(value)
 }

@@ -78,6 +78,7 @@ export class ProgramOutput implements AsyncIterable<Uint8Array> {
 
   readonly #closePipe: (() => void) | undefined
   #isClosed = false
+  #takesAll = false
 
   /** @param closePipe - makes this output a pipe, and is called if its reader leaves before the end. */
   constructor(closePipe?: () => void) {
@@ -120,10 +121,16 @@ export class ProgramOutput implements AsyncIterable<Uint8Array> {
     this.#chunks.push(chunk.slice())
     this.#keptBytes += chunk.length
     this.#changed()
-    while (this.#keptBytes > outputKeptBytesMax) {
+    while (this.#keptBytes > outputKeptBytesMax && !this.#takesAll) {
       if (this.#isRead || this.#closePipe !== undefined) await this.#change()
       else this.#dropOldest()
     }
+  }
+
+  /** @internal Once the writer has ended, the rest is bounded, and leaving it unread would keep its member from closing. */
+  takeRest(): void {
+    this.#takesAll = true
+    this.#changed()
   }
 
   finish(error: Error | undefined): void {
@@ -192,7 +199,7 @@ export class RemoteProgram {
     this.#process = process
     this.#asker = asker
     this.stdout = new ProgramOutput(isExecutable ? () => this.#closeStdout() : undefined)
-    const exit = this.#awaitExit(signal)
+    const exit = this.#awaitExit(signal, isExecutable)
     exit.catch(() => undefined)
     const get = (): Promise<ExitStatus> => {
       onJoin?.(exit)
@@ -244,7 +251,7 @@ export class RemoteProgram {
     )
   }
 
-  async #awaitExit(signal: Signal | undefined): Promise<ExitStatus> {
+  async #awaitExit(signal: Signal | undefined, isExecutable: boolean): Promise<ExitStatus> {
     // An error that permanently prevents the kill also makes `exit` reject, which reports it.
     const onAbort = (): void => void this.kill('SIGKILL', waiting).catch(() => undefined)
     signal?.addEventListener('abort', onAbort)
@@ -255,6 +262,7 @@ export class RemoteProgram {
         signal: endedBy,
         limit,
       } = await untilAnswered(this.#asker, { mayRunTwice: true }, (options) => this.#process.wait(undefined, options))
+      if (isExecutable) this.stdout.takeRest()
       if (this.#inputFailure !== undefined && endedBy === 'SIGKILL') throw this.#inputFailure.error
       return { code, signal: endedBy, ...(limit !== undefined && { limit }) }
     } finally {
