@@ -20,16 +20,12 @@ export interface ImportedFile {
 
 export const script = /\.[cm]?[jt]sx?$/
 /** Only at the start of a line, where they cannot be part of a quoted string or a regular expression. */
-const comments = /^[ \t]*(?:\/\/.*|\/\*[^]*?\*\/)/gm
-const innerComments = / \/\/ .*|(?<=\(\s*)\/\*.*?\*\//g
+export const comments = /^[ \t]*(?:\/\/.*|\/\*[^]*?\*\/)/gm
 const typeImports = /\b(?:import|export)\s+type\s*(?:\{[^{}]*\}|\*(?:\s*as\s+\w+)?|\s\w+)\s*from\b|\btypeof\s+import\b/g
 const declaration = /(?<![\w$'"`.-])(?:from|import)\s*(['"])([^'"\n]+)\1/
 const call =
   /\b(?:import|require|new (?:Thread|Process|Pool|Worker)(?:<.*?>)?\(\s*new URL)\s*\(\s*['"`]([^'"`\n]+)['"`]\s*[,)]/
 const imports = new RegExp(`${declaration.source}|${call.source}`, 'g')
-const computedImport =
-  /(?<![\w$.'"`#])(?:import|require)\((?!\s*(?:'[^'\n]*'|"[^"\n]*"|`[^`$\n]*`)\s*[,)]|\s*\)).{0,60}/
-const ownUrls = /\bnew URL\(\s*['"`](\.[^'"`$\n]+)['"`]\s*,\s*import\.meta\.url/g
 const packageSpecifier = /^((?:@[\w.-]+\/)?\w[\w.-]*)(\/.*)?$/
 const endings = ['.js', '.json', '.ts', '/index.js', '/index.ts']
 const conditions = new Set(['node', 'import', 'require', 'default'])
@@ -52,17 +48,6 @@ export function specifiersIn(source: string): string[] {
   return [...code.matchAll(imports)]
     .map((found) => (found[2] ?? found[3]) as string)
     .filter((name) => !name.includes('${'))
-}
-
-/** The beginning of the first `import()` or `require()` without a literal name. */
-export function computedImportIn(source: string): string | undefined {
-  if (!computedImport.test(source)) return undefined
-  return computedImport.exec(source.replace(comments, '').replace(innerComments, ''))?.[0]
-}
-
-/** The relative names in `new URL('./…', import.meta.url)`. */
-export function urlsIn(source: string): string[] {
-  return [...source.replace(comments, '').matchAll(ownUrls)].map((found) => found[1] as string)
 }
 
 /** The package.json of each dependency that is installed, before links are followed. Cardumen is left out. */

@@ -142,6 +142,11 @@ describe('a module that is sent to another host', slowWithEtcd, () => {
       /broken\.ts does not exist on host b\. The module cannot be sent: broken\.ts imports a computed name/
     await assert.rejects(system.import<Shop>(broken).rate(), { code: 'module-differs', executed: 'no', message })
     await assert.rejects(outputOf(broken), { code: 'module-differs', executed: 'no', message })
+    await assert.rejects(system.keep('/services/broken', broken), {
+      code: 'module-differs',
+      message: /cannot be stored with its imports: broken\.ts imports a computed name/,
+      hint: /even on one machine/,
+    })
   })
 
   it('joins and serves, stores large values, and has its own jobs confined', async () => {

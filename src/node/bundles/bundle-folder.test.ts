@@ -8,7 +8,6 @@ import { dirname, join, relative } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import type { OpenBundle } from '../../platform/bundle-files.ts'
-import { computedImportIn } from '../../workers/imported-files.ts'
 import { type ArchiveIndex, readHead, writeArchive } from './archive.ts'
 import { BundleFolder, bundleUnusedMsMax } from './bundle-folder.ts'
 import { ownCodeFolder } from './own-package.ts'
@@ -70,10 +69,10 @@ describe('a bundle', () => {
         import { rate } from '#rate'
         import tax from 'tax'
         import { shared } from '@shop/shared'
-        console.log(rate, tax, shared, readFileSync(new URL('./words.txt', import.meta.url), 'utf8'))`,
+        console.log(rate, tax, shared, readFileSync(new URL('some%20words.txt', import.meta.url), 'utf8'))`,
       'release/rate.ts': 'export const rate: number = 1',
       lib: '-> release',
-      'words.txt': 'four',
+      'some words.txt': 'four',
       'secret.txt': '',
       [`${store}/tax/package.json`]: '{ "dependencies": { "round": "1" } }',
       [`${store}/tax/index.js`]: `module.exports = require('./ra' + 'tes.json') * require('round')`,
@@ -117,19 +116,6 @@ describe('a bundle', () => {
       write({ 'main.ts': '' })
       assert.equal(isCurrent(), false)
     })
-
-  it('tells computed imports from what only looks like one', () => {
-    for (const text of [`import('./a' + b)`, 'require(name)', 'import(\nname\n)'])
-      assert.ok(computedImportIn(text), text)
-    for (const text of [
-      `import(\n'./a.json', { with: { type: 'json' } })`,
-      `import(/* lazy */ './a.ts')`,
-      'system.import(url)',
-      'run() // not import(name)',
-      '/** import(name) */',
-    ])
-      assert.equal(computedImportIn(text), undefined, text)
-  })
 
   it('is refused with a native addon for another platform', async () => {
     write({ 'main.ts': `import 'fast'`, 'node_modules/fast/package.json': '{}', 'node_modules/fast/fast.node': '' })

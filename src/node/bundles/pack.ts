@@ -14,18 +14,17 @@ import { noDigest } from '../../platform/project.ts'
 import { contentBytesMax } from '../../services/contents/interface.ts'
 import { FileDigests, packageFolder, realPathOf } from '../../workers/file-digests.ts'
 import {
-  computedImportIn,
   fileOf,
   installedDependencies,
   nearest,
   pathOfModule,
   script,
   specifiersIn,
-  urlsIn,
 } from '../../workers/imported-files.ts'
 import { programModule } from '../../workers/program-module.ts'
 import { archiveFormat, bundleFilesMax, isBelowAny, writeArchive } from './archive.ts'
 import { ownCodeFolder, ownFolder } from './own-package.ts'
+import { computedImportIn, urlsIn } from './source-scan.ts'
 
 export const bundleBytesMax = contentBytesMax
 export const thisPlatform = `${process.platform}-${process.arch}`

@@ -1,10 +1,10 @@
 /** Packs modules with their imports, stores them as large values, and fetches them on the hosts that run them. */
-import { isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Instant } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
 import { toUtf8 } from '../../base/text.ts'
 import type { Member } from '../../kernel/member.ts'
-import type { LazyBundleFiles, OpenBundle, PackedModule } from '../../platform/bundle-files.ts'
+import type { LazyBundleFiles, OpenBundle } from '../../platform/bundle-files.ts'
 import type { Project } from '../../platform/project.ts'
 import type { Contents } from '../contents/client.ts'
 import { holdKey } from '../contents/interface.ts'
@@ -52,7 +52,9 @@ export class Bundles {
   async store(module: string | { readonly href: string }, holder: string, signal?: Signal): Promise<BundleReference> {
     const url = typeof module === 'string' ? module : module.href
     if (this.#files === undefined) return { digest: await this.#contents.files.digestOf(toUtf8(url)), sizeBytes: 0 }
-    return await this.#store(await (await this.#files.load()).pack(url), holder, signal)
+    const { archive } = await (await this.#files.load()).pack(url)
+    if ('obstacle' in archive) throw cannotStore(archive.obstacle)
+    return await this.#store(archive, holder, signal)
   }
 
   /** For a holder that stays, but no longer refers to this bundle. */
@@ -69,7 +71,8 @@ export class Bundles {
       const packed = await (await this.#files?.load())?.pack(module)
       if (packed === undefined) throw cannotSend('it is not a file.')
       transit.isCurrent = packed.isCurrent
-      return await this.#store(packed, transitHolder)
+      if ('obstacle' in packed.archive) throw cannotSend(packed.archive.obstacle)
+      return await this.#store(packed.archive, transitHolder)
     }
     const transit: Transit = { atMs, isCurrent: () => true, reference: store() }
     transit.reference.catch((error: unknown) => {
@@ -115,9 +118,15 @@ export class Bundles {
     void this.#member.ended.then(() => this.#stopSweeping?.())
   }
 
-  async #store({ archive }: PackedModule, holder: string, signal?: Signal): Promise<BundleReference> {
-    if ('obstacle' in archive) throw cannotSend(archive.obstacle)
+  async #store(archive: Uint8Array, holder: string, signal?: Signal): Promise<BundleReference> {
     const stored = await this.#contents.storeFile(archive, holder, signal)
     return this.#host === undefined ? stored : { ...stored, host: this.#host }
   }
+}
+
+function cannotStore(obstacle: string): CardumenError {
+  return new CardumenError('module-differs', `The module cannot be stored with its imports: ${obstacle}`, {
+    executed: 'no',
+    hint: "A service runs from a stored copy, even on one machine, so each import needs a literal, relative name. To choose among files, list them: { a: () => import('./a.ts') }.",
+  })
 }
