@@ -35,6 +35,8 @@ type Side = 'input' | 'output'
 interface ZodInternals {
   readonly def: { readonly type: string; readonly keyType: StandardSchemaV1; readonly valueType: StandardSchemaV1 }
   readonly bag: { readonly Class?: unknown }
+  /** The schema of which this one is a copy, with a further check or a description. */
+  readonly parent?: { readonly _zod: ZodInternals }
 }
 
 const refStart = '#/components/schemas/'
@@ -86,9 +88,12 @@ export class JsonSchemas {
     return jsonSchema[side]({ target: 'draft-2020-12', libraryOptions })
   }
 
-  #formOf({ def, bag }: ZodInternals, side: Side, name: string): JsonSchema | undefined {
+  #formOf(internals: ZodInternals, side: Side, name: string): JsonSchema | undefined {
+    const { def } = internals
+    const instanceOf = classOf(internals)
     const part = (schema: StandardSchemaV1, role: string): JsonSchema => this.add(schema, side, `${name}.${role}`)
-    if (def.type === 'date') return { [typeKeyword]: 'date', type: 'string', format: 'date-time' }
+    if (def.type === 'date' || instanceOf === Date)
+      return { [typeKeyword]: 'date', type: 'string', format: 'date-time' }
     if (def.type === 'bigint')
       return { [typeKeyword]: 'bigint', type: side === 'input' ? ['string', 'integer'] : 'string', pattern: '^-?\\d+$' }
     if (def.type === 'set') return { [typeKeyword]: 'set', type: 'array', items: part(def.valueType, 'item') }
@@ -96,8 +101,8 @@ export class JsonSchemas {
       const prefixItems = [part(def.keyType, 'key'), part(def.valueType, 'value')]
       return { [typeKeyword]: 'map', type: 'array', items: { type: 'array', prefixItems, minItems: 2, maxItems: 2 } }
     }
-    if (bag.Class === Capability) return { [typeKeyword]: 'capability', type: 'string', pattern: '^cap:' }
-    if (bag.Class === Uint8Array) return { [typeKeyword]: 'bytes', type: 'string', contentEncoding: 'base64' }
+    if (instanceOf === Capability) return { [typeKeyword]: 'capability', type: 'string', pattern: '^cap:' }
+    if (instanceOf === Uint8Array) return { [typeKeyword]: 'bytes', type: 'string', contentEncoding: 'base64' }
     return undefined
   }
 
@@ -117,4 +122,11 @@ export class JsonSchemas {
     for (const { to, schema } of parts)
       this.components[to] = JSON.parse(JSON.stringify(schema, withMovedRefs)) as JsonSchema
   }
+}
+
+/** The class of `z.instanceof`, which only the original schema records. */
+function classOf({ bag, parent }: ZodInternals): unknown {
+  if (parent === undefined || bag.Class !== undefined) return bag.Class
+  const { _zod: original } = parent
+  return classOf(original)
 }

@@ -44,7 +44,10 @@ const revivers: Readonly<Record<MarkedType, (value: unknown) => unknown>> = {
 export function revived(value: unknown, schema: JsonSchema | undefined, schemas: JsonSchemas, depth = 0): unknown {
   // The codec refuses what is nested deeper.
   if (schema === undefined || depth > depthMax) return value
-  const chosen = (schema.anyOf ?? schema.oneOf)?.find((each) => fits(value, each, schemas))
+  const members = schema.anyOf ?? schema.oneOf
+  // A member that takes numbers would round a long one.
+  const exact = typeof value === 'bigint' ? members?.find((each) => each[typeKeyword] === 'bigint') : undefined
+  const chosen = exact ?? members?.find((each) => fits(value, each, schemas))
   let result = value
   for (const each of [schemas.referredBy(schema), chosen, ...(schema.allOf ?? [])])
     result = revived(result, each, schemas, depth)

@@ -158,6 +158,17 @@ describe('a service over HTTP', withCurl, () => {
     assert.match(await post(`${url}tree`, JSON.stringify(sent.tree)), /^200 /)
   })
 
+  it('converts an instance whose schema has a check or a description', async () => {
+    const sent = '{"shortBytes":"AQL/","dateInstance":"2030-01-02T03:04:05.000Z"}'
+    assert.equal(await post(`${url}echo`, sent), `200 ${sent}`)
+  })
+
+  it('keeps the digits of a long number if a union allows a bigint', async () => {
+    const echo = (digits: string): Promise<string> => post(`${url}echo`, `{"numberOrBig":${digits}}`)
+    assert.equal(await echo('9007199254740993'), '200 {"numberOrBig":"9007199254740993"}')
+    assert.equal(await echo('5'), '200 {"numberOrBig":5}')
+  })
+
   const badInputs: readonly (readonly [string, string, string | Buffer, string, ...string[]])[] = [
     ['malformed JSON', 'greet', '{"who":', '400 input-refused'],
     ['bytes that are not UTF-8', 'greet', Buffer.from('{"who":"ë"}', 'latin1'), '400 input-refused'],
