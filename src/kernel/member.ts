@@ -428,6 +428,11 @@ export class Member implements AsyncDisposable {
     return this.#drained
   }
 
+  /** Waits for a last step of this member's close, for at most `timeoutMsMax` and at most the timeout of that close. */
+  async awaitWhileClosing(work: Promise<unknown>, timeoutMsMax: number): Promise<void> {
+    await this.#closingTime?.allowsAfterwards(work, timeoutMsMax)
+  }
+
   /** Drains, then leaves the system: fails this member's own calls and removes its rows. The engine stays open. */
   async close(options: CloseOptions = {}): Promise<void> {
     await this.drain(options)

@@ -75,6 +75,17 @@ describe('a fault handler', () => {
       assert.equal(faults.length, 1)
     }))
 
+  it('that is silent does not hold up a close beyond its timeout', () =>
+    play(async (world) => {
+      await world.on('m2', (system) =>
+        system.serve(FaultHandler, { handle: () => new Promise(() => {}) }, { name: 'doctor' }),
+      )
+      await exit(world, 1, { faultsTo: 'doctor' })
+      const startMs = world.nowMs
+      await world.on('m1', (system) => system.close({ timeoutMs: 100 }))
+      assert.ok(world.nowMs - startMs < 1_000)
+    }))
+
   it('must be given as a name, a path or a capability', () =>
     play(async (world) => {
       await assert.rejects(exit(world, 1, { faultsTo: 'No name' }), { code: 'name-invalid' })

@@ -75,9 +75,9 @@ export class Faults {
     }
   }
 
-  /** Waits for the reports in progress, each of which has a deadline. */
+  /** Waits for the reports in progress, as long as the member's close allows. */
   async close(): Promise<void> {
-    await Promise.all(this.#reports)
+    if (this.#reports.size > 0) await this.#options.member.awaitWhileClosing(Promise.all(this.#reports), faultTimeoutMs)
   }
 
   async #textOf(target: string | Capability | null, programsRoot: Capability | undefined): Promise<string> {
