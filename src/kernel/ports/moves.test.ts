@@ -44,11 +44,11 @@ class Counters {
     return await this.#world.on('m1', (system) => this.#serve(system, 0, (each) => system.serve(Counter, each, all)))
   }
 
-  async accept(name: string, before?: (system: System) => unknown): Promise<void> {
+  async accept(name: string, before?: (system: System) => unknown, options?: ServeOptions): Promise<void> {
     await this.#world.on(name, (system) =>
       system.accept(Counter, async ({ state, serve }) => {
         await before?.(system)
-        await this.#serve(system, Number(state), serve)
+        await this.#serve(system, Number(state), (handlers) => serve(handlers, options))
       }),
     )
   }
@@ -174,6 +174,15 @@ describe('a move', () => {
       assert.deepEqual(await counters.next(), { count: 2, at: 'm2' })
     }))
 
+  it('keeps the concurrency if the receiver gives it as undefined', () =>
+    play(async (world, counters) => {
+      await counters.begin()
+      await counters.accept('m3', undefined, { concurrency: undefined as never })
+      await counters.move('m1', 'm3')
+      await Promise.all([counters.next('counter', 1_000), counters.next('counter', 1_000)])
+      assert.deepEqual(counters.runs, [1, 2])
+    }))
+
   it('can be made by a handler of the service', () =>
     play(async (world, counters) => {
       await counters.begin()
@@ -293,10 +302,14 @@ describe('a service stays where it is, with its waiting calls,', () => {
       async (world) =>
         void (await world.on('m3', (system) => system.accept(Counter, ({ serve }) => serve({} as never)))),
     ],
-    ['is too slow', stays('timed-out'), (_, counters) => counters.accept('m3', (system) => system.sleep(4_000))],
+    [
+      'is too slow',
+      stays('timed-out', /m3: the member did not answer in time\.$/),
+      (_, counters) => counters.accept('m3', (system) => system.sleep(4_000)),
+    ],
     [
       'dies while it prepares',
-      stays('member-died'),
+      stays('member-died', /m3: the member died or left\.$/),
       (world, counters) =>
         counters.accept('m3', (system) => {
           void world.sleep(10).then(() => world.crash('m3'))

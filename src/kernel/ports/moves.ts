@@ -144,13 +144,13 @@ export class Moves {
     try {
       const receiver = await this.#within(deadline, 'the engine did not answer', this.#receiverAt(to, service.name))
       const { operations } = departure
-      await receiver.ask({ service: service.name, operations }, this.#timeLeft(deadline))
+      await receiver.ask({ service: service.name, operations }, this.#timeLeft(deadline)).catch(onUnanswered)
       await this.#quieten(departure, deadline)
       const state = await this.#within(deadline, 'its state was not ready', stateOf(options))
       hasTicket = true
       await this.#within(deadline, 'the engine did not answer', entries.putTicket(rows.port, ticket))
       departure.checkIsOpen()
-      await receiver.take({ ...belongingsOf(departure), ticket, state }, this.#timeLeft(deadline))
+      await receiver.take({ ...belongingsOf(departure), ticket, state }, this.#timeLeft(deadline)).catch(onUnanswered)
     } catch (error) {
       if (hasTicket) return await this.#callOff(departure, to, error)
       departure.end(false)
@@ -220,7 +220,6 @@ export class Moves {
   #take(of: Service, onArrival: OnArrival<Operations>, taken: Taken, context: CallContext): Promise<void> {
     const { crypto, clock } = this.#options
     const { secrets, keptAs, generations, branches, ticket, state } = taken
-    const carried = Object.fromEntries(Object.entries(taken.options).filter(([, value]) => value !== undefined))
     return new Promise((resolve, reject) => {
       let arrived: Promise<Served> | undefined
       let isRefused = false
@@ -229,7 +228,7 @@ export class Moves {
         if (arrived !== undefined) throw new CardumenError('port-taken', 'An arrival can be served only once.')
         if (isRefused || context.signal.aborted) throw refusal('the move was called off.')
         const identity = identityOf(crypto, secrets, keptAs)
-        const options = { ...carried, ...given }
+        const options = { ...definedIn(taken.options), ...definedIn(given) }
         arrived = this.#options.arrive(of, handlers, { identity, revoked: { generations, branches }, options, ticket })
         arrived.then(() => resolve(), reject)
         return await arrived
@@ -288,12 +287,23 @@ function belongingsOf({ service, options }: Departure): Omit<Taken, 'ticket' | '
   return { secrets, keptAs, ...service.revoked(), options: { name: options.name, nameRights, concurrency, mailbox } }
 }
 
+function definedIn(options: object): KernelServeOptions {
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
+}
+
 function refusal(why: string, cause?: unknown): CardumenError {
   return new CardumenError('move-refused', why, { cause })
 }
 
 function late(what: string): CardumenError {
   return new CardumenError('timed-out', `${what} in time.`)
+}
+
+/** The error of the call says that it may have run, which would contradict the outcome of the move. */
+function onUnanswered(cause: unknown): never {
+  if (isCardumenError(cause, 'timed-out')) throw restated(cause, { message: 'the member did not answer in time.' })
+  if (isCardumenError(cause, 'member-died')) throw restated(cause, { message: 'the member died or left.' })
+  throw cause
 }
 
 function stayed(subject: string, to: string, error: unknown): unknown {
