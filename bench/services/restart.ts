@@ -1,8 +1,11 @@
-/** The time from the SIGKILL of a kept service's only copy until a caller has the answer of the next one. */
+/**
+ * The time from the SIGKILL of a kept service's only copy until a caller has the answer of the next one. Most of it is
+ * the start of a process, so the service imports the package, as those of users do.
+ */
 import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { join as joinPath } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
+import { stageCode } from '../../scripts/package.ts'
 import { defineService, down, join, up } from '../../src/cardumen.ts'
 import { median } from '../harness/statistics.ts'
 import type { Context, SuiteResult } from '../harness/suite.ts'
@@ -16,9 +19,11 @@ await system.serve(defineService('pid', { pid: {} }), { pid: () => process.pid }
 await system.ended
 `
 
-export async function measureRestart({ effort, progress, folder, diskFolder: home }: Context): Promise<SuiteResult> {
+export async function measureRestart({ effort, progress, folder, diskFolder }: Context): Promise<SuiteResult> {
+  const [home, staged] = [joinPath(diskFolder, 'home'), joinPath(diskFolder, 'package')]
+  await stageCode(staged)
   await mkdir(joinPath(folder, 'node_modules'))
-  await symlink(fileURLToPath(new URL('../..', import.meta.url)), joinPath(folder, 'node_modules/cardumen'))
+  await symlink(staged, joinPath(folder, 'node_modules/cardumen'))
   await writeFile(joinPath(folder, 'pid.mjs'), PROGRAM)
   await using stack = new AsyncDisposableStack()
   stack.defer(async () => void (await down({ home })))

@@ -2,6 +2,7 @@
  * `join` for real processes: it connects the kernel to an engine, sockets, threads and processes, and gives the program its
  * `System`, the same class that programs under simulation get. etcd and TLS are loaded only where they are used.
  */
+import * as nodeModule from 'node:module'
 import { availableParallelism, freemem, hostname, userInfo } from 'node:os'
 import { openSqliteEngine } from '../engines/sqlite/sqlite-engine.ts'
 import { AsyncScope, outsideRequests } from '../workers/async-scope.ts'
@@ -29,6 +30,8 @@ import { openSocketFolder } from './socket-folder.ts'
 import { UnixTcpNetwork } from './unix-tcp-network.ts'
 import { isEnrolled, projectFolderOf, stateFolderOf, type SystemLocation, variablesFor } from './state-folder.ts'
 
+/** Late enough not to delay the first calls. */
+const cacheFlushDelayMs = 500
 const hostCallScope = new AsyncScope<object>()
 
 export interface JoinOptions extends SystemLocation {
@@ -108,6 +111,8 @@ async function joinNow(options: JoinOptions): Promise<System> {
       options.signal,
     )
     metrics?.reportMetrics(system)
+    // Node writes its compile cache at exit, which a killed copy never reaches; its replacement would compile again.
+    if (copy !== undefined) setTimeout(() => nodeModule.flushCompileCache(), cacheFlushDelayMs).unref()
     return system
   } catch (error) {
     await engine.close()
