@@ -79,7 +79,7 @@ export const errorCodes = {
   // Running
   'module-failed': 'The module could not be loaded by the thread or process that should run it.',
   'module-differs':
-    "The host that should run the module lacks the caller's version of it, and it could not be sent there.",
+    "The host that should run the module lacks the caller's version of it, and it could not be sent there. Also: the module of a service cannot be stored with its imports.",
   'function-unknown': 'The module exports no function with this name.',
   'worker-exited': 'The worker that ran the job exited or ran out of memory; it was replaced.',
   'not-durable':
