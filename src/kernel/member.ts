@@ -230,7 +230,10 @@ export class Member implements AsyncDisposable {
       events: {
         onMessage: (from, kind, time, bytes, start, end, extensions) =>
           this.#onMessage(from, kind, time, bytes, start, end, extensions),
-        onUp: (peer) => this.#driver.call({ kind: 'relinked', peer }),
+        onUp: (peer) => {
+          this.#driver.call({ kind: 'relinked', peer })
+          this.groupFrames.onRelinked(peer)
+        },
         onDown: (peer) => this.#onDown(peer),
         onUnreachable: (peer, error, everUp) => void this.#onUnreachable(peer, error, everUp),
         onSilent: (peer, reason) => this.#onSilent(peer, reason),

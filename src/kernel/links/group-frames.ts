@@ -10,6 +10,8 @@ const noHeader = new Uint8Array(0)
 export class GroupFrames {
   /** Returns false for a malformed frame. It may keep the bytes, but must not change them. */
   onFrame: (from: Address, bytes: Uint8Array) => boolean = () => false
+  /** Frames to or from the peer may have been lost. */
+  onRelinked: (peer: Address) => void = () => {}
   readonly #self: Address
   readonly #clock: Clock
   readonly #send: Links['send']

@@ -11,7 +11,7 @@ const sequencerGraceTicks = 3 * quietTicks
 export function startFollowing(state: State, sequencer: Seat, effects: Sink): void {
   state.early.clear()
   state.silentTicks = 0
-  state.outbox.submitted = state.outbox.submittedBytes = 0
+  submitAgain(state)
   report(state, sequencer, effects)
 }
 
@@ -33,8 +33,7 @@ export function onSequencerMessage(state: State, sequencer: Seat, body: Body, ef
 export function onFollowerTick(state: State, sequencer: Seat, effects: Sink): void {
   const { outbox } = state
   const ordered = state.counts.get(state.self) ?? 0
-  if (isRepeatDue(outbox.repeat, ordered, ordered < outbox.done + outbox.submitted))
-    outbox.submitted = outbox.submittedBytes = 0
+  if (isRepeatDue(outbox.repeat, ordered, ordered < outbox.done + outbox.submitted)) submitAgain(state)
   if ((++state.silentTicks - sequencerGraceTicks) * tickMs > sequencer.timeLimitMs)
     effects.outcome({ kind: 'too-slow', seat: sequencer.id })
 }
@@ -45,6 +44,10 @@ export function submit(state: State, sequencer: Seat, effects: Sink): void {
     outbox.submittedBytes += sizeOf(bytes)
     send(state, sequencer, { kind: 'DATA', count: outbox.done + ++outbox.submitted, bytes }, effects)
   }
+}
+
+export function submitAgain({ outbox }: State): void {
+  outbox.submitted = outbox.submittedBytes = 0
 }
 
 export function report(state: State, sequencer: Seat, effects: Sink): void {

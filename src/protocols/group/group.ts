@@ -1,10 +1,10 @@
 /** The machine of one seat in a group. `messages.ts` draws the protocol; `sequencer.ts` and `follower.ts` are its roles. */
 import type { Address } from '../../base/identifiers.ts'
 import type { Machine } from '../../base/machine.ts'
-import { onFollowerTick, onSequencerMessage, report, startFollowing, submit } from './follower.ts'
+import { onFollowerTick, onSequencerMessage, report, startFollowing, submit, submitAgain } from './follower.ts'
 import { lastOf } from './log.ts'
 import type { Call, Message, Outcome, Seat, Sink, Timer } from './messages.ts'
-import { advance, newSequencer, onFollowerMessage, onSeatsChanged, onSequencerTick } from './sequencer.ts'
+import { advance, newSequencer, onFollowerMessage, onSeatsChanged, onSequencerTick, repeatTo } from './sequencer.ts'
 import { end, type State, tickMs } from './state.ts'
 
 export const group: Machine<State, Message, Timer, Call, Outcome> = {
@@ -45,6 +45,10 @@ function onCall(state: State, call: Call, effects: Sink): void {
     case 'loaded':
       state.phase = 'ready'
       if (state.seats[0] !== undefined) report(state, state.seats[0], effects)
+      return
+    case 'relinked':
+      if (state.sequencer !== undefined) repeatTo(state.sequencer, call.peer)
+      else if (state.seats[0]?.address === call.peer) submitAgain(state)
       return
     case 'leave':
       state.leavesAt ??= Infinity

@@ -86,6 +86,8 @@ export type Call =
   /** The newcomer has received the state. */
   | { readonly kind: 'loaded' }
   | { readonly kind: 'leave' }
+  /** There is a new link to the peer, so messages to or from it may have been lost. */
+  | { readonly kind: 'relinked'; readonly peer: Address }
 
 export type Outcome =
   /** No seat had a state, so the group begins with this one's. */

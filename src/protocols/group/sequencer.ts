@@ -1,4 +1,5 @@
 /** What the oldest seat does: it collects the longest log, then numbers messages and views, and reports slow seats. */
+import type { Address } from '../../base/identifiers.ts'
 import { batchAfter, bytesBetween, lastOf } from './log.ts'
 import { type Body, type Entry, noLog, type Seat, type Sink } from './messages.ts'
 import {
@@ -57,9 +58,10 @@ export function onFollowerMessage(state: State, sequencer: Sequencer, follower: 
   if (body.stored !== noLog) follower.phase = 'following'
   else if (follower.phase === 'silent') follower.phase = 'waiting'
   sequencer.isViewDue ||= follower.phase === 'waiting'
+  const isKeepingUp = body.stored >= follower.goal || (body.stored > follower.stored && hasRoom(state))
   follower.stored = Math.max(follower.stored, body.stored)
   follower.sent = Math.max(follower.sent, follower.stored)
-  if (body.stored >= follower.goal) {
+  if (isKeepingUp) {
     follower.lateTicks = 0
     follower.goal = sequencer.isOrdering && isAdmitted(follower) ? follower.sent : noLog
   }
@@ -80,6 +82,11 @@ export function onSequencerTick(state: State, sequencer: Sequencer, effects: Sin
     if (!isSettled || follower.lateTicks >= quietTicks) sendOrder(state, follower, [], true, effects)
   }
   chooseWitnesses(sequencer)
+}
+
+export function repeatTo(sequencer: Sequencer, peer: Address): void {
+  sequencer.fetchedAfter = undefined
+  for (const follower of sequencer.admitted) if (follower.seat.address === peer) follower.sent = follower.stored
 }
 
 /** Does all that has become possible. `first` hears of it first, since its program is probably waiting. */
@@ -144,7 +151,7 @@ function orderView(state: State, sequencer: Sequencer, effects: Sink): void {
 /** Takes one message of each seat in turn. A round is completed beyond the limit, so that no sender starves. */
 function orderMessages(state: State, { admitted }: Sequencer): void {
   const { log, outbox, counts, self } = state
-  for (let before = -1; before < lastOf(log) && bytesBetween(log, state.stable, lastOf(log)) < historyBytesMax; ) {
+  for (let before = -1; before < lastOf(log) && hasRoom(state); ) {
     before = lastOf(log)
     const ownCount = (counts.get(self) ?? 0) + 1
     const own = outbox.messages[ownCount - outbox.done - 1]
@@ -202,6 +209,10 @@ function chooseWitnesses(sequencer: Sequencer): void {
   sequencer.witnesses = sequencer.admitted
     .toSorted((one, other) => rank(one) - rank(other))
     .slice(0, sequencer.resilience)
+}
+
+function hasRoom({ log, stable }: State): boolean {
+  return bytesBetween(log, stable, lastOf(log)) < historyBytesMax
 }
 
 function isAdmitted({ phase }: Follower): boolean {

@@ -6,9 +6,12 @@ import type { Body, Entry, Seat, SeatId, Sink } from './messages.ts'
 export const tickMs = 100
 /** Ticks without news after which the sequencer asks a follower for its status. */
 export const quietTicks = 5
-/** Ticks without progress before the first repetition, and at most between later ones. */
-export const repeatTicksMin = 3
-export const repeatTicksMax = 24
+/**
+ * Ticks without progress before the first repetition, and at most between later ones. They are long, because copies of
+ * large messages would choke a slow link. After a broken link, the call `relinked` repeats at once.
+ */
+const repeatTicksMin = 30
+const repeatTicksMax = 120
 /** Entries that not all seats have. At this size the sequencer waits for them, or for the slow seat's removal. */
 export const historyBytesMax = 16_777_216
 /** Sent to one seat and not yet confirmed; one more message may exceed it. */
@@ -25,7 +28,7 @@ export interface Follower {
   admittedAt: number
   toldAccepted: number
   toldStable: number
-  /** It must report this entry within its time limit. */
+  /** It must report this entry within its time limit. While the history has room, any progress will do. */
   goal: number
   lateTicks: number
   readonly repeat: Repeat

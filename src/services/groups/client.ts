@@ -43,6 +43,9 @@ export class Groups {
     this.#member = member
     this.#places = places
     member.groupFrames.onFrame = (from, bytes) => this.#onFrame(from, bytes)
+    member.groupFrames.onRelinked = (peer) => {
+      for (const { driver } of this.#memberships.values()) driver.call({ kind: 'relinked', peer })
+    }
   }
 
   async join(target: PlaceTarget, options: GroupJoinOptions<unknown, unknown> = {}): Promise<JoinedGroup> {

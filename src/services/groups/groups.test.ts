@@ -51,7 +51,25 @@ describe('a group', () => {
       const [first, second] = await Promise.all([attend(world, 'm1', { resilience: 1 }), attend(world, 'm1')])
       await Promise.all([first.send('a'), second.send('b')])
       await world.sleep(1_000)
-      assert.deepEqual([first.log, first.log.slice(-2).sort()], [second.log, ['a', 'b']])
+      assert.deepEqual([first.log, first.log.slice(-2).map(String).sort()], [second.log, ['a', 'b']])
+    }))
+
+  it('lets a handler await a send and leave, on the sequencer and elsewhere', () =>
+    playOnHosts(async (world) => {
+      const answering = async (name: string) => {
+        const onMessage = async (message: unknown): Promise<void> => {
+          if (message !== 'ask') return
+          await member.group.send(name)
+          await member.group.leave()
+        }
+        const member = await attend(world, name, { onMessage, resilience: 1 })
+        return member.group
+      }
+      const [first, second, asker] = [await answering('m1'), await answering('m2'), await attend(world, 'm3')]
+      await asker.send('ask')
+      assert.deepEqual([await first.ended, await second.ended], [undefined, undefined])
+      await world.until(() => asker.group.view.members.length === 1, { withinMs: 1_000 })
+      assert.deepEqual(asker.log.slice(3, 6), ['ask', 'm1', 'm2'])
     }))
 
   it('sends to any one, to one on this host, or to one on another', () =>
@@ -59,7 +77,7 @@ describe('a group', () => {
       const ask = (on?: 'same-host' | 'other-host') =>
         world.on('m1', async (system) => {
           const answers = Array.from({ length: 40 }, () => system.group(path).sendToOne('who', { on }))
-          return [...new Set(await Promise.all(answers))].sort().join()
+          return [...new Set(await Promise.all(answers))].map(String).sort().join()
         })
       await assert.rejects(ask(), { code: 'group-empty', executed: 'no' })
       await attend(world, 'm1')
@@ -131,6 +149,15 @@ describe('a slow member', () => {
       heal()
       await world.sleep(10_000)
       for (const { log } of all) assert.deepEqual(log.slice(3), [...Array(50).keys()])
+    }))
+
+  it('is not put out for large messages on a link with a long delay', () =>
+    playOnHosts(async (world) => {
+      const [first, second] = [await attend(world, 'm1'), await attend(world, 'm2')]
+      world.inject({ kind: 'delay', delay: { kind: 'constant', ms: 200 }, atMs: 0 })
+      await first.send(...Array.from({ length: 4 }, () => new Uint8Array(50_000)))
+      await world.sleep(10_000)
+      assert.deepEqual([first.log.length, second.log.length], [6, 6])
     }))
 
   it('is put out if its handlers fall too far behind', () =>

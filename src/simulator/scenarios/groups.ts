@@ -149,10 +149,12 @@ class GroupsRun extends SystemRun<GroupsVariant> {
       spared.splice(this.pick([0, 0, 0, 1]), 1),
     ).flat()
     for (const stay of stays) stay.isBinding = resilience > 0 || !victims.includes(stay.system.name)
+    // Often the next sequencer lags, so that it has to fetch what others have.
+    const delay = { kind: 'constant', ms: this.pick([1, 100]) } as const
+    const repairs: (() => unknown)[] = [world.inject({ kind: 'delay', to: spared[0] ?? '', delay, atMs: 0 })]
     const bursts = Promise.all(stays.map((stay) => this.#burst(stay, 4)))
-    const repairs: (() => unknown)[] = []
     for (const name of victims) {
-      await world.sleep(world.random.next() * this.pick([0.1, 2, 10]))
+      await world.sleep(world.random.next() * this.pick([0.1, 2, 10, 150]))
       // A sequencer that is cut off would put out all the others, which is more than r failures.
       const mayBeCut = bySeniority.indexOf(name) > bySeniority.indexOf(spared[0] ?? '')
       const how = this.pick(['process', 'machine', 'pause', mayBeCut ? 'cut' : 'pause'])
