@@ -155,9 +155,9 @@ describe('a slow member', () => {
     playOnHosts(async (world) => {
       const [first, second] = [await attend(world, 'm1'), await attend(world, 'm2')]
       world.inject({ kind: 'delay', delay: { kind: 'constant', ms: 200 }, atMs: 0 })
-      await first.send(...Array.from({ length: 4 }, () => new Uint8Array(50_000)))
+      await first.send(...Array.from({ length: 2 }, () => new Uint8Array(120_000)))
       await world.sleep(10_000)
-      assert.deepEqual([first.log.length, second.log.length], [6, 6])
+      assert.deepEqual([first.log.length, second.log.length], [4, 4])
     }))
 
   it('is put out if its handlers fall too far behind', () =>

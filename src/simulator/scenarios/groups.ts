@@ -195,7 +195,11 @@ class GroupsRun extends SystemRun<GroupsVariant> {
     await world.sleep(timeLimitMs)
     if (!(await this.#expectSoon(isSettled, 'the members did not all get the last messages'))) return false
     const survivors = this.#current()
-    for (const stay of survivors) stay.isBinding = true
+    for (const stay of survivors) {
+      stay.isBinding = true
+      const last = `${stay.name}#${stay.sent}`
+      world.expect(stay.acknowledged.includes(last), 'progress', `${last} was sent after calm, and never acknowledged`)
+    }
     for (const { claim, text } of checkGroupOrder(this.#stays, survivors)) world.expect(false, claim, text)
     return true
   }
