@@ -191,12 +191,13 @@ class GroupsRun extends SystemRun<GroupsVariant> {
     // A member that was silent at the end of the faults is put out a little later.
     await world.sleep(3 * timeLimitMs)
     if (!(await this.#expectSoon(isSettled, 'the group did not become whole again'))) return false
-    await Promise.all(this.#current().map((stay) => this.#burst(stay, 1)))
+    const senders = this.#current()
+    await Promise.all(senders.map((stay) => this.#burst(stay, 1)))
     await world.sleep(timeLimitMs)
     if (!(await this.#expectSoon(isSettled, 'the members did not all get the last messages'))) return false
     const survivors = this.#current()
-    for (const stay of survivors) {
-      stay.isBinding = true
+    for (const stay of survivors) stay.isBinding = true
+    for (const stay of senders.filter((sender) => survivors.includes(sender))) {
       const last = `${stay.name}#${stay.sent}`
       world.expect(stay.acknowledged.includes(last), 'progress', `${last} was sent after calm, and never acknowledged`)
     }
