@@ -1,4 +1,5 @@
 /** Narrows and revokes capabilities as a person asks for it, in `cardumen cap` and in the console. */
+import { InvalidArgumentError } from 'commander'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { Capability, type Restriction } from '../kernel/capabilities/capability.ts'
 import { hasRights, rights, rightsText } from '../kernel/capabilities/rights.ts'
@@ -35,6 +36,12 @@ export function parseExpiry(text: string): number | undefined {
   if (span !== undefined) return nowMs + span
   const atMs = /^\d{4}-\d{2}-\d{2}(?:$|T)/.test(text) ? Date.parse(text) : Number.NaN
   return atMs > nowMs ? atMs : undefined
+}
+
+export function expiryArgument(text: string): number {
+  const atMs = parseExpiry(text)
+  if (atMs !== undefined) return atMs
+  throw new InvalidArgumentError(expiryAdvice)
 }
 
 /** A name may have several servers; only the one that issued the child is asked. */

@@ -7,9 +7,8 @@ import { InvalidArgumentError } from 'commander'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { System } from '../../services/system.ts'
 import {
-  expiryAdvice,
+  expiryArgument,
   type GivenRestriction,
-  parseExpiry,
   restrictionOf,
   revokeChild,
   revokeEach,
@@ -73,12 +72,6 @@ const capRestrictCommand: CommandDefinition = {
     const capability = firstOf(await heldCapabilities(options, given))
     print(Capability.toText(capability.restrict(restriction)))
   },
-}
-
-export function expiryArgument(text: string): number {
-  const atMs = parseExpiry(text)
-  if (atMs !== undefined) return atMs
-  throw new InvalidArgumentError(expiryAdvice)
 }
 
 interface RevokeOptions extends StandardOptions {

@@ -4,7 +4,7 @@ import { InvalidArgumentError } from 'commander'
 import { rightsText } from '../../kernel/capabilities/rights.ts'
 import type { Grant } from '../../node/gateway/grants.ts'
 import type { System } from '../../services/system.ts'
-import { type GivenRestriction, restrictionOf } from '../capability-changes.ts'
+import { expiryArgument, type GivenRestriction, restrictionOf } from '../capability-changes.ts'
 import {
   argument,
   type CommandDefinition,
@@ -22,7 +22,6 @@ import { type Column, tableOf } from '../table.ts'
 import { note, print } from '../terminal.ts'
 import { readText } from '../text-file.ts'
 import { counted, duration, size } from '../units.ts'
-import { expiryArgument } from './cap.ts'
 
 interface GrantOptions extends StandardOptions, GivenRestriction {
   readonly calls?: number
