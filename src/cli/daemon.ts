@@ -14,7 +14,7 @@ import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
 import { keepRunning } from '../node/daemons/keep-running.ts'
 import { ignoreLogErrors, log, logFormatOf, setLogFormat } from '../node/daemons/log.ts'
-import { isEnrolled, stateFolderOf, variablesFor } from '../node/state-folder.ts'
+import { isEnrolled, stateFolderOf } from '../node/state-folder.ts'
 import { join } from '../node/join.ts'
 import { keeperFeature } from '../services/keeper/interface.ts'
 import type { System } from '../services/system.ts'
@@ -166,14 +166,8 @@ function offerSamplingSoon({ member, name }: System): void {
 }
 
 function offerKeepingOf(system: System): void {
-  // A copy must join this system, wherever the daemon was started and whatever its environment says.
-  const own = variablesFor(system.stateFolder)
   void import('../services/keeper/server.ts')
-    .then(({ offerKeeping }) =>
-      offerKeeping(system.member, (module, options) =>
-        system.run(module, { ...options, env: { ...options?.env, ...own } }),
-      ),
-    )
+    .then(({ offerKeeping }) => offerKeeping(system.member, (module, options) => system.run(module, options)))
     .catch((error: unknown) => {
       // Its copies would have no supervisor. Once it has left, other daemons replace them.
       log(system.name, `stopped keeping services: ${messageOf(error)}`, { level: 'error' })

@@ -157,7 +157,7 @@ function hostEnvironment(stateFolder: string, engine: Engine, host?: string): Om
     contentFiles,
     bundleFiles: lazyBundleFiles({ stateFolder, projectFolder, contentFolder: contentFiles.path }),
     workers: workerThreads,
-    processes: host === undefined ? childProcesses : processesOfHost(stateFolder),
+    processes: processesOf(stateFolder, host !== undefined),
     // Confined code counts as a host of its own, so that the modules which it sends are confined here too.
     project: new ProjectFiles(projectFolder, isConfined() ? `${host} (confined)` : host),
     threadsDefault: availableParallelism(),
@@ -169,12 +169,19 @@ function hostEnvironment(stateFolder: string, engine: Engine, host?: string): Om
   }
 }
 
-/** Programs join through this host's state folder, even if their caller passes on the variables of its own. */
-function processesOfHost(stateFolder: string): Processes {
+/**
+ * Programs join through this member's state folder. A caller on one machine may choose another system, except for a copy
+ * of a kept service. On a host, the caller's variables may come from another machine, so they never count.
+ */
+function processesOf(stateFolder: string, isHost: boolean): Processes {
+  const own = variablesFor(stateFolder)
   return {
     ...childProcesses,
-    start: (spec, events) =>
-      childProcesses.start({ ...spec, env: { ...spec.env, ...variablesFor(stateFolder) } }, events),
+    start: (spec, events) => {
+      const isCopy = copyVariable in spec.env
+      const isChosen = !isHost && !isCopy && Object.keys(own).some((name) => name in spec.env)
+      return childProcesses.start({ ...spec, env: { ...spec.env, ...(!isChosen && own) }, isGuarded: isCopy }, events)
+    },
   }
 }
 

@@ -4,7 +4,8 @@
  * A child runs the same Node version, with the module as its main module. It must not outlive its member, but no system
  * call ensures that. So the child holds one end of a socket and the member the other; when the socket closes, for any
  * reason, a preloaded module (`end-with-parent.ts`) ends the child. A child in an endless loop does not notice until the
- * loop ends. Executables other than Node are in `executables/`.
+ * loop ends, so one that must end at once gets the guard of an executable. Executables other than Node are in
+ * `executables/`.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -19,6 +20,7 @@ import { programModule } from '../workers/program-module.ts'
 import { outsideRequests } from '../workers/async-scope.ts'
 import { siblingModule } from '../workers/sibling-module.ts'
 import { leaveRemovedFolder } from '../workers/working-folder.ts'
+import type { Guard } from './executables/session.ts'
 import { answerFaults } from './fault-reports.ts'
 import { type ChildStreams, hostedChild } from './hosted-child.ts'
 
@@ -32,6 +34,28 @@ async function start(spec: ProcessSpec, events: ProcessEvents): Promise<ChildPro
     return (await import('./executables/start.ts')).startExecutable(spec, spec.executable, events)
   const path = await pathOf(spec.module)
   leaveRemovedFolder()
+  const guard = spec.isGuarded === true ? await guardIfPossible() : undefined
+  try {
+    const child = await spawned(path, spec, events, guard)
+    child.once('exit', () => guard?.dismiss())
+    return hosted(child, events)
+  } catch (error) {
+    guard?.dismiss()
+    throw error
+  }
+}
+
+/** A machine without a shell still runs the program. */
+async function guardIfPossible(): Promise<Guard | undefined> {
+  return await (await import('./executables/session.ts')).startGuard().catch(() => undefined)
+}
+
+async function spawned(
+  path: string,
+  spec: ProcessSpec,
+  events: ProcessEvents,
+  guard: Guard | undefined,
+): Promise<ChildProcessWithoutNullStreams> {
   const child = spawn(
     process.execPath,
     [
@@ -47,8 +71,10 @@ async function start(spec: ProcessSpec, events: ProcessEvents): Promise<ChildPro
       env: { ...process.env, ...spec.env },
       cwd: spec.workingFolder,
       windowsHide: true,
+      detached: guard !== undefined,
     },
   ) as ChildProcessWithoutNullStreams
+  if (child.pid !== undefined) guard?.watch(child.pid)
   try {
     await once(child, 'spawn')
   } catch (cause) {
@@ -58,7 +84,7 @@ async function start(spec: ProcessSpec, events: ProcessEvents): Promise<ChildPro
       folder === undefined || existsSync(folder) ? String(cause) : `its working folder ${folder} does not exist.`
     throw new CardumenError('process-failed', `${path} could not be started: ${why}`, { cause })
   }
-  return hosted(child, events)
+  return child
 }
 
 function hosted(child: ChildProcessWithoutNullStreams, events: ProcessEvents): ChildProcess {

@@ -59,6 +59,8 @@ export interface ProcessSpec {
   readonly workingFolder?: string | undefined
   /** Options for Node itself. Callers cannot set them. */
   readonly nodeArguments?: readonly string[]
+  /** Whether it is killed with its member even if it is stopped or in an endless loop. That costs a second process. */
+  readonly isGuarded?: boolean
 }
 
 export interface ChildProcess {

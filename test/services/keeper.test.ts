@@ -1,5 +1,6 @@
 /** Kept services on one machine, with real daemons and processes. */
 import assert from 'node:assert/strict'
+import { text } from 'node:stream/consumers'
 import { after, afterEach, before, describe, test } from 'node:test'
 import { isCardumenError, join, type KeepOptions, type ServiceDescription, type System } from '../../src/cardumen.ts'
 import { holderPrefix, keeperKey } from '../../src/services/keeper/rows.ts'
@@ -20,7 +21,7 @@ describe('kept services', () => {
     return stdout
   }
 
-  /** The daemons do not have the folder in their environment, and must pass it on to their copies. */
+  /** The daemons do not have the folder in their environment, and must pass it on to their programs. */
   async function up(members: string): Promise<void> {
     const args = ['up', '--members', members, '--threads', '1', '--home', sandbox.home]
     const { code, stderr } = await sandbox.run(args, { env: { CARDUMEN_HOME: `${sandbox.home}-other` } })
@@ -70,6 +71,14 @@ describe('kept services', () => {
     await until('the copy has ended', () => !pids.some(isAlive))
     await assert.rejects(labelAt('/s/early'), { name: 'CardumenError' })
     assert.deepEqual((await system.member.engine.list(holderPrefix)).entries, [])
+  })
+
+  test("a plain program also joins its daemon's system, unless its caller chooses another", async () => {
+    const file = write('home.js', 'console.log(process.env.CARDUMEN_HOME)')
+    const homeWith = async (env: Record<string, string>): Promise<string> =>
+      (await text((await system.run(file, { env })).stdout)).trim()
+    assert.equal(await homeWith({}), sandbox.home)
+    assert.equal(await homeWith({ CARDUMEN_HOME: '/chosen' }), '/chosen')
   })
 
   test('dependencies in a circle are refused, in commands and in a configuration', async () => {
@@ -299,6 +308,16 @@ describe('kept services', () => {
       assert.equal(await labelAt('/s/moving'), 'two')
     },
   )
+
+  test('a copy in an endless loop ends with its killed daemon', slow, async () => {
+    const loop = 'for (const end = Date.now() + 180_000; Date.now() < end; );'
+    const file = write('loops.js', programText('loops', `await system.services.reportReady()\n${loop}`))
+    const { daemon, pid = 0 } = (await keep('/s/loops', file)).copies[0] ?? assert.fail()
+    // Without this, another daemon would start the loop again.
+    await system.keep('/s/loops', file, { ...patient, after: ['/s/absent'] })
+    process.kill(system.members().find(({ id }) => id === daemon)?.pid ?? assert.fail(daemon), 'SIGKILL')
+    await until('the copy has ended', () => !isAlive(pid))
+  })
 
   test('calls wait while all daemons are stopped and started again', slow, async () => {
     const pids = pidsOf(await keep('/s/lasting', one))
