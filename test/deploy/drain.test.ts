@@ -1,9 +1,10 @@
 /** `cardumen drain` on real hosts. */
 import assert from 'node:assert/strict'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import { after, before, describe, test } from 'node:test'
-import { defineService, join } from '../../src/cardumen.ts'
+import { z } from 'zod'
+import { defineService, join, type Planned } from '../../src/cardumen.ts'
 import { text } from '../../src/kernel/schemas.ts'
 import { until } from '../cli/fixtures/sandbox.ts'
 import { slowWithEtcd } from '../engine/fixtures/etcd.ts'
@@ -12,12 +13,14 @@ import { assertFails, Machine, Machines } from '../enrolment/fixtures/machines.t
 interface Jobs {
   where(): string
   hold(began: string, released: string): string
+  tick(file: string, planned: Planned): void
 }
 
 const jobsText = `
-import { existsSync, writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, writeFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 export const where = () => process.env.CARDUMEN_HOME
+export const tick = (file, { plannedAtMs }) => appendFileSync(file, plannedAtMs + ' ' + where() + '\\n')
 export async function hold(began, released) {
   writeFileSync(began, '')
   while (!existsSync(released)) await delay(20)
@@ -35,6 +38,22 @@ await using system = await join()
 while (process.env.CARDUMEN_HOME === process.argv[2] && !existsSync(process.argv[3])) await system.sleep(20)
 await system.serve(defineService('where', { ask: { output } }), {
   ask: () => system.sleep(10).then(() => process.env.CARDUMEN_HOME),
+})
+await system.ended
+`
+
+const Counter = defineService(
+  'counter',
+  { add: { output: z.int() } },
+  { state: z.object({ count: z.int().default(0) }) },
+)
+const counterText = `
+import { defineService, join } from 'cardumen'
+const schema = (convert) => ({ '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value: convert(value) }) } })
+const state = schema((value) => ({ count: 0, ...value }))
+await using system = await join()
+await system.serve(defineService('counter', { add: { output: schema(Number) } }, { state }), {
+  add: (_, { state }) => ++state.count,
 })
 await system.ended
 `
@@ -148,6 +167,47 @@ describe('drain', slowWithEtcd, () => {
       await Promise.all(load)
     }
     assert.deepEqual(failures, [])
+  })
+
+  test('moves durable objects, a queue and a schedule, and loses no change, job or instant', async () => {
+    await using system = await join({ home: a.home, leaseTtlMs: 120_000 })
+    // While b is drained, a gets everything.
+    await a.output(['drain', 'b'])
+    for (const { path } of await system.services.list()) await system.services.remove(path)
+    const patient = { readyTimeoutMs: 120_000, hangTimeoutMs: 120_000 }
+    await system.keep('/counters', pathToFileURL(a.write('counter.js', counterText)), patient)
+    const jobs = system.import<Jobs>(jobsUrl())
+    const queued = jobs.where.with({ queue: system.queue('/queue', { concurrency: 1 }) })
+    const file = a.write('ticks', '')
+    const schedule = await system.schedule('/ticks', '* * * * * *', jobs.tick, { args: [file], missed: 'all' })
+    const instantsOn = (...homes: readonly string[]): number[] =>
+      [...readFileSync(file, 'utf8').matchAll(/^(\d+) (.*)\n/gm)].flatMap(([, atMs, home = '']) =>
+        homes.includes(home) ? [Number(atMs)] : [],
+      )
+    const counter = system.open(Counter, '/counter')
+    let count = 0
+    const round = async (): Promise<string> => {
+      assert.equal(await counter.add(undefined, { timeoutMs: 60_000 }), ++count)
+      return await (await queued.start()).result()
+    }
+    assert.equal(await round(), a.home)
+    await until('the schedule has run on a', () => instantsOn(a.home).length > 0)
+    await b.output(['drain', '--undo'])
+    const drain = { isOver: false }
+    const load = async (): Promise<void> => {
+      while (!drain.isOver) await round()
+    }
+    await Promise.all([a.output(['drain']).finally(() => (drain.isOver = true)), load()])
+    assert.equal(await round(), b.home)
+    const drainedAtMs = Date.now()
+    await until('each instant has had its run, up to one after the drain', () => {
+      const all = new Set(instantsOn(a.home, b.home))
+      const lastMs = Math.max(...all)
+      return lastMs > drainedAtMs && all.size === (lastMs - Math.min(...all)) / 1_000 + 1
+    })
+    await schedule.remove()
+    await system.services.remove('/counters')
+    await a.output(['drain', '--undo'])
   })
 
   test('does not pass to a new host of the same name', async () => {
