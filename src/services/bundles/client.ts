@@ -127,6 +127,6 @@ export class Bundles {
 function cannotStore(obstacle: string): CardumenError {
   return new CardumenError('module-differs', `The module cannot be stored with its imports: ${obstacle}`, {
     executed: 'no',
-    hint: "A service runs from a stored copy, even on one machine, so each import needs a literal, relative name. To choose among files, list them: { a: () => import('./a.ts') }.",
+    hint: "A service runs from a stored copy, even on one machine, so its files must exist, and each import needs a literal, relative name. To choose among files, list them: { a: () => import('./a.ts') }.",
   })
 }
