@@ -283,6 +283,8 @@ describe('a grant', () => {
       ['option-invalid', shopPath, { operations: ['std.destroy'] }],
       ['option-invalid', shopPath, { rights: 'read', quota: { calls: 0 } }],
       ['option-invalid', shopPath, { rights: 'read', quota: { call: 1 } }],
+      ['option-invalid', shopPath, { rights: 'read', quota: 100 }],
+      ['option-invalid', shopPath, { rights: 'read', expiresAtMs: dayMs }],
       ['option-invalid', shopPath, { rights: 'read', address: 'no port' }],
     ]
     for (const [code, path, options] of wrong)
@@ -334,10 +336,8 @@ describe('a quota', () => {
 describe('a gateway', () => {
   it('listens on loopback unless it is told otherwise, and says when it cannot listen', async () => {
     assert.match(gateway.address, /^127\.0\.0\.1:\d+$/)
-    assert.equal(
-      await outcomeOf(serveGateway(two.ours, { port: Number(gateway.address.split(':')[1]) })),
-      'option-invalid no',
-    )
+    for (const port of [Number(gateway.address.split(':')[1]), 65_536, null, `${two.ourBox.folder}/port`])
+      assert.equal(await outcomeOf(serveGateway(two.ours, { port: port as number })), 'option-invalid no', String(port))
   })
 
   it('gives a wrong secret the same answer as an unknown grant, and takes no call from either', async () => {
@@ -428,6 +428,17 @@ describe('a gateway', () => {
       'partner-refused audited /services/shop: right-missing 1',
       'partner-refused audited /services/shop: right-missing 19',
     ])
+  })
+
+  it('of a partner creates nothing for a wrong path or an invitation that is not a string', async () => {
+    const invitation = await invite('careless')
+    assert.equal(await outcomeOf(connectGateway(two.theirs, invitation, '/careless/../shop')), 'name-invalid no')
+    for (const given of [undefined, Buffer.from(invitation)])
+      assert.equal(
+        await outcomeOf(connectGateway(two.theirs, given as never, '/careless/shop')),
+        'invitation-invalid no',
+      )
+    assert.equal(await outcomeOf(two.theirs.directory.lookup('/careless')), 'name-unknown no')
   })
 
   it('of a partner takes no path that is in use', async () => {

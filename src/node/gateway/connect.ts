@@ -8,6 +8,7 @@ import { checkOptionNames } from '../../base/option-names.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { CloseOptions } from '../../kernel/closing-time.ts'
 import type { Directory } from '../../services/directory/client.ts'
+import { namesToRow } from '../../services/directory/paths.ts'
 import type { System } from '../../services/system.ts'
 import { GatewayLink } from './gateway-link.ts'
 import { parseInvitation } from './invitation.ts'
@@ -25,7 +26,7 @@ export interface ConnectedGateway extends AsyncDisposable {
 /**
  * Makes the service of an invitation available at `path`, until it or the system is closed. Creates missing directories.
  * @throws CardumenError `invitation-invalid`, `unreachable`, `handshake-refused`, `capability-refused`,
- * `capability-expired`, `name-exists`, `port-taken`.
+ * `capability-expired`, `name-invalid`, `name-exists`, `port-taken`.
  */
 export async function connectGateway(
   system: System,
@@ -33,10 +34,10 @@ export async function connectGateway(
   path: string,
   options: ConnectGatewayOptions = {},
 ): Promise<ConnectedGateway> {
-  checkOptionNames('A connection to a gateway', options, ['address'])
+  checkOptionNames('connectGateway', options, ['address'])
   const parsed = parseInvitation(invitation)
   const { directory } = system
-  const names = path.split('/').filter((name) => name !== '')
+  const names = namesToRow(path)
   const place = [Capability.partsOf(directory.capability).object, ...names].join('/')
   const identity = `gateway.${createHash('sha256').update(place).digest('hex').slice(0, 32)}`
   const link = new GatewayLink({ ...parsed, address: options.address ?? parsed.address }, system.clock)

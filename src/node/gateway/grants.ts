@@ -67,7 +67,7 @@ const gatewayRows = new Rows<Credentials>('gateway/', objectOf({ certificate: wo
  */
 export async function grant(system: System, partner: string, path: string, options: GrantOptions): Promise<string> {
   checkName(partner)
-  checkOptionNames('A grant', options, ['rights', 'operations', 'expiresAtMs', 'quota', 'address'])
+  checkOptionNames('grant', options, ['rights', 'operations', 'expiresAtMs', 'quota', 'address'])
   const { quota, address = `127.0.0.1:${portDefault}`, ...restriction } = options
   parseAddress(address)
   const { rights, operations } = restriction
@@ -76,6 +76,8 @@ export async function grant(system: System, partner: string, path: string, optio
   const root = system.directory.capability
   // `restrict` checks the values as it does for any capability.
   const { expiresAtMs } = root.restrict(restriction)
+  if (expiresAtMs !== undefined && expiresAtMs <= system.clock.wallMs())
+    throw invalidOption('expiresAtMs', expiresAtMs, 'a time in the future, such as Date.now() + 3_600_000')
   const wrong = operations?.find((name) => !isOperationName(name))
   if (wrong !== undefined) throw invalidOption('An operation', wrong, 'one of the service, and not a standard one')
   const secret = randomBytes(32).toString('hex')

@@ -24,6 +24,9 @@ export function invitationText(invitation: Invitation): string {
 
 /** @throws CardumenError `invitation-invalid`, which repeats nothing of the text. */
 export function parseInvitation(given: string): Invitation {
+  // A caller may pass an unset variable, or a file that was read without an encoding.
+  if (typeof given !== 'string')
+    throw new CardumenError('invitation-invalid', `An invitation must be a string; this has the type ${typeof given}.`)
   const invitation = fromCopiedText(invitationScheme, schema, given)
   if (invitation !== undefined && isHex(invitation.id) && isHex(invitation.secret)) return invitation
   throw new CardumenError('invitation-invalid', 'This is not a valid invitation: it may be cut off or mistyped.', {

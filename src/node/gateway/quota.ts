@@ -24,7 +24,9 @@ export type GivenQuota = { readonly [Name in keyof Quota]?: number | undefined }
 
 /** @throws CardumenError `option-invalid` */
 export function quotaOf(given: GivenQuota = {}): Quota {
-  checkOptionNames('The quota', given, names)
+  if (typeof given !== 'object' || given === null)
+    throw invalidOption('quota', given, 'an object, such as { calls: 100 }')
+  checkOptionNames('quota', given, names)
   const quota = { ...quotaDefault }
   for (const name of names) {
     const value = given[name] ?? quota[name]

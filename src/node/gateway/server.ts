@@ -9,7 +9,7 @@ import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 
 import * as http2 from 'node:http2'
 import type { AddressInfo, Socket } from 'node:net'
 import { createServer, type Server, type TLSSocket } from 'node:tls'
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { type CloseOptions, ClosingTime } from '../../kernel/closing-time.ts'
@@ -56,11 +56,15 @@ interface Connection {
  * @throws CardumenError `option-invalid` if it cannot listen.
  */
 export async function serveGateway(system: System, options: ServeGatewayOptions = {}): Promise<ServedGateway> {
-  checkOptionNames('A gateway', options, ['port', 'listen'])
+  checkOptionNames('serveGateway', options, ['port', 'listen'])
+  const { port = portDefault } = options
+  // Node would take a string for the path of a Unix socket.
+  if (!Number.isInteger(port) || port < 0 || port > 65_535)
+    throw invalidOption('port', port, 'a whole number from 0 to 65535')
   const { certificate: cert, key } = await credentialsOf(system.member.engine)
   const gateway = new Gateway(system, createServer({ ...tlsOptions, cert, key, noDelay: true }))
   try {
-    await gateway.start(options)
+    await gateway.start(port, options.listen)
   } catch (error) {
     await gateway.close()
     throw error
@@ -92,7 +96,7 @@ class Gateway implements ServedGateway {
     this.#tally = new AuditTally(system.member.audit, () => system.clock.now())
   }
 
-  async start({ port = portDefault, listen }: ServeGatewayOptions): Promise<void> {
+  async start(port: number, listen: string | undefined): Promise<void> {
     this.#following = await follow(this.#system.member.engine, this.#system.clock, grantRows.prefix, {
       // A grant may be newer than the listing, so one that is missing is looked up again.
       onListing: () => this.#grants.forEach((_, key) => void this.#recheck(key)),
