@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline'
 import { after, before, describe, it } from 'node:test'
 import type { System } from '../../src/cardumen.ts'
 import { connectGateway, type Grant, grant, serveGateway } from '../../src/gateway.ts'
-import { until } from '../cli/fixtures/sandbox.ts'
+import { ended, until } from '../cli/fixtures/sandbox.ts'
 import { slow } from '../effort.ts'
 import { patient, programText, projectIn, running, Worker } from '../services/fixtures/kept.ts'
 import { failureOf, outcomeOf, Shop, shopPath, TwoSystems } from './fixtures/two-systems.ts'
@@ -61,6 +61,26 @@ describe('cardumen gateway', () => {
       assert.match(stderr, text)
       assert.doesNotMatch(stdout + stderr, /SECRET/)
     }
+  })
+
+  it('can be interrupted while the other gateway does not answer', async () => {
+    const silent = createServer((socket) =>
+      socket
+        .on('error', () => undefined)
+        .resume()
+        .unref(),
+    ).unref()
+    await once(silent.listen(0, '127.0.0.1'), 'listening')
+    const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`
+    const invitation = await grant(two.ours, 'waiting', shopPath, { rights: 'read', address })
+    const child = two.theirBox.start(['gateway', 'connect', '-', '/partners/waiting'])
+    const end = ended(child)
+    child.stdin?.end(invitation)
+    silent.once('connection', () => child.kill('SIGINT'))
+    assert.deepEqual(await end, { code: 130, signal: null, stdout: '', stderr: '' })
+    const connecting = connectGateway(two.theirs, invitation, '/partners/waiting', { signal: AbortSignal.abort() })
+    assert.equal(await outcomeOf(connecting), 'cancelled no')
+    silent.close()
   })
 
   it('survives kill -9 of either gateway, and says truthfully which calls may have run', slow, async () => {

@@ -163,9 +163,15 @@ const connectCommand: CommandDefinition = {
     using interruption = new Interruption()
     const { connectGateway } = await import('../../node/gateway/connect.ts')
     await using system = await joinExisting(options)
-    await using _connected = await connectGateway(system, invitation, path, { address: options.address })
-    print(path)
-    return await untilStopped(system, interruption)
+    const { signal } = interruption
+    try {
+      await using _connected = await connectGateway(system, invitation, path, { address: options.address, signal })
+      print(path)
+      return await untilStopped(system, interruption)
+    } catch (error) {
+      if (signal.aborted) return interruption.exitCode
+      throw error
+    }
   },
 }
 

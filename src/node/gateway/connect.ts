@@ -3,10 +3,12 @@
  * Its identity follows from the path, so capabilities for it still work after a restart or with a new invitation.
  */
 import { createHash } from 'node:crypto'
-import { isCardumenError, restated } from '../../base/cardumen-error.ts'
-import { checkOptionNames } from '../../base/option-names.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { checkOptionNames, checkWait } from '../../base/option-names.ts'
+import type { Signal } from '../../base/signal.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { CloseOptions } from '../../kernel/closing-time.ts'
+import { settlesWithin } from '../../kernel/sleep.ts'
 import type { Directory } from '../../services/directory/client.ts'
 import { namesToRow } from '../../services/directory/paths.ts'
 import type { System } from '../../services/system.ts'
@@ -16,6 +18,8 @@ import { parseInvitation } from './invitation.ts'
 export interface ConnectGatewayOptions {
   /** Replaces the `host:port` in the invitation. The certificate must still be the same. */
   readonly address?: string | undefined
+  /** Ends the wait for the other gateway's first answer. It has no effect afterwards. */
+  readonly signal?: Signal | undefined
 }
 
 export interface ConnectedGateway extends AsyncDisposable {
@@ -26,7 +30,7 @@ export interface ConnectedGateway extends AsyncDisposable {
 /**
  * Makes the service of an invitation available at `path`, until it or the system is closed. Creates missing directories.
  * @throws CardumenError `invitation-invalid`, `unreachable`, `handshake-refused`, `capability-refused`,
- * `capability-expired`, `name-invalid`, `name-exists`, `port-taken`.
+ * `capability-expired`, `name-invalid`, `name-exists`, `port-taken`, `cancelled`.
  */
 export async function connectGateway(
   system: System,
@@ -34,7 +38,9 @@ export async function connectGateway(
   path: string,
   options: ConnectGatewayOptions = {},
 ): Promise<ConnectedGateway> {
-  checkOptionNames('connectGateway', options, ['address'])
+  checkOptionNames('connectGateway', options, ['address', 'signal'])
+  checkWait(options)
+  const { signal } = options
   const parsed = parseInvitation(invitation)
   const { directory } = system
   const names = namesToRow(path)
@@ -43,7 +49,10 @@ export async function connectGateway(
   const link = new GatewayLink({ ...parsed, address: options.address ?? parsed.address }, system.clock)
   await using undo = new AsyncDisposableStack()
   undo.defer(() => link.close())
-  await link.connect()
+  const connecting = link.connect()
+  if (!(await settlesWithin(system.clock, Infinity, connecting, signal)))
+    throw new CardumenError('cancelled', 'The wait for the gateway was cancelled.', { cause: signal?.reason })
+  await connecting
   const served = await system.member
     .serve({ name: 'gateway', operations: {} }, {}, { identity, forwarder: link })
     .catch((error: unknown) => {
