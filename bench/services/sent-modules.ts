@@ -1,4 +1,11 @@
-/** The time until a large module has answered on a host that has never seen it, beside one that has its own copy. */
+/**
+ * The time until a large module has answered on a host that has never seen it, beside one that has its own copy. Much of
+ * it is the start of a process, so that host runs the package, as those of users do.
+ */
+import { execFile } from 'node:child_process'
+import { join as joinPath } from 'node:path'
+import { promisify } from 'node:util'
+import { stageCode } from '../../scripts/package.ts'
 import { join } from '../../src/cardumen.ts'
 import { needsEtcd } from '../../test/engine/fixtures/etcd.ts'
 import { Machines } from '../../test/enrolment/fixtures/machines.ts'
@@ -8,11 +15,14 @@ import type { Context, Row, SuiteResult } from '../harness/suite.ts'
 
 const MODULE_BYTES = 5_000_000
 
-export async function measureSentModules({ effort, progress }: Context): Promise<SuiteResult> {
+export async function measureSentModules({ effort, progress, diskFolder }: Context): Promise<SuiteResult> {
   if (typeof needsEtcd.skip === 'string') return { rows: [], skipped: [needsEtcd.skip], raw: undefined }
   await using machines = new Machines()
   const a = await machines.init()
-  const b = await machines.join('b', 1)
+  const b = await machines.join('b', 1, '--no-start')
+  const staged = joinPath(diskFolder, 'package')
+  await stageCode(staged)
+  await promisify(execFile)(process.execPath, [joinPath(staged, 'bin/cardumen.js'), 'up'], { cwd: b.folder })
   await using system = await join({ home: a.home })
   const ways = {
     job: (path: string) => system.import<{ f0(n: number): number }>(path, { on: 'b.m1' }).f0(1),
