@@ -35,6 +35,7 @@ import {
 } from './interface.ts'
 import { namesIn, namesToRow } from './paths.ts'
 
+export { isName, nameBytesMax } from './names.ts'
 export { namesToRow }
 
 type Sent = Parameters<DirectoryClient['install']>[0]['changes'][number]

@@ -1,0 +1,188 @@
+/**
+ * Files as programs see them, and what the server of a file answers.
+ *
+ * A file never changes. Its capability names it, and a row of the directory gives it a path; to replace a file is to
+ * change that row. Paths consist of real file names: `names.ts` maps them to names of rows.
+ */
+import type { Signal } from '../../base/signal.ts'
+import type { Capability } from '../../kernel/capabilities/capability.ts'
+import { bytes, checked, finiteNumber, objectOf, optional, wholeNumber } from '../../kernel/schemas.ts'
+import { defineService } from '../../kernel/service.ts'
+import { isDigest } from '../../platform/content-files.ts'
+
+export const filesIdentity = '_files'
+export const copiesDefault = 2
+export const copiesMax = 16
+/** The largest item of the stream `read`. */
+export const pieceBytesMax = 1_048_576
+/** Larger ranges must be streamed. */
+export const readBytesMax = 1_024 * 1_048_576
+/** What an uncommitted version may hold in memory. */
+export const editBytesMax = 256 * 1_048_576
+
+/** Any server can offer files by implementing this; the object of the capability is the file. */
+export const FileService = defineService('file', {
+  stat: {
+    right: 'read',
+    output: objectOf({
+      sizeBytes: wholeNumber(),
+      modifiedMs: finiteNumber(),
+      digest: optional(checked('a SHA-256 in hexadecimal', isDigest)),
+    }),
+    idempotent: true,
+  },
+  /** A range that reaches beyond the end of the file is cut off there. */
+  read: {
+    right: 'read',
+    input: objectOf({ offset: optional(wholeNumber()), sizeBytes: optional(wholeNumber()) }),
+    output: bytes(pieceBytesMax),
+    stream: true,
+  },
+})
+
+/** A path, or the capability of a file or a folder. */
+export type FileTarget = string | Capability
+
+type Pieces = Iterable<Uint8Array> | AsyncIterable<Uint8Array>
+
+/** Text is stored as UTF-8. A function gets the offset from which an upload continues. */
+export type FileSource = string | Uint8Array | Pieces | ((offset: number) => Pieces) | { readonly file: string }
+
+/** The version that a row must have, or that it must not exist. */
+export type ExpectedVersion = number | 'absent'
+
+export interface FileEntry {
+  /** Empty for a capability, and for the root. */
+  readonly name: string
+  readonly kind: 'file' | 'folder' | 'other'
+  readonly capability: Capability
+  /** Of the row, to pass as `expected`; 0 where there is no row. */
+  readonly version: number
+}
+
+export interface FileStat extends FileEntry {
+  readonly kind: 'file'
+  readonly sizeBytes: number
+  /** SHA-256 in hexadecimal. A file of another server may have none. */
+  readonly digest: string | undefined
+  /** Milliseconds since 1970. */
+  readonly modifiedMs: number
+  /** How many hosts should have it. */
+  readonly copies: number
+}
+
+export interface FolderStat extends FileEntry {
+  readonly kind: 'folder' | 'other'
+  /** When the row was entered; 0 where there is no row. */
+  readonly modifiedMs: number
+}
+
+export type Stat = FileStat | FolderStat
+
+export interface CreateFileOptions {
+  /** How many hosts should have it, as far as there are hosts. Default 2. */
+  readonly copies?: number | undefined
+  /** What is true when the call resolves. Default `synced`: every copy is on a disk. */
+  readonly durability?: Durability | undefined
+  /** The file is refused unless it has this SHA-256, in hexadecimal. */
+  readonly sha256?: string | undefined
+  /** Default: that of the file on disk, otherwise now. */
+  readonly modifiedMs?: number | undefined
+  /** Names the upload, so that a later call on this host with the same name continues it. */
+  readonly upload?: string | undefined
+  /** Called with the bytes stored so far, including those of earlier attempts. */
+  readonly onProgress?: ((doneBytes: number) => void) | undefined
+  readonly signal?: Signal | undefined
+}
+
+export type Durability = 'synced' | 'local' | 'written'
+
+export interface LinkOptions {
+  /** Default: any file at this path is replaced. */
+  readonly expected?: ExpectedVersion | undefined
+  /** True: missing folders are created. */
+  readonly parents?: boolean | undefined
+}
+
+export interface PutOptions extends CreateFileOptions, LinkOptions {}
+
+export interface ReadFileOptions {
+  readonly offset?: number | undefined
+  /** Default: up to the end. A range that reaches beyond the end is cut off there. */
+  readonly sizeBytes?: number | undefined
+  readonly signal?: Signal | undefined
+}
+
+export interface ListFilesOptions {
+  /** True: with sizes and times. A file that cannot be read is then of the kind `other`. */
+  readonly stat?: boolean | undefined
+  readonly signal?: Signal | undefined
+}
+
+export type FileChange =
+  | { readonly kind: 'enter'; readonly path: string; readonly capability: Capability }
+  | { readonly kind: 'replace'; readonly path: string; readonly capability: Capability; readonly expected: number }
+  | { readonly kind: 'remove'; readonly path: string; readonly expected?: number }
+
+/** An uncommitted version of a file. It lives in this process, and only holds what was changed. */
+export interface FileEdit {
+  readonly sizeBytes: number
+  /** Overwrites bytes, and extends the file if they reach beyond its end. @throws CardumenError `out-of-bounds`. */
+  modify(offset: number, bytes: Uint8Array | string): void
+  insert(offset: number, bytes: Uint8Array | string): void
+  delete(offset: number, sizeBytes: number): void
+  read(options?: ReadFileOptions): Promise<Uint8Array>
+  /**
+   * Makes a new file, at `path` or else at the path that was edited, if there is one.
+   * @throws CardumenError `name-clash` if the edited path has changed meanwhile.
+   */
+  commit(options?: PutOptions & { readonly path?: string | undefined }): Promise<FileStat>
+}
+
+/** Every method can fail with the errors of the directory, such as `name-unknown`, and with `right-missing`. */
+export interface Files {
+  /**
+   * Stores a file and gives it a path.
+   * @throws CardumenError `name-clash` if the row is not as expected, `wrong-kind` if it is not a file, `disk-full`.
+   */
+  put(path: string, source: FileSource, options?: PutOptions): Promise<FileStat>
+  /** Stores a file without a path. It is collected unless its capability is stored in the system, or it is touched. */
+  create(source: FileSource, options?: CreateFileOptions): Promise<FileStat>
+  /** @throws CardumenError `wrong-kind`, `object-unknown`, `content-missing`, `too-large`. */
+  read(target: FileTarget, options?: ReadFileOptions): Promise<Uint8Array>
+  /** Bytes that are not UTF-8 become U+FFFD. */
+  text(target: FileTarget, options?: ReadFileOptions): Promise<string>
+  stream(target: FileTarget, options?: ReadFileOptions): AsyncIterable<Uint8Array>
+  stat(target: FileTarget): Promise<Stat>
+  /** Lists a folder, by default the root. */
+  list(target: FileTarget, options: ListFilesOptions & { readonly stat: true }): AsyncIterable<Stat>
+  list(target?: FileTarget, options?: ListFilesOptions): AsyncIterable<FileEntry>
+  /** Yields everything below a folder, each folder before its contents. A folder with several names is entered once. */
+  walk(
+    target?: FileTarget,
+    options?: Pick<ListFilesOptions, 'signal'>,
+  ): AsyncIterable<Stat & { readonly /** From the folder that is walked, without a leading `/`. */ path: string }>
+  /** With `parents`, a folder that exists is not an error. @throws CardumenError `name-exists`. */
+  mkdir(path: string, options?: { readonly parents?: boolean | undefined }): Promise<void>
+  /** Removes a name. @throws CardumenError `name-clash`, `directory-not-empty`. */
+  remove(
+    path: string,
+    options?: { readonly expected?: number | undefined; readonly recursive?: boolean | undefined },
+  ): Promise<void>
+  /** Atomic. Only a file can be overwritten, by a file. @throws CardumenError `name-exists`, `wrong-kind`. */
+  move(source: string, target: string, options?: { readonly overwrite?: boolean | undefined }): Promise<void>
+  /** Makes a new file with the same contents, which are not stored again. */
+  copy(source: FileTarget, target: string, options?: LinkOptions): Promise<FileStat>
+  /** Gives a file a path, or one more. */
+  link(path: string, capability: Capability, options?: LinkOptions): Promise<FileStat>
+  /** Changes up to 32 rows, all or none. Resolves to their version. @throws CardumenError `name-clash`. */
+  install(changes: readonly FileChange[]): Promise<number>
+  /** Copies are added and removed in the background. */
+  setCopies(target: FileTarget, copies: number): Promise<void>
+  /** Postpones the collection of a file that nothing in the system names. */
+  touch(target: FileTarget): Promise<void>
+  /** Without a target, the version starts empty. */
+  edit(target?: FileTarget): Promise<FileEdit>
+  /** The files below a directory, with only the rights of its capability. */
+  at(directory: Capability | { readonly capability: Capability }): Files
+}

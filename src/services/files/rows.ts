@@ -1,0 +1,83 @@
+/**
+ * The record of a file in the engine. It is the holder of the file's contents, and its value is MessagePack.
+ *
+ *     file/<object, 14 hex>    version, digest, size, created, modified, touched, copies, last path, condemned
+ */
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { decode, encode } from '../../base/codec.ts'
+import type { Random } from '../../base/random.ts'
+import { Capability, decodeHeader } from '../../kernel/capabilities/capability.ts'
+
+const formatVersion = 1
+const objectDigits = 14
+/** Files have an arbitrary range of object numbers, so that most other capabilities are told apart without a read. */
+const objectCount = 2 ** 44
+const firstObject = 0x1e7 * objectCount
+
+export const recordPrefix = 'file/'
+
+/** Where a file was entered or removed last. Only a capability with all rights changes it. */
+export interface LastPath {
+  /** The object number of the directory. */
+  readonly directory: number
+  /** The name of the row. */
+  readonly name: string
+  /** In file names, from the root directory of the process that wrote it. */
+  readonly path: string
+  readonly masks: readonly number[]
+}
+
+/** Times are milliseconds since 1970. */
+export interface FileRecord {
+  readonly digest: string
+  readonly sizeBytes: number
+  readonly createdMs: number
+  readonly modifiedMs: number
+  /** When it was last created, touched, or given another path. */
+  readonly touchedMs: number
+  readonly copies: number
+  readonly lastPath: LastPath | undefined
+  /** When a pass of the collector found that nothing names it. */
+  readonly condemnedMs: number | undefined
+}
+
+export function drawObject(random: Random): number {
+  return firstObject + random.below(2 ** 22) * 2 ** 22 + random.below(2 ** 22)
+}
+
+export function mayBeFile(capability: Capability): boolean {
+  const object = objectIn(capability)
+  return object >= firstObject && object < firstObject + objectCount
+}
+
+export function objectIn(capability: Capability): number {
+  return decodeHeader(Capability.toBytes(capability)).object
+}
+
+export function recordKeyOf(object: number): string {
+  return recordPrefix + object.toString(16).padStart(objectDigits, '0')
+}
+
+export function objectOfKey(key: string): number {
+  return Number.parseInt(key.slice(recordPrefix.length), 16)
+}
+
+export function encodeRecord(record: FileRecord): Uint8Array {
+  const { digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, lastPath: last, condemnedMs = null } = record
+  const path = last === undefined ? null : [last.directory, last.name, last.path, last.masks]
+  return encode([formatVersion, digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, path, condemnedMs])
+}
+
+type PackedPath = [number, string, string, number[]]
+type Packed = [number, string, number, number, number, number, number, PackedPath | null, number | null]
+
+/** @throws CardumenError `state-newer`. */
+export function decodeRecord(value: Uint8Array): FileRecord {
+  const fields = decode(value)
+  if (!Array.isArray(fields) || fields[0] !== formatVersion)
+    throw new CardumenError('state-newer', 'This file was created by a newer version of Cardumen.')
+  const [, digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, last, condemnedMs] = fields as Packed
+  const lastPath = last === null ? undefined : { directory: last[0], name: last[1], path: last[2], masks: last[3] }
+  const times = { createdMs, modifiedMs, touchedMs, condemnedMs: condemnedMs ?? undefined }
+  return { digest, sizeBytes, copies, lastPath, ...times }
+}
