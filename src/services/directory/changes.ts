@@ -19,6 +19,8 @@ export type DirectoryChange =
   | { readonly kind: 'replace'; readonly path: string; readonly capability: Capabilities; readonly expected: number }
   | { readonly kind: 'remove'; readonly path: string; readonly expected?: number }
   | { readonly kind: 'masks'; readonly path: string; readonly masks: GivenMasks; readonly expected?: number }
+  /** Changes nothing. The row must have the version `expected`; without one, it must not exist. */
+  | { readonly kind: 'check'; readonly path: string; readonly expected?: number | undefined }
 
 /** What a name led to at the moment of the look-up. */
 export interface Found {

@@ -72,6 +72,25 @@ describe('the directory', () => {
       })
     }))
 
+  it('installs only if the rows that it checks are as expected, and leaves those unchanged', () =>
+    playDirectory(({ on }) =>
+      on('m1', async (root) => {
+        const { capability } = root
+        const expected = await root.enter('/x', capability)
+        const enter = { kind: 'enter', path: '/y', capability } as const
+        for (const wrong of [{ path: '/x' }, { path: '/x', expected: expected + 1 }, { path: '/z', expected }])
+          await assert.rejects(root.install([{ kind: 'check', ...wrong }, enter]), { code: 'name-clash' })
+        const checks = [
+          { kind: 'check', path: '/x', expected },
+          { kind: 'check', path: '/z' },
+        ] as const
+        await root.restrict({ rights: ['read', 'owner'] }).install(checks)
+        await assert.rejects(root.restrict({ rights: ['read'] }).install(checks), { code: 'access-refused' })
+        await root.install([...checks, enter])
+        assert.equal((await root.lookup('/x')).version, expected)
+      }),
+    ))
+
   it('reports each change to watchers once, even if the server moves', () =>
     playDirectory(async ({ on, world }) => {
       const seen: string[] = []

@@ -15,6 +15,7 @@ import {
   masksAfter,
   mayKnowOf,
   narrowed,
+  needColumn,
   needRight,
   wholeMasks,
 } from './access.ts'
@@ -26,7 +27,7 @@ import type { Place } from './walk.ts'
 
 /** A change as the caller sent it. */
 export interface Edit {
-  readonly kind: 'enter' | 'replace' | 'remove' | 'masks'
+  readonly kind: 'enter' | 'replace' | 'remove' | 'masks' | 'check'
   readonly capabilities?: readonly Capability[] | undefined
   readonly masks?: Masks | undefined
   readonly expected?: number | undefined
@@ -43,6 +44,7 @@ export interface Asking {
 
 /** @throws CardumenError `right-missing`, `name-exists`, `name-unknown`, `name-clash`, `access-refused`, `option-invalid`. */
 export function planEdit(plan: Plan, target: Target, edit: Edit, asking: Asking): void {
+  if (edit.kind === 'check') return planCheck(plan, target, edit)
   needRight(target.place.rights, 'modify', asking.operation)
   switch (edit.kind) {
     case 'enter':
@@ -61,6 +63,14 @@ export function planEdit(plan: Plan, target: Target, edit: Edit, asking: Asking)
       return plan.put(target, 'masks', { ...row, masks })
     }
   }
+}
+
+/** Tells the caller no more than a listing would. */
+function planCheck(plan: Plan, { row, place }: Target, { expected }: Edit): void {
+  needColumn(place.rights)
+  const isKnown = row.value !== undefined && mayKnowOf(row.value.masks, place.rights)
+  if (expected !== (isKnown ? row.version : undefined)) throw clash()
+  plan.require(row.condition)
 }
 
 /** @throws CardumenError as `planEdit`. */
@@ -137,6 +147,13 @@ export class Plan {
   readonly #operations: Operation[] = []
   readonly #conditions = new Map<string, Condition>()
 
+  /** Adds the condition of a row that is only checked. */
+  require(condition: Condition): void {
+    if (this.#conditions.has(condition.key))
+      throw new CardumenError('option-invalid', 'One transaction can change a row only once.')
+    this.#conditions.set(condition.key, condition)
+  }
+
   /** Adds a condition and a write that do not concern a row. */
   also(condition: Condition, operation: Operation): void {
     this.#conditions.set(condition.key, condition)
@@ -172,9 +189,7 @@ export class Plan {
   }
 
   #change({ place, row, head }: Target, kind: HeadChange['kind'], after: readonly number[], more: number): void {
-    if (this.#conditions.has(row.key))
-      throw new CardumenError('option-invalid', 'One transaction can change a row only once.')
-    this.#conditions.set(row.key, row.condition)
+    this.require(row.condition)
     const { directory, name } = place
     const touched = this.#touched.get(directory) ?? { head, changes: [], count: head.value.count }
     this.#touched.set(directory, touched)

@@ -117,7 +117,7 @@ function isListOf(value: unknown, itemsMax: number, isItem: (item: unknown) => b
 const written = objectOf({ on, version: optional(version) })
 
 const change = objectOf({
-  kind: oneOf('enter', 'replace', 'remove', 'masks'),
+  kind: oneOf('enter', 'replace', 'remove', 'masks', 'check'),
   path,
   capabilities: optional(capabilities),
   masks: optional(masks),
