@@ -77,6 +77,10 @@ export { midway } from './lab/memory/midway.ts'
 export { munin } from './lab/memory/munin.ts'
 export { orca } from './lab/memory/orca.ts'
 
+// Files.
+export { primaryCopy } from './lab/files/primary-copy.ts'
+export { weightedVoting } from './lab/files/weighted-voting.ts'
+
 // Allocation.
 export { senderStarted } from './lab/allocation/sender-started.ts'
 export { receiverStarted } from './lab/allocation/receiver-started.ts'

@@ -8,6 +8,7 @@ import { deadlock } from './deadlock/subject.ts'
 import { election } from './election/subject.ts'
 import { exclusion } from './exclusion/subject.ts'
 import { faultTolerance } from './fault-tolerance/subject.ts'
+import { files } from './files/subject.ts'
 import { groups } from './groups/subject.ts'
 import { memory } from './memory/subject.ts'
 import type { Subject } from './protocol/subject.ts'
@@ -25,6 +26,7 @@ export const subjects: readonly Subject[] = [
   deadlock,
   groups,
   memory,
+  files,
   allocation,
   coScheduling,
   faultTolerance,
