@@ -37,6 +37,8 @@ import { namesIn, namesToRow } from './paths.ts'
 
 export { isName, nameBytesMax } from './names.ts'
 export { namesToRow }
+export { decodeRemovedRow, putRemovedRow, removedPrefix, removedPrefixOf, type RemovedRow } from './removed-rows.ts'
+export { headKeyOf, rowsPrefix, rowsPrefixOf } from './rows.ts'
 
 type Sent = Parameters<DirectoryClient['install']>[0]['changes'][number]
 

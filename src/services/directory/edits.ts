@@ -5,7 +5,7 @@
  * A row that the caller may not know of is treated as absent, except that its name cannot be used for a new row.
  */
 import type { Condition, Operation } from '../../platform/engine.ts'
-import type { Capability } from '../../kernel/capabilities/capability.ts'
+import { Capability, decodeHeader } from '../../kernel/capabilities/capability.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import {
   absent,
@@ -21,6 +21,7 @@ import {
 } from './access.ts'
 import type { Masks } from './changes.ts'
 import { rowsPerDirectoryMax } from './interface.ts'
+import type { RemovedRow } from './removed-rows.ts'
 import { type DirectoryRow, encodeHead, encodeRow, type Head, type HeadChange } from './rows.ts'
 import type { Read } from './store.ts'
 import type { Place } from './walk.ts'
@@ -51,11 +52,12 @@ export function planEdit(plan: Plan, target: Target, edit: Edit, asking: Asking)
       if (target.row.value !== undefined) throw asking.isInstall ? clash() : nameExists()
       return plan.put(target, 'entered', enteredRow(given(edit.capabilities), edit.masks, asking))
     case 'replace': {
-      const { masks } = presentRow(target, edit, asking)
-      return plan.put(target, 'replaced', enteredRow(given(edit.capabilities), masks, asking))
+      const row = presentRow(target, edit, asking)
+      plan.noteRemoval(target, row, 'replaced', asking.nowMs)
+      return plan.put(target, 'replaced', enteredRow(given(edit.capabilities), row.masks, asking))
     }
     case 'remove':
-      presentRow(target, edit, asking)
+      plan.noteRemoval(target, presentRow(target, edit, asking), 'removed', asking.nowMs)
       return plan.remove(target)
     case 'masks': {
       const row = presentRow(target, edit, asking)
@@ -110,6 +112,11 @@ function given<Value>(value: Value | undefined): Value {
   throw new CardumenError('option-invalid', 'The change does not say what to write.')
 }
 
+function isSameObject(left: Capability, right: Capability): boolean {
+  const [one, other] = [left, right].map((capability) => decodeHeader(Capability.toBytes(capability)).object)
+  return one === other && Capability.portOf(left) === Capability.portOf(right)
+}
+
 function nameExists(): CardumenError {
   return new CardumenError('name-exists', 'The directory already has a row with this name.')
 }
@@ -146,6 +153,8 @@ export class Plan {
   readonly #touched = new Map<number, Touched>()
   readonly #operations: Operation[] = []
   readonly #conditions = new Map<string, Condition>()
+  readonly #removed: RemovedRow[] = []
+  readonly #entered: Capability[] = []
 
   /** Adds the condition of a row that is only checked. */
   require(condition: Condition): void {
@@ -165,6 +174,18 @@ export class Plan {
     const isNew = target.row.value === undefined
     this.#change(target, kind, row.masks, isNew ? 1 : 0)
     this.#operations.push({ kind: 'put', key: target.row.key, value: encodeRow(row) })
+    this.#entered.push(...row.capabilities)
+  }
+
+  noteRemoval({ place, row: { version } }: Target, row: DirectoryRow, how: RemovedRow['how'], removedMs: number): void {
+    const { directory, name } = place
+    this.#removed.push({ directory, name, version, row, how, removedMs, noticedMs: undefined })
+  }
+
+  /** The rows that go, except those whose object this transaction enters again: that is a move. */
+  get removed(): readonly RemovedRow[] {
+    const isEntered = (old: Capability): boolean => this.#entered.some((entered) => isSameObject(old, entered))
+    return this.#removed.filter(({ row }) => !row.capabilities.every(isEntered))
   }
 
   remove(target: Target): void {

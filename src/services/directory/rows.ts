@@ -17,6 +17,8 @@ import { changeKinds } from './interface.ts'
 const formatVersion = 1
 const numberDigits = 14
 
+export const rowsPrefix = 'row/'
+
 export interface Head {
   readonly columns: readonly string[]
   readonly count: number
@@ -44,7 +46,7 @@ export function headKeyOf(directory: number): string {
 }
 
 export function rowsPrefixOf(directory: number): string {
-  return `row/${digitsOf(directory)}/`
+  return `${rowsPrefix}${digitsOf(directory)}/`
 }
 
 export function rowKeyOf(directory: number, name: string): string {
@@ -95,6 +97,6 @@ function unreadable(): never {
   )
 }
 
-function digitsOf(directory: number): string {
+export function digitsOf(directory: number): string {
   return directory.toString(16).padStart(numberDigits, '0')
 }

@@ -15,6 +15,7 @@ import type { AuditNote } from '../../kernel/standard/audit.ts'
 import type { ObjectHooks } from '../../kernel/standard/standard-objects.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { columnNames, hasColumn, isOwner, mayKnowOf, needColumn, needRight } from './access.ts'
+import { filesFeature, mayBeFile } from '../files/interface.ts'
 import { rootWrite } from '../root.ts'
 import { type Asking, type Edit, planEdit, planMove } from './edits.ts'
 import { Feeds } from './feeds.ts'
@@ -257,10 +258,14 @@ function partsOf(member: Member, served: Served): Parts {
   const store = new DirectoryStore(engine, fence)
   const walks = new Walks(store, (given, use) => served.opens(given, use))
   const positions = new Positions(Capability.toBytes(capability).subarray(-keyedHashBytes))
-  const reads = new Reads({ store, walks, port: Capability.portOf(capability), clock, positions })
+  const port = Capability.portOf(capability)
+  const reads = new Reads({ store, walks, port, clock, positions })
+  let hasFiles = false
+  member.onceInUse(filesFeature, () => void (hasFiles = true))
   const writes = new Writes({
     ...{ store, walks },
     audited: ({ context }, changes) => auditNotesOf(context, changes).map((note) => audit.operation(note)),
+    isKept: (row) => row.capabilities.some((each) => mayBeFile(each) || (hasFiles && Capability.portOf(each) === port)),
   })
   return { served, store, reads, writes, feeds: new Feeds(engine, clock), numbers: new ObjectNumbers(fence) }
 }

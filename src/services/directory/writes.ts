@@ -8,6 +8,7 @@
 import type { Operation } from '../../platform/engine.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { Plan, type PlannedChange, type Target } from './edits.ts'
+import { putRemovedRow } from './removed-rows.ts'
 import type { DirectoryRow, Head } from './rows.ts'
 import { type DirectoryStore, type Read, unknownDirectory } from './store.ts'
 import { type Onward, type Place, RefusedOnTheWay, refusedWith, type Start, type Walks } from './walk.ts'
@@ -19,6 +20,8 @@ export interface WritesOptions {
   readonly walks: Walks
   /** Returns the audit's operations for the transaction. */
   readonly audited: (start: Start, changes: readonly PlannedChange[]) => readonly Operation[]
+  /** Whether `undelete` should be able to bring this row back. */
+  readonly isKept: (row: DirectoryRow) => boolean
 }
 
 /** Plans a change of the rows that the paths lead to, in the order of the paths. */
@@ -69,7 +72,7 @@ export class Writes {
     directories: readonly number[],
     decide: Decide,
   ): Promise<number | undefined> {
-    const { store, audited } = this.#options
+    const { store, audited, isKept } = this.#options
     const [heads, rows] = await Promise.all([
       Promise.all(directories.map((directory) => store.head(directory))),
       Promise.all(places.map(({ directory, name }) => store.row(directory, name))),
@@ -89,7 +92,8 @@ export class Writes {
     if (start.context.signal.aborted)
       throw new CardumenError('cancelled', 'The caller gave up before anything was written.')
     const conditions = [...places.flatMap((place) => place.conditions), ...plan.conditions]
-    return await store.write(conditions, [...plan.operations, ...audited(start, plan.changes)])
+    const kept = plan.removed.filter(({ row }) => isKept(row)).map(putRemovedRow)
+    return await store.write(conditions, [...plan.operations, ...kept, ...audited(start, plan.changes)])
   }
 }
 

@@ -20,6 +20,11 @@ export const readBytesMax = 1_024 * 1_048_576
 /** What an uncommitted version may hold in memory. */
 export const editBytesMax = 256 * 1_048_576
 
+/** Marked as in use by the first file of a system. */
+export const filesFeature = 'files'
+
+export { mayBeFile } from './rows.ts'
+
 /** Any server can offer files by implementing this; the object of the capability is the file. */
 export const FileService = defineService('file', {
   stat: {
