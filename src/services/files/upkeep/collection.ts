@@ -1,0 +1,206 @@
+/**
+ * One pass of collection: marks what is named (`marking.ts`), condemns the other records, and deletes those that were
+ * condemned a time of grace ago. Holds and bytes go afterwards, as those of any large value do.
+ *
+ * Nothing is written before the marks are complete. Each write has the pass's fence and the revision of its row as
+ * conditions, and comes directly after the watch has caught up. So a collector that was stopped, for however long,
+ * changes nothing that was touched, linked or brought back meanwhile.
+ */
+import type { Signal } from '../../../base/signal.ts'
+import type { Owned } from '../../../kernel/ownership.ts'
+import type { Entry, Operation } from '../../../platform/engine.ts'
+import { decodeRemovedRow, putRemovedRow, type RemovedRow, removedPrefix } from '../../directory/client.ts'
+import { decodeRecord, encodeRecord, type FileRecord, objectOfKey, recordPrefix } from '../rows.ts'
+import { Marking, type UpkeepParts } from './marking.ts'
+import { type Collected, putRow, readGraceMs, readRow, upkeepPrefix } from './rows.ts'
+import { Scanner } from './scanner.ts'
+import { inTurn } from './turns.ts'
+
+/** A file that has never had a name is left alone for this long, whatever the grace: its put may still be making copies. */
+export const newFileMs = 3_600_000
+/** Each has a condition, and by default etcd takes fewer of those than of writes. */
+const writesAtOnce = 60
+
+/** `condemned` in this pass, `waiting` for the end of its grace, `deleted`, or `reprieved` because it is named again. */
+export type Fate = 'kept' | 'reprieved' | 'condemned' | 'waiting' | 'deleted'
+
+export interface CollectedFile {
+  readonly fate: Exclude<Fate, 'kept'>
+  readonly object: number
+  readonly sizeBytes: number
+  /** Where it was put. */
+  readonly path: string | undefined
+}
+
+export interface CollectOptions {
+  /** True: reports what a pass would do, and changes no file. */
+  readonly dryRun?: boolean | undefined
+  /** Called for each file that is not simply kept. */
+  readonly onFile?: ((file: CollectedFile) => void) | undefined
+  readonly signal?: Signal | undefined
+}
+
+/** Bytes are the sizes of the files; those that share contents each count. */
+export type CollectReport = Readonly<Record<Fate, { files: number; bytes: number }>> & { readonly graceMs: number }
+
+/**
+ * Runs a pass when no other is running.
+ * @throws CardumenError `content-missing` if a large value cannot be read; `cancelled`, `lease-lost`, `compacted`.
+ */
+export function collect(parts: UpkeepParts, options: CollectOptions = {}): Promise<CollectReport> {
+  return inTurn(parts.member, 'collector', options.signal, (owned, signal) =>
+    collectAs(parts, owned, { ...options, signal }),
+  )
+}
+
+export async function collectAs(parts: UpkeepParts, owned: Owned, options: CollectOptions): Promise<CollectReport> {
+  const { engine, clock, address } = parts.member
+  const marking = await Marking.begin(parts, options.signal)
+  try {
+    const graceMs = await readGraceMs(engine)
+    const last = await readRow(engine, 'collected')
+    const now = { address, wallMs: clock.wallMs(), monotonicMs: clock.now() }
+    const collected = { ...now, collectorMs: collectorMsOf(last, now, graceMs) }
+    return await new Pass(parts, owned, marking, collected, graceMs, options).run()
+  } finally {
+    marking.close()
+  }
+}
+
+/**
+ * The clock of the time of grace. Between two passes of one member it follows the monotonic clock. Between members it
+ * follows the wall clocks, but by at most half the grace, in either direction. So a clock that jumps cannot end a grace
+ * that has just begun, and the errors of hosts that take turns cancel out.
+ */
+function collectorMsOf(last: Collected | undefined, now: Omit<Collected, 'collectorMs'>, graceMs: number): number {
+  if (last === undefined) return now.wallMs
+  if (last.address === now.address) return last.collectorMs + now.monotonicMs - last.monotonicMs
+  return last.collectorMs + Math.max(-graceMs / 2, Math.min(graceMs / 2, now.wallMs - last.wallMs))
+}
+
+class Pass {
+  readonly #owned: Owned
+  readonly #marking: Marking
+  readonly #now: Collected
+  readonly #options: CollectOptions
+  readonly #scanner: Scanner
+  readonly #report: CollectReport
+
+  constructor(
+    { member }: UpkeepParts,
+    owned: Owned,
+    marking: Marking,
+    now: Collected,
+    graceMs: number,
+    options: CollectOptions,
+  ) {
+    this.#owned = owned
+    this.#marking = marking
+    this.#now = now
+    this.#options = options
+    this.#scanner = new Scanner(member, options.signal)
+    const none = (): CollectReport[Fate] => ({ files: 0, bytes: 0 })
+    this.#report = { kept: none(), reprieved: none(), condemned: none(), waiting: none(), deleted: none(), graceMs }
+  }
+
+  async run(): Promise<CollectReport> {
+    await this.#marking.markNamed()
+    await this.#marking.markRemoved((row) => !this.#isOver(row.noticedMs))
+    await this.#catchUp()
+    if (this.#options.dryRun !== true) {
+      await this.#commit([], [putRow('collected', this.#now)])
+      // Before the records: `undelete` either finds its row gone, or has rewritten it, which marks its files.
+      for await (const entries of this.#scanner.pages(removedPrefix)) await this.#ageRemovedRows(entries)
+    }
+    for await (const entries of this.#scanner.pages(recordPrefix)) await this.#sweep(entries)
+    return this.#report
+  }
+
+  async #ageRemovedRows(entries: readonly Entry[]): Promise<void> {
+    const writeOf = (entry: Entry, row: RemovedRow): Operation[] => {
+      if (entry.revision > this.#marking.fromRevision) return []
+      if (row.noticedMs === undefined) return [putRemovedRow({ ...row, noticedMs: this.#now.collectorMs })]
+      return this.#isOver(row.noticedMs) ? [{ kind: 'delete', key: entry.key }] : []
+    }
+    const due = entries.flatMap((entry) => writeOf(entry, decodeRemovedRow(entry)).map((write) => ({ entry, write })))
+    for (const batch of batchesOf(due)) {
+      const rows = batch.map(({ entry }) => entry)
+      const writes = batch.map(({ write }) => write)
+      // The files of a row that stays must stay too.
+      if (!(await this.#commit(rows, writes))) this.#marking.spare(rows)
+    }
+  }
+
+  async #sweep(entries: readonly Entry[]): Promise<void> {
+    const due: Judged[] = []
+    for (const entry of entries) {
+      const judged = this.#judge(entry)
+      if (judged.write === undefined || this.#options.dryRun === true) this.#count(judged)
+      else due.push(judged)
+    }
+    for (const batch of batchesOf(due)) {
+      if (batch.some(({ fate }) => fate === 'deleted')) await this.#catchUp()
+      const judged = batch.map(({ entry }) => this.#judge(entry))
+      const writes = judged.flatMap(({ write }) => write ?? [])
+      const rows = judged.map(({ entry }) => entry)
+      // If one record has changed, the others wait for the next pass.
+      const isDone = await this.#commit(rows, writes)
+      for (const each of judged) this.#count(isDone ? each : { ...each, fate: 'kept' })
+    }
+  }
+
+  #judge(entry: Entry): Judged {
+    const { key } = entry
+    const record = decodeRecord(entry.value)
+    const object = objectOfKey(key)
+    const judged = (fate: Fate, write?: Operation): Judged => ({ entry, record, fate, write })
+    const put = (condemnedMs?: number): Operation => ({
+      kind: 'put',
+      key,
+      value: encodeRecord({ ...record, condemnedMs }),
+    })
+    const isCondemned = record.condemnedMs !== undefined
+    if (entry.revision > this.#marking.fromRevision) return judged('kept')
+    if (this.#marking.mentionsOf(object) > 0) return isCondemned ? judged('reprieved', put()) : judged('kept')
+    const isRemoved = this.#marking.isRemoved(object)
+    if (isCondemned)
+      return this.#isOver(record.condemnedMs) && !isRemoved
+        ? judged('deleted', { kind: 'delete', key })
+        : judged('waiting')
+    const isNew = !isRemoved && Math.abs(this.#now.wallMs - record.touchedMs) < newFileMs
+    return isNew ? judged('kept') : judged('condemned', put(this.#now.collectorMs))
+  }
+
+  #isOver(graceFromMs: number | undefined): boolean {
+    return graceFromMs !== undefined && this.#now.collectorMs - graceFromMs >= this.#report.graceMs
+  }
+
+  #count({ entry, record: { sizeBytes, lastPath }, fate }: Judged): void {
+    this.#report[fate].files++
+    this.#report[fate].bytes += sizeBytes
+    if (fate !== 'kept')
+      this.#options.onFile?.({ fate, object: objectOfKey(entry.key), sizeBytes, path: lastPath?.path })
+  }
+
+  #catchUp(): Promise<void> {
+    const then = [{ kind: 'put', key: `${upkeepPrefix}barrier`, value: new Uint8Array(0) } as const]
+    return this.#marking.catchUp(async () => (await this.#owned.commit({ then }, this.#options.signal)).revision)
+  }
+
+  /** False if one of the rows has changed. */
+  async #commit(rows: readonly Entry[], then: readonly Operation[]): Promise<boolean> {
+    const conditions = rows.map(({ key, revision }) => ({ kind: 'revision', key, equals: revision }) as const)
+    return (await this.#owned.commit({ conditions, then }, this.#options.signal)).succeeded
+  }
+}
+
+interface Judged {
+  readonly entry: Entry
+  readonly record: FileRecord
+  readonly fate: Fate
+  readonly write: Operation | undefined
+}
+
+function* batchesOf<Item>(items: readonly Item[]): Generator<readonly Item[]> {
+  for (let start = 0; start < items.length; start += writesAtOnce) yield items.slice(start, start + writesAtOnce)
+}

@@ -1,0 +1,239 @@
+/**
+ * Finds the files that the system names.
+ *
+ * The roots are all rows of the engine outside the directory, and the large values that they hold. A directory counts
+ * only if a root or another directory that counts names it, so cycles do not keep themselves. Pages are read at different
+ * moments, and a capability may move from a row that was not read yet into one that was. So a watch runs from before the
+ * first page, and everything that is written meanwhile is a root too.
+ */
+import { concatBytes } from '../../../base/bytes.ts'
+import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
+import { revision } from '../../../base/identifiers.ts'
+import { type Signal, signalSource } from '../../../base/signal.ts'
+import { toUtf8 } from '../../../base/text.ts'
+import type { Member } from '../../../kernel/member.ts'
+import type { Entry } from '../../../platform/engine.ts'
+import type { Contents } from '../../contents/client.ts'
+import { decodeHold, type Hold, holdKey, holdPrefix } from '../../contents/interface.ts'
+import {
+  decodeRemovedRow,
+  headKeyOf,
+  type RemovedRow,
+  removedPrefix,
+  rowsPrefix,
+  rowsPrefixOf,
+} from '../../directory/client.ts'
+import { directoryIdentity, rootObject } from '../../directory/interface.ts'
+import { filesIdentity } from '../interface.ts'
+import { recordPrefix } from '../rows.ts'
+import { mentionCharacters, Mentions } from './mentions.ts'
+import { ObjectMarks } from './object-marks.ts'
+import { currentRevision } from './rows.ts'
+import { Scanner } from './scanner.ts'
+
+export interface UpkeepParts {
+  readonly member: Member
+  readonly contents: Contents
+}
+
+/** Marks: only a removed row leads to the object; or the system names it, plus 1 for each further mention. */
+const removed = 1
+const named = 2
+const markMax = 255
+type Level = typeof removed | typeof named
+
+/** Where the holder begins in the key of a hold, after `content/`, a SHA-256 in hexadecimal, `/`. */
+const holderStart = holdKey('0'.repeat(64), '').length
+
+export class Marking {
+  /** Every later write is seen by the watch. */
+  readonly fromRevision: number
+  readonly #parts: UpkeepParts
+  readonly #signal: Signal | undefined
+  readonly #scanner: Scanner
+  readonly #mentions: { readonly files: Mentions; readonly directories: Mentions }
+  readonly #files = new ObjectMarks()
+  readonly #directories = new ObjectMarks()
+  readonly #unreadDirectories: Record<Level, number[]> = { [removed]: [], [named]: [] }
+  /** Keys of holds. */
+  readonly #unreadValues = new Set<string>()
+  readonly #watching = signalSource()
+  #watchedRevision: number
+  #watchFailure: { readonly error: unknown } | undefined
+  #onWatched: (() => void) | undefined
+
+  /** Close the result. */
+  static async begin(parts: UpkeepParts, signal: Signal | undefined): Promise<Marking> {
+    const { member } = parts
+    const files = new Mentions((await member.issuer(filesIdentity)).port)
+    const directories = new Mentions((await member.issuer(directoryIdentity)).port)
+    return new Marking(parts, { files, directories }, await currentRevision(member.engine), signal)
+  }
+
+  private constructor(
+    parts: UpkeepParts,
+    mentions: { readonly files: Mentions; readonly directories: Mentions },
+    fromRevision: number,
+    signal: Signal | undefined,
+  ) {
+    this.#parts = parts
+    this.#mentions = mentions
+    this.#signal = signal
+    this.#scanner = new Scanner(parts.member, signal)
+    this.fromRevision = fromRevision
+    this.#watchedRevision = fromRevision
+    signal?.addEventListener('abort', this.close)
+    void this.#watch()
+  }
+
+  readonly close = (): void => {
+    this.#signal?.removeEventListener('abort', this.close)
+    this.#watching.abort()
+  }
+
+  /** How often rows and values mention the file, up to 254. Rows that were written meanwhile may count twice. */
+  mentionsOf(file: number): number {
+    return Math.max(0, this.#files.get(file) - removed)
+  }
+
+  /** Whether only `undelete` could lead to the file. */
+  isRemoved(file: number): boolean {
+    return this.#files.get(file) === removed
+  }
+
+  /**
+   * Reads all roots, and what they lead to.
+   * @throws CardumenError `content-missing` and others: the marks are incomplete then.
+   */
+  async markNamed(): Promise<void> {
+    this.#onDirectory(rootObject, named)
+    for await (const entry of this.#scanner.allExcept([holdPrefix, recordPrefix, removedPrefix, rowsPrefix]))
+      this.#onRow(entry)
+    for await (const entries of this.#scanner.pages(holdPrefix)) {
+      for (const entry of entries) this.#onRow(entry)
+      await this.#readOn()
+    }
+  }
+
+  async markRemoved(isInGrace: (row: RemovedRow) => boolean): Promise<void> {
+    for await (const entries of this.#scanner.pages(removedPrefix))
+      for (const entry of entries) if (isInGrace(decodeRemovedRow(entry))) this.#onRow(entry)
+    await this.#readOn()
+  }
+
+  /** Marks these removed rows after all. `catchUp` follows them. */
+  spare(entries: readonly Entry[]): void {
+    for (const entry of entries) this.#onRow(entry)
+  }
+
+  /**
+   * Resolves when the marks include everything that was named at the last call of `write`.
+   * @param write - writes any row, and resolves to the revision.
+   * @throws CardumenError as `markNamed`, and `compacted` if the watch fell too far behind.
+   */
+  async catchUp(write: () => Promise<number>): Promise<void> {
+    do {
+      const written = await write()
+      while (this.#watchedRevision < written) {
+        if (this.#watchFailure !== undefined) throw this.#watchFailure.error
+        await new Promise<void>((resolve) => (this.#onWatched = resolve))
+      }
+      // New directories and values need no further round, or a busy system would never let this end.
+    } while (await this.#readOn())
+  }
+
+  async #watch(): Promise<void> {
+    const options = { from: revision(this.fromRevision + 1), signal: this.#watching.signal }
+    try {
+      for await (const batch of this.#parts.member.engine.watch('', options)) {
+        for (const change of batch.changes) if (change.kind === 'put') this.#onRow(change)
+        this.#watchedRevision = batch.revision
+        this.#onWatched?.()
+      }
+      throw new CardumenError('cancelled', 'The pass was interrupted.', { cause: this.#signal?.reason })
+    } catch (error) {
+      this.#watchFailure = { error }
+      this.#onWatched?.()
+    }
+  }
+
+  #onRow({ key, value }: Pick<Entry, 'key' | 'value'>): void {
+    if (key.startsWith(holdPrefix)) {
+      // The contents of files are not searched.
+      if (!key.startsWith(recordPrefix, holderStart)) this.#unreadValues.add(key)
+      return
+    }
+    this.#onBytes(value, key.startsWith(removedPrefix) ? removed : named)
+    if (key.includes('cap:')) this.#onBytes(toUtf8(key), named)
+  }
+
+  #onBytes(bytes: Uint8Array, level: Level): void {
+    this.#mentions.directories.find(bytes, (directory) => this.#onDirectory(directory, level))
+    this.#mentions.files.find(bytes, (file) => {
+      const mark = this.#files.get(file)
+      this.#files.set(file, Math.max(level, level === named ? Math.min(markMax, mark + 1) : mark))
+    })
+  }
+
+  #onDirectory(directory: number, level: Level): void {
+    if (this.#directories.get(directory) >= level) return
+    this.#directories.set(directory, level)
+    this.#unreadDirectories[level].push(directory)
+  }
+
+  /**
+   * Reads the directories and large values that were found. True if one of them may have lost a capability before it was
+   * read, to a row that the watch has not reported yet.
+   */
+  async #readOn(): Promise<boolean> {
+    let mayHaveMoved = false
+    for (const key of [...this.#unreadValues]) {
+      this.#unreadValues.delete(key)
+      if (!(await this.#readValue(key))) mayHaveMoved = true
+    }
+    for (;;) {
+      const level = this.#unreadDirectories[named].length > 0 ? named : removed
+      const directory = this.#unreadDirectories[level].pop()
+      if (directory === undefined) return mayHaveMoved
+      for await (const entries of this.#scanner.pages(rowsPrefixOf(directory)))
+        for (const { value } of entries) this.#onBytes(value, level)
+      mayHaveMoved ||= await this.#isOlderThanPass(directory)
+    }
+  }
+
+  /** All rows of a younger directory come through the watch. */
+  async #isOlderThanPass(directory: number): Promise<boolean> {
+    const head = await this.#parts.member.engine.get(headKeyOf(directory))
+    return head === undefined || head.createdRevision <= this.fromRevision
+  }
+
+  /** False if the value has gone meanwhile. */
+  async #readValue(key: string): Promise<boolean> {
+    const hold = await this.#holdAt(key)
+    // No row refers to a value before it is stored, and the watch reports that.
+    if (hold?.isStored !== true) return hold !== undefined
+    try {
+      let tail: Uint8Array = new Uint8Array(0)
+      for (const piece of [await this.#parts.contents.load(hold, this.#signal)]) {
+        const bytes = concatBytes([tail, piece])
+        this.#onBytes(bytes, named)
+        tail = bytes.slice(1 - mentionCharacters)
+        await this.#scanner.pause()
+      }
+      return true
+    } catch (error) {
+      if (!isCardumenError(error) || error.code === 'cancelled') throw error
+      const isNeeded = (await this.#parts.member.engine.get(hold.holder)) && (await this.#holdAt(key))
+      if (isNeeded === undefined) return false
+      const message = `The large value of the row ${hold.holder} may name files, and cannot be read. ${error.message}`
+      throw restated(error, { message })
+    }
+  }
+
+  async #holdAt(key: string): Promise<Hold | undefined> {
+    const entry = await this.#parts.member.engine.get(key)
+    const hold = entry && decodeHold(entry)
+    if (entry === undefined || hold !== undefined) return hold
+    throw new CardumenError('state-newer', `The row ${key} was written by a newer version of Cardumen.`)
+  }
+}

@@ -1,0 +1,66 @@
+/**
+ * The rows of the upkeep of files. The values are MessagePack.
+ *
+ *     file-upkeep/collector, …/repairer    under the lease of the member whose pass is running
+ *     file-upkeep/collected                the last complete pass of collection, with the collector's clock
+ *     file-upkeep/repaired                 the last complete pass of repair
+ *     file-upkeep/barrier                  empty; a pass writes it to learn how far its watch has come
+ *     file-upkeep/grace                    the time of grace, if it was set
+ *     file-upkeep/counts                   reads and writes of all members
+ */
+import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
+import { decode, encode } from '../../../base/codec.ts'
+import type { Engine, Entry, Operation } from '../../../platform/engine.ts'
+
+const formatVersion = 1
+export const upkeepPrefix = 'file-upkeep/'
+const dayMs = 86_400_000
+export const graceMsDefault = 7 * dayMs
+const graceMsMin = 1_000
+const graceMsMax = 3_650 * dayMs
+
+export interface Collected {
+  readonly wallMs: number
+  /** See `collectorMsOf`. */
+  readonly collectorMs: number
+  readonly address: string
+  /** The monotonic clock of the member with that address. */
+  readonly monotonicMs: number
+}
+
+interface Rows {
+  readonly collected: Collected
+  readonly repaired: { readonly wallMs: number; readonly fromRevision: number }
+  readonly grace: { readonly graceMs: number }
+  readonly counts: { readonly reads: number; readonly writes: number; readonly sinceMs: number }
+}
+
+export function putRow<Name extends keyof Rows>(name: Name, row: Rows[Name]): Operation {
+  return { kind: 'put', key: upkeepPrefix + name, value: encode([formatVersion, row]) }
+}
+
+/** @throws CardumenError `state-newer`. */
+export async function readRow<Name extends keyof Rows>(
+  engine: Engine,
+  name: Name,
+): Promise<(Rows[Name] & Pick<Entry, 'revision'>) | undefined> {
+  const entry = await engine.get(upkeepPrefix + name)
+  if (entry === undefined) return undefined
+  const [format, row] = decode(entry.value) as [number, Rows[Name]]
+  if (format === formatVersion) return { ...row, revision: entry.revision }
+  throw new CardumenError('state-newer', 'A newer version of Cardumen looks after the files of this system.')
+}
+
+export async function readGraceMs(engine: Engine): Promise<number> {
+  return (await readRow(engine, 'grace'))?.graceMs ?? graceMsDefault
+}
+
+export async function setGraceMs(engine: Engine, graceMs: number): Promise<void> {
+  if (!(typeof graceMs === 'number' && graceMs >= graceMsMin && graceMs <= graceMsMax))
+    throw invalidOption('The time of grace', graceMs, 'from 1 second to 3,650 days, in milliseconds')
+  await engine.transact({ then: [putRow('grace', { graceMs })] })
+}
+
+export async function currentRevision(engine: Engine): Promise<number> {
+  return (await engine.list(upkeepPrefix, { entriesMax: 1 })).revision
+}

@@ -1,0 +1,65 @@
+/** Reads many rows of the engine in pages, and lets the member's other work run in between. */
+import { CardumenError } from '../../../base/cardumen-error.ts'
+import type { Signal } from '../../../base/signal.ts'
+import type { Member } from '../../../kernel/member.ts'
+import { sleep } from '../../../kernel/sleep.ts'
+import type { Entry } from '../../../platform/engine.ts'
+
+const smallRowsPerPage = 500
+/** For rows that may have a megabyte each. */
+const anyRowsPerPage = 32
+/** A page costs about as much as this many rows. */
+const rowsPerRequest = 20
+
+export class Scanner {
+  readonly #member: Pick<Member, 'engine' | 'clock'>
+  readonly #signal: Signal | undefined
+  #rowsSincePause = 0
+
+  constructor(member: Pick<Member, 'engine' | 'clock'>, signal: Signal | undefined) {
+    this.#member = member
+    this.#signal = signal
+  }
+
+  /** For small rows. */
+  async *pages(prefix: string): AsyncGenerator<readonly Entry[]> {
+    for (let after: string | undefined; ; ) {
+      const { entries, more } = await this.#page(prefix, after, smallRowsPerPage)
+      yield entries
+      if (!more) return
+      after = entries.at(-1)?.key
+    }
+  }
+
+  /** @param skipped - prefixes of keys that continue with a digit or an ASCII letter. */
+  async *allExcept(skipped: readonly string[]): AsyncGenerator<Entry> {
+    const skippedAt = (key: string): string | undefined =>
+      skipped.find((prefix) => key.startsWith(prefix) && key < `${prefix}~`)
+    for (let after: string | undefined; ; ) {
+      const { entries, more } = await this.#page('', after, anyRowsPerPage)
+      yield* entries.filter(({ key }) => skippedAt(key) === undefined)
+      if (!more) return
+      const last = entries.at(-1)?.key ?? ''
+      const prefix = skippedAt(last)
+      after = prefix === undefined ? last : `${prefix}~`
+    }
+  }
+
+  async pause(): Promise<void> {
+    this.#rowsSincePause = 0
+    await sleep(this.#member.clock, 0, this.#signal)
+  }
+
+  async #page(
+    prefix: string,
+    after: string | undefined,
+    entriesMax: number,
+  ): Promise<{ readonly entries: readonly Entry[]; readonly more: boolean }> {
+    if (this.#signal?.aborted === true)
+      throw new CardumenError('cancelled', 'The pass was interrupted.', { cause: this.#signal.reason })
+    if (this.#rowsSincePause >= smallRowsPerPage) await this.pause()
+    const page = await this.#member.engine.list(prefix, { entriesMax, ...(after !== undefined && { after }) })
+    this.#rowsSincePause += rowsPerRequest + page.entries.length
+    return page
+  }
+}
