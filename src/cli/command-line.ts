@@ -21,6 +21,7 @@ import { drainCommand } from './commands/drain.ts'
 import { etcdConfigCommand, initCommand, joinCommand } from './commands/enrol.ts'
 import { execCommand } from './commands/exec.ts'
 import { exploreCommand } from './commands/explore.ts'
+import { exportCommand } from './commands/export.ts'
 import { gatewayCommand } from './commands/gateway.ts'
 import { hostCommand, tokenCommand } from './commands/hosts.ts'
 import { httpCommand } from './commands/http.ts'
@@ -103,6 +104,7 @@ export const commands: readonly CommandDefinition[] = [
   rmCommand,
   mvCommand,
   chmodCommand,
+  exportCommand,
   capCommand,
   infoCommand,
   touchCommand,

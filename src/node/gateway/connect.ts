@@ -2,15 +2,14 @@
  * The gateway of the partner: a service at a path of its own directory that passes every call on to the other system.
  * Its identity follows from the path, so capabilities for it still work after a restart or with a new invitation.
  */
-import { createHash } from 'node:crypto'
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { checkOptionNames, checkWait } from '../../base/option-names.ts'
 import type { Signal } from '../../base/signal.ts'
-import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { CloseOptions } from '../../kernel/closing-time.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
-import { type Directory, namesToRow } from '../../services/directory/client.ts'
+import { namesToRow } from '../../services/directory/client.ts'
 import type { System } from '../../services/system.ts'
+import { enterAt, identityAt } from '../served-path.ts'
 import { GatewayLink } from './gateway-link.ts'
 import { parseInvitation } from './invitation.ts'
 
@@ -43,8 +42,7 @@ export async function connectGateway(
   const parsed = parseInvitation(invitation)
   const { directory } = system
   const names = namesToRow(path)
-  const place = [Capability.partsOf(directory.capability).object, ...names].join('/')
-  const identity = `gateway.${createHash('sha256').update(place).digest('hex').slice(0, 32)}`
+  const identity = identityAt('gateway', directory, names)
   const link = new GatewayLink({ ...parsed, address: options.address ?? parsed.address }, system.clock)
   await using undo = new AsyncDisposableStack()
   undo.defer(() => link.close())
@@ -58,28 +56,9 @@ export async function connectGateway(
       if (!isCardumenError(error, 'port-taken')) throw error
       throw restated(error, { message: `A gateway already serves ${path}.`, hint: 'Stop it, or choose another path.' })
     })
-  await enter(directory, names, undo.use(served).capability)
+  await enterAt(directory, names, undo.use(served).capability)
   undo.move()
   void system.ended.then(() => link.close())
   const close = (closeOptions?: CloseOptions): Promise<void> => served.close(closeOptions).finally(() => link.close())
   return { close, [Symbol.asyncDispose]: () => close() }
-}
-
-/** A row that an earlier gateway of this path has entered is kept, with its masks. */
-async function enter(directory: Directory, names: readonly string[], capability: Capability): Promise<void> {
-  const pathOf = (count: number): string => `/${names.slice(0, count).join('/')}`
-  const find = (path: string): Promise<Capability | undefined> =>
-    directory.lookup(path).then(
-      (found) => found.capability,
-      (error: unknown) => (isCardumenError(error, 'name-unknown') ? undefined : Promise.reject(error)),
-    )
-  for (let count = 1; count < names.length; count++) {
-    if ((await find(pathOf(count))) !== undefined) continue
-    await directory.create(pathOf(count)).catch((error: unknown) => {
-      if (!isCardumenError(error, 'name-exists')) throw error
-    })
-  }
-  const earlier = await find(pathOf(names.length))
-  if (earlier === undefined || Capability.portOf(earlier) !== Capability.portOf(capability))
-    await directory.enter(pathOf(names.length), capability)
 }

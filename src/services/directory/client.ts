@@ -37,6 +37,7 @@ import { namesIn, namesToRow } from './paths.ts'
 
 export { isName, nameBytesMax } from './names.ts'
 export { namesToRow }
+export { absent, columnNames, needColumn } from './access.ts'
 export { decodeRemovedRow, putRemovedRow, removedPrefix, removedPrefixOf, type RemovedRow } from './removed-rows.ts'
 export { headKeyOf, rowsPrefix, rowsPrefixOf } from './rows.ts'
 

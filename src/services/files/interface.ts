@@ -10,6 +10,8 @@ import { bytes, checked, finiteNumber, objectOf, optional, wholeNumber } from '.
 import { defineService } from '../../kernel/service.ts'
 import { isDigest } from '../../platform/content-files.ts'
 
+export { fileNameOf, rowNameOf, rowPathOf } from './names.ts'
+
 export const filesIdentity = '_files'
 export const copiesDefault = 2
 export const copiesMax = 16

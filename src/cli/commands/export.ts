@@ -1,0 +1,30 @@
+/** `cardumen export`: shows a folder of this host to the system until it is interrupted. */
+import { once } from 'node:events'
+import { argument, type CommandDefinition, type StandardOptions } from '../command.ts'
+import { Interruption } from '../interruption.ts'
+import { joinExisting } from '../joined.ts'
+import { checkedPath } from '../path-text.ts'
+import { note } from '../terminal.ts'
+
+export const exportCommand: CommandDefinition = {
+  name: 'export',
+  summary: 'show a folder of this host to the system',
+  description:
+    'Lets all members list and read a folder of this host as it is now, until the command is interrupted. Nothing is copied, and nothing can be changed. Symbolic links that lead outside the folder are left out.',
+  inputs: [argument('<folder>', 'a folder of this host'), argument('<path>', 'its new name in the directory')],
+  examples: [
+    ['cardumen export ./photos /photos', 'until Ctrl-C'],
+    ['cardumen export /var/log /hosts/web1/log', 'missing directories are created'],
+  ],
+  async run(options: StandardOptions, folder: string, given: string) {
+    const path = checkedPath(given)
+    using interruption = new Interruption()
+    const { exportFolder } = await import('../../node/export/export-folder.ts')
+    await using system = await joinExisting(options)
+    await using _exported = await exportFolder(system, folder, path)
+    note(`${folder} is exported at ${path}, read-only. Ctrl-C ends it.`)
+    if (!interruption.signal.aborted) await Promise.race([once(interruption.signal, 'abort'), system.ended])
+    if (system.member.farewell !== undefined) throw system.member.farewell
+    return interruption.exitCode
+  },
+}

@@ -1,0 +1,83 @@
+/** Shows a folder of this host at a path of the directory, read-only. */
+import { opendir, realpath } from 'node:fs/promises'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { messageOf } from '../../base/thrown.ts'
+import type { Capability } from '../../kernel/capabilities/capability.ts'
+import type { CloseOptions } from '../../kernel/closing-time.ts'
+import { namesToRow } from '../../services/directory/client.ts'
+import type { System } from '../../services/system.ts'
+
+const takeoverMsMax = 30_000
+const againMs = 500
+
+export interface ExportedFolder extends AsyncDisposable {
+  /** Lets its holder list and read everything in the folder. */
+  readonly capability: Capability
+  /** Removes the name, and lets running reads finish for up to 10 seconds, or `timeoutMs`. */
+  close(options?: CloseOptions): Promise<void>
+}
+
+/**
+ * Serves `folder` at `path` until the result is closed. Creates missing directories.
+ * @throws CardumenError `option-invalid` if the folder cannot be read; `name-invalid`, `name-exists`, `port-taken`.
+ */
+export async function exportFolder(system: System, folder: string, path: string): Promise<ExportedFolder> {
+  // Loaded here, so that programs that export nothing do not pay for it.
+  const { ExportServer } = await import('./export-server.ts')
+  const { HostFolder } = await import('./host-folder.ts')
+  const { enterAt, identityAt, removeAt } = await import('../served-path.ts')
+  const { rowPathOf } = await import('../../services/files/interface.ts')
+  const { directory } = system
+  const rowPath = rowPathOf(path)
+  const names = namesToRow(rowPath)
+  const realPath = await readableFolder(folder)
+  // The state folder has the keys of all capabilities.
+  const host = new HostFolder(realPath, await realpath(system.stateFolder))
+  const root = await host.entryAt(realPath)
+  if (root === undefined)
+    throw new CardumenError('option-invalid', `${folder} cannot be exported: it is part of the system's state folder.`)
+  const server = new ExportServer(system.member, host, root)
+  const identity = identityAt('export', directory, names)
+  const { served, capability } = await whenFree(system, rowPath, () => server.serve(identity))
+  await using undo = new AsyncDisposableStack()
+  undo.use(served)
+  await enterAt(directory, names, capability)
+  undo.move()
+  let closing: Promise<void> | undefined
+  const close = (options?: CloseOptions): Promise<void> => {
+    // The name goes first: as long as the identity is served, the row cannot be that of a later export.
+    const removal = (): Promise<void> =>
+      system.member.farewell === undefined ? removeAt(directory, names, capability) : Promise.resolve()
+    closing ??= removal().finally(() => served.close(options))
+    return closing
+  }
+  return { capability, close, [Symbol.asyncDispose]: () => close() }
+}
+
+/** An export that was killed keeps its identity until its lease ends, so this waits unless the holder answers. */
+async function whenFree<Result>(system: System, path: string, serve: () => Promise<Result>): Promise<Result> {
+  const untilMs = system.clock.now() + takeoverMsMax
+  for (;;) {
+    try {
+      return await serve()
+    } catch (error) {
+      if (!isCardumenError(error, 'port-taken')) throw error
+      const isAlive = await system.directory.sequence(path).then(Boolean, () => false)
+      const hint = 'Stop that export, or choose another path.'
+      if (isAlive || system.clock.now() >= untilMs)
+        throw restated(error, { message: `A folder is already exported at ${path}.`, hint })
+    }
+    await system.sleep(againMs)
+  }
+}
+
+async function readableFolder(folder: string): Promise<string> {
+  try {
+    await (await opendir(folder)).close()
+    return await realpath(folder)
+  } catch (cause) {
+    throw new CardumenError('option-invalid', `"${folder}" is not a folder that can be read: ${messageOf(cause)}`, {
+      cause,
+    })
+  }
+}
