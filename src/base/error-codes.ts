@@ -46,6 +46,7 @@ export const errorCodes = {
   'disk-full': 'The disk of the state folder is full, or etcd is out of space.',
   'disk-failed': 'A disk operation failed; data that was not synced counts as lost.',
   'content-missing': 'No running host has an intact copy of a large value.',
+  'digest-mismatch': 'The bytes of a file do not have the SHA-256 that was expected.',
   'engine-failed': 'An operation of the engine failed.',
   'engine-refused': 'etcd refused the user or the password, as it does for a host that was expelled.',
   'system-absent': 'No system is running in this state folder, or etcd has none under the prefix.',

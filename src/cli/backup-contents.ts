@@ -1,5 +1,10 @@
-/** Large values in a backup. They are one more table in its file, so that a backup stays a single file. */
+/**
+ * Files and large values in a backup. They are two more tables in its file, so that a backup stays a single file:
+ * `contents` has large values and small files, one in a row, and `content_blocks` has the blocks of larger files.
+ */
+import { randomUUID } from 'node:crypto'
 import { existsSync } from 'node:fs'
+import { setImmediate } from 'node:timers/promises'
 import { CardumenError, isCardumenError, restated } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
 import { type CopyOptions, throwIfCopyCancelled } from '../engines/snapshot.ts'
@@ -16,16 +21,21 @@ import { countersOf, hasContents } from '../engines/sqlite/state-snapshot.ts'
 import { ContentFolder, contentsPath } from '../node/content-folder.ts'
 import type { JoinOptions } from '../node/join.ts'
 import { stateFolderOf } from '../node/state-folder.ts'
-import { readContent } from '../platform/content-files.ts'
 import type { Entry } from '../platform/engine.ts'
-import { decodeHold, type Hold, holdPrefix } from '../services/contents/interface.ts'
+import type { Contents } from '../services/contents/client.ts'
+import { Draft } from '../services/contents/draft.ts'
+import { blockBytes, blockCountOf, decodeHold, type Hold, holdPrefix } from '../services/contents/interface.ts'
+import { LocalStore } from '../services/contents/local-store.ts'
 import type { System } from '../services/system.ts'
 import { note } from './terminal.ts'
 
 interface PackOptions extends CopyOptions {
-  /** Gets a value that this host does not have. */
-  readonly fetch?: (hold: Hold) => Promise<Uint8Array | undefined>
+  /** Joins the system, for a content that this host does not have. */
+  readonly joined?: () => Promise<Contents>
 }
+
+/** The blocks of a content; or all of it, as the only item. */
+type Pieces = Iterable<Uint8Array>
 
 /** Runs a backup, and adds the large values to it. Joins the system only if other hosts must be asked for one. */
 export async function backUpWithContents(
@@ -35,13 +45,13 @@ export async function backUpWithContents(
 ): Promise<BackedUp & { readonly incomplete?: readonly string[] }> {
   await using stack = new AsyncDisposableStack()
   let system: System | undefined
-  const fetch = async (hold: Hold): Promise<Uint8Array | undefined> => {
+  const joined = async (): Promise<Contents> => {
     system ??= stack.use(await (await import('../node/join.ts')).join(joining))
-    return await system.contents.find(hold, options.signal)
+    return system.contents
   }
   let incomplete: readonly string[] = []
   const complete = async (partial: string): Promise<void> => {
-    incomplete = await packContents(partial, stateFolderOf(joining), { ...options, fetch })
+    incomplete = await packContents(partial, stateFolderOf(joining), { ...options, joined })
   }
   const backedUp = await backUp({ ...options, complete })
   return incomplete.length === 0 ? backedUp : { ...backedUp, incomplete }
@@ -68,79 +78,171 @@ export async function restoreWithContents(
   return restored
 }
 
-/** Adds the values that the rows in a file refer to. Returns the holders of those that were not found. */
+/** Adds the contents that the rows in a file refer to. Returns the holders of those that were not found. */
 async function packContents(file: string, folder: string, options: PackOptions): Promise<string[]> {
   using database = new DatabaseSync(file)
-  const files = new ContentFolder(folder, countersOf(database).systemId)
-  const holds = neededHolds(database)
+  const store = storeOf(database, folder)
   const missing = new Set<string>()
-  if (holds.length === 0) return []
+  if (neededHolds(database).next().done === true) return []
   database.exec(`PRAGMA journal_mode = DELETE; BEGIN;
-    CREATE TABLE IF NOT EXISTS contents (digest TEXT PRIMARY KEY, bytes BLOB NOT NULL) STRICT`)
-  const isPacked = database.prepare('SELECT 1 FROM contents WHERE digest = ?')
+    CREATE TABLE IF NOT EXISTS contents (digest TEXT PRIMARY KEY, bytes BLOB NOT NULL) STRICT;
+    CREATE TABLE IF NOT EXISTS content_blocks
+      (digest TEXT NOT NULL, position INTEGER NOT NULL, bytes BLOB NOT NULL, PRIMARY KEY (digest, position)) STRICT`)
+  const isPacked = database.prepare(
+    'SELECT 1 FROM contents WHERE digest = ?1 UNION ALL SELECT 1 FROM content_blocks WHERE digest = ?1',
+  )
   const insert = database.prepare('INSERT INTO contents VALUES (?, ?)')
-  for (const [index, hold] of holds.entries()) {
+  const insertBlock = database.prepare('INSERT INTO content_blocks VALUES (?, ?, ?)')
+  const deleteBlocks = database.prepare('DELETE FROM content_blocks WHERE digest = ?')
+  const packWhole = async (hold: Hold): Promise<boolean> => {
+    const own = await store.readWhole(hold.digest, hold.sizeBytes).catch(unlessLost)
+    const contents = own instanceof Uint8Array ? undefined : await options.joined?.()
+    const fetched =
+      hold.isFile === true ? contents?.readAll(hold, options.signal) : contents?.find(hold, options.signal)
+    const bytes = (await fetched?.catch(unlessLost)) ?? own
+    // SQLite's binding takes some empty arrays for NULL.
+    if (bytes instanceof Uint8Array) insert.run(hold.digest, bytes.length === 0 ? Buffer.alloc(1).subarray(1) : bytes)
+    return bytes instanceof Uint8Array
+  }
+  const packBlocks = async ({ digest }: Hold, blocks: AsyncIterable<Uint8Array>): Promise<boolean> => {
+    const hash = store.files.newHash()
+    let position = 0
+    try {
+      for await (const block of blocks) {
+        throwIfCopyCancelled(options.signal)
+        hash.update(block)
+        insertBlock.run(digest, position++, block)
+      }
+    } catch (error) {
+      unlessLost(error)
+    }
+    if (hash.digest() !== digest) deleteBlocks.run(digest)
+    return hash.digest() === digest
+  }
+  const pack = async (hold: Hold): Promise<boolean> => {
+    if (hold.isFile !== true || hold.sizeBytes <= blockBytes) return await packWhole(hold)
+    if (await packBlocks(hold, localBlocks(store, hold))) return true
+    const contents = await options.joined?.()
+    return contents !== undefined && (await packBlocks(hold, contents.read(hold, { signal: options.signal })))
+  }
+  for (const hold of neededHolds(database)) {
     throwIfCopyCancelled(options.signal)
-    options.onProgress?.(index / holds.length)
-    if (isPacked.get(hold.digest) !== undefined) continue
-    const bytes = (await readContent(files, hold.digest)) ?? (await options.fetch?.(hold))
-    if (bytes === undefined) missing.add(hold.holder)
-    else insert.run(hold.digest, bytes)
+    options.onProgress?.(progressAt(hold.digest))
+    if (isPacked.get(hold.digest) === undefined && !(await pack(hold))) missing.add(hold.holder)
   }
   database.exec('COMMIT')
   return [...missing]
 }
 
+/** Ends early at a damaged block. */
+async function* localBlocks(store: LocalStore, hold: Hold): AsyncGenerator<Uint8Array> {
+  await using copy = await store.open(hold)
+  for (let index = 0; index < blockCountOf(hold.sizeBytes); index++) {
+    const block = await copy?.block(index)
+    if (block === undefined) return
+    yield block
+  }
+}
+
+/** One content that cannot be read must not prevent a backup of the others. */
+function unlessLost(error: unknown): undefined {
+  if (isCardumenError(error) && ['content-missing', 'disk-failed'].includes(error.code)) return undefined
+  throw error
+}
+
 /** @throws CardumenError `state-damaged`, and the errors of opening a backup. */
 function checkContents(file: string, folder: string, options: CopyOptions): Promise<void> {
-  return eachContent(file, folder, options, async (files, digest, bytes) => {
-    if ((await files.digestOf(bytes)) !== digest)
-      throw new CardumenError('state-damaged', 'a large value does not match its SHA-256')
+  return eachContent(file, folder, options, async (store, digest, pieces) => {
+    const hash = store.files.newHash()
+    for (const piece of pieces) {
+      hash.update(piece)
+      // Lets a signal arrive.
+      if (piece.length >= blockBytes) await setImmediate()
+    }
+    if (hash.digest() !== digest)
+      throw new CardumenError('state-damaged', 'a file or large value does not match its SHA-256')
   })
 }
 
 async function unpackContents(file: string, folder: string, options: CopyOptions): Promise<void> {
+  let used: LocalStore | undefined
   try {
-    await eachContent(file, folder, options, (files, digest, bytes) => files.write(digest, bytes))
+    await eachContent(file, folder, options, async (store, digest, pieces) => {
+      used = store
+      const draft = await Draft.open(store, randomUUID(), true)
+      try {
+        for (const piece of pieces) await draft.append(piece)
+        await store.files.rename((await draft.stage(true, digest)).name, digest)
+      } finally {
+        await draft.discard()
+      }
+    })
+    await used?.files.syncNames()
   } catch (error) {
-    const hint = 'The state is restored, but not all of its large values: repeat the restore.'
+    const hint = 'The state is restored, but not all of its files and large values: repeat the restore.'
     throw isCardumenError(error) ? restated(error, { hint }) : error
   }
 }
 
-/** The holders in a state file whose values are not in the folder. */
+/** The holders in a state file whose contents are not in the folder. */
 export async function holdersWithoutFile(file: string, folder: string): Promise<string[]> {
   using database = openBackup(file)
-  const names = new Set(await new ContentFolder(folder, countersOf(database).systemId).list())
-  return [...new Set(neededHolds(database).flatMap(({ digest, holder }) => (names.has(digest) ? [] : holder)))]
+  const { files } = storeOf(database, folder)
+  const holders = new Set<string>()
+  for (const { digest, holder } of neededHolds(database)) if (!(await files.has(digest))) holders.add(holder)
+  return [...holders]
 }
 
 async function eachContent(
   file: string,
   folder: string,
   { signal, onProgress }: CopyOptions,
-  use: (files: ContentFolder, digest: string, bytes: Uint8Array) => Promise<void>,
+  use: (store: LocalStore, digest: string, pieces: Pieces) => Promise<void>,
 ): Promise<void> {
   using database = openBackup(file)
   try {
     if (!hasContents(database)) return
-    const files = new ContentFolder(folder, countersOf(database).systemId)
-    const digests = database.prepare('SELECT digest FROM contents').all() as { digest: string }[]
-    const select = database.prepare('SELECT bytes FROM contents WHERE digest = ?')
-    for (const [index, { digest }] of digests.entries()) {
-      throwIfCopyCancelled(signal)
-      onProgress?.(index / digests.length)
-      await use(files, digest, select.get(digest)?.['bytes'] as Uint8Array)
+    const store = storeOf(database, folder)
+    // A backup of the previous version has only the first table.
+    const hasBlocks = database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'content_blocks'").get() !== undefined
+    const whole = database.prepare('SELECT bytes FROM contents WHERE digest = ?')
+    const blocks = hasBlocks
+      ? database.prepare('SELECT bytes FROM content_blocks WHERE digest = ? ORDER BY position')
+      : whole
+    const piecesOf = function* (digest: string, isWhole: boolean): Pieces {
+      for (const { bytes } of (isWhole ? whole : blocks).iterate(digest)) {
+        throwIfCopyCancelled(signal)
+        yield bytes as Uint8Array
+      }
+    }
+    const digests = database.prepare(`SELECT digest, 1 AS isWhole FROM contents
+      ${hasBlocks ? 'UNION ALL SELECT digest, 0 FROM content_blocks WHERE position = 0' : ''} ORDER BY digest`)
+    for (const { digest, isWhole } of digests.iterate() as Iterable<{ digest: string; isWhole: number }>) {
+      onProgress?.(progressAt(digest))
+      await use(store, digest, piecesOf(digest, isWhole === 1))
     }
   } catch (error) {
     throw explained(error, file, folder, anotherBackup)
   }
 }
 
-function neededHolds(database: DatabaseSync): Hold[] {
+function storeOf(database: DatabaseSync, folder: string): LocalStore {
+  return new LocalStore(new ContentFolder(folder, countersOf(database).systemId), randomUUID(), Date.now)
+}
+
+/** Contents come in the order of their digests, which are spread evenly. */
+function progressAt(digest: string): number {
+  return (Number.parseInt(digest.slice(0, 4), 16) || 0) / 0x10000
+}
+
+/** Reads page by page, so that no query is open while the caller writes. */
+function* neededHolds(database: DatabaseSync): Generator<Hold> {
   const exists = database.prepare('SELECT 1 FROM kv WHERE key = ?')
-  const rows = database.prepare('SELECT key, value FROM kv WHERE key GLOB ?').all(`${holdPrefix}*`)
-  return rows
-    .flatMap((row) => decodeHold(row as Pick<Entry, 'key' | 'value'>) ?? [])
-    .filter(({ isStored, holder }) => isStored && exists.get(holder) !== undefined)
+  const page = database.prepare('SELECT key, value FROM kv WHERE key > ? AND key < ? ORDER BY key LIMIT 1000')
+  for (let after: string | undefined = holdPrefix; after !== undefined; ) {
+    const rows = page.all(after, `${holdPrefix}g`) as unknown as Pick<Entry, 'key' | 'value'>[]
+    for (const hold of rows.map(decodeHold))
+      if (hold?.isStored === true && exists.get(hold.holder) !== undefined) yield hold
+    after = rows.at(-1)?.key
+  }
 }

@@ -159,21 +159,21 @@ async function members(options: StandardOptions): Promise<Result> {
 
 async function largeValues(options: StandardOptions): Promise<Result> {
   await using system = await joinExisting(options)
-  const sizes = new Map<string, number>()
+  const total = { count: 0, bytes: 0, lastDigest: '' }
   const incomplete = new Set<string>()
   using bar = new ProgressBar('verifying large values', 100)
   for await (const { digest, sizeBytes, holder, isFound } of system.contents.verify()) {
     // They come in the order of their digests, which are spread evenly.
     bar.advanceTo(Math.floor((100 * Number.parseInt(digest.slice(0, 2), 16)) / 256))
-    sizes.set(digest, sizeBytes)
+    if (digest !== total.lastDigest)
+      Object.assign(total, { count: total.count + 1, bytes: total.bytes + sizeBytes, lastDigest: digest })
     if (!isFound) incomplete.add(holder)
   }
   if (incomplete.size > 0) {
-    const next = 'Start the hosts that are down, restore a backup, or cancel these runs.'
+    const next = 'Start the hosts that are down, restore a backup, or cancel these runs and remove these files.'
     return { result: 'fail', detail: `missing or damaged for ${someOf([...incomplete])}`, next }
   }
-  const bytes = [...sizes.values()].reduce((sum, each) => sum + each, 0)
-  return ok(sizes.size === 0 ? 'none' : `${counted(sizes.size, 'value')}, ${size(bytes)}`)
+  return ok(total.count === 0 ? 'none' : `${counted(total.count, 'value')}, ${size(total.bytes)}`)
 }
 
 function logs(folder: string): Result {

@@ -1,12 +1,25 @@
-/** `ContentFiles` in the state folder. The folder is created by the first write. */
-import { createHash, randomUUID } from 'node:crypto'
-import { existsSync } from 'node:fs'
-import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+/**
+ * `ContentFiles` in the state folder.
+ *
+ * For a small file, a trip to the thread pool costs more than the system call that it makes, so there are few of them.
+ */
+import { createHash, hash } from 'node:crypto'
+import { constants, existsSync, readFileSync, writeFile } from 'node:fs'
+import { type FileHandle, link, mkdir, open, opendir, readFile, rename, stat, statfs, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { promisify } from 'node:util'
+import { plainView } from '../base/bytes.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
-import type { ContentFiles } from '../platform/content-files.ts'
+import type { ContentFiles, Hash, OpenFile } from '../platform/content-files.ts'
 import { isConfined } from './bundles/sent-code.ts'
+
+/** Up to this size, bytes are hashed and read on the member's thread. */
+const inLineBytesMax = 65_536
+const namesPerPage = 1_000
+const { O_CREAT, O_DSYNC, O_RDWR, O_TRUNC, O_WRONLY } = constants
+/** Unlike the function in `node:fs/promises`, it needs no `FileHandle`. */
+const writeWhole = promisify(writeFile)
 
 export function contentsPath(stateFolder: string): string {
   return join(stateFolder, 'contents')
@@ -15,6 +28,8 @@ export function contentsPath(stateFolder: string): string {
 export class ContentFolder implements ContentFiles {
   readonly path: string
   #areParentsSynced = false
+  #runningSync: Promise<unknown> = Promise.resolve()
+  #nextSync: Promise<void> | undefined
 
   /** Systems in etcd can share a state folder, and must not collect each other's files. */
   constructor(stateFolder: string, systemId: string) {
@@ -26,72 +41,186 @@ export class ContentFolder implements ContentFiles {
   }
 
   async digestOf(bytes: Uint8Array): Promise<string> {
+    if (bytes.length <= inLineBytesMax) return hash('sha256', bytes)
     return Buffer.from(await crypto.subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>)).toString('hex')
   }
 
-  async list(): Promise<readonly string[]> {
-    return (await this.#unlessAbsent(readdir(this.path))) ?? []
+  newHash(): Hash {
+    const state = createHash('sha256')
+    return { update: (bytes) => void state.update(bytes), digest: () => state.copy().digest('hex') }
+  }
+
+  checksumOf(bytes: Uint8Array): number {
+    // An import would slow the start of every program.
+    return process.getBuiltinModule('node:zlib').crc32(bytes)
+  }
+
+  async freeBytes(): Promise<number> {
+    let path = this.path
+    while (!existsSync(path) && path !== dirname(path)) path = dirname(path)
+    const { bavail, bsize } = await statfs(path).catch(this.#fail)
+    return bavail * bsize
+  }
+
+  async list(subfolder?: string): Promise<readonly string[]> {
+    return (await Array.fromAsync(this.scan(subfolder))).flat()
+  }
+
+  async *scan(subfolder?: string): AsyncGenerator<readonly string[]> {
+    const prefix = subfolder === undefined ? '' : `${subfolder}/`
+    const folder = await opendir(this.#pathOf(prefix), { bufferSize: namesPerPage }).catch(this.#unlessAbsent)
+    let page: string[] = []
+    try {
+      for await (const entry of folder ?? []) {
+        if (!entry.isDirectory()) page.push(prefix + entry.name)
+        if (page.length < namesPerPage) continue
+        yield page
+        page = []
+      }
+    } catch (cause) {
+      this.#fail(cause)
+    }
+    yield page
   }
 
   async has(name: string): Promise<boolean> {
-    return (await this.#unlessAbsent(stat(join(this.path, name)))) !== undefined
+    return (await this.stat(name)) !== undefined
   }
 
-  async read(name: string): Promise<Uint8Array | undefined> {
-    const bytes = await this.#unlessAbsent(readFile(join(this.path, name)))
-    return bytes && new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
+  async stat(name: string): ReturnType<ContentFiles['stat']> {
+    const found = await stat(this.#pathOf(name)).catch(this.#unlessAbsent)
+    return found && { sizeBytes: found.size, modifiedMs: found.mtimeMs }
   }
 
-  async write(name: string, bytes: Uint8Array): Promise<void> {
-    const draft = join(this.path, `${name}.${randomUUID()}.new`)
+  async read(name: string, expectedBytes = Number.POSITIVE_INFINITY): Promise<Uint8Array | undefined> {
+    const path = this.#pathOf(name)
     try {
-      await this.#create()
-      await writeFile(draft, bytes, { mode: 0o600, flush: true })
-      await rename(draft, join(this.path, name))
-      await syncFolder(this.path)
+      const bytes = expectedBytes <= inLineBytesMax ? readFileSync(path) : await readFile(path)
+      // A small buffer is part of a pool, which its reader must not see or transfer.
+      return bytes.length === bytes.buffer.byteLength ? plainView(bytes) : new Uint8Array(bytes)
     } catch (cause) {
-      await rm(draft, { force: true }).catch(() => undefined)
-      throw this.#failure(cause)
+      return this.#unlessAbsent(cause)
     }
   }
 
-  async rename(source: string, target: string): Promise<void> {
-    await this.#unlessAbsent(rename(join(this.path, source), join(this.path, target)))
+  async open(name: string, mode: 'read' | 'update'): Promise<OpenFile | undefined> {
+    const handle = await open(this.#pathOf(name), mode === 'read' ? 'r' : 'r+').catch(this.#unlessAbsent)
+    return handle && openFileOf(handle, this.#fail)
+  }
+
+  async create(name: string): Promise<OpenFile> {
+    return openFileOf(await this.#creating(name, (path) => open(path, O_RDWR | O_CREAT, 0o600)), this.#fail)
+  }
+
+  write(name: string, bytes: Uint8Array, { isSynced } = { isSynced: false }): Promise<void> {
+    // The flag saves a call. On macOS it would not flush the drive's cache.
+    const syncsByFlag = isSynced && process.platform === 'linux' && bytes.length > 0
+    const flag = O_WRONLY | O_CREAT | O_TRUNC | (syncsByFlag ? O_DSYNC : 0)
+    return this.#creating(name, async (path) => {
+      if (syncsByFlag || !isSynced) return await writeWhole(path, bytes, { mode: 0o600, flag: flag as never })
+      // A confined program may sync only through a `FileHandle`.
+      await using handle = await open(path, flag, 0o600)
+      await handle.writeFile(bytes)
+      await handle.sync()
+    })
+  }
+
+  async rename(source: string, target: string): Promise<boolean> {
+    const move = (): Promise<boolean | undefined> =>
+      rename(this.#pathOf(source), this.#pathOf(target)).then(() => true, this.#unlessAbsent)
+    if (await move()) return true
+    if (!(await this.has(source))) return false
+    await this.#createFolderOf(target)
+    return (await move()) ?? false
+  }
+
+  link(source: string, target: string): Promise<boolean> {
+    return link(this.#pathOf(source), this.#pathOf(target)).then(
+      () => true,
+      () => false,
+    )
+  }
+
+  /** A sync that is already running may have missed the caller's change, so callers share the next one. */
+  syncNames(): Promise<void> {
+    if (this.#nextSync !== undefined) return this.#nextSync
+    const next = this.#runningSync.then(() => {
+      this.#nextSync = undefined
+      return this.#syncFolders().catch(this.#fail)
+    })
+    this.#runningSync = next.catch(() => undefined)
+    return (this.#nextSync = next)
   }
 
   async remove(name: string): Promise<void> {
-    await this.#unlessAbsent(rm(join(this.path, name)))
+    await unlink(this.#pathOf(name)).catch(this.#unlessAbsent)
   }
 
-  /** Another process may have created the folder and died before it synced. */
-  async #create(): Promise<void> {
-    const created = await mkdir(this.path, { recursive: true, mode: 0o700 })
-    // A confined program may not open them.
-    if (created === undefined && (this.#areParentsSynced || isConfined())) return
+  #pathOf(name: string): string {
+    return `${this.path}/${name}`
+  }
+
+  async #syncFolders(): Promise<void> {
+    await syncFolder(this.path)
+    // Another process may have created the folder and died before it synced. A confined program may not open them.
+    if (this.#areParentsSynced || isConfined()) return
     await syncFolder(dirname(this.path))
     await syncFolder(dirname(dirname(this.path)))
     this.#areParentsSynced = true
   }
 
-  async #unlessAbsent<Result>(operation: Promise<Result>): Promise<Result | undefined> {
+  async #creating<Result>(name: string, create: (path: string) => Promise<Result>): Promise<Result> {
     try {
-      return await operation
+      return await create(this.#pathOf(name))
     } catch (cause) {
-      if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-      throw this.#failure(cause)
+      this.#unlessAbsent(cause)
+      await this.#createFolderOf(name)
+      return await create(this.#pathOf(name)).catch(this.#fail)
     }
   }
 
-  #failure(cause: unknown): CardumenError {
+  async #createFolderOf(name: string): Promise<void> {
+    await mkdir(dirname(this.#pathOf(name)), { recursive: true, mode: 0o700 }).catch(this.#fail)
+    this.#areParentsSynced = false
+  }
+
+  readonly #unlessAbsent = (cause: unknown): undefined =>
+    (cause as NodeJS.ErrnoException).code === 'ENOENT' ? undefined : this.#fail(cause)
+
+  readonly #fail = (cause: unknown): never => {
     const { code } = cause as NodeJS.ErrnoException
     if (code === 'ENOSPC' || code === 'EDQUOT') {
       const hint = 'Free some space there.'
-      return new CardumenError('disk-full', `The disk has no room for a large value in ${this.path}.`, { cause, hint })
+      throw new CardumenError('disk-full', `The disk has no room for a file or large value in ${this.path}.`, {
+        cause,
+        hint,
+      })
     }
-    return new CardumenError('disk-failed', `The folder of large values cannot be used: ${messageOf(cause)}`, {
+    throw new CardumenError('disk-failed', `The folder of files and large values cannot be used: ${messageOf(cause)}`, {
       cause,
       hint: `Check the permissions and the disk of ${this.path}.`,
     })
+  }
+}
+
+function openFileOf(handle: FileHandle, fail: (cause: unknown) => never): OpenFile {
+  return {
+    async read(offset, sizeBytes) {
+      const bytes = plainView(Buffer.allocUnsafeSlow(sizeBytes))
+      for (let done = 0; done < sizeBytes; ) {
+        const { bytesRead } = await handle.read(bytes, done, sizeBytes - done, offset + done).catch(fail)
+        if (bytesRead === 0) return bytes.slice(0, done)
+        done += bytesRead
+      }
+      return bytes
+    },
+    async write(offset, bytes) {
+      for (let done = 0; done < bytes.length; )
+        done += (await handle.write(bytes, done, bytes.length - done, offset + done).catch(fail)).bytesWritten
+    },
+    truncate: (sizeBytes) => handle.truncate(sizeBytes).catch(fail),
+    sync: () => handle.sync().catch(fail),
+    [Symbol.asyncDispose]: () => handle.close().catch(() => undefined),
   }
 }
 

@@ -1,58 +1,69 @@
 /**
- * The folder in which a host keeps values that are too large for the engine. All members of the host share it.
+ * The folder in which a host keeps files and values that are too large for the engine. All members of the host share it.
  *
- * Files are read and written whole. Every method can fail with the CardumenErrors `disk-full` and `disk-failed`.
+ * A name is a file name, or a subfolder, a slash and a file name; folders are created by the first write. Every method
+ * that returns a promise can fail with the CardumenErrors `disk-full` and `disk-failed`.
  */
 export interface ContentFiles {
   /** Whether a file was ever written here. */
   isUsed(): boolean
-  /** SHA-256 in hexadecimal, computed off the member's thread. */
+  /** SHA-256 in hexadecimal. Large inputs are hashed off the member's thread. */
   digestOf(bytes: Uint8Array): Promise<string>
-  /** Includes unfinished writes, whose names are the intended name, a dot and more. */
-  list(): Promise<readonly string[]>
+  newHash(): Hash
+  /** CRC-32. */
+  checksumOf(bytes: Uint8Array): number
+  freeBytes(): Promise<number>
+  /** The names of the files in the folder itself, or in a subfolder that is known to be small. */
+  list(subfolder?: string): Promise<readonly string[]>
+  /** Like `list`, page by page. A file that is added or removed meanwhile may be missed. */
+  scan(subfolder?: string): AsyncIterable<readonly string[]>
   has(name: string): Promise<boolean>
   /** Undefined if the file does not exist. */
-  read(name: string): Promise<Uint8Array | undefined>
-  /** Creates or replaces a file. Atomic, and durable once it resolves. */
-  write(name: string, bytes: Uint8Array): Promise<void>
-  /** Atomic, but a crash of the machine may undo it. Does nothing if `source` does not exist. */
-  rename(source: string, target: string): Promise<void>
+  stat(name: string): Promise<{ readonly sizeBytes: number; readonly modifiedMs: number } | undefined>
+  /** Undefined if the file does not exist. `expectedBytes` only chooses the fastest way to read. */
+  read(name: string, expectedBytes?: number): Promise<Uint8Array | undefined>
+  /** Undefined if the file does not exist. */
+  open(name: string, mode: 'read' | 'update'): Promise<OpenFile | undefined>
+  /** Opens a file for reading and writing, and creates it if it does not exist. */
+  create(name: string): Promise<OpenFile>
+  /** Creates or overwrites a file. Not atomic; `isSynced` covers its bytes, but not its name. */
+  write(name: string, bytes: Uint8Array, options?: { readonly isSynced: boolean }): Promise<void>
+  /** Atomic, but a crash of the machine may undo it. False if `source` does not exist. */
+  rename(source: string, target: string): Promise<boolean>
+  /** Gives a file a second name. False if that is not possible, as when `target` exists. */
+  link(source: string, target: string): Promise<boolean>
+  /** Makes the present names in the folder itself durable. Concurrent callers share the work. */
+  syncNames(): Promise<void>
   /** Does nothing if the file does not exist. */
   remove(name: string): Promise<void>
 }
 
-const setAsideEnding = '.old'
+/** A SHA-256 in progress. */
+export interface Hash {
+  update(bytes: Uint8Array): void
+  /** The digest of the bytes so far, in hexadecimal. */
+  digest(): string
+}
+
+/** It stays the same file when it is renamed or removed. */
+export interface OpenFile {
+  /** Returns fewer bytes only at the end of the file. */
+  read(offset: number, sizeBytes: number): Promise<Uint8Array>
+  write(offset: number, bytes: Uint8Array): Promise<void>
+  truncate(sizeBytes: number): Promise<void>
+  sync(): Promise<void>
+  /** Closes the file. Never rejects. */
+  [Symbol.asyncDispose](): Promise<void>
+}
 
 export function isDigest(value: unknown): value is string {
   return typeof value === 'string' && /^[0-9a-f]{64}$/.test(value)
 }
 
-/** Undefined for a file that Cardumen did not write. */
+/** Undefined for a file that Cardumen did not name after a digest. */
 export function digestInName(name: string): string | undefined {
-  return name.split('.', 1).find(isDigest)
-}
-
-/** The name that a file has while a collector decides whether to remove it. */
-export function setAsideName(digest: string, unique: string): string {
-  return `${digest}.${unique}${setAsideEnding}`
-}
-
-export function isSetAside(name: string): boolean {
-  return name.endsWith(setAsideEnding)
-}
-
-/** Undefined if the file is missing or damaged. */
-export async function readVerified(files: ContentFiles, name: string): Promise<Uint8Array | undefined> {
-  const bytes = await files.read(name)
-  return bytes !== undefined && (await files.digestOf(bytes)) === digestInName(name) ? bytes : undefined
-}
-
-/** Like `readVerified`, but also finds a file that is set aside: its collector may have been stopped or killed. */
-export async function readContent(files: ContentFiles, digest: string): Promise<Uint8Array | undefined> {
-  let bytes = await readVerified(files, digest)
-  if (bytes !== undefined) return bytes
-  const setAside = (await files.list()).filter((name) => name.startsWith(digest) && isSetAside(name))
-  // The collector may put it back meanwhile.
-  for (const name of [...setAside, digest]) bytes ??= await readVerified(files, name)
-  return bytes
+  return name
+    .slice(name.indexOf('/') + 1)
+    .split('.', 1)
+    .find(isDigest)
 }

@@ -57,7 +57,7 @@ describe('a run with large values', () => {
       disk.fill()
       await assert.rejects(begin(system, a), { code: 'disk-full', executed: 'no' })
       assert.deepEqual(
-        readdirSync(disk.path, { recursive: true, encoding: 'utf8' }).filter((path) => path.includes('/')),
+        readdirSync(disk.path, { recursive: true, encoding: 'utf8' }).filter((path) => /[0-9a-f]{64}/.test(path)),
         [],
       )
       disk.free()

@@ -306,7 +306,7 @@ function resetHistory(path: string, revision: number): void {
   database.exec(`BEGIN; DELETE FROM changes; DELETE FROM leases; DELETE FROM kv WHERE lease IS NOT NULL;
       UPDATE counters SET revision = ${revision}, compacted_revision = ${revision}, compacted_sequence = sequence, log_bytes = 0;
       DROP TABLE IF EXISTS moved; PRAGMA user_version = ${formatVersion}; COMMIT`)
-  if (hasContents(database)) database.exec('DROP TABLE contents; VACUUM')
+  if (hasContents(database)) database.exec('DROP TABLE contents; DROP TABLE IF EXISTS content_blocks; VACUUM')
 }
 
 /** Uses a hard link, so that a member that starts at this moment finds either the old state or the new one. */

@@ -1,39 +1,61 @@
-/** Stores and loads values of any size for rows of the engine, and looks after the files of this host. */
-import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+/**
+ * Stores and reads contents, and looks after those of this host.
+ *
+ * There are two ways in. `store` takes a value that is in memory, for a row that the caller writes later. `commit` takes
+ * the bytes of a file, of any size, and writes the row itself.
+ */
+import { toHex } from '../../base/bytes.ts'
+import { CardumenError, invalidOption, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { incarnationOf } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
 import type { Member } from '../../kernel/member.ts'
-import { type ContentFiles, isDigest, readContent } from '../../platform/content-files.ts'
-import type { Operation } from '../../platform/engine.ts'
-import { collect } from './collect.ts'
-import { Copies } from './copies.ts'
+import { type ContentFiles, isDigest } from '../../platform/content-files.ts'
+import type { Condition, Operation } from '../../platform/engine.ts'
+import { collect, existingKeys, wasJustCollected } from './collect.ts'
+import { Copies, copiesDefault } from './copies.ts'
+import { checkDigest, Draft } from './draft.ts'
 import {
+  blockBytes,
+  blockCountOf,
+  type CommitOptions,
   contentBytesMax,
+  type ContentHost,
   type ContentReference,
   decodeHold,
+  durabilities,
   encodeHold,
   type Hold,
   holdKey,
   holdPrefix,
+  type HostContents,
   inlineBytesMax,
+  type ReadOptions,
   type StoredValue,
 } from './interface.ts'
+import { asCardumenError, LocalStore, type Staged, sumsName, throwIfCancelled } from './local-store.ts'
+import { contentMissing, Reader } from './reader.ts'
 
 /** Short, so that programs that run only briefly collect too. */
 const firstUpkeepMs = 1_000
 export const upkeepMs = 600_000
+/** A larger content must be read in ranges, or as a stream. */
+const readAllBytesMax = 2 ** 31
 
 export class Contents {
   readonly files: ContentFiles
+  readonly local: LocalStore
   readonly #member: Member
   readonly #copies: Copies
+  readonly #reader: Reader
   #stopUpkeep: (() => void) | undefined
-  #passes = 0
 
   constructor(member: Member, files: ContentFiles) {
     this.files = files
+    this.local = new LocalStore(files, String(incarnationOf(member.address)), () => member.clock.wallMs())
     this.#member = member
-    this.#copies = new Copies(member, files)
+    this.#copies = new Copies(member, this.local)
+    this.#reader = new Reader(member, this.local)
   }
 
   /**
@@ -72,7 +94,7 @@ export class Contents {
           otherwise: read,
         })
         const { revision, createdRevision } = begun.reads[0] ?? { ...begun, createdRevision: begun.revision }
-        await Promise.all([this.write(digest, bytes), this.#copies.make(bytes, signal)])
+        await Promise.all([this.write(digest, bytes), this.#copies.make(bytes, copiesDefault, signal)])
         const conditions = [{ kind: 'revision', key, equals: revision } as const]
         const ended = await engine.transact({ conditions, then: hold(true), otherwise: read })
         // The files are safe only if the hold has existed all the time.
@@ -85,75 +107,273 @@ export class Contents {
   }
 
   /**
+   * Starts an upload, or continues the one with this id on this host. The caller must commit, close or discard it.
+   * @throws CardumenError `disk-full`, `disk-failed`.
+   */
+  openDraft(id?: string): Promise<Draft> {
+    this.#scheduleFirstUpkeep()
+    return Draft.open(this.local, id ?? toHex(this.#member.crypto.randomBytes(16)), id === undefined)
+  }
+
+  /**
+   * Stores the bytes of a file, and commits its hold together with the caller's rows. The bytes are on disk before that,
+   * so no crash leaves a row without them. It ends a draft, whatever the outcome.
+   * @throws CardumenError `digest-mismatch`, `name-clash` if a condition of the rows fails, `disk-full`, `disk-failed`,
+   * `unreachable` if too few hosts took a copy, `cancelled`, `option-invalid`, and those of the engine.
+   */
+  async commit(source: Uint8Array | Draft, options: CommitOptions): Promise<ContentReference> {
+    const { copies = copiesDefault, durability = 'synced', signal } = options
+    try {
+      if (!Number.isInteger(copies) || copies < 1) throw invalidOption('copies', copies, 'a whole number from 1')
+      if (!durabilities.includes(durability)) throw invalidOption('durability', durability, durabilities.join(', '))
+      throwIfCancelled(signal)
+      this.#scheduleFirstUpkeep()
+      const staged = await this.#stage(source, durability !== 'written', options)
+      const reference = { digest: staged.digest, sizeBytes: staged.sizeBytes }
+      await this.#whileHeld(staged, options, async () => {
+        const isSentWhole = source instanceof Uint8Array && source.length <= blockBytes
+        const copy = async (): Promise<void> => {
+          if (durability === 'synced') await this.#copies.make(isSentWhole ? source : reference, copies, signal)
+        }
+        // Other hosts can read a pending file, so neither waits for the other.
+        await Promise.all([this.#install(staged, durability !== 'written'), copy()])
+      })
+      return reference
+    } catch (error) {
+      if (source instanceof Draft) await source.close()
+      throw isCardumenError(error) ? restated(error, { executed: 'no' }) : error
+    }
+  }
+
+  /**
    * Returns the verified bytes. A file that is missing or damaged here is fetched from another host, and kept.
    * @throws CardumenError `content-missing`, `disk-failed`, `cancelled`, `state-damaged`.
    */
   async load(value: StoredValue, signal?: Signal): Promise<Uint8Array> {
     if (value instanceof Uint8Array) return value
     const bytes = await this.find(value, signal)
-    if (bytes !== undefined) return bytes
-    throw new CardumenError('content-missing', `No running host has an intact copy of the value ${value.digest}.`, {
-      hint: 'Start the hosts that are down, or restore a backup.',
-    })
+    if (bytes === undefined) throw contentMissing(value)
+    return bytes
   }
 
   /** Like `load`, but returns undefined instead of throwing `content-missing`. */
   async find(reference: ContentReference, signal?: Signal): Promise<Uint8Array | undefined> {
-    const { digest } = reference
-    if (!isDigest(digest)) throw new CardumenError('state-damaged', 'The reference to a large value is not valid.')
-    const own = await readContent(this.files, digest).catch(asCardumenError)
-    if (own instanceof Uint8Array) return own
-    const fetched = await this.#copies.fetch(reference, signal)
-    // A full disk must not prevent reading.
-    if (fetched !== undefined) await this.write(digest, fetched).catch(asCardumenError)
-    else if (own !== undefined) throw own
-    return fetched
+    checkReference(reference)
+    return await this.#reader.whole(reference, true, signal).finally(() => this.startUpkeep())
   }
 
-  /** Yields each hold that a row needs, and whether its value exists. Verifies and repairs the files of this host. */
+  /**
+   * Yields verified bytes in pieces of up to a block, which belong to the caller. What this host lacks comes from another
+   * one; a copy is kept only to repair a damaged one.
+   * @throws CardumenError `content-missing`, `disk-failed`, `cancelled`, `option-invalid`, `state-damaged`.
+   */
+  async *read(reference: ContentReference, options: ReadOptions = {}): AsyncGenerator<Uint8Array> {
+    const { offset = 0, sizeBytes = Number.POSITIVE_INFINITY, signal } = options
+    checkReference(reference)
+    if (!Number.isSafeInteger(offset) || offset < 0) throw invalidOption('offset', offset, 'a whole number from 0')
+    if (!(sizeBytes >= 0) || Math.floor(sizeBytes) !== sizeBytes)
+      throw invalidOption('sizeBytes', sizeBytes, 'a whole number from 0')
+    const end = Math.min(reference.sizeBytes, offset + sizeBytes)
+    if (offset >= end) return
+    const first = Math.floor(offset / blockBytes)
+    const blocks =
+      reference.sizeBytes <= blockBytes
+        ? [await this.readAll(reference, signal)]
+        : this.#reader.blocks(reference, first, blockCountOf(end), { signal })
+    let start = first * blockBytes
+    for await (const block of blocks) {
+      yield block.subarray(Math.max(0, offset - start), end - start)
+      start += blockBytes
+    }
+  }
+
+  /** Like `read`, all at once. @throws CardumenError `too-large`, and those of `read`. */
+  async readAll(reference: ContentReference, signal?: Signal): Promise<Uint8Array> {
+    checkReference(reference)
+    throwIfCancelled(signal)
+    const { sizeBytes } = reference
+    if (sizeBytes === 0) return new Uint8Array(0)
+    if (sizeBytes <= blockBytes) {
+      const bytes = await this.#reader.whole(reference, false, signal)
+      if (bytes === undefined) throw contentMissing(reference)
+      return bytes
+    }
+    if (sizeBytes > readAllBytesMax)
+      throw new CardumenError(
+        'too-large',
+        `The file has ${sizeBytes} bytes; at most ${readAllBytesMax} can be read at once.`,
+        {
+          hint: 'Read it as a stream, or in ranges.',
+        },
+      )
+    const bytes = new Uint8Array(sizeBytes)
+    let offset = 0
+    for await (const block of this.read(reference, { signal })) {
+      bytes.set(block, offset)
+      offset += block.length
+    }
+    return bytes
+  }
+
+  /** This host, and every other one on which a member of this version answers. */
+  hosts(signal?: Signal): Promise<ContentHost[]> {
+    const own: HostContents = {
+      missing: (digests) => this.local.missing(digests),
+      check: (digest, signal) => this.local.check(digest, signal),
+      fetch: (reference, bytesPerSecond, signal) => this.pull(reference, { bytesPerSecond, signal }),
+      drop: (digest, fence) => this.drop(digest, fence),
+    }
+    return this.#copies.hosts(own, signal)
+  }
+
+  /** `HostContents.fetch` for this host. */
+  async pull(reference: ContentReference, options: Parameters<Reader['pull']>[1]): Promise<void> {
+    checkReference(reference)
+    await this.#reader.pull(reference, options).finally(() => this.startUpkeep())
+  }
+
+  /** `HostContents.drop` for this host. As in `collect.ts`, the name comes first: a late removal hits no later copy. */
+  async drop(digest: string, fence: readonly Condition[]): Promise<boolean> {
+    const name = this.local.pendingName(digest)
+    const holds = async (): Promise<boolean> =>
+      (await this.#member.engine.transact({ conditions: fence, then: [] })).succeeded
+    if (!(await holds())) return false
+    await this.files.rename(digest, name)
+    if (!(await holds())) {
+      await this.local.installUnsynced(name, digest)
+      return false
+    }
+    await this.files.remove(name)
+    await this.files.remove(sumsName(digest))
+    return true
+  }
+
+  /** Yields each hold that a row needs, and whether its content exists. Verifies and repairs the files of this host. */
   async *verify(): AsyncGenerator<Hold & { readonly isFound: boolean }> {
     const { engine } = this.#member
+    let last: { readonly digest: string; readonly isFound: boolean } | undefined
     for await (const { entries } of pagesOf(engine, holdPrefix)) {
-      const holds = entries.flatMap((entry) => decodeHold(entry) ?? []).filter(({ isStored }) => isStored)
+      const stored = entries.flatMap((entry) => decodeHold(entry) ?? []).filter(({ isStored }) => isStored)
+      const holders = await existingKeys(
+        engine,
+        stored.map(({ holder }) => holder),
+      )
+      const holds = stored.filter(({ holder }) => holders.has(holder))
       const digests = holds.map(({ digest }) => digest)
       const uncopied = new Set((await this.#copies.missingElsewhere(digests)) ?? digests)
       for (const hold of holds) {
-        const isOnlyElsewhere = !uncopied.has(hold.digest) && !(await this.files.has(hold.digest))
-        const isFound = isOnlyElsewhere || (await this.find(hold)) !== undefined
-        if ((await engine.get(hold.holder)) !== undefined) yield { ...hold, isFound }
+        const { digest } = hold
+        if (last?.digest !== digest) last = { digest, isFound: await this.#isFound(hold, !uncopied.has(digest)) }
+        // The holder may have gone meanwhile, and its content with it.
+        if (last.isFound || (await engine.get(hold.holder)) !== undefined) yield { ...hold, isFound: last.isFound }
       }
     }
   }
 
   /** Writes a file on this host only. It must have a hold already. */
   async write(digest: string, bytes: Uint8Array): Promise<void> {
-    await this.files.write(digest, bytes).finally(() => this.startUpkeep())
+    await this.local.write(digest, bytes).finally(() => this.startUpkeep())
   }
 
   /** From now on, runs `upkeep` at intervals. Does nothing on a host that has never stored a file. */
   startUpkeep(): void {
-    if (this.#stopUpkeep !== undefined || !this.files.isUsed()) return
-    this.#scheduleUpkeep(firstUpkeepMs)
-    void this.#member.ended.then(() => this.#stopUpkeep?.())
+    if (this.#stopUpkeep === undefined && this.files.isUsed()) this.#scheduleFirstUpkeep()
   }
 
-  /** Removes this host's files that no row needs, and gives the others a second copy if they have none. */
+  /** Removes what no row needs from this host, and gives large values a second copy if they have none. */
   async upkeep(): Promise<void> {
-    await this.#copies.replenish(await collect(this.#member, this.files, ++this.#passes))
+    let failure: CardumenError | undefined
+    await collect(this.#member, this.local, async (holds) => {
+      const digests = new Set(holds.flatMap(({ digest, isFile }) => (isFile === true ? [] : digest)))
+      // A host that refuses copies must not keep this one from freeing space.
+      failure ??= await this.#copies.replenish([...digests]).then(() => undefined, asCardumenError)
+    })
+    if (failure !== undefined) throw failure
+  }
+
+  async #stage(source: Uint8Array | Draft, isSynced: boolean, options: CommitOptions): Promise<Staged> {
+    if (source instanceof Draft) return await source.stage(isSynced, options.expectedDigest)
+    if (source.length <= blockBytes) {
+      const digest = await this.files.digestOf(source)
+      checkDigest(digest, options.expectedDigest)
+      return await this.local.stage(digest, source, isSynced)
+    }
+    const draft = await this.openDraft()
+    try {
+      for (let start = 0; start < source.length; start += blockBytes) {
+        throwIfCancelled(options.signal)
+        await draft.append(source.subarray(start, start + blockBytes))
+      }
+      return await draft.stage(isSynced, options.expectedDigest)
+    } catch (error) {
+      await draft.discard().catch(asCardumenError)
+      throw error
+    }
+  }
+
+  /** Commits the hold and the rows, and runs `work`. After a failure it deletes the holder, if the engine allows. */
+  async #whileHeld(staged: Staged, options: CommitOptions, work: () => Promise<void>): Promise<void> {
+    const { engine, clock } = this.#member
+    const { digest, sizeBytes } = staged
+    const key = holdKey(digest, options.holder)
+    const value = encodeHold({ sizeBytes, atMs: clock.wallMs(), isStored: true, isFile: true })
+    let mayBeHeld = false
+    try {
+      throwIfCancelled(options.signal)
+      const { conditions = [], then } = options.rowsOf({ digest, sizeBytes })
+      mayBeHeld = true
+      mayBeHeld = (await engine.transact({ conditions, then: [{ kind: 'put', key, value }, ...then] })).succeeded
+      if (!mayBeHeld)
+        throw new CardumenError('name-clash', `The row ${options.holder} was not written: a condition failed.`)
+      await work()
+    } catch (error) {
+      const undo = async (): Promise<void> => {
+        const then = [key, options.holder].map((each) => ({ kind: 'delete', key: each }) as const)
+        if (mayBeHeld) await engine.transact({ conditions: [{ kind: 'value', key, equals: value }], then })
+        await this.files.remove(staged.name)
+      }
+      await undo().catch(asCardumenError)
+      throw error
+    }
+  }
+
+  async #install({ name, digest, sizeBytes }: Staged, isSynced: boolean): Promise<void> {
+    if (await (isSynced ? this.local.install(name, digest) : this.local.installUnsynced(name, digest))) return
+    // This member was paused for so long that a collector has installed or removed the file.
+    await this.pull({ digest, sizeBytes }, {})
+  }
+
+  async #isFound(hold: Hold, isElsewhere: boolean): Promise<boolean> {
+    const state = await this.local.check(hold.digest)
+    if (state === 'intact' || (state === 'missing' && isElsewhere)) return true
+    if (hold.isFile !== true) return (await this.find(hold)) !== undefined
+    const failure = await this.pull(hold, {}).catch(asCardumenError)
+    if (failure !== undefined && failure.code !== 'content-missing') throw failure
+    return failure === undefined
+  }
+
+  #scheduleFirstUpkeep(): void {
+    if (this.#stopUpkeep !== undefined) return
+    this.#scheduleUpkeep(firstUpkeepMs)
+    void this.#member.ended.then(() => this.#stopUpkeep?.())
   }
 
   /** After a failure, the next pass does what is left. */
   #scheduleUpkeep(delayMs: number): void {
     if (this.#member.farewell !== undefined) return
+    const { clock } = this.#member
+    const unlessDone = async (): Promise<void> => {
+      if (!(await wasJustCollected(this.files, clock, upkeepMs))) await this.upkeep()
+    }
     const pass = async (): Promise<void> => {
-      await this.upkeep().catch(asCardumenError)
+      await unlessDone().catch(asCardumenError)
       this.#scheduleUpkeep(upkeepMs)
     }
-    this.#stopUpkeep = this.#member.clock.after(delayMs, () => void pass(), { background: true })
+    this.#stopUpkeep = clock.after(delayMs, () => void pass(), { background: true })
   }
 }
 
-function asCardumenError(error: unknown): CardumenError {
-  if (isCardumenError(error)) return error
-  throw error
+function checkReference({ digest, sizeBytes }: ContentReference): void {
+  if (!isDigest(digest) || !Number.isSafeInteger(sizeBytes) || sizeBytes < 0)
+    throw new CardumenError('state-damaged', 'The reference to a file or large value is not valid.')
 }

@@ -1,64 +1,166 @@
 /**
- * Removes the holds whose holder is gone, and the files of this host that have no hold.
+ * Removes the holds whose holder is gone, the files of this host that have no hold, and drafts that have expired.
  *
  * Any number of members may do this at once, and each may be stopped anywhere, for any time. A writer commits its hold
- * before it writes the file. A collector first gives the file a name that is never used again, and only then asks the
- * engine. So if it finds no hold, every later writer's file has another name than the one that it removes.
+ * before it gives the file its final name. A collector first gives the file a name that is never used again, and only
+ * then asks the engine. So if it finds no hold, every later writer's file has another name than the one that it removes.
+ *
+ * Holds come in the order of their digests, and files in any order. To bound its memory, a pass remembers only the first
+ * 52 bits of each digest, and reads the folder once for each `digestsPerRoundMax` of them. They only select the files
+ * that the engine is asked about.
  */
-import { incarnationOf } from '../../base/identifiers.ts'
+import { countBelow } from '../../base/binary-search.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
 import type { Member } from '../../kernel/member.ts'
-import {
-  type ContentFiles,
-  digestInName,
-  isSetAside,
-  readVerified,
-  setAsideName,
-} from '../../platform/content-files.ts'
-import type { Entry } from '../../platform/engine.ts'
-import { decodeHold, type Hold, holdKey, holdPrefix } from './interface.ts'
+import type { Clock } from '../../platform/clock.ts'
+import { type ContentFiles, digestInName, isDigest } from '../../platform/content-files.ts'
+import { type Engine, type Entry, operationsPerTransactionMax } from '../../platform/engine.ts'
+import { draftsFolder } from './draft.ts'
+import { decodeHold, draftLifeMs, type Hold, holdKey, holdPrefix } from './interface.ts'
+import { type LocalStore, pendingFolder, pendingSinceMs, sumsFolder } from './local-store.ts'
 
-/** Time for a writer to create the holder. Safety does not depend on it: see `heldConditions`. */
+/** Time for a writer to create the holder, or to install its file. Safety does not depend on it: see `heldConditions`. */
 export const graceMs = 600_000
+const digestsPerRoundMax = 1_048_576
+/** Each takes two conditions and a deletion. */
+const holdsPerDeletionMax = 32
+const removalsInFlightMax = 16
+/** A pass over this many holds is worth sparing the other members of the host. It writes the file `collected`. */
+const sharedPassHoldsMin = 10_000
+const stampName = 'collected'
 
-type Collector = Pick<Member, 'engine' | 'clock' | 'address'>
+type Collector = Pick<Member, 'engine' | 'clock' | 'farewell'>
 
-/**
- * @param pass - differs between the calls of one member.
- * @returns the digests of the files that stay.
- */
-export async function collect(member: Collector, files: ContentFiles, pass: number): Promise<string[]> {
-  const held = new Set<string>()
-  for await (const { entries } of pagesOf(member.engine, holdPrefix))
-    for (const hold of await Promise.all(entries.map((entry) => unlessAbandoned(member, entry))))
-      if (hold !== undefined) held.add(hold.digest)
-  const kept: string[] = []
-  for (const name of await files.list()) {
-    const digest = digestInName(name)
-    if (digest === undefined) continue
-    if (held.has(name)) {
-      kept.push(name)
-      continue
-    }
-    const unique = name === digest ? setAsideName(digest, `${incarnationOf(member.address)}-${pass}`) : name
-    if (unique !== name) await files.rename(name, unique)
-    const holds = await member.engine.list(holdKey(digest, ''), { entriesMax: 1 })
-    if (holds.entries.length === 0) await files.remove(unique)
-    else if (isSetAside(unique) && (await readVerified(files, unique)) !== undefined) await files.rename(unique, digest)
+/** @param onHolds - gets the holds that stay, page by page. */
+export async function collect(
+  member: Collector,
+  store: LocalStore,
+  onHolds: (holds: readonly Hold[]) => Promise<void>,
+  digestsPerRound = digestsPerRoundMax,
+): Promise<void> {
+  await expireDrafts(store.files, member.clock)
+  for (const name of await store.files.list(pendingFolder))
+    if (Math.abs(member.clock.wallMs() - pendingSinceMs(name)) >= graceMs) await settle(member, store, name)
+  let held: number[] = []
+  let from = 0
+  let holds = 0
+  for await (const { entries, more } of pagesOf(member.engine, holdPrefix)) {
+    const kept = await withoutAbandoned(member, entries)
+    holds += kept.length
+    for (const digest of kept.map(({ key }) => key.split('/', 2)[1])) if (isDigest(digest)) held.push(numberOf(digest))
+    await onHolds(kept.flatMap((entry) => decodeHold(entry) ?? []))
+    if (more && held.length < digestsPerRound) continue
+    const to = more ? (held.at(-1) as number) : Number.POSITIVE_INFINITY
+    await removeUnheld(
+      member,
+      store,
+      (number) => number >= from && number <= to && held[countBelow(held, number)] !== number,
+    )
+    held = []
+    from = to + 1
   }
-  return kept
+  if (holds >= sharedPassHoldsMin) await store.files.write(stampName, Uint8Array.of(1))
 }
 
-async function unlessAbandoned({ engine, clock }: Collector, entry: Entry): Promise<Hold | undefined> {
-  const { key, revision } = entry
-  const hold = decodeHold(entry)
-  if (hold === undefined || Math.abs(clock.wallMs() - hold.atMs) < graceMs) return hold
-  const { succeeded } = await engine.transact({
-    conditions: [
-      { kind: 'absent', key: hold.holder },
-      { kind: 'revision', key, equals: revision },
-    ],
-    then: [{ kind: 'delete', key }],
+/** Whether a member of this host has completed a long pass within this time. */
+export async function wasJustCollected(files: ContentFiles, clock: Clock, withinMs: number): Promise<boolean> {
+  const stamp = await files.stat(stampName)
+  return stamp !== undefined && Math.abs(clock.wallMs() - stamp.modifiedMs) < withinMs
+}
+
+export async function existingKeys(engine: Engine, keys: readonly string[]): Promise<Set<string>> {
+  const existing = new Set<string>()
+  for (const page of piecesOf(keys, operationsPerTransactionMax)) {
+    const entries = await (engine.getMany?.(page) ??
+      engine.transact({ then: page.map((key) => ({ kind: 'get', key })) }).then(({ reads }) => reads))
+    for (const entry of entries) if (entry !== undefined) existing.add(entry.key)
+  }
+  return existing
+}
+
+/** The hold of a file is written with its holder, so it needs no grace. If a deletion fails, the next pass repeats it. */
+async function withoutAbandoned({ engine, clock }: Collector, entries: readonly Entry[]): Promise<readonly Entry[]> {
+  const due = entries.flatMap((entry) => {
+    const hold = decodeHold(entry)
+    const isDue = hold !== undefined && (hold.isFile === true || Math.abs(clock.wallMs() - hold.atMs) >= graceMs)
+    return isDue ? { entry, holder: hold.holder } : []
   })
-  return succeeded ? undefined : hold
+  const holders = await existingKeys(
+    engine,
+    due.map(({ holder }) => holder),
+  )
+  const deleted = new Set<Entry>()
+  for (const page of piecesOf(
+    due.filter(({ holder }) => !holders.has(holder)),
+    holdsPerDeletionMax,
+  )) {
+    const { succeeded } = await engine.transact({
+      conditions: page.flatMap(({ entry: { key, revision }, holder }) => [
+        { kind: 'absent', key: holder } as const,
+        { kind: 'revision', key, equals: revision } as const,
+      ]),
+      then: page.map(({ entry: { key } }) => ({ kind: 'delete', key })),
+    })
+    if (succeeded) for (const { entry } of page) deleted.add(entry)
+  }
+  return entries.filter((entry) => !deleted.has(entry))
+}
+
+async function removeUnheld(
+  member: Collector,
+  store: LocalStore,
+  seemsUnheld: (number: number) => boolean,
+): Promise<void> {
+  const { files } = store
+  const remove = async (name: string): Promise<void> => {
+    const digest = digestInName(name) as string
+    // The previous version keeps its pending files beside the others.
+    if (name.includes('.')) return await settle(member, store, name)
+    // Most such files were written during the pass, and need not be disturbed.
+    if (await isHeld(member, digest)) return
+    if (name !== digest) return await files.remove(name)
+    const aside = store.pendingName(digest, 0)
+    if (await files.rename(name, aside)) await settle(member, store, aside)
+  }
+  const isSuspect = (name: string): boolean => {
+    const digest = digestInName(name)
+    return digest !== undefined && (name.endsWith('.old') || seemsUnheld(numberOf(digest)))
+  }
+  for (const folder of [undefined, sumsFolder])
+    for await (const names of files.scan(folder)) {
+      if (member.farewell !== undefined) throw member.farewell
+      for (const page of piecesOf(names.filter(isSuspect), removalsInFlightMax)) await Promise.all(page.map(remove))
+    }
+}
+
+/** Removes or installs a file whose name is never used again. */
+async function settle(member: Collector, store: LocalStore, name: string): Promise<void> {
+  const digest = digestInName(name)
+  if (digest === undefined) return
+  if (!(await isHeld(member, digest))) return await store.files.remove(name)
+  // A writer of the previous version fails if its file is taken.
+  if (name.endsWith('.new')) return
+  if ((await store.checkFile(name, digest)) === 'intact') {
+    if (await store.sync(name)) await store.install(name, digest)
+  } else if ((await store.checkFile(digest, digest)) === 'intact') await store.files.remove(name)
+}
+
+async function isHeld({ engine }: Collector, digest: string): Promise<boolean> {
+  return (await engine.list(holdKey(digest, ''), { entriesMax: 1 })).entries.length > 0
+}
+
+async function expireDrafts(files: ContentFiles, clock: Clock): Promise<void> {
+  for await (const names of files.scan(draftsFolder))
+    for (const name of names) {
+      const found = await files.stat(name)
+      if (found !== undefined && Math.abs(clock.wallMs() - found.modifiedMs) >= draftLifeMs) await files.remove(name)
+    }
+}
+
+function numberOf(digest: string): number {
+  return Number.parseInt(digest.slice(0, 13), 16)
+}
+
+function* piecesOf<Item>(items: readonly Item[], itemsMax: number): Generator<readonly Item[]> {
+  for (let start = 0; start < items.length; start += itemsMax) yield items.slice(start, start + itemsMax)
 }

@@ -6,6 +6,7 @@ import { playOnHosts } from '../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../simulator/members/world.ts'
 import { collect, graceMs } from './collect.ts'
 import { contentBytesMax, type ContentReference, heldConditions, holdKey, inlineBytesMax } from './interface.ts'
+import { LocalStore } from './local-store.ts'
 
 const large = Uint8Array.from({ length: inlineBytesMax + 1 }, (_, index) => index % 251)
 const oneHost = { members: 2, hosts: 1, sites: 1 }
@@ -119,7 +120,7 @@ describe('collection', () => {
       assert.deepEqual((await filesOf(world, 'm1').list()).toSorted(), [digest, 'notes.txt'])
     }, oneHost))
 
-  for (const operation of ['list', 'rename', 'remove'] as const)
+  for (const operation of ['rename', 'remove'] as const)
     it(`loses nothing that is stored again while the collector is stopped before its ${operation}`, () =>
       playOnHosts(async (world) => {
         const reference = await store(world)
@@ -133,17 +134,16 @@ describe('collection', () => {
           await assertLoads(world, 'm1', stored)
           return result
         }
-        await collect(member, { ...files, [operation]: stopped }, 1)
+        await collect(member, new LocalStore({ ...files, [operation]: stopped }, 'stopped', () => 0), async () => {})
         assert.deepEqual(await files.list(), [reference.digest])
       }, oneHost))
 
   it('makes a writer start again whose file it removed before the acknowledgement', () =>
     playOnHosts(async (world) => {
       const files = filesOf(world, 'm1')
-      const write = files.write.bind(files)
-      files.write = async (name, bytes) => {
-        files.write = write
-        await write(name, bytes)
+      const syncNames = files.syncNames.bind(files)
+      files.syncNames = async () => {
+        files.syncNames = syncNames
         await collectAfterGrace(world, 'm2')
         assert.deepEqual(await files.list(), [])
       }

@@ -1,127 +1,141 @@
-/** The copies of large values on other hosts: makes them, finds them, and replaces those that are gone. */
-import { fromHex } from '../../base/bytes.ts'
+/** The copies of contents on other hosts: makes them, finds them, and replaces those of large values that are gone. */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { Member } from '../../kernel/member.ts'
-import type { MemberEntry } from '../../kernel/membership.ts'
-import type { CallOptions, Client } from '../../kernel/service.ts'
-import { type ContentFiles, readContent } from '../../platform/content-files.ts'
-import { MemberService, memberServiceName } from '../member/interface.ts'
+import { DrainedHosts } from '../drained-hosts.ts'
 import { untilAnswered } from '../until-answered.ts'
-import { type contentOperations, type ContentReference, digestsPerCallMax } from './interface.ts'
+import { type ContentHost, type ContentReference, digestsPerCallMax, type HostContents } from './interface.ts'
+import type { LocalStore } from './local-store.ts'
+import { answerMsMax, bytesPerMsMin, failureOfPeer, otherHostsOf, ownEntry, type Peer, transferOf } from './peers.ts'
 
-const answerMsMax = 5_000
-/** The slowest transfer that is waited for: 500 kB a second. */
-const bytesPerMsMin = 500
 /** Long enough for the default leases of a dead host to end. */
 const copyPatienceMs = 30_000
-
-interface Peer extends MemberEntry {
-  readonly isElsewhere: boolean
-  readonly service: Client<typeof contentOperations>
-}
+/** Long enough to hash some hundred gigabytes. */
+const checkMsMax = 3_600_000
+export const copiesDefault = 2
 
 export class Copies {
   readonly #member: Member
-  readonly #files: ContentFiles
+  readonly #store: LocalStore
+  #drained: Promise<DrainedHosts> | undefined
 
-  constructor(member: Member, files: ContentFiles) {
+  constructor(member: Member, store: LocalStore) {
     this.#member = member
-    this.#files = files
+    this.#store = store
   }
 
   /**
-   * Resolves when another host has synced the bytes, or when no other host has a member.
+   * Resolves when `copies - 1` other hosts have synced the content, or all that have a member, if those are fewer.
+   * @param content - bytes are sent in one call; with a reference, the other hosts pull the blocks from this one.
    * @throws CardumenError `unreachable`, `cancelled`.
    */
-  make(bytes: Uint8Array, signal?: Signal): Promise<void> {
-    const asker = { clock: this.#member.clock, hasLeft: () => this.#member.farewell !== undefined }
-    return untilAnswered(asker, { mayRunTwice: true, timeoutMs: copyPatienceMs, signal }, async () => {
+  async make(content: Uint8Array | ContentReference, copies: number, signal?: Signal): Promise<void> {
+    const member = this.#member
+    if (member.engine.isRemote !== true) return
+    const send = ({ service }: Peer): Promise<unknown> =>
+      content instanceof Uint8Array
+        ? service.putContent(content, transferOf(content.length, signal))
+        : service.fetchContent({ ...content, from: member.address }, transferOf(content.sizeBytes, signal))
+    const drained = await this.#drainedHosts()
+    const made = new Set<string>()
+    const asker = { clock: member.clock, hasLeft: () => member.farewell !== undefined }
+    await untilAnswered(asker, { mayRunTwice: true, timeoutMs: copyPatienceMs, signal }, async () => {
+      const hosts = otherHostsOf(member).filter(([{ host }]) => !made.has(host))
+      const choices = hosts.filter(([{ host }]) => !drained.has(host))
+      const needed = copies - 1 - made.size
+      // The copy here does not count if this host is drained and there is a choice.
+      const wanted = needed + Number(drained.has(ownEntry(member)?.host ?? '') && choices.length > needed)
+      choices.push(...hosts.filter(([{ host }]) => drained.has(host)))
       let refusal: CardumenError | undefined
-      for (const { service, host } of this.#peers().filter((peer) => peer.isElsewhere)) {
-        const answer = await service.putContent(bytes, transferOf(bytes.length, signal)).catch(failureOfPeer)
-        if (!isCardumenError(answer)) return
-        // A member of an older version keeps no copies.
-        if (answer.code === 'operation-unknown') continue
-        refusal = new CardumenError(
-          'unreachable',
-          `No other host took a copy of a large value. ${host}: ${answer.message}`,
-          {
-            cause: answer,
-            hint: 'Run "cardumen doctor" on that host.',
-          },
-        )
+      const makeOne = async (): Promise<void> => {
+        for (let peers = choices.shift(); peers !== undefined; peers = choices.shift())
+          for (const peer of peers) {
+            const answer = await send(peer).catch(failureOfPeer)
+            if (!isCardumenError(answer)) return void made.add(peer.host)
+            // A member of an older version is passed over.
+            if (answer.code !== 'operation-unknown') refusal = refusalOf(peer, answer)
+          }
       }
-      if (refusal !== undefined) throw refusal
+      await Promise.all(Array.from({ length: Math.min(wanted, choices.length) }, makeOne))
+      if (made.size < copies - 1 && refusal !== undefined) throw refusal
     })
   }
 
-  /** Undefined if no member answers with an intact copy. */
-  async fetch({ digest, sizeBytes }: ContentReference, signal?: Signal): Promise<Uint8Array | undefined> {
-    const asked = fromHex(digest) as Uint8Array
-    for (const { service } of this.#peers()) {
-      const answer = await service.getContent(asked, transferOf(sizeBytes, signal)).catch(failureOfPeer)
-      if (!isCardumenError(answer) && (await this.#files.digestOf(answer)) === digest) return answer
-    }
-    return undefined
-  }
-
-  /** Copies those of this host's files that no other host has. */
+  /** Copies those of the large values that this host has and no other. Takes up to `digestsPerCallMax` digests. */
   async replenish(digests: readonly string[]): Promise<void> {
-    for (let start = 0; start < digests.length; start += digestsPerCallMax) {
-      const single = await this.missingElsewhere(digests.slice(start, start + digestsPerCallMax))
-      if (single === undefined) return
-      for (const digest of single) {
-        const bytes = await readContent(this.#files, digest)
-        if (bytes !== undefined) await this.make(bytes)
-      }
+    for (const digest of (await this.missingElsewhere(digests)) ?? []) {
+      const bytes = await this.#store.readWhole(digest)
+      if (bytes instanceof Uint8Array) await this.make(bytes, copiesDefault)
     }
   }
 
   /** Takes up to `digestsPerCallMax` digests. Undefined if no other host answers. */
   async missingElsewhere(digests: readonly string[]): Promise<readonly string[] | undefined> {
     let missing: readonly string[] | undefined
-    const answered = new Set<string>()
-    for (const { service, host, isElsewhere } of this.#peers()) {
-      const asked = missing ?? digests
-      if (!isElsewhere || answered.has(host) || asked.length === 0) continue
-      const answer = await service.missingContents(asked, { timeoutMs: answerMsMax }).catch(failureOfPeer)
-      if (isCardumenError(answer)) continue
-      answered.add(host)
-      missing = answer
-    }
+    for (const peers of otherHostsOf(this.#member))
+      for (const { service } of peers) {
+        const asked = missing ?? digests
+        if (asked.length === 0) return missing
+        const answer = await service.missingContents(asked, { timeoutMs: answerMsMax }).catch(failureOfPeer)
+        if (isCardumenError(answer)) continue
+        missing = answer
+        break
+      }
     return missing
   }
 
-  /**
-   * Members that answer come first, and among them those of other sites, then of other hosts; equals are in random order.
-   * Members of this host are included because, without enrolment, they may have other state folders.
-   */
-  #peers(): Peer[] {
-    const member = this.#member
-    const members = member.engine.isRemote === true ? member.members() : []
-    const self = members.find(({ address }) => address === member.address)
-    const rankOf = ({ address, site, host }: MemberEntry): number =>
-      3 * Number(member.isSilent(address)) + Number(site === self?.site) + Number(host === self?.host)
-    return members
-      .filter((entry) => entry !== self)
-      .map((entry) => ({
-        ...entry,
-        rank: rankOf(entry) + member.random.next(),
-        isElsewhere: entry.host !== self?.host,
-        service: member.open(MemberService, memberServiceName(entry.id)),
-      }))
-      .sort((left, right) => left.rank - right.rank)
+  /** This host, which `own` serves, and every other one on which a member of this version answers; sorted by name. */
+  async hosts(own: HostContents, signal?: Signal): Promise<ContentHost[]> {
+    const drained = await this.#drainedHosts()
+    const others = otherHostsOf(this.#member).map(async (peers): Promise<ContentHost[]> => {
+      for (const peer of peers) {
+        const freeBytes = await peer.service.contentSpace(undefined, transferOf(0, signal)).catch(failureOfPeer)
+        if (isCardumenError(freeBytes)) continue
+        const { host, site } = peer
+        return [{ ...contentsOf(peer), host, site, isLocal: false, isDrained: drained.has(host), freeBytes }]
+      }
+      return []
+    })
+    const [freeBytes, ...found] = await Promise.all([this.#store.files.freeBytes(), ...others])
+    const { host = '', site } = ownEntry(this.#member) ?? {}
+    const local = { ...own, host, site, isLocal: true, isDrained: drained.has(host), freeBytes }
+    return [local, ...found.flat()].sort((left, right) => (left.host < right.host ? -1 : 1))
+  }
+
+  #drainedHosts(): Promise<DrainedHosts> {
+    return (this.#drained ??= DrainedHosts.follow(this.#member, () => {}).then((drained) => {
+      void this.#member.ended.then(() => drained.close())
+      return drained
+    }))
   }
 }
 
-/** The priority lets ordinary calls overtake the transfer. */
-function transferOf(sizeBytes: number, signal: Signal | undefined): CallOptions {
-  return { timeoutMs: answerMsMax + Math.ceil(sizeBytes / bytesPerMsMin), priority: 2, ...(signal && { signal }) }
+function contentsOf({ service }: Peer): HostContents {
+  return {
+    async missing(digests, signal) {
+      const missing: string[] = []
+      for (let start = 0; start < digests.length; start += digestsPerCallMax) {
+        const page = digests.slice(start, start + digestsPerCallMax)
+        missing.push(...(await service.missingContents(page, { priority: 2, ...(signal && { signal }) })))
+      }
+      return missing
+    },
+    check: (digest, signal) => service.checkContent(digest, { ...transferOf(0, signal), timeoutMs: checkMsMax }),
+    async fetch({ digest, sizeBytes }, bytesPerSecond = Number.POSITIVE_INFINITY, signal) {
+      const limit = Number.isFinite(bytesPerSecond) && bytesPerSecond > 0 ? Math.ceil(bytesPerSecond) : undefined
+      const bytesPerMs = Math.min(bytesPerMsMin, (limit ?? Number.POSITIVE_INFINITY) / 2_000)
+      await service.fetchContent(
+        { digest, sizeBytes, bytesPerSecond: limit },
+        transferOf(sizeBytes, signal, bytesPerMs),
+      )
+    },
+    drop: (digest, fence, signal) => service.dropContent({ digest, fence }, { priority: 2, ...(signal && { signal }) }),
+  }
 }
 
-/** Returns an error after which another peer is worth asking, and throws any other. */
-function failureOfPeer(error: unknown): CardumenError {
-  if (isCardumenError(error) && !['cancelled', 'closed', 'lease-lost'].includes(error.code)) return error
-  throw error
+function refusalOf({ host }: Peer, cause: CardumenError): CardumenError {
+  return new CardumenError('unreachable', `Too few other hosts took a copy. ${host}: ${cause.message}`, {
+    cause,
+    hint: 'Run "cardumen doctor" on that host.',
+  })
 }

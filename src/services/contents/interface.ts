@@ -1,18 +1,24 @@
 /**
- * Values that are too large for the engine: how rows refer to them, and what members ask each other.
+ * The bytes of files, and values that are too large for the engine: how rows refer to them, and what members ask each
+ * other.
  *
- * Such a value is a file that is named by its SHA-256. It is stored for a *holder*, which is the key of any row in the
+ * A *content* is a file on disk that is named by its SHA-256. It is stored for a *holder*, which is the key of any row in the
  * engine, and is kept while that row exists. The row `content/<digest>/<holder>`, a *hold*, records this.
  */
 import { equalBytes } from '../../base/bytes.ts'
 import { decode, encode } from '../../base/codec.ts'
-import { checked, listOf } from '../../kernel/schemas.ts'
+import type { Signal } from '../../base/signal.ts'
+import { bytes, checked, listOf, objectOf, oneOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
 import { isDigest } from '../../platform/content-files.ts'
-import type { Condition, Entry } from '../../platform/engine.ts'
+import { type Condition, type Entry, keyBytesMax, type Operation } from '../../platform/engine.ts'
 
 /** A value of up to this size stays in its row. */
 export const inlineBytesMax = 65_536
 export const contentBytesMax = 64 * 1_048_576
+/** The unit in which larger contents are verified, and sent between hosts. */
+export const blockBytes = 1_048_576
+/** A draft that is not written to for this long is removed. */
+export const draftLifeMs = 86_400_000
 export const digestsPerCallMax = 1_000
 export const holdPrefix = 'content/'
 
@@ -31,9 +37,75 @@ export interface Hold extends ContentReference {
   readonly atMs: number
   /** False until the file and its copy are synced; no row refers to the file before that. */
   readonly isStored: boolean
+  /** True if `commit` wrote it. The file service then decides how many copies there are, and hosts add none. */
+  readonly isFile?: boolean
 }
 
-const digests = listOf(checked('a SHA-256 in hexadecimal', isDigest), digestsPerCallMax)
+/**
+ * What has happened when a commit resolves. `synced`: every copy is on disk. `local`: this host's copy is, and the
+ * others are left to the repair of copies. `written`: this host's operating system has the bytes.
+ */
+export const durabilities = ['synced', 'local', 'written'] as const
+export type Durability = (typeof durabilities)[number]
+
+export interface CommitOptions {
+  /** The key of a new row, which `rowsOf` must put. It is deleted again if the commit fails. */
+  readonly holder: string
+  /** What is committed together with the hold. */
+  rowsOf(reference: ContentReference): {
+    readonly conditions?: readonly Condition[]
+    readonly then: readonly Operation[]
+  }
+  /** The number of hosts, this one included. Default 2; fewer are used if fewer are members. */
+  readonly copies?: number | undefined
+  /** Default `synced`. */
+  readonly durability?: Durability | undefined
+  readonly expectedDigest?: string | undefined
+  readonly signal?: Signal | undefined
+}
+
+export interface ReadOptions {
+  readonly offset?: number | undefined
+  /** Default: up to the end. A range that goes beyond the end is cut there. */
+  readonly sizeBytes?: number | undefined
+  readonly signal?: Signal | undefined
+}
+
+export type CopyState = 'intact' | 'damaged' | 'missing'
+
+/** What can be asked of one host. Every method can fail like a call, and with `disk-full` and `disk-failed`. */
+export interface HostContents {
+  /** Returns the digests for which the host has no file. Reads none of the files. */
+  missing(digests: readonly string[], signal?: Signal): Promise<readonly string[]>
+  /** Compares the host's copy with its SHA-256. A copy that cannot be read is `damaged`. */
+  check(digest: string, signal?: Signal): Promise<CopyState>
+  /**
+   * Resolves when the host has an intact, synced copy, which it pulls from the others if necessary.
+   * @throws CardumenError `content-missing`.
+   */
+  fetch(reference: ContentReference, bytesPerSecond?: number, signal?: Signal): Promise<void>
+  /** Removes the host's copy. Returns false, and keeps it, if one of the conditions does not hold. */
+  drop(digest: string, fence: readonly Condition[], signal?: Signal): Promise<boolean>
+}
+
+export interface ContentHost extends HostContents {
+  readonly host: string
+  readonly site: string | undefined
+  /** Whether this member runs on it. */
+  readonly isLocal: boolean
+  readonly isDrained: boolean
+  readonly freeBytes: number
+}
+
+const anyDigest = checked('a SHA-256 in hexadecimal', isDigest)
+const digests = listOf(anyDigest, digestsPerCallMax)
+const reference = { digest: anyDigest, sizeBytes: wholeNumber() }
+const fenceConditionsMax = 16
+const condition = objectOf({
+  kind: oneOf('absent', 'present', 'revision', 'value'),
+  key: text(keyBytesMax),
+  equals: optional(checked('a revision or bytes', (value) => typeof value === 'number' || value instanceof Uint8Array)),
+})
 
 /** These are part of the `member` service, so that every member offers them without another row in the engine. */
 export const contentOperations = {
@@ -43,6 +115,28 @@ export const contentOperations = {
   getContent: { right: 'read', raw: true, idempotent: true },
   /** Answers with the digests for which the host has no file. */
   missingContents: { right: 'read', input: digests, output: digests, idempotent: true },
+  // Members of the previous version lack the operations below.
+  /** Answers with a verified block, or with no bytes if the host has none. */
+  getContentBlock: {
+    right: 'read',
+    input: objectOf({ ...reference, index: wholeNumber() }),
+    output: bytes(blockBytes),
+    idempotent: true,
+  },
+  /** Answers with the free bytes on the host's disk. */
+  contentSpace: { right: 'read', output: wholeNumber(), idempotent: true },
+  checkContent: { right: 'read', input: anyDigest, output: oneOf('intact', 'damaged', 'missing'), idempotent: true },
+  /** `from` is the address of the member to ask first. */
+  fetchContent: {
+    right: 'modify',
+    input: objectOf({ ...reference, bytesPerSecond: optional(wholeNumber()), from: optional(text(512)) }),
+    idempotent: true,
+  },
+  dropContent: {
+    right: 'modify',
+    input: objectOf({ digest: anyDigest, fence: listOf(condition, fenceConditionsMax) }),
+    output: truth(),
+  },
 } as const
 
 export function isSameValue(left: StoredValue, right: StoredValue): boolean {
@@ -58,14 +152,23 @@ export function heldConditions(value: StoredValue, holder: string): Condition[] 
   return value instanceof Uint8Array ? [] : [{ kind: 'present', key: holdKey(value.digest, holder) }]
 }
 
+export function blockCountOf(sizeBytes: number): number {
+  return Math.ceil(sizeBytes / blockBytes)
+}
+
+export function sizeOfBlock(sizeBytes: number, index: number): number {
+  return Math.min(blockBytes, sizeBytes - index * blockBytes)
+}
+
 export function holdKey(digest: string, holder: string): string {
   return `${holdPrefix}${digest}/${holder}`
 }
 
 const holdFormat = 1
 
-export function encodeHold({ sizeBytes, atMs, isStored }: Omit<Hold, 'digest' | 'holder'>): Uint8Array {
-  return encode([holdFormat, sizeBytes, atMs, isStored])
+/** The previous version ignores the fifth item, and so keeps the bytes of files too. */
+export function encodeHold({ sizeBytes, atMs, isStored, isFile }: Omit<Hold, 'digest' | 'holder'>): Uint8Array {
+  return encode([holdFormat, sizeBytes, atMs, isStored, ...(isFile === true ? [true] : [])])
 }
 
 /** Undefined for a row that a newer version or another program wrote. */
@@ -73,9 +176,15 @@ export function decodeHold({ key, value }: Pick<Entry, 'key' | 'value'>): Hold |
   const digest = key.split('/', 2)[1]
   if (!key.startsWith(holdPrefix) || !isDigest(digest)) return undefined
   try {
-    const [format, sizeBytes, atMs, isStored] = decode(value) as [number, number, number, boolean]
+    const [format, sizeBytes, atMs, isStored, isFile = false] = decode(value) as [
+      number,
+      number,
+      number,
+      boolean,
+      boolean?,
+    ]
     const holder = key.slice(holdKey(digest, '').length)
-    return format === holdFormat ? { digest, holder, sizeBytes, atMs, isStored } : undefined
+    return format === holdFormat ? { digest, holder, sizeBytes, atMs, isStored, isFile } : undefined
   } catch {
     return undefined
   }

@@ -1,29 +1,41 @@
-/** Gives members of other hosts access to this host's large values. Callers never choose a file's name. */
+/** Gives members of other hosts access to this host's contents. Callers never choose a file's name. */
 import { toHex } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Handlers } from '../../kernel/service.ts'
-import { readContent } from '../../platform/content-files.ts'
+import type { Condition } from '../../platform/engine.ts'
 import type { Contents } from './client.ts'
-import type { contentOperations } from './interface.ts'
+import { blockCountOf, contentBytesMax, type contentOperations } from './interface.ts'
 
 const digestBytes = 32
 const nothing = new Uint8Array(0)
 
 export function contentHandlers(contents: Contents): Handlers<typeof contentOperations> {
-  const { files } = contents
+  const { files, local } = contents
   return {
     async putContent(bytes) {
       await contents.write(await files.digestOf(bytes), bytes)
       return nothing
     },
-    async getContent(digest) {
-      if (digest.length !== digestBytes)
-        throw new CardumenError('input-refused', `A digest has ${digestBytes} bytes, not ${digest.length}.`)
-      return (await readContent(files, toHex(digest))) ?? nothing
+    async getContent(asked) {
+      if (asked.length !== digestBytes)
+        throw new CardumenError('input-refused', `A digest has ${digestBytes} bytes, not ${asked.length}.`)
+      const digest = toHex(asked)
+      const { sizeBytes } = (await files.stat(digest)) ?? {}
+      if (sizeBytes !== undefined && sizeBytes > contentBytesMax) return nothing
+      const bytes = await local.readWhole(digest, sizeBytes)
+      return bytes instanceof Uint8Array ? bytes : nothing
     },
-    async missingContents(digests) {
-      const found = await Promise.all(digests.map((digest) => files.has(digest)))
-      return digests.filter((_, index) => found[index] === false)
+    missingContents: (digests) => local.missing(digests),
+    async getContentBlock({ index, ...reference }) {
+      if (index >= blockCountOf(reference.sizeBytes))
+        throw new CardumenError('input-refused', `A content of ${reference.sizeBytes} bytes has no block ${index}.`)
+      await using copy = await local.open(reference)
+      return (await copy?.block(index)) ?? nothing
     },
+    contentSpace: () => files.freeBytes(),
+    checkContent: (digest, { signal }) => local.check(digest, signal),
+    fetchContent: ({ digest, sizeBytes, ...options }, { signal }) =>
+      contents.pull({ digest, sizeBytes }, { ...options, signal }),
+    dropContent: ({ digest, fence }) => contents.drop(digest, fence as readonly Condition[]),
   }
 }

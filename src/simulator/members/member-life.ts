@@ -148,7 +148,7 @@ export class MemberLife {
         return await System.start(member, {
           stateFolder: `simulated:${this.name}`,
           DurableWork,
-          contentFiles: virtualContentFiles(this.#world.contentsOf(this.name), this.#disk, this.#later),
+          contentFiles: virtualContentFiles(this.#world.contentsOf(this.name), this.#disk, this.#later, platform.clock),
           workers,
           processes,
           Cron,

@@ -7,6 +7,7 @@
  */
 import { unreachable } from '../../base/assert.ts'
 import type { Address } from '../../base/identifiers.ts'
+import type { VirtualFile } from '../disk/virtual-content-files.ts'
 import { VirtualDisk } from '../disk/virtual-disk.ts'
 import { VirtualEngineStore } from '../engine/virtual-engine-store.ts'
 import { ActiveFaults } from '../faults/active-faults.ts'
@@ -51,7 +52,7 @@ export class MemberWorld {
   readonly engine: VirtualEngineStore
   readonly keys = new VirtualKeys()
   readonly #disks = new Map<string, VirtualDisk>()
-  readonly #contents = new Map<string, Map<string, Uint8Array>>()
+  readonly #contents = new Map<string, Map<string, VirtualFile>>()
   readonly #lives = new Map<string, MemberLife>()
   /** What each fault of hosts that is in force consists of. */
   readonly #parts = new Map<HostFault, readonly Fault[]>()
@@ -93,10 +94,10 @@ export class MemberWorld {
   }
 
   /** The large values on the member's host. Without hosts, all members share them, as they share a state folder. */
-  contentsOf(name: string): Map<string, Uint8Array> {
+  contentsOf(name: string): Map<string, VirtualFile> {
     const { layout } = this.options
     const host = layout.hasHosts ? layout.placeOf(name).host : ''
-    const files = this.#contents.get(host) ?? new Map<string, Uint8Array>()
+    const files = this.#contents.get(host) ?? new Map<string, VirtualFile>()
     this.#contents.set(host, files)
     return files
   }

@@ -1,0 +1,67 @@
+/** The other members, as places from which contents come and to which they go. */
+import { type CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import type { Signal } from '../../base/signal.ts'
+import type { Member } from '../../kernel/member.ts'
+import type { MemberEntry } from '../../kernel/membership.ts'
+import type { CallOptions, Client } from '../../kernel/service.ts'
+import { timerMsMax } from '../../kernel/sleep.ts'
+import { MemberService, memberServiceName } from '../member/interface.ts'
+import type { contentOperations } from './interface.ts'
+
+export const answerMsMax = 5_000
+/** The slowest transfer that is waited for: 500 kB a second. */
+export const bytesPerMsMin = 500
+
+export interface Peer extends Pick<MemberEntry, 'address' | 'host' | 'site'> {
+  readonly isElsewhere: boolean
+  readonly service: Client<typeof contentOperations>
+}
+
+export function ownEntry(member: Member): MemberEntry | undefined {
+  return member.members().find(({ address }) => address === member.address)
+}
+
+/**
+ * Members that answer come first, and among them those of other sites, then of other hosts; equals are in random order.
+ * Members of this host are included because, without enrolment, they may have other state folders.
+ */
+export function peersOf(member: Member): Peer[] {
+  if (member.engine.isRemote !== true) return []
+  const self = ownEntry(member)
+  const rankOf = ({ address, site, host }: MemberEntry): number =>
+    3 * Number(member.isSilent(address)) + Number(site === self?.site) + Number(host === self?.host)
+  return member
+    .members()
+    .filter((entry) => entry !== self)
+    .map((entry) => ({ entry, rank: rankOf(entry) + member.random.next() }))
+    .sort((left, right) => left.rank - right.rank)
+    .map(({ entry: { id, address, host, site } }) => {
+      let service: Peer['service'] | undefined
+      return {
+        ...{ address, host, site, isElsewhere: host !== self?.host },
+        get service() {
+          return (service ??= member.open(MemberService, memberServiceName(id)))
+        },
+      }
+    })
+}
+
+/** The members of each other host, in the order of `peersOf`. */
+export function otherHostsOf(member: Member): (readonly [Peer, ...Peer[]])[] {
+  const hosts = new Map<string, [Peer, ...Peer[]]>()
+  for (const peer of peersOf(member))
+    if (peer.isElsewhere) hosts.set(peer.host, [...(hosts.get(peer.host) ?? []), peer] as [Peer, ...Peer[]])
+  return [...hosts.values()]
+}
+
+/** The priority lets ordinary calls overtake the transfer. */
+export function transferOf(sizeBytes: number, signal: Signal | undefined, bytesPerMs = bytesPerMsMin): CallOptions {
+  const timeoutMs = Math.min(timerMsMax, answerMsMax + Math.ceil(sizeBytes / bytesPerMs))
+  return { timeoutMs, priority: 2, ...(signal && { signal }) }
+}
+
+/** Returns an error after which another peer is worth asking, and throws any other. */
+export function failureOfPeer(error: unknown): CardumenError {
+  if (isCardumenError(error) && !['cancelled', 'closed', 'lease-lost'].includes(error.code)) return error
+  throw error
+}
