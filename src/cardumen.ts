@@ -110,6 +110,25 @@ export {
   type Topic,
   type TopicOptions,
 } from './services/topics/interface.ts'
+export {
+  type CreateFileOptions,
+  type ExpectedVersion,
+  type FileChange,
+  type FileEdit,
+  type FileEntry,
+  FileService,
+  type FileSource,
+  type FileStat,
+  type Files,
+  type FileTarget,
+  type FolderStat,
+  type LinkOptions,
+  type ListFilesOptions,
+  type PutOptions,
+  type ReadFileOptions,
+  type Stat,
+} from './services/files/interface.ts'
+export type { Durability } from './services/contents/interface.ts'
 export { FaultHandler, type ProgramFault } from './services/faults/interface.ts'
 export type { Ending } from './kernel/ending.ts'
 export type { CloseOptions } from './kernel/closing-time.ts'

@@ -156,6 +156,7 @@ function hostEnvironment(stateFolder: string, engine: Engine, host?: string): Om
     stateFolder,
     contentFiles,
     bundleFiles: lazyBundleFiles({ stateFolder, projectFolder, contentFolder: contentFiles.path }),
+    openLocalFile: async (path) => (await import('./local-file.ts')).openLocalFile(path),
     workers: workerThreads,
     processes: processesOf(stateFolder, host !== undefined),
     // Confined code counts as a host of its own, so that the modules which it sends are confined here too.

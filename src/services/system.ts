@@ -8,6 +8,7 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Clock } from '../platform/clock.ts'
+import type { OpenLocalFile } from '../platform/local-file.ts'
 import type { Processes } from '../platform/processes.ts'
 import type { Workers } from '../platform/workers.ts'
 import type { AuditRecord } from '../kernel/standard/audit.ts'
@@ -46,6 +47,10 @@ import type { DurableClient } from './durable/client.ts'
 import type { Runs } from './durable/types.ts'
 import { capabilitySet, type CapabilitySet, rootName } from './environment.ts'
 import { Faults } from './faults/client.ts'
+import type { FileStore } from './files/client.ts'
+import type { Files } from './files/interface.ts'
+import { lazyFiles } from './files/lazy-files.ts'
+import { mayBeFile } from './files/rows.ts'
 import type { KeepOptions, ModuleUrl, ServiceDescription, Services } from './keeper/interface.ts'
 import type { Group } from './groups/interface.ts'
 import type { Leader, LeadOptions, Term } from './leaders/interface.ts'
@@ -83,6 +88,10 @@ import { waitHandlers } from './waits/server.ts'
 export interface SystemEnvironment extends WorkEnvironment {
   readonly stateFolder: string
   readonly DurableWork: typeof DurableWork
+  /** Left out on a host, which loads it at its first use of a file. */
+  readonly FileStore?: typeof FileStore
+  /** Left out in a simulation. */
+  readonly openLocalFile?: OpenLocalFile
   readonly workers: Workers
   readonly processes: Processes
   /** Worker threads of a member that offers to run jobs without giving a number. */
@@ -139,6 +148,8 @@ export class System implements AsyncDisposable {
   readonly #offers: RunServer[] = []
   #ownRun: Promise<RunServer> | undefined
   #directory: Directory | undefined
+  #files: Files | undefined
+  #fileStore: Promise<FileStore> | undefined
   #closed: Promise<void> | undefined
 
   /**
@@ -179,7 +190,7 @@ export class System implements AsyncDisposable {
     this.#machine = machine
     const ownThreads = async (): Promise<RunServer['threads']> => (await this.#startOwnRun()).threads
     this.#work = new machine.DurableWork(member, machine, () => this.directory, ownThreads)
-    this.#directories = new DirectoryHost(member, (capability) => this.#work.places.ensureServed(capability))
+    this.#directories = new DirectoryHost(member, (capability) => this.#ensureServed(capability))
     const directoryOf = (root: Capability): Directory => this.openDirectory(root)
     this.#faults = new Faults({ member, inherited: machine.faultsTo, root: capabilities[rootName], directoryOf })
     this.#runs = new RunClient(member, {
@@ -395,17 +406,22 @@ export class System implements AsyncDisposable {
   #open(service: Service, target: string | Capability): object {
     if (hasState(service)) return this.objects.open(service, target)
     const isFound =
-      target instanceof Capability ? mayBePlace(target) : typeof target === 'string' && target.startsWith('/')
+      target instanceof Capability ? isServedOnDemand(target) : typeof target === 'string' && target.startsWith('/')
     if (!isFound) return this.#member.open(service, target)
     return this.#member.openFound(service, async (options) => {
       const found = typeof target === 'string' ? (await this.directory.lookup(target, options)).capabilities : [target]
-      for (const capability of found.filter(mayBePlace)) {
+      for (const capability of found.filter(isServedOnDemand)) {
         const copies = service === Standard ? undefined : await this.#work.kept.copiesAt(capability, options)
         if (copies !== undefined) return { forNow: copies }
-        await this.#work.places.ensureServed(capability)
+        await this.#ensureServed(capability)
       }
       return found
     })
+  }
+
+  #ensureServed(capability: Capability): Promise<boolean> {
+    if (!mayBeFile(capability)) return this.#work.places.ensureServed(capability)
+    return this.fileStore().then((store) => store.ensureServed(capability))
   }
 
   /**
@@ -444,6 +460,24 @@ export class System implements AsyncDisposable {
       })
     this.#directory ??= this.#directories.directory(root)
     return this.#directory
+  }
+
+  /** Immutable, replicated files, by capability or by their paths below the root directory. */
+  get files(): Files {
+    return (this.#files ??= lazyFiles(
+      () => this.fileStore(),
+      () => this.directory.capability,
+    ))
+  }
+
+  /** @internal For Cardumen's own tools, like `member`. */
+  fileStore(): Promise<FileStore> {
+    const load = async (): Promise<FileStore> => {
+      const { contents, places } = this.#work
+      const { FileStore: Store = (await import('./files/client.ts')).FileStore, openLocalFile } = this.#machine
+      return new Store({ member: this.#member, contents, places, directories: this.#directories, openLocalFile })
+    }
+    return (this.#fileStore ??= load())
   }
 
   /** The audit: who entered, changed, revoked and destroyed what. */
@@ -738,4 +772,8 @@ function checkRevokeOptions(options: RevokeOptions): void {
     'option-invalid',
     'The options of revoke must have `branch`, a capability or its branch; leave them out to revoke everything.',
   )
+}
+
+function isServedOnDemand(capability: Capability): boolean {
+  return mayBePlace(capability) || mayBeFile(capability)
 }

@@ -13,6 +13,8 @@ export interface Issuer {
   readonly port: Port
   /** Makes a capability with all rights. */
   mint(object: number): Promise<Capability>
+  /** Like `mint`, for an object that was just created and so has no revocations to read. */
+  mintNew(object: number): Capability
   /** @throws CardumenError `capability-refused`, `capability-revoked`, `capability-expired`. */
   verify(capability: Capability): Promise<Grant>
 }
@@ -31,8 +33,13 @@ export async function issuerOf(
     await revocations.load({ engine, identity: name, port, portRevision: revision(0) }, object)
     return new Authority({ identity, systemId: engine.systemId, revocations })
   }
+  let unrevoked: Authority | undefined
   return {
     port,
+    mintNew: (object) => {
+      unrevoked ??= new Authority({ identity, systemId: engine.systemId, revocations: new Revocations(wallMs) })
+      return unrevoked.mint(object, allRights)
+    },
     mint: async (object) => (await authorityFor(object)).mint(object, allRights),
     verify: async (capability) => {
       const grant = (await authorityFor(Capability.partsOf(capability).object)).verify(capability, () => publicKey)

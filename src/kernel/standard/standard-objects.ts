@@ -44,6 +44,8 @@ export interface ObjectHooks {
    * new capability with all rights.
    */
   revoked?(object: number, fresh: Capability): void | Promise<void>
+  /** Called before a touch is acknowledged, for a service that stores the ages of its objects itself. */
+  touched?(object: number): void | Promise<void>
   readonly parameters?: Readonly<Record<string, Parameter>>
   /** Default: `read` and `modify`. */
   readonly parameterRights?: { readonly get: Rights; readonly set: Rights }

@@ -94,7 +94,7 @@ class StandardServer {
     }
   }
 
-  #touch(input: TouchInput, { object, caller }: CallContext): { readonly touched: number; readonly refused: number } {
+  #touch(input: TouchInput, { object, caller }: CallContext): ReturnType<StandardHandlers['touch']> {
     const { objects = [], pass, isLast = false } = input
     if (objects.length > 0 && !this.#around.refusals.mayVerify(caller))
       throw new CardumenError(
@@ -103,9 +103,11 @@ class StandardServer {
       )
     if (pass !== undefined) this.#lives.openPass(pass)
     const numbers = [object, ...objects.map((capability) => this.#opens(capability, 'std.touch', caller)?.object)]
-    const touched = numbers.filter((number) => number !== undefined && this.#lives.touch(number)).length
+    const touched = numbers.filter((number): number is number => number !== undefined && this.#lives.touch(number))
     if (pass !== undefined && isLast) this.#lives.completePass(pass)
-    return { touched, refused: numbers.length - touched }
+    const answer = { touched: touched.length, refused: numbers.length - touched.length }
+    if (this.#hooks.touched === undefined) return answer
+    return Promise.all(touched.map(async (number) => await this.#hooks.touched?.(number))).then(() => answer)
   }
 
   async #age(abandon: readonly string[], context: CallContext): Promise<Awaited<ReturnType<Lives['age']>>> {

@@ -35,11 +35,12 @@ import {
 } from './interface.ts'
 import { namesIn, namesToRow } from './paths.ts'
 
+export { type Entering, enterTogether, masksIn, mayNotCreate, openOrCreate } from './entering.ts'
 export { isName, nameBytesMax } from './names.ts'
-export { namesToRow }
 export { absent, columnNames, needColumn } from './access.ts'
 export { decodeRemovedRow, putRemovedRow, removedPrefix, removedPrefixOf, type RemovedRow } from './removed-rows.ts'
 export { headKeyOf, rowsPrefix, rowsPrefixOf } from './rows.ts'
+export { type DirectoryChange, type Found, namesToRow }
 
 type Sent = Parameters<DirectoryClient['install']>[0]['changes'][number]
 

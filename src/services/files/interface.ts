@@ -9,6 +9,7 @@ import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { bytes, checked, finiteNumber, objectOf, optional, wholeNumber } from '../../kernel/schemas.ts'
 import { defineService } from '../../kernel/service.ts'
 import { isDigest } from '../../platform/content-files.ts'
+import { blockBytes, type Durability } from '../contents/interface.ts'
 
 export { fileNameOf, rowNameOf, rowPathOf } from './names.ts'
 
@@ -16,7 +17,7 @@ export const filesIdentity = '_files'
 export const copiesDefault = 2
 export const copiesMax = 16
 /** The largest item of the stream `read`. */
-export const pieceBytesMax = 1_048_576
+export const pieceBytesMax = blockBytes
 /** Larger ranges must be streamed. */
 export const readBytesMax = 1_024 * 1_048_576
 /** What an uncommitted version may hold in memory. */
@@ -102,8 +103,6 @@ export interface CreateFileOptions {
   readonly signal?: Signal | undefined
 }
 
-export type Durability = 'synced' | 'local' | 'written'
-
 export interface LinkOptions {
   /** Default: any file at this path is replaced. */
   readonly expected?: ExpectedVersion | undefined
@@ -130,6 +129,8 @@ export type FileChange =
   | { readonly kind: 'enter'; readonly path: string; readonly capability: Capability }
   | { readonly kind: 'replace'; readonly path: string; readonly capability: Capability; readonly expected: number }
   | { readonly kind: 'remove'; readonly path: string; readonly expected?: number }
+  /** Changes nothing. The row must have the version `expected`; without one, it must not exist. */
+  | { readonly kind: 'check'; readonly path: string; readonly expected?: number | undefined }
 
 /** An uncommitted version of a file. It lives in this process, and only holds what was changed. */
 export interface FileEdit {

@@ -1,7 +1,7 @@
 /**
  * The record of a file in the engine. It is the holder of the file's contents, and its value is MessagePack.
  *
- *     file/<object, 14 hex>    version, digest, size, created, modified, touched, copies, last path, condemned
+ *     file/<object, 14 hex>    version, digest, size, created, modified, touched, copies, path, condemned
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { decode, encode } from '../../base/codec.ts'
@@ -16,17 +16,6 @@ const firstObject = 0x1e7 * objectCount
 
 export const recordPrefix = 'file/'
 
-/** Where a file was entered or removed last. Only a capability with all rights changes it. */
-export interface LastPath {
-  /** The object number of the directory. */
-  readonly directory: number
-  /** The name of the row. */
-  readonly name: string
-  /** In file names, from the root directory of the process that wrote it. */
-  readonly path: string
-  readonly masks: readonly number[]
-}
-
 /** Times are milliseconds since 1970. */
 export interface FileRecord {
   readonly digest: string
@@ -36,7 +25,8 @@ export interface FileRecord {
   /** When it was last created, touched, or given another path. */
   readonly touchedMs: number
   readonly copies: number
-  readonly lastPath: LastPath | undefined
+  /** For people: where it was put, from the root directory of the process that did so. It may have moved since. */
+  readonly path: string | undefined
   /** When a pass of the collector found that nothing names it. */
   readonly condemnedMs: number | undefined
 }
@@ -63,21 +53,18 @@ export function objectOfKey(key: string): number {
 }
 
 export function encodeRecord(record: FileRecord): Uint8Array {
-  const { digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, lastPath: last, condemnedMs = null } = record
-  const path = last === undefined ? null : [last.directory, last.name, last.path, last.masks]
+  const { digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, path = null, condemnedMs = null } = record
   return encode([formatVersion, digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, path, condemnedMs])
 }
 
-type PackedPath = [number, string, string, number[]]
-type Packed = [number, string, number, number, number, number, number, PackedPath | null, number | null]
+type Packed = [number, string, number, number, number, number, number, string | null, number | null]
 
 /** @throws CardumenError `state-newer`. */
 export function decodeRecord(value: Uint8Array): FileRecord {
   const fields = decode(value)
   if (!Array.isArray(fields) || fields[0] !== formatVersion)
     throw new CardumenError('state-newer', 'This file was created by a newer version of Cardumen.')
-  const [, digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, last, condemnedMs] = fields as Packed
-  const lastPath = last === null ? undefined : { directory: last[0], name: last[1], path: last[2], masks: last[3] }
+  const [, digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, path, condemnedMs] = fields as Packed
   const times = { createdMs, modifiedMs, touchedMs, condemnedMs: condemnedMs ?? undefined }
-  return { digest, sizeBytes, copies, lastPath, ...times }
+  return { digest, sizeBytes, copies, path: path ?? undefined, ...times }
 }

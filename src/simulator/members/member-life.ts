@@ -10,6 +10,7 @@ import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { Member, type MemberPlatform } from '../../kernel/member.ts'
 import { System } from '../../services/system.ts'
 import { DurableWork } from '../../services/durable-work.ts'
+import { FileStore } from '../../services/files/client.ts'
 import { Groups } from '../../services/groups/client.ts'
 import { virtualContentFiles } from '../disk/virtual-content-files.ts'
 import type { Later, VirtualDisk } from '../disk/virtual-disk.ts'
@@ -153,6 +154,7 @@ export class MemberLife {
           processes,
           Cron,
           Groups,
+          FileStore,
           threadsDefault: threadsOfMember,
           freeMegabytes: () => freeMegabytes,
           processStatus: () => ({

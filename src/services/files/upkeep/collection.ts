@@ -175,11 +175,10 @@ class Pass {
     return graceFromMs !== undefined && this.#now.collectorMs - graceFromMs >= this.#report.graceMs
   }
 
-  #count({ entry, record: { sizeBytes, lastPath }, fate }: Judged): void {
+  #count({ entry, record: { sizeBytes, path }, fate }: Judged): void {
     this.#report[fate].files++
     this.#report[fate].bytes += sizeBytes
-    if (fate !== 'kept')
-      this.#options.onFile?.({ fate, object: objectOfKey(entry.key), sizeBytes, path: lastPath?.path })
+    if (fate !== 'kept') this.#options.onFile?.({ fate, object: objectOfKey(entry.key), sizeBytes, path })
   }
 
   #catchUp(): Promise<void> {

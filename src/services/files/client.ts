@@ -1,0 +1,245 @@
+/**
+ * One member's access to files by capability: it creates them, reads them, and tells them from other objects.
+ *
+ * The member uses the engine and its host's contents directly, so no server has to run. A capability of another port is
+ * a file if its server answers `FileService`.
+ */
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import { Capability } from '../../kernel/capabilities/capability.ts'
+import type { Member } from '../../kernel/member.ts'
+import { inUseMark } from '../../kernel/ports/server-rows.ts'
+import type { OpenLocalFile } from '../../platform/local-file.ts'
+import type { Contents } from '../contents/client.ts'
+import { type ContentReference, holdKey } from '../contents/interface.ts'
+import type { Directory } from '../directory/client.ts'
+import { DirectoryService } from '../directory/interface.ts'
+import type { Places } from '../places/client.ts'
+import {
+  type CreateFileOptions,
+  copiesDefault,
+  FileService,
+  type FileSource,
+  type FileStat,
+  type Files,
+  filesFeature,
+  type ReadFileOptions,
+  type Stat,
+} from './interface.ts'
+import { collected, rangeOf } from './options.ts'
+import { Records, unknownFile } from './records.ts'
+import { drawObject, encodeRecord, type FileRecord, objectIn, recordKeyOf } from './rows.ts'
+import { serveFiles } from './server.ts'
+import { FileTree } from './tree.ts'
+import { Uploads } from './uploads.ts'
+
+export { fileNameOf, fileNamesIn, rowNameOf, rowPathOf } from './names.ts'
+
+const cachedFileBytesMax = 65_536
+const cachedBytesMax = 8 * 1_048_576
+const cachedFilesMax = 4_096
+/** Time for another server to say what kind of object it has. */
+const probeMs = 5_000
+
+export interface FileStoreParts {
+  readonly member: Member
+  readonly contents: Contents
+  readonly places: Places
+  readonly directories: { directory(capability: Capability): Directory; root(): Promise<Capability> }
+  /** Left out in a simulation. */
+  readonly openLocalFile?: OpenLocalFile | undefined
+}
+
+export class FileStore {
+  readonly member: Member
+  readonly records: Records
+  /** What this member has done since it joined. */
+  readonly counts = { reads: 0, readBytes: 0, writes: 0, writtenBytes: 0 }
+  readonly #parts: FileStoreParts
+  readonly #uploads: Uploads
+  /** Small contents by digest, the most recently used last. */
+  readonly #cached = new Map<string, Uint8Array>()
+  #cachedBytes = 0
+  #isMarked = false
+  #serving: Promise<void> | undefined
+
+  constructor(parts: FileStoreParts) {
+    this.#parts = parts
+    this.member = parts.member
+    this.records = new Records(parts.member)
+    this.#uploads = new Uploads(parts)
+    parts.member.onceInUse(filesFeature, () => void (this.#isMarked = true))
+  }
+
+  below(root: () => Capability): Omit<Files, 'at'> {
+    return new FileTree(this, root)
+  }
+
+  directoryAt(capability: Capability): Directory {
+    return this.#parts.directories.directory(capability)
+  }
+
+  /** Makes sure that a member answers calls with this capability. False if it is not that of a file of this system. */
+  async ensureServed(capability: Capability): Promise<boolean> {
+    if (!(await this.records.isOwn(capability))) return false
+    await (this.#serving ??= serveFiles(this).finally(() => {
+      this.#serving = undefined
+    }))
+    return true
+  }
+
+  async isOwnFolder(capability: Capability): Promise<boolean> {
+    const root = await this.#parts.directories.root()
+    return Capability.portOf(capability) === Capability.portOf(root) && objectIn(capability) !== 0
+  }
+
+  /** An object whose server is gone, or refuses the capability, is `other`. */
+  async kindOf(capability: Capability): Promise<Stat['kind']> {
+    if (await this.records.isOwn(capability)) return 'file'
+    if (await this.isOwnFolder(capability)) return 'folder'
+    if (await this.#parts.places.isPlace(capability)) return 'other'
+    const once = { timeoutMs: probeMs, semantics: 'at-most-once' } as const
+    const { member } = this
+    if (await isAnswered(member.open(FileService, capability).stat(undefined, once))) return 'file'
+    const page = { rowsMax: 1, columns: false, capabilities: false }
+    return (await isAnswered(member.open(DirectoryService, capability).list(page, once))) ? 'folder' : 'other'
+  }
+
+  async create(source: FileSource, options: CreateFileOptions, path?: string): Promise<FileStat> {
+    const { copies = copiesDefault, durability, sha256: expectedDigest, signal } = options
+    const issuer = await this.records.issuer()
+    const object = drawObject(this.member.random)
+    const key = recordKeyOf(object)
+    return await this.#uploads.stage(source, options, async (staged, modifiedMs) => {
+      const nowMs = this.member.clock.wallMs()
+      const rest = { ...timesAt(nowMs), modifiedMs: options.modifiedMs ?? modifiedMs ?? nowMs, copies, path }
+      const marks = this.#isMarked ? [] : [inUseMark(filesFeature)]
+      const rowsOf = (reference: ContentReference) => ({
+        conditions: [{ kind: 'absent', key } as const],
+        then: [{ kind: 'put', key, value: encodeRecord({ ...reference, ...rest }) } as const, ...marks],
+      })
+      const committing = { holder: key, rowsOf, copies, durability, expectedDigest, signal }
+      const reference = await this.#parts.contents.commit(staged, committing)
+      this.counts.writes++
+      this.counts.writtenBytes += reference.sizeBytes
+      return statOf(issuer.mintNew(object), { ...reference, ...rest })
+    })
+  }
+
+  /** A file of this system shares its contents with the copy. */
+  async copy(original: Capability, path: string): Promise<FileStat> {
+    if (!(await this.records.isOwn(original))) {
+      const { modifiedMs } = await this.stat(original)
+      return await this.create(this.stream(original, {}), { modifiedMs }, path)
+    }
+    const { engine, clock, random } = this.member
+    const known = await this.records.open(original, 'read')
+    const record = { ...known.record, ...timesAt(clock.wallMs()), path }
+    const source = recordKeyOf(known.object)
+    const hold = await engine.get(holdKey(record.digest, source))
+    if (hold === undefined) throw unknownFile()
+    const object = drawObject(random)
+    const key = recordKeyOf(object)
+    const { succeeded } = await engine.transact({
+      conditions: [
+        { kind: 'present', key: source },
+        { kind: 'absent', key },
+      ],
+      then: [
+        { kind: 'put', key: holdKey(record.digest, key), value: hold.value },
+        { kind: 'put', key, value: encodeRecord(record) },
+      ],
+    })
+    if (!succeeded) throw unknownFile()
+    return statOf((await this.records.issuer()).mintNew(object), record)
+  }
+
+  /** Removes the record of a file that was never handed out. If that fails, the collector does it. */
+  async abandon(object: number): Promise<void> {
+    await this.records.destroy(object).catch((error: unknown) => {
+      if (!isCardumenError(error)) throw error
+    })
+  }
+
+  async stat(capability: Capability): Promise<FileStat> {
+    if (await this.records.isOwn(capability))
+      return statOf(capability, (await this.records.open(capability, 'stat')).record)
+    const { sizeBytes, modifiedMs, digest } = await this.member.open(FileService, capability).stat()
+    return statOf(capability, { sizeBytes, modifiedMs, digest, copies: 1 })
+  }
+
+  async read(capability: Capability, options: ReadFileOptions): Promise<Uint8Array> {
+    if (!(await this.records.isOwn(capability))) {
+      const range = rangeOf((await this.stat(capability)).sizeBytes, options)
+      return await collected(this.stream(capability, { ...options, ...range }), range.sizeBytes)
+    }
+    const { record } = await this.records.open(capability, 'read')
+    const { offset, sizeBytes } = rangeOf(record.sizeBytes, options)
+    if (record.sizeBytes > cachedFileBytesMax) return await collected(this.piecesOf(record, options), sizeBytes)
+    const bytes = this.#takeCached(record.digest) ?? (await this.#parts.contents.readAll(record, options.signal))
+    this.#cache(record.digest, bytes)
+    this.counts.reads++
+    this.counts.readBytes += sizeBytes
+    return new Uint8Array(bytes.subarray(offset, offset + sizeBytes))
+  }
+
+  async *stream(capability: Capability, options: ReadFileOptions): AsyncGenerator<Uint8Array> {
+    if (await this.records.isOwn(capability))
+      return yield* this.piecesOf((await this.records.open(capability, 'read')).record, options)
+    const { offset, sizeBytes, signal } = options
+    yield* this.member
+      .open(FileService, capability)
+      .read({ offset, sizeBytes }, { timeoutMs: Infinity, ...(signal && { signal }) })
+  }
+
+  /** For a caller whose capability was checked. */
+  async *piecesOf(record: FileRecord, options: ReadFileOptions): AsyncGenerator<Uint8Array> {
+    this.counts.reads++
+    for await (const piece of this.#parts.contents.read(record, options)) {
+      this.counts.readBytes += piece.length
+      yield piece
+    }
+  }
+
+  /** Call this before a file gets a name, so that no pass of the collector deletes it. @throws as `Records.open`. */
+  async revive(capability: Capability): Promise<void> {
+    if (await this.records.isOwn(capability))
+      await this.records.touch((await this.records.open(capability, 'link')).object)
+  }
+
+  #takeCached(digest: string): Uint8Array | undefined {
+    const bytes = this.#cached.get(digest)
+    if (this.#cached.delete(digest)) this.#cachedBytes -= bytes?.length ?? 0
+    return bytes
+  }
+
+  #cache(digest: string, bytes: Uint8Array): void {
+    this.#takeCached(digest)
+    this.#cached.set(digest, bytes)
+    this.#cachedBytes += bytes.length
+    while (this.#cachedBytes > cachedBytesMax || this.#cached.size > cachedFilesMax)
+      this.#takeCached(this.#cached.keys().next().value as string)
+  }
+}
+
+function statOf(
+  capability: Capability,
+  { sizeBytes, digest, modifiedMs, copies }: Pick<FileStat, 'sizeBytes' | 'digest' | 'modifiedMs' | 'copies'>,
+): FileStat {
+  return { kind: 'file', name: '', capability, version: 0, sizeBytes, digest, modifiedMs, copies }
+}
+
+function timesAt(nowMs: number): Pick<FileRecord, 'createdMs' | 'touchedMs' | 'condemnedMs'> {
+  return { createdMs: nowMs, touchedMs: nowMs, condemnedMs: undefined }
+}
+
+/** Errors that say nothing about the object are thrown. */
+async function isAnswered(call: Promise<unknown>): Promise<boolean> {
+  try {
+    await call
+    return true
+  } catch (error) {
+    const isUndecided = !isCardumenError(error) || ['closed', 'lease-lost', 'engine-failed'].includes(error.code)
+    if (isUndecided) throw error
+    return false
+  }
+}

@@ -1,0 +1,39 @@
+/** `system.files` without its code, which is loaded at the first call. */
+import type { Capability } from '../../kernel/capabilities/capability.ts'
+import type { FileStore } from './client.ts'
+import type { Files, FileTarget, ListFilesOptions, Stat } from './interface.ts'
+
+/** @param root - only called for paths, so that a process without a root directory can use capabilities. */
+export function lazyFiles(store: () => Promise<FileStore>, root: () => Capability): Files {
+  let loaded: Omit<Files, 'at'> | undefined
+  const files = async (): Promise<Omit<Files, 'at'>> => {
+    const ready = await store()
+    return (loaded ??= ready.below(root))
+  }
+  return {
+    put: async (...given) => (await files()).put(...given),
+    create: async (...given) => (await files()).create(...given),
+    read: async (...given) => (loaded ?? (await files())).read(...given),
+    text: async (...given) => (await files()).text(...given),
+    stat: async (...given) => (await files()).stat(...given),
+    mkdir: async (...given) => (await files()).mkdir(...given),
+    remove: async (...given) => (await files()).remove(...given),
+    move: async (...given) => (await files()).move(...given),
+    copy: async (...given) => (await files()).copy(...given),
+    link: async (...given) => (await files()).link(...given),
+    install: async (...given) => (await files()).install(...given),
+    setCopies: async (...given) => (await files()).setCopies(...given),
+    touch: async (...given) => (await files()).touch(...given),
+    edit: async (...given) => (await files()).edit(...given),
+    async *stream(...given) {
+      yield* (await files()).stream(...given)
+    },
+    async *list(target?: FileTarget, options?: ListFilesOptions) {
+      yield* (await files()).list(target, options) as AsyncIterable<Stat>
+    },
+    async *walk(...given) {
+      yield* (await files()).walk(...given)
+    },
+    at: (directory) => lazyFiles(store, () => ('capability' in directory ? directory.capability : directory)),
+  }
+}

@@ -1,0 +1,74 @@
+/** Checks the options of the methods of `Files` before any work begins, and works out the ranges that they ask for. */
+import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { checkOptionNames, checkWait } from '../../base/option-names.ts'
+import { isDigest } from '../../platform/content-files.ts'
+import { durabilities } from '../contents/interface.ts'
+import { type CreateFileOptions, copiesMax, type LinkOptions, type ReadFileOptions, readBytesMax } from './interface.ts'
+
+export const linkNames = ['expected', 'parents']
+export const createNames = ['copies', 'durability', 'sha256', 'modifiedMs', 'upload', 'onProgress', 'signal']
+
+export interface Range {
+  readonly offset: number
+  readonly sizeBytes: number
+}
+
+export function checkCreate(options: CreateFileOptions): void {
+  const { copies, durability, sha256, modifiedMs, upload, onProgress } = options
+  const check = (name: string, value: unknown, isValid: boolean, expected: string): void => {
+    if (value !== undefined && !isValid) throw invalidOption(name, value, expected)
+  }
+  checkWait(options)
+  if (copies !== undefined) checkCopies(copies)
+  check('durability', durability, durabilities.includes(durability ?? 'synced'), durabilities.join(' or '))
+  check('sha256', sha256, typeof sha256 === 'string' && isDigest(sha256.toLowerCase()), '64 hexadecimal digits')
+  check('modifiedMs', modifiedMs, Number.isFinite(modifiedMs), 'milliseconds since 1970')
+  check('upload', upload, typeof upload === 'string' && upload !== '', 'a text that is not empty')
+  check('onProgress', onProgress, typeof onProgress === 'function', 'a function')
+}
+
+export function checkCopies(copies: number): void {
+  if (!Number.isInteger(copies) || copies < 1 || copies > copiesMax)
+    throw invalidOption('copies', copies, `a whole number from 1 to ${copiesMax}`)
+}
+
+export function checkExpected({ expected }: LinkOptions): void {
+  if (expected !== undefined && expected !== 'absent') checkCount('expected', expected)
+}
+
+export function checkRead(options: ReadFileOptions): void {
+  checkOptionNames('A read', options, ['offset', 'sizeBytes', 'signal'])
+  checkWait(options)
+  if (options.offset !== undefined) checkCount('offset', options.offset)
+  if (options.sizeBytes !== undefined) checkCount('sizeBytes', options.sizeBytes)
+  checkNotCancelled(options)
+}
+
+export function checkCount(name: string, value: number): void {
+  if (!Number.isSafeInteger(value) || value < 0) throw invalidOption(name, value, 'a whole number, 0 or more')
+}
+
+export function checkNotCancelled({ signal }: Pick<ReadFileOptions, 'signal'>): void {
+  if (signal?.aborted === true)
+    throw new CardumenError('cancelled', 'The use of the file was cancelled.', { cause: signal.reason })
+}
+
+/** The part of the range that lies within the file. */
+export function rangeOf(fileBytes: number, { offset = 0, sizeBytes = Infinity }: ReadFileOptions): Range {
+  return { offset: Math.min(offset, fileBytes), sizeBytes: Math.max(0, Math.min(sizeBytes, fileBytes - offset)) }
+}
+
+/** @throws CardumenError `too-large`; `output-refused` if the pieces do not have that size. */
+export async function collected(pieces: AsyncIterable<Uint8Array>, sizeBytes: number): Promise<Uint8Array> {
+  if (sizeBytes > readBytesMax)
+    throw new CardumenError('too-large', `A read returns at most ${readBytesMax} bytes, not ${sizeBytes}; use stream.`)
+  const whole = new Uint8Array(sizeBytes)
+  let at = 0
+  for await (const piece of pieces) {
+    at += piece.length
+    if (at > sizeBytes) break
+    whole.set(piece, at - piece.length)
+  }
+  if (at === sizeBytes) return whole
+  throw new CardumenError('output-refused', 'The size of the file changed while it was read.')
+}

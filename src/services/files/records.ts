@@ -1,0 +1,134 @@
+/**
+ * Checks the capabilities of files, and reads and changes their records.
+ *
+ * The member checks a capability itself, since it also reads the contents itself. It trusts an answer for a second, so
+ * that a file can be read again without a message; a revocation or a destruction takes that long to apply.
+ */
+import { packBytes } from '../../base/bytes.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import type { Grant } from '../../kernel/capabilities/authority.ts'
+import { Capability } from '../../kernel/capabilities/capability.ts'
+import type { Issuer } from '../../kernel/capabilities/issuer.ts'
+import { hasRights, rights, rightsText } from '../../kernel/capabilities/rights.ts'
+import { refusalAfter } from '../../kernel/ending.ts'
+import type { Member } from '../../kernel/member.ts'
+import { filesIdentity } from './interface.ts'
+import { decodeRecord, encodeRecord, type FileRecord, mayBeFile, objectIn, recordKeyOf } from './rows.ts'
+
+const trustedMs = 1_000
+const filesKnownMax = 4_096
+
+/** The right that each use needs, by its name in a capability that is limited to operations. */
+const neededRights = {
+  stat: rights.read,
+  read: rights.read,
+  edit: rights.read | rights.modify,
+  commit: rights.create,
+  setCopies: rights.modify,
+  link: 0,
+  'std.touch': 0,
+} as const
+
+export type FileUse = keyof typeof neededRights
+
+export interface KnownFile {
+  readonly object: number
+  readonly record: FileRecord
+  readonly grant: Grant
+  readonly untilMs: number
+}
+
+export class Records {
+  readonly #member: Member
+  readonly #known = new Map<string, KnownFile>()
+  #issuer: Promise<Issuer> | undefined
+
+  constructor(member: Member) {
+    this.#member = member
+  }
+
+  issuer(): Promise<Issuer> {
+    return (this.#issuer ??= this.#member.issuer(filesIdentity).catch((error: unknown) => {
+      this.#issuer = undefined
+      throw error
+    }))
+  }
+
+  /** Whether it has the port of this system's files. It may still be forged. */
+  async isOwn(capability: Capability): Promise<boolean> {
+    return mayBeFile(capability) && Capability.portOf(capability) === (await this.issuer()).port
+  }
+
+  /** @throws CardumenError `object-unknown`, `right-missing`, and what refuses a capability. */
+  async open(capability: Capability, use: FileUse): Promise<KnownFile> {
+    const { clock, farewell } = this.#member
+    if (farewell !== undefined) throw refusalAfter(farewell, 'files')
+    const key = packBytes(Capability.toBytes(capability))
+    let known = this.#known.get(key)
+    if (known === undefined || clock.now() >= known.untilMs) {
+      known = await this.#verify(capability)
+      if (this.#known.size >= filesKnownMax) this.#known.clear()
+      this.#known.set(key, known)
+    }
+    const { rights: held, operations } = known.grant
+    const needed = neededRights[use]
+    if (!hasRights(held, needed))
+      throw new CardumenError(
+        'right-missing',
+        `To ${use} this file you need the right ${rightsText(needed)}; you have ${rightsText(held)}.`,
+      )
+    if (use === 'link' || operations?.includes(use) !== false) return known
+    throw new CardumenError('right-missing', `The capability of this file leaves out the operation "${use}".`)
+  }
+
+  async read(object: number): Promise<FileRecord | undefined> {
+    const entry = await this.#member.engine.get(recordKeyOf(object))
+    return entry && decodeRecord(entry.value)
+  }
+
+  /**
+   * Changes a record by compare-and-set, which also takes back its condemnation.
+   * @throws CardumenError `object-unknown`.
+   */
+  async touch(object: number, changes: Partial<Pick<FileRecord, 'copies'>> = {}): Promise<void> {
+    const { engine, clock } = this.#member
+    const key = recordKeyOf(object)
+    for (let entry = await engine.get(key); entry !== undefined; ) {
+      const record = { ...decodeRecord(entry.value), ...changes, touchedMs: clock.wallMs(), condemnedMs: undefined }
+      const { succeeded, reads } = await engine.transact({
+        conditions: [{ kind: 'revision', key, equals: entry.revision }],
+        then: [{ kind: 'put', key, value: encodeRecord(record) }],
+        otherwise: [{ kind: 'get', key }],
+      })
+      if (succeeded) return this.forget(object)
+      entry = reads[0]
+    }
+    throw unknownFile()
+  }
+
+  async destroy(object: number): Promise<void> {
+    await this.#member.engine.delete(recordKeyOf(object))
+    this.forget(object)
+  }
+
+  forget(object: number): void {
+    for (const [key, known] of this.#known) if (known.object === object) this.#known.delete(key)
+  }
+
+  async #verify(capability: Capability): Promise<KnownFile> {
+    const { clock } = this.#member
+    const untilMs = clock.now() + trustedMs
+    const object = objectIn(capability)
+    const [grant, record] = await Promise.all([(await this.issuer()).verify(capability), this.read(object)])
+    if (record === undefined) throw unknownFile()
+    return { object, record, grant, untilMs: Math.min(untilMs, clock.now() + grant.expiresAtMs - clock.wallMs()) }
+  }
+}
+
+export function isRefusal({ code }: CardumenError): boolean {
+  return code === 'object-unknown' || code === 'right-missing' || code.startsWith('capability-')
+}
+
+export function unknownFile(): CardumenError {
+  return new CardumenError('object-unknown', 'This file was destroyed or collected.')
+}

@@ -1,0 +1,151 @@
+/**
+ * Finds the row at which a file is to be entered, and enters it by compare-and-set. Calls that wait for the same folder
+ * are sent together, since a directory commits one change at a time.
+ */
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { Capability } from '../../kernel/capabilities/capability.ts'
+import { hasRights, rights } from '../../kernel/capabilities/rights.ts'
+import { Batches } from '../batches.ts'
+import { type Directory, type Entering, enterTogether, type Found, masksIn, openOrCreate } from '../directory/client.ts'
+import { changesPerInstallMax, pathsPerLookupMax } from '../directory/interface.ts'
+import type { FileStore } from './client.ts'
+import type { ExpectedVersion, LinkOptions } from './interface.ts'
+import { fileNamesIn, rowNameOf } from './names.ts'
+import { checkExpected } from './options.ts'
+import { objectIn } from './rows.ts'
+
+/** How often a change is sent again whose answer was lost. */
+const doubtsMax = 4
+
+/** A row that may or may not exist. */
+export interface Slot {
+  /** In file names, like `fileName`. The others are names of rows. */
+  readonly path: string
+  readonly fileName: string
+  readonly way: readonly string[]
+  readonly name: string
+  readonly rowPath: string
+  readonly folder: Directory
+  readonly found: Found | undefined
+}
+
+type Wanted = Omit<Slot, 'folder' | 'found'>
+
+export class Slots {
+  readonly root: Directory
+  readonly #store: FileStore
+  readonly #lookups = new Batches<Wanted, Slot>(pathsPerLookupMax, async ({ way }, gather) => {
+    await this.#soon()
+    const batch = gather()
+    const folder = await this.root.open(`/${way.join('/')}`)
+    const found = await folder.lookupMany(batch.map(({ name }) => name))
+    return batch.map((wanted, at) => ({ ...wanted, folder, found: found[at] }))
+  })
+  readonly #entries = new Batches<Entering, number>(changesPerInstallMax, async (_, gather) => {
+    await this.#soon()
+    return enterTogether(this.root, gather())
+  })
+
+  constructor(store: FileStore, root: Directory) {
+    this.#store = store
+    this.root = root
+  }
+
+  /** @throws CardumenError `name-unknown` if the folder is missing; `right-missing` if it cannot be changed. */
+  async find(given: string, parents = false): Promise<Slot> {
+    const names = fileNamesIn(given)
+    const rowNames = names.map(rowNameOf)
+    const [fileName, name, way] = [names.at(-1), rowNames.at(-1), rowNames.slice(0, -1)]
+    if (fileName === undefined || name === undefined)
+      throw new CardumenError('name-invalid', 'This path means the root folder; add a name.')
+    const path = `/${names.join('/')}`
+    const wanted = { path, fileName, way, name, rowPath: `/${rowNames.join('/')}` }
+    const slot = await this.#lookups.add(way.join('/'), wanted).catch(async (error: unknown) => {
+      if (isCardumenError(error, 'not-a-directory'))
+        throw restated(error, { message: `${path} leads through something that is not a folder.` })
+      if (!parents || !isCardumenError(error, 'name-unknown')) throw error
+      let folder = this.root
+      for (const each of way) folder = await openOrCreate(folder, each, path)
+      return await this.#lookups.add(way.join('/'), wanted)
+    })
+    if (hasRights(slot.folder.capability.rights, rights.modify)) return slot
+    throw new CardumenError('right-missing', `Changing ${path} needs the right modify in its folder.`)
+  }
+
+  /** Finds the row for a new file. @throws CardumenError as `find`, and `name-clash`, `wrong-kind`. */
+  async findFree(path: string, options: LinkOptions): Promise<Slot> {
+    checkExpected(options)
+    const slot = await this.find(path, options.parents)
+    await this.#checkFree(slot, options.expected)
+    return slot
+  }
+
+  /** Resolves to the version of the row. @throws CardumenError `name-clash`, `wrong-kind`. */
+  async enter(first: Slot, capability: Capability, expected: ExpectedVersion | undefined): Promise<number> {
+    const doubts: CardumenError[] = []
+    for (let slot = first; ; ) {
+      const { found, rowPath: path, folder, way } = slot
+      let failure: CardumenError
+      try {
+        return await this.#entries.add(
+          way.join('/'),
+          found === undefined
+            ? { kind: 'enter', path, capability, ...masksIn(folder.capability) }
+            : { kind: 'replace', path, capability, expected: found.version },
+        )
+      } catch (error) {
+        if (!isCardumenError(error)) throw error
+        if (error.executed !== 'no') doubts.push(error)
+        else if (!['name-clash', 'name-exists', 'name-unknown'].includes(error.code)) throw doubts[0] ?? error
+        failure = error
+      }
+      slot = await this.find(slot.path).catch((error: unknown) => Promise.reject(doubts[0] ?? error))
+      const isUnchanged = slot.found?.version === found?.version
+      if (
+        !isUnchanged &&
+        slot.found !== undefined &&
+        doubts.length > 0 &&
+        isSameObject(slot.found.capability, capability)
+      )
+        return slot.found.version
+      // After a lost answer, another writer may have replaced this very file; writing it again would undo that.
+      if (doubts.length > (isUnchanged ? doubtsMax : 0)) throw doubts[0]
+      // The row exists, but is hidden from the caller.
+      if (isUnchanged && failure.code === 'name-exists') throw doubts[0] ?? failure
+      await this.#checkFree(slot, expected)
+    }
+  }
+
+  async #checkFree({ path, found }: Slot, expected: ExpectedVersion | undefined): Promise<void> {
+    if (expected !== undefined && expected !== (found?.version ?? 'absent')) throw clashAt(path, found)
+    const kind = found && (await this.#store.kindOf(found.capability))
+    if (kind !== undefined && kind !== 'file') throw notAFile(path, kind)
+  }
+
+  #soon(): Promise<void> {
+    return new Promise((resolve) => this.#store.member.clock.soon(resolve))
+  }
+}
+
+export function clashAt(path: string, found: Found | undefined): CardumenError {
+  const state = found === undefined ? 'does not exist' : `exists with version ${found.version}`
+  return new CardumenError('name-clash', `${path} ${state}, which was not expected; nothing was changed.`)
+}
+
+export function notAFile(target: string | Capability, kind: 'folder' | 'other'): CardumenError {
+  const subject = typeof target === 'string' ? target : 'The object of this capability'
+  return new CardumenError('wrong-kind', `${subject} is ${kind === 'folder' ? 'a folder, ' : ''}not a file.`)
+}
+
+export function unlessGone(error: unknown): undefined {
+  if (isCardumenError(error, 'name-unknown') || isCardumenError(error, 'object-unknown')) return undefined
+  throw error
+}
+
+export function identityOf(capability: Capability): string {
+  return `${Capability.portOf(capability)}/${objectIn(capability)}`
+}
+
+function isSameObject(one: Capability, other: Capability): boolean {
+  return identityOf(one) === identityOf(other)
+}

@@ -1,0 +1,115 @@
+/**
+ * Turns the source of a file into what the contents can commit: small bytes, or a draft on this host.
+ *
+ * A draft with a name outlives a failure, and the next upload of that name continues it. A large file on disk is named
+ * by its inode, size and times, so that its upload continues only while it is unchanged.
+ */
+import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
+import { toUtf8 } from '../../base/text.ts'
+import type { FileStoreParts } from './client.ts'
+import { type CreateFileOptions, type FileSource, pieceBytesMax } from './interface.ts'
+import { checkNotCancelled } from './options.ts'
+
+type Draft = Awaited<ReturnType<FileStoreParts['contents']['openDraft']>>
+type Pieces = Iterable<unknown> | AsyncIterable<unknown>
+type Commit<Result> = (staged: Uint8Array | Draft, modifiedMs?: number) => Promise<Result>
+
+export class Uploads {
+  readonly #parts: FileStoreParts
+
+  constructor(parts: FileStoreParts) {
+    this.#parts = parts
+  }
+
+  /** @throws what the source throws; CardumenError `option-invalid`, `cancelled`, `disk-full`, `disk-failed`. */
+  async stage<Result>(source: FileSource, options: CreateFileOptions, commit: Commit<Result>): Promise<Result> {
+    checkNotCancelled(options)
+    if (typeof source === 'string') return await this.stage(toUtf8(source), options, commit)
+    if (source instanceof Uint8Array && source.length <= pieceBytesMax) {
+      // A copy, so that the bytes on disk have their digest even if the caller changes them.
+      const result = await commit(new Uint8Array(source))
+      options.onProgress?.(source.length)
+      return result
+    }
+    if (source instanceof Uint8Array) return await this.#stream((offset) => after([source], offset), options, commit)
+    if (typeof source === 'function') return await this.#stream(source, options, commit)
+    if (isPieces(source)) return await this.#stream((offset) => after(source, offset), options, commit)
+    if (typeof source?.file === 'string') return await this.#stageFile(source.file, options, commit)
+    throw invalidOption('The source of a file', typeof source, 'text, bytes, an iterable of bytes, or { file: path }')
+  }
+
+  async #stageFile<Result>(path: string, options: CreateFileOptions, commit: Commit<Result>): Promise<Result> {
+    const { openLocalFile } = this.#parts
+    if (openLocalFile === undefined)
+      throw new CardumenError('operation-unsupported', 'A simulated member has no files on disk; pass bytes instead.')
+    const file = await openLocalFile(path)
+    const send = (upload?: string): Promise<Result> =>
+      this.#stream(
+        (offset) => file.piecesFrom(offset),
+        { ...options, upload },
+        (staged) => commit(staged, file.modifiedMs),
+      )
+    try {
+      if ((file.sizeBytes ?? 0) <= pieceBytesMax) return await send()
+      return await send(`disk file ${file.version}`).catch((error: unknown) => {
+        // Another upload of the same file has taken the draft over.
+        if (isCardumenError(error, 'closed') && this.#parts.member.farewell === undefined) return send()
+        throw error
+      })
+    } finally {
+      await file.close()
+    }
+  }
+
+  async #stream<Result>(
+    piecesFrom: (offset: number) => Pieces,
+    options: CreateFileOptions,
+    commit: Commit<Result>,
+  ): Promise<Result> {
+    const { upload, onProgress } = options
+    const draft = await this.#parts.contents.openDraft(upload)
+    try {
+      onProgress?.(draft.sizeBytes)
+      const pieces = piecesFrom(draft.sizeBytes)
+      if (!isPieces(pieces)) throw invalidOption('What the source returns', typeof pieces, 'an iterable of bytes')
+      for await (const given of pieces) {
+        const piece = checkedPiece(given)
+        for (let at = 0; at < piece.length; at += pieceBytesMax) {
+          checkNotCancelled(options)
+          await draft.append(piece.subarray(at, at + pieceBytesMax))
+          onProgress?.(draft.sizeBytes)
+        }
+      }
+      return await commit(draft)
+    } catch (error) {
+      // Continuing would not mend a wrong source, and a full disk needs the space.
+      const isUseless = isCardumenError(error, 'input-refused') || isCardumenError(error, 'disk-full')
+      await (upload === undefined || isUseless ? draft.discard() : draft.close()).catch(() => undefined)
+      throw error
+    }
+  }
+}
+
+/** Skips what an earlier attempt has stored. */
+async function* after(pieces: Pieces, offset: number): AsyncGenerator<Uint8Array> {
+  let left = offset
+  for await (const given of pieces) {
+    const piece = checkedPiece(given)
+    if (piece.length > left) yield piece.subarray(left)
+    left = Math.max(0, left - piece.length)
+  }
+  if (left > 0)
+    throw new CardumenError(
+      'input-refused',
+      `The source is shorter than the ${offset} bytes that this upload has stored.`,
+    )
+}
+
+function isPieces(value: unknown): value is Pieces {
+  return typeof value === 'object' && value !== null && (Symbol.asyncIterator in value || Symbol.iterator in value)
+}
+
+function checkedPiece(piece: unknown): Uint8Array {
+  if (piece instanceof Uint8Array) return piece
+  throw invalidOption('A piece of the source', typeof piece, 'a Uint8Array')
+}
