@@ -17,6 +17,7 @@ import { dataSuite } from './data/suite.ts'
 import { deadlockSuite } from './deadlock/suite.ts'
 import { durableSuite } from './durable/suite.ts'
 import { engineSuite } from './engine/suite.ts'
+import { filesSuite } from './files/suite.ts'
 import { floodsSuite } from './floods/suite.ts'
 import { growthSuite } from './growth/suite.ts'
 import { compare } from './harness/losses.ts'
@@ -39,7 +40,7 @@ import { tasksSuite } from './tasks/suite.ts'
 const SUITES: readonly Suite[] = [
   ...[callsSuite, bulkSuite, tasksSuite, engineSuite, startSuite, growthSuite, jobSuite, hostsSuite, durableSuite],
   ...[simSuite, floodsSuite, capabilitiesSuite, locksSuite, dataSuite, poolsSuite, processesSuite, deadlockSuite],
-  ...[consoleSuite, servicesSuite],
+  ...[consoleSuite, servicesSuite, filesSuite],
 ]
 
 const PARTS = SUITES.flatMap(partsOf)

@@ -1,0 +1,60 @@
+/** Another member for the suite `files`: it answers null calls, fills a system with files, and lists a folder. */
+import { Capability, join } from '../../src/cardumen.ts'
+import { answer, childArgument } from '../harness/answer.ts'
+import { NullService } from './null-service.ts'
+
+/** Three rows each, and a transaction has at most 128. */
+const FILES_PER_TRANSACTION = 42
+const TRANSACTIONS_AT_ONCE = 16
+
+const system = await join({ home: childArgument<string>() })
+const { engine } = system.member
+
+const methods = {
+  serve: async (_: undefined) =>
+    void (await system.serve(NullService, { nothing: () => undefined }, { name: NullService.name })),
+  fill,
+  async list({ folder, stat }: { readonly folder: string; readonly stat: boolean }) {
+    const startMs = performance.now()
+    let count = 0
+    for await (const { kind } of system.files.list(folder, { stat })) if (kind === 'file') count++
+    return { count, ms: performance.now() - startMs }
+  },
+  put: async (path: string) => void (await system.files.read((await system.files.put(path, path)).capability)),
+}
+export type MemberMethods = typeof methods
+answer(methods, () => system.close())
+
+/** Puts one file, and repeats its record, hold and row in the engine; putting a million would take many minutes. */
+async function fill({ folder, count }: { readonly folder: string; readonly count: number }): Promise<void> {
+  const { capability, digest } = await system.files.put(`${folder}/0`, folder, { parents: true })
+  const issuer = await system.member.issuer('_files')
+  const { object: first } = Capability.partsOf(capability)
+  const directory = Capability.partsOf((await system.directory.lookup(folder)).capability).object
+  const keysOf = (index: number): string[] => {
+    const record = `file/${hex(first + index)}`
+    return [record, `content/${digest}/${record}`, `row/${hex(directory)}/${index}`]
+  }
+  const values = await Promise.all(keysOf(0).map(async (key) => (await engine.get(key))?.value as Uint8Array))
+  const row = values[2] as Uint8Array
+  const capabilityAt = Buffer.from(row).indexOf(Capability.toBytes(capability))
+  let next = 1
+  const fillSome = async (): Promise<void> => {
+    while (next < count) {
+      const indexes = Array.from({ length: Math.min(FILES_PER_TRANSACTION, count - next) }, () => next++)
+      const then = indexes.flatMap((index) => {
+        const own = new Uint8Array(row)
+        own.set(Capability.toBytes(issuer.mintNew(first + index)), capabilityAt)
+        return keysOf(index).map(
+          (key, at) => ({ kind: 'put', key, value: values.with(2, own)[at] as Uint8Array }) as const,
+        )
+      })
+      await engine.transact({ then })
+    }
+  }
+  await Promise.all(Array.from({ length: TRANSACTIONS_AT_ONCE }, fillSome))
+}
+
+function hex(object: number): string {
+  return object.toString(16).padStart(14, '0')
+}

@@ -1,0 +1,4 @@
+/** The call beside which a read of a small file is measured. */
+import { defineService } from '../../src/cardumen.ts'
+
+export const NullService = defineService('null', { nothing: {} })

@@ -1,0 +1,167 @@
+/** Suite `files`: creating and reading files beside bare Node, and a system with a million of them. */
+import { randomBytes } from 'node:crypto'
+import { createReadStream } from 'node:fs'
+import { mkdir, open, rename, writeFile } from 'node:fs/promises'
+import { join as joinPath } from 'node:path'
+import { Readable, Writable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { join, type System } from '../../src/cardumen.ts'
+import { needsEtcd } from '../../test/engine/fixtures/etcd.ts'
+import { Machines } from '../../test/enrolment/fixtures/machines.ts'
+import { figure } from '../harness/figure.ts'
+import { afterLeadIn, type Call, measureLatency, measureThroughput } from '../harness/load.ts'
+import { canObserve, residentMb } from '../harness/processes.ts'
+import { Remote } from '../harness/remote.ts'
+import { interleave } from '../harness/rounds.ts'
+import { type Context, inParts, type Suite, type SuiteResult } from '../harness/suite.ts'
+import type { MemberMethods } from './member-process.ts'
+import { NullService } from './null-service.ts'
+
+const MIB = 2 ** 20
+const SMALL_BYTES = 4_096
+const LARGE_BYTES = 64 * MIB
+const IN_FLIGHT = 16
+const FOLDER_FILES = 10_000
+const BARE_CREATE = 'write + fsync + rename'
+
+export const filesSuite: Suite = inParts('files', 'creating, reading and listing files', {
+  create: measureOneCopy,
+  copies: measureTwoCopies,
+  read: measureReads,
+  million: measureMillion,
+})
+
+async function measureOneCopy(context: Context): Promise<SuiteResult> {
+  await using system = await join({ home: joinPath(context.diskFolder, 'state') })
+  return await measureCreates(context, system, 'one copy', 0.6)
+}
+
+async function measureTwoCopies(context: Context): Promise<SuiteResult> {
+  if (typeof needsEtcd.skip === 'string') return { rows: [], skipped: [needsEtcd.skip], raw: undefined }
+  await using machines = new Machines()
+  const a = await machines.init()
+  await machines.join('b', 1)
+  await using system = await join({ home: a.home })
+  return await measureCreates(context, system, 'two copies on two hosts', 0.25)
+}
+
+async function measureCreates(context: Context, { files }: System, how: string, atLeast: number): Promise<SuiteResult> {
+  const { effort, progress, diskFolder } = context
+  const bare = joinPath(diskFolder, 'bare')
+  await mkdir(bare)
+  await files.mkdir('/bench')
+  const template = randomBytes(SMALL_BYTES)
+  let count = 0
+  // Equal contents would be stored once.
+  const fresh = (): Buffer => {
+    const bytes = Buffer.from(template)
+    bytes.writeUInt32BE(++count)
+    return bytes
+  }
+  const calls: Record<string, Call> = {
+    [BARE_CREATE]: async () => {
+      const bytes = fresh()
+      const path = joinPath(bare, String(count))
+      {
+        await using file = await open(`${path}.new`, 'wx')
+        await file.write(bytes)
+        await file.sync()
+      }
+      await rename(`${path}.new`, path)
+    },
+    'without a path': () => files.create(fresh()),
+    'with a path': () => files.put(`/bench/${count}`, fresh()),
+  }
+  const rounds = await interleave(Object.keys(calls), effort.rounds, progress, (name) =>
+    afterLeadIn(effort.throughputMs, (ms) => measureThroughput(calls[name] as Call, IN_FLIGHT, ms, noCpu)),
+  )
+  const rows = ['without a path', 'with a path'].map((name) =>
+    figure(rounds, name, {
+      what: `4 KiB files, ${how}, ${name}`,
+      unit: 'files/s',
+      value: ({ callsPerSecond }) => callsPerSecond,
+      floor: [BARE_CREATE, { atLeast }],
+    }),
+  )
+  return { rows, skipped: [], raw: Object.fromEntries(rounds) }
+}
+
+async function measureReads({ effort, progress, folder, diskFolder }: Context): Promise<SuiteResult> {
+  await using other = memberAt(folder)
+  await other.request('serve', undefined)
+  await using system = await join({ home: folder })
+  const { files } = system
+  const onDisk = joinPath(diskFolder, 'large')
+  await writeFile(onDisk, randomBytes(LARGE_BYTES))
+  await files.put('/large', { file: onDisk })
+  const { capability } = await files.put('/small', randomBytes(SMALL_BYTES))
+  const drain = (source: Readable): Promise<void> => pipeline(source, new Writable({ write: (_, __, done) => done() }))
+  const client = system.open(NullService)
+  const calls: Record<string, Call> = {
+    'bare pipe': () => drain(createReadStream(onDisk)),
+    'bare pipe, 1 MiB pieces': () => drain(createReadStream(onDisk, { highWaterMark: MIB })),
+    stream: () => drain(Readable.from(files.stream('/large'))),
+    'null call': () => client.nothing(),
+    'by capability': () => files.read(capability),
+    'by path': () => files.read('/small'),
+  }
+  const rounds = await interleave(Object.keys(calls), effort.rounds, progress, (name) =>
+    afterLeadIn(effort.latencyMs, (ms) => measureLatency(calls[name] as Call, ms, noCpu)),
+  )
+  const small = { unit: 'us', value: ({ medianUs }: { readonly medianUs: number }) => medianUs }
+  const rows = [
+    figure(rounds, 'stream', {
+      what: 'a warm file of 64 MiB, verified',
+      unit: 'MiB/s',
+      value: ({ medianUs }) => LARGE_BYTES / MIB / (medianUs / 1e6),
+      floor: ['bare pipe', { atLeast: 0.6 }],
+      peers: ['bare pipe, 1 MiB pieces'],
+    }),
+    figure(rounds, 'by capability', {
+      ...small,
+      what: 'a warm file of 4 KiB, by capability',
+      floor: ['null call', { atMost: 2 }],
+    }),
+    figure(rounds, 'by path', { ...small, what: 'a warm file of 4 KiB, by path', floor: 'null call' }),
+  ]
+  return { rows, skipped: [], raw: Object.fromEntries(rounds) }
+}
+
+/** The member that lists also serves the directory, and has not done the filling. */
+async function measureMillion({ effort, progress, diskFolder }: Context): Promise<SuiteResult> {
+  const folders = effort.isQuick ? 3 : 100
+  {
+    await using filler = memberAt(diskFolder)
+    for (let index = 0; index < folders; index++) {
+      progress.say(`filling folder ${index + 1}/${folders}`)
+      await filler.request('fill', { folder: `/${index}`, count: FOLDER_FILES })
+    }
+  }
+  await using member = memberAt(diskFolder)
+  await member.request('put', '/one-more')
+  let listed = 0
+  const list = async (name: string): Promise<number> => {
+    const { count, ms } = await member.request('list', { folder: `/${listed++ % folders}`, stat: name === 'stat' })
+    if (count !== FOLDER_FILES) throw new Error(`${count} files were listed`)
+    return ms
+  }
+  await list('names')
+  const rounds = await interleave(['names', 'stat'], effort.rounds, progress, list)
+  const among = `among ${(folders * FOLDER_FILES).toLocaleString('en')} files`
+  const time = { unit: 'ms', value: Number }
+  const rows = [
+    figure(rounds, 'names', { ...time, what: `a folder of 10,000 is listed, ${among}`, bound: { atMost: 100 } }),
+    figure(rounds, 'stat', { ...time, what: 'the same with sizes and times' }),
+  ]
+  if (!canObserve) return { rows, skipped: ['memory: needs Linux'], raw: undefined }
+  rows.push({ what: 'memory of that member', unit: 'MB', value: residentMb(member.pid), bound: { atMost: 150 } })
+  return { rows, skipped: [], raw: Object.fromEntries(rounds) }
+}
+
+function memberAt(home: string): Remote<MemberMethods> {
+  return new Remote(new URL('./member-process.ts', import.meta.url), home)
+}
+
+function noCpu(): Promise<number> {
+  return Promise.resolve(0)
+}
