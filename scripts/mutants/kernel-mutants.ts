@@ -47,8 +47,8 @@ const ofMembers: readonly Mutant[] = [
     name: 'member-links-kept-from-calls',
     breaks: 'The call machine is not told that a link is up, so it assumes that requests were never sent.',
     file: member,
-    find: "onUp: (peer) => this.#driver.call({ kind: 'relinked', peer }),",
-    replace: 'onUp: () => undefined,',
+    find: "this.#driver.call({ kind: 'relinked', peer })",
+    replace: '',
     scenarios: ['calls'],
   },
   {

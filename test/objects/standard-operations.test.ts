@@ -249,7 +249,7 @@ describe('a process as an object', () => {
       await assert.rejects(call(), { code: 'right-missing', executed: 'no' })
     const ended = system.open(Process, reader).wait()
     await system.standard(process.restrict({ rights: rights.destroy })).destroy()
-    assert.deepEqual(await ended, { code: undefined, signal: 'SIGKILL' })
+    assert.deepEqual(await ended, { code: undefined, signal: 'SIGKILL', limit: undefined })
     await assert.rejects(system.standard(process).info(), { code: 'object-unknown' })
   })
 

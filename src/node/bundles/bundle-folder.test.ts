@@ -42,8 +42,9 @@ describe('a bundle', () => {
   /** Runs it confined, when the project is gone. */
   const outputOf = async (archive: Uint8Array): Promise<string> => {
     fs.rmSync(project, { recursive: true })
-    const { module, nodeArguments = [] } = (await open(archive)).program({ env: {} })
-    return (await promisify(execFile)(process.execPath, [...nodeArguments, module])).stdout.trim()
+    const { module, nodeArguments = [], env } = (await open(archive)).program({ env: {} })
+    const options = { env: { ...process.env, ...env } }
+    return (await promisify(execFile)(process.execPath, [...nodeArguments, module], options)).stdout.trim()
   }
   const unpacked = (): string[] => fs.readdirSync(bundles).filter((name) => !name.includes('.'))
   const madeUp = (index: Partial<ArchiveIndex>): Uint8Array => {
