@@ -22,6 +22,7 @@ import { etcdConfigCommand, initCommand, joinCommand } from './commands/enrol.ts
 import { execCommand } from './commands/exec.ts'
 import { exploreCommand } from './commands/explore.ts'
 import { exportCommand } from './commands/export.ts'
+import { collectCommand, undeleteCommand, usageCommand } from './commands/file-collection.ts'
 import { gatewayCommand } from './commands/gateway.ts'
 import { hostCommand, tokenCommand } from './commands/hosts.ts'
 import { httpCommand } from './commands/http.ts'
@@ -105,6 +106,9 @@ export const commands: readonly CommandDefinition[] = [
   mvCommand,
   chmodCommand,
   exportCommand,
+  undeleteCommand,
+  collectCommand,
+  usageCommand,
   capCommand,
   infoCommand,
   touchCommand,

@@ -16,6 +16,7 @@ import { keepRunning } from '../node/daemons/keep-running.ts'
 import { ignoreLogErrors, log, logFormatOf, setLogFormat } from '../node/daemons/log.ts'
 import { isEnrolled, stateFolderOf } from '../node/state-folder.ts'
 import { join } from '../node/join.ts'
+import { filesFeature } from '../services/files/interface.ts'
 import { keeperFeature } from '../services/keeper/interface.ts'
 import type { System } from '../services/system.ts'
 import { signalExitCode } from './exit-code.ts'
@@ -131,6 +132,7 @@ class Daemon {
       system.member.refused.add((text) => log(name, text, { level: 'warn' }))
       offerSamplingSoon(system)
       system.member.onceInUse(keeperFeature, () => offerKeepingOf(system))
+      system.member.onceInUse(filesFeature, () => offerUpkeepOf(system))
       settleSoon()
       const how = await system.ended
       const { failure } = system.member.engine
@@ -173,6 +175,16 @@ function offerKeepingOf(system: System): void {
       log(system.name, `stopped keeping services: ${messageOf(error)}`, { level: 'error' })
       system.stop()
     })
+}
+
+/** A member offers the upkeep of files as soon as it has loaded their code. */
+function offerUpkeepOf(system: System): void {
+  const warn = (duty: string, error: unknown): void =>
+    log(system.name, `the ${duty} of files failed: ${messageOf(error)}`, { level: 'warn' })
+  system.fileStore().then(
+    (store) => void (store.onUpkeepFailure = warn),
+    (error: unknown) => warn('upkeep', error),
+  )
 }
 
 function wordsOf(how: Ending, failure: CardumenError | undefined): string {

@@ -733,6 +733,7 @@ export class System implements AsyncDisposable {
   async #close(drained: Promise<void>): Promise<void> {
     await drained
     const parts = [
+      ...(this.#fileStore === undefined ? [] : [{ close: async () => await (await this.fileStore()).close() }]),
       ...this.#work.parts,
       this.#runs,
       ...this.#offers,

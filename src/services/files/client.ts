@@ -30,9 +30,14 @@ import { Records, unknownFile } from './records.ts'
 import { drawObject, encodeRecord, type FileRecord, objectIn, recordKeyOf } from './rows.ts'
 import { serveFiles } from './server.ts'
 import { FileTree } from './tree.ts'
+import { CountReporter } from './upkeep/counts.ts'
+import { offerUpkeep } from './upkeep/service.ts'
 import { Uploads } from './uploads.ts'
 
 export { fileNameOf, fileNamesIn, rowNameOf, rowPathOf } from './names.ts'
+export { collect, type CollectedFile, type Fate } from './upkeep/collection.ts'
+export { setGraceMs } from './upkeep/rows.ts'
+export { type Distribution, usageOf } from './upkeep/usage.ts'
 
 const cachedFileBytesMax = 65_536
 const cachedBytesMax = 8 * 1_048_576
@@ -54,7 +59,10 @@ export class FileStore {
   readonly records: Records
   /** What this member has done since it joined. */
   readonly counts = { reads: 0, readBytes: 0, writes: 0, writtenBytes: 0 }
+  /** Told why a pass in the background has failed. It is repeated in any case. */
+  onUpkeepFailure: ((duty: string, error: Error) => void) | undefined
   readonly #parts: FileStoreParts
+  readonly #reporter: CountReporter
   readonly #uploads: Uploads
   /** Small contents by digest, the most recently used last. */
   readonly #cached = new Map<string, Uint8Array>()
@@ -67,7 +75,16 @@ export class FileStore {
     this.member = parts.member
     this.records = new Records(parts.member)
     this.#uploads = new Uploads(parts)
-    parts.member.onceInUse(filesFeature, () => void (this.#isMarked = true))
+    this.#reporter = new CountReporter(parts.member, this.counts)
+    parts.member.onceInUse(filesFeature, () => {
+      if (this.#isMarked) return
+      this.#isMarked = true
+      void offerUpkeep(parts, { onFailure: (duty, error) => this.onUpkeepFailure?.(duty, error) })
+    })
+  }
+
+  close(): Promise<void> {
+    return this.#reporter.close()
   }
 
   below(root: () => Capability): Omit<Files, 'at'> {

@@ -147,6 +147,28 @@ export interface FileEdit {
   commit(options?: PutOptions & { readonly path?: string | undefined }): Promise<FileStat>
 }
 
+/** A file or folder that can be brought back. */
+export interface DeletedFile {
+  readonly path: string
+  readonly kind: 'file' | 'folder'
+  /** The version that its row had. */
+  readonly version: number
+  readonly how: 'removed' | 'replaced'
+  /** Milliseconds since 1970. */
+  readonly removedMs: number
+  /** Undefined for a folder. */
+  readonly sizeBytes: number | undefined
+}
+
+export interface UndeleteOptions {
+  /** Default: the one that went last. */
+  readonly version?: number | undefined
+  /** Another name in the same folder. */
+  readonly as?: string | undefined
+  /** True: a file that has the name now is replaced, and can be brought back in turn. */
+  readonly overwrite?: boolean | undefined
+}
+
 /** Every method can fail with the errors of the directory, such as `name-unknown`, and with `right-missing`. */
 export interface Files {
   /**
@@ -189,6 +211,13 @@ export interface Files {
   setCopies(target: FileTarget, copies: number): Promise<void>
   /** Postpones the collection of a file that nothing in the system names. */
   touch(target: FileTarget): Promise<void>
+  /** Yields what has gone from a path and from below it, in folders of which the caller has the column `owner`. */
+  deleted(path?: string, options?: Pick<ListFilesOptions, 'signal'>): AsyncIterable<DeletedFile>
+  /**
+   * Brings back what a path led to, with the masks that it had, during the time of grace.
+   * @throws CardumenError `name-unknown`, `name-exists`, `wrong-kind`, `access-refused`.
+   */
+  undelete(path: string, options?: UndeleteOptions): Promise<DeletedFile>
   /** Without a target, the version starts empty. */
   edit(target?: FileTarget): Promise<FileEdit>
   /** The files below a directory, with only the rights of its capability. */

@@ -25,6 +25,10 @@ export function lazyFiles(store: () => Promise<FileStore>, root: () => Capabilit
     setCopies: async (...given) => (await files()).setCopies(...given),
     touch: async (...given) => (await files()).touch(...given),
     edit: async (...given) => (await files()).edit(...given),
+    undelete: async (...given) => (await files()).undelete(...given),
+    async *deleted(...given) {
+      yield* (await files()).deleted(...given)
+    },
     async *stream(...given) {
       yield* (await files()).stream(...given)
     },

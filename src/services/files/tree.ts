@@ -9,6 +9,7 @@ import type { FileStore } from './client.ts'
 import { Edit } from './edit.ts'
 import type {
   CreateFileOptions,
+  DeletedFile,
   FileChange,
   FileEdit,
   FileEntry,
@@ -21,6 +22,7 @@ import type {
   PutOptions,
   ReadFileOptions,
   Stat,
+  UndeleteOptions,
 } from './interface.ts'
 import { fileNameOf, rowPathOf } from './names.ts'
 import {
@@ -35,6 +37,7 @@ import {
 import { isRefusal } from './records.ts'
 import { objectIn } from './rows.ts'
 import { clashAt, identityOf, notAFile, type Slot, Slots, unlessGone } from './slots.ts'
+import { Undeleter } from './upkeep/undelete.ts'
 
 /** Rows of a listing that are examined at once. */
 const rowsInFlightMax = 256
@@ -246,6 +249,16 @@ export class FileTree implements Omit<Files, 'at'> {
     const { capability } = await this.#file(target)
     if (await records.isOwn(capability)) await records.touch((await records.open(capability, 'std.touch')).object)
     else await member.open(Standard, capability).touch({})
+  }
+
+  async *deleted(path = '/', options: Pick<ListFilesOptions, 'signal'> = {}): AsyncGenerator<DeletedFile> {
+    checkOptionNames('deleted', options, ['signal'])
+    checkWait(options)
+    yield* new Undeleter(this.#store.member, this.#slots.root).list(path, options.signal)
+  }
+
+  async undelete(path: string, options?: UndeleteOptions): Promise<DeletedFile> {
+    return await new Undeleter(this.#store.member, this.#slots.root).restore(path, options)
   }
 
   async edit(target?: FileTarget): Promise<FileEdit> {

@@ -1,6 +1,6 @@
 /**
  * One pass of collection: marks what is named (`marking.ts`), condemns the other records, and deletes those that were
- * condemned a time of grace ago. Holds and bytes go afterwards, as those of any large value do.
+ * condemned a time of grace ago. Each host then removes the bytes, as those of any large value do.
  *
  * Nothing is written before the marks are complete. Each write has the pass's fence and the revision of its row as
  * conditions, and comes directly after the watch has caught up. So a collector that was stopped, for however long,
@@ -9,6 +9,7 @@
 import type { Signal } from '../../../base/signal.ts'
 import type { Owned } from '../../../kernel/ownership.ts'
 import type { Entry, Operation } from '../../../platform/engine.ts'
+import { holdKey } from '../../contents/interface.ts'
 import { decodeRemovedRow, putRemovedRow, type RemovedRow, removedPrefix } from '../../directory/client.ts'
 import { decodeRecord, encodeRecord, type FileRecord, objectOfKey, recordPrefix } from '../rows.ts'
 import { Marking, type UpkeepParts } from './marking.ts'
@@ -18,8 +19,8 @@ import { inTurn } from './turns.ts'
 
 /** A file that has never had a name is left alone for this long, whatever the grace: its put may still be making copies. */
 export const newFileMs = 3_600_000
-/** Each has a condition, and by default etcd takes fewer of those than of writes. */
-const writesAtOnce = 60
+/** Each has a condition and up to two operations. */
+const writesAtOnce = 50
 
 /** `condemned` in this pass, `waiting` for the end of its grace, `deleted`, or `reprieved` because it is named again. */
 export type Fate = 'kept' | 'reprieved' | 'condemned' | 'waiting' | 'deleted'
@@ -141,7 +142,10 @@ class Pass {
     for (const batch of batchesOf(due)) {
       if (batch.some(({ fate }) => fate === 'deleted')) await this.#catchUp()
       const judged = batch.map(({ entry }) => this.#judge(entry))
-      const writes = judged.flatMap(({ write }) => write ?? [])
+      const writes = judged.flatMap(({ write, record }): Operation[] => {
+        if (write?.kind !== 'delete') return write === undefined ? [] : [write]
+        return [write, { kind: 'delete', key: holdKey(record.digest, write.key) }]
+      })
       const rows = judged.map(({ entry }) => entry)
       // If one record has changed, the others wait for the next pass.
       const isDone = await this.#commit(rows, writes)

@@ -214,7 +214,7 @@ export class Marking {
     if (hold?.isStored !== true) return hold !== undefined
     try {
       let tail: Uint8Array = new Uint8Array(0)
-      for (const piece of [await this.#parts.contents.load(hold, this.#signal)]) {
+      for await (const piece of this.#parts.contents.read(hold, { signal: this.#signal })) {
         const bytes = concatBytes([tail, piece])
         this.#onBytes(bytes, named)
         tail = bytes.slice(1 - mentionCharacters)

@@ -2,14 +2,16 @@
  * Lists and brings back the rows that the directory has kept (`directory/removed-rows.ts`).
  *
  * A row comes back into the directory that it was in, with its own capabilities and masks, so every column gets what it
- * had. The caller needs the column `owner` there, whose holders could have changed the masks anyway.
+ * had. The caller needs the column `owner` there, whose holders could have changed the masks anyway. A directory that
+ * was emptied and destroyed is made again, from the last removed row of each of its names.
  */
-import { CardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
+import { checkOptionNames } from '../../../base/option-names.ts'
 import type { Signal } from '../../../base/signal.ts'
-import { hasRights, rights } from '../../../kernel/capabilities/rights.ts'
-import type { Member } from '../../../kernel/member.ts'
 import { Capability } from '../../../kernel/capabilities/capability.ts'
-import type { Entry } from '../../../platform/engine.ts'
+import type { Issuer } from '../../../kernel/capabilities/issuer.ts'
+import { allRights, hasRights, rights } from '../../../kernel/capabilities/rights.ts'
+import type { Member } from '../../../kernel/member.ts'
 import {
   decodeRemovedRow,
   type Directory,
@@ -18,184 +20,227 @@ import {
   type RemovedRow,
   removedPrefixOf,
 } from '../../directory/client.ts'
-import { directoryIdentity } from '../../directory/interface.ts'
+import { changesPerInstallMax, directoryIdentity, rootObject } from '../../directory/interface.ts'
+import type { DeletedFile, UndeleteOptions } from '../interface.ts'
 import { fileNameOf, fileNamesIn, rowNameOf } from '../names.ts'
 import { decodeRecord, mayBeFile, objectIn, recordKeyOf } from '../rows.ts'
 import { Scanner } from './scanner.ts'
 
-export interface DeletedFile {
-  readonly path: string
-  readonly kind: 'file' | 'folder'
-  /** Tells the versions of one path apart; later ones have greater numbers. */
-  readonly version: number
-  readonly how: 'removed' | 'replaced'
-  /** Milliseconds since 1970. */
-  readonly removedMs: number
-  /** Undefined for a folder. */
-  readonly sizeBytes: number | undefined
-}
-
-export interface UndeleteOptions {
-  /** Default: the one that went last. */
-  readonly version?: number | undefined
-  /** Another name in the same folder. */
-  readonly as?: string | undefined
-  /** True: a file that has the name now is replaced, and can be brought back in turn. */
-  readonly overwrite?: boolean | undefined
-}
-
 interface Folder {
   readonly directory: Directory
+  readonly names: readonly string[]
   readonly number: number
   readonly isOwned: boolean
+}
+
+/** A removed row that can come back. */
+interface Kept extends RemovedRow {
+  readonly sizeBytes: number | undefined
+  /** The number of its directory, if that was destroyed. */
+  readonly destroyed: number | undefined
 }
 
 export class Undeleter {
   readonly #member: Member
   readonly #root: Directory
-  #port: string | undefined
+  #issuer: Issuer | undefined
 
   constructor(member: Member, root: Directory) {
     this.#member = member
     this.#root = root
   }
 
-  /** Yields what has gone from this path and from below it. Folders of which the caller is not an owner are left out. */
   async *list(path: string, signal?: Signal): AsyncGenerator<DeletedFile> {
     const names = fileNamesIn(path)
-    let start = { names, directory: this.#root }
-    const name = names.at(-1)
+    const name = names.pop()
+    const parent = await this.#folderAt(names)
+    const unread = name === undefined ? [parent] : []
     if (name !== undefined) {
-      const parent = await this.#folderAt(names.slice(0, -1))
-      yield* this.#listIn(parent, names.slice(0, -1), rowNameOf(name), signal)
-      const [found] = await parent.directory.lookupMany([rowNameOf(name)])
-      if (found === undefined || !(await this.#isDirectory(found.capability))) return
-      start = { names, directory: await parent.directory.open(found.name) }
+      const rowName = rowNameOf(name)
+      if (parent.isOwned)
+        for await (const kept of this.#keptIn(parent.number, rowName, signal)) yield shown(kept, names)
+      const [found] = await parent.directory.lookupMany([rowName])
+      if (found !== undefined) unread.push(...(await this.#below(parent, rowName, found.capability)))
     }
     const seen = new Set<number>()
-    for (const unread = [start]; ; ) {
-      const next = unread.pop()
-      if (next === undefined) return
-      const folder = await this.#folderOf(next.directory)
+    for (let folder = unread.pop(); folder !== undefined; folder = unread.pop()) {
       if (!folder.isOwned || seen.has(folder.number)) continue
       seen.add(folder.number)
-      yield* this.#listIn(folder, next.names, undefined, signal)
+      for await (const kept of this.#keptIn(folder.number, undefined, signal)) yield shown(kept, folder.names)
       for await (const row of folder.directory.list('/', { capabilities: true, ...(signal && { signal }) })) {
-        const [capability] = row.capabilities ?? []
-        if (row.directory === undefined || capability === undefined || !(await this.#isDirectory(capability))) continue
-        unread.push({ names: [...next.names, fileNameOf(row.name)], directory: await folder.directory.open(row.name) })
+        const capability = row.isDirectory ? row.capabilities?.[0] : undefined
+        if (capability !== undefined) unread.push(...(await this.#below(folder, row.name, capability)))
       }
     }
   }
 
-  /** @throws CardumenError `name-unknown`, `name-exists`, `wrong-kind`, `access-refused`, `right-missing`. */
   async restore(path: string, options: UndeleteOptions = {}): Promise<DeletedFile> {
+    checkOptionNames('undelete', options, ['version', 'as', 'overwrite'])
+    const { version, as } = options
+    if (version !== undefined && !Number.isSafeInteger(version))
+      throw invalidOption('version', version, 'a whole number')
     const names = fileNamesIn(path)
     const name = names.pop()
     if (name === undefined) throw new CardumenError('name-invalid', 'Give the path of a file or a folder.')
-    const folder = await this.#folderAt(names)
-    if (!folder.isOwned)
+    const target = rowNameOf(as ?? name)
+    const { directory, number, isOwned } = await this.#folderAt(names)
+    if (!isOwned)
       throw new CardumenError('access-refused', `To bring ${path} back, you need the column "owner" of its folder.`)
-    const { engine } = this.#member
-    let entry: Entry | undefined
-    for await (const entries of new Scanner(this.#member, undefined).pages(
-      removedPrefixOf(folder.number, rowNameOf(name)),
-    ))
-      for (const each of entries) {
-        const candidate = decodeRemovedRow(each)
-        if ((options.version ?? candidate.version) === candidate.version) entry = each
-      }
-    const removed = entry && decodeRemovedRow(entry)
-    const deleted = removed && (await this.#describe(removed, names))
-    if (entry === undefined || removed === undefined || deleted === undefined) throw nothingKept(path, options.version)
-    const target = options.as ?? name
-    const targetPath = pathOf([...names, target])
-    const changes = await this.#changesFor(folder.directory, rowNameOf(target), removed, targetPath, options.overwrite)
-    // Starts its grace again, so that no pass takes its files before the row is entered.
-    const renewal = putRemovedRow({ ...removed, noticedMs: undefined })
-    const { succeeded } = await engine.transact({ conditions: [{ kind: 'present', key: entry.key }], then: [renewal] })
-    if (!succeeded) throw nothingKept(path, options.version)
-    await folder.directory.install(changes)
-    await engine.delete(entry.key)
-    return { ...deleted, path: targetPath }
+    let kept: Kept | undefined
+    for await (const each of this.#keptIn(number, rowNameOf(name)))
+      if ((version ?? each.version) === each.version) kept = each
+    if (kept === undefined) throw nothingKept(path, version)
+    const restored = shown({ ...kept, name: target }, names)
+    const { capabilities, masks } = kept.row
+    const expected = await versionToReplace(directory, target, kept, restored.path, options.overwrite)
+    if (!(await this.#renew(kept))) throw nothingKept(path, version)
+    if (expected !== undefined) await directory.replace(target, capabilities, { expected })
+    else if (kept.destroyed === undefined) await directory.enter(target, capabilities, { masks })
+    else await this.#rebuild(kept.destroyed, await directory.create(target, { masks }), new Map())
+    await this.#member.engine.delete(putRemovedRow(kept).key)
+    return restored
   }
 
-  async #changesFor(
-    directory: Directory,
-    name: string,
-    { row: { capabilities, masks } }: RemovedRow,
-    path: string,
-    overwrite: boolean | undefined,
-  ): Promise<Parameters<Directory['install']>[0]> {
-    const [present] = await directory.lookupMany([name])
-    if (present === undefined) return [{ kind: 'enter', path: name, capability: capabilities, masks }]
-    if (overwrite !== true)
-      throw new CardumenError('name-exists', `${path} exists already.`, {
-        hint: 'Bring it back under another name, or let it overwrite the present file.',
-      })
-    if (![present.capability, ...capabilities].every(mayBeFile))
-      throw new CardumenError('wrong-kind', `Only a file can be overwritten, by a file; give ${path} another name.`)
-    // A replaced row keeps its masks, so the capabilities must not reach a column that the old masks denied.
-    const presentMasks = await directory.getMasks(name)
-    if (!presentMasks.every((mask, column) => hasRights(masks[column] ?? 0, mask)))
-      throw new CardumenError('access-refused', `The masks of ${path} now give rights that the old version denied.`, {
-        hint: 'Bring it back under another name, or narrow the masks first.',
-      })
-    return [{ kind: 'replace', path: name, capability: capabilities, expected: present.version }]
+  /**
+   * Fills a new directory with the rows of a destroyed one. Those stay kept, so that an interrupted call can be repeated.
+   * @param rebuilt - by their old numbers, for loops.
+   */
+  async #rebuild(destroyed: number, directory: Directory, rebuilt: Map<number, Capability>): Promise<void> {
+    rebuilt.set(destroyed, directory.capability)
+    const pending: Kept[] = []
+    const enterPending = async (): Promise<void> => {
+      const rows = pending.splice(0)
+      const areKept = await Promise.all(rows.map((kept) => this.#renew(kept)))
+      const changes = rows
+        .filter((_, at) => areKept[at])
+        .map(
+          ({ name, row }) => ({ kind: 'enter', path: name, capability: row.capabilities, masks: row.masks }) as const,
+        )
+      if (changes.length > 0) await directory.install(changes)
+    }
+    for await (const kept of lastOfEachName(this.#keptIn(destroyed))) {
+      const { masks } = kept.row
+      const known = kept.destroyed === undefined ? undefined : rebuilt.get(kept.destroyed)
+      if (kept.destroyed === undefined) pending.push(kept)
+      else if (known !== undefined) await directory.enter(kept.name, known, { masks })
+      else await this.#rebuild(kept.destroyed, await directory.create(kept.name, { masks }), rebuilt)
+      if (pending.length === changesPerInstallMax) await enterPending()
+    }
+    await enterPending()
   }
 
-  async *#listIn(
-    { number, isOwned }: Folder,
-    names: readonly string[],
-    rowName: string | undefined,
-    signal: Signal | undefined,
-  ): AsyncGenerator<DeletedFile> {
-    if (!isOwned) return
-    for await (const entries of new Scanner(this.#member, signal).pages(removedPrefixOf(number, rowName))) {
-      const described = await Promise.all(entries.map((entry) => this.#describe(decodeRemovedRow(entry), names)))
-      yield* described.filter((each) => each !== undefined)
+  /** Starts the row's grace again, so that no pass takes its files before it is entered. False if it has expired. */
+  async #renew(kept: Kept): Promise<boolean> {
+    const put = putRemovedRow({ ...kept, noticedMs: undefined })
+    return (await this.#member.engine.transact({ conditions: [{ kind: 'present', key: put.key }], then: [put] }))
+      .succeeded
+  }
+
+  /** By name, then from the oldest version to the newest. */
+  async *#keptIn(directory: number, rowName?: string, signal?: Signal): AsyncGenerator<Kept> {
+    for await (const entries of new Scanner(this.#member, signal).pages(removedPrefixOf(directory, rowName))) {
+      const kept = await Promise.all(entries.map((entry) => this.#examine(decodeRemovedRow(entry))))
+      yield* kept.filter((each) => each !== undefined)
     }
   }
 
-  /** Undefined if the file or the directory has been destroyed. */
-  async #describe(removed: RemovedRow, folder: readonly string[]): Promise<DeletedFile | undefined> {
-    const { name, version, how, removedMs, row } = removed
-    const [capability] = row.capabilities
+  async #examine(removed: RemovedRow): Promise<Kept | undefined> {
+    const [capability] = removed.row.capabilities
     if (capability === undefined) return undefined
-    const isFile = mayBeFile(capability)
-    const object = await this.#member.engine.get((isFile ? recordKeyOf : headKeyOf)(objectIn(capability)))
-    if (object === undefined) return undefined
-    const sizeBytes = isFile ? decodeRecord(object.value).sizeBytes : undefined
-    const path = pathOf([...folder, fileNameOf(name)])
-    return { path, kind: isFile ? 'file' : 'folder', version, how, removedMs, sizeBytes }
+    if (mayBeFile(capability)) {
+      const record = await this.#member.engine.get(recordKeyOf(objectIn(capability)))
+      return record && { ...removed, sizeBytes: decodeRecord(record.value).sizeBytes, destroyed: undefined }
+    }
+    if (await this.#isDirectory(capability)) return { ...removed, sizeBytes: undefined, destroyed: undefined }
+    const mayRebuild = await this.#gaveEverything(capability)
+    return mayRebuild ? { ...removed, sizeBytes: undefined, destroyed: objectIn(capability) } : undefined
+  }
+
+  /** A new directory has all rights, so it must not replace a capability that was narrowed, revoked or made up. */
+  async #gaveEverything(capability: Capability): Promise<boolean> {
+    const { caveats } = Capability.partsOf(capability)
+    if (capability.rights !== allRights || caveats.length > 0) return false
+    try {
+      await (await this.#directories()).verify(capability)
+      return true
+    } catch (error) {
+      if (isCardumenError(error) && error.code.startsWith('capability-')) return false
+      throw error
+    }
   }
 
   async #folderAt(names: readonly string[]): Promise<Folder> {
-    return await this.#folderOf(await this.#root.open(pathOf(names.map(rowNameOf))))
+    const directory = await this.#root.open(names.map(rowNameOf).join('/'))
+    if (await this.#isDirectory(directory.capability)) return await folderOf(directory, names)
+    throw new CardumenError('not-a-directory', `/${names.join('/')} is not a folder of this system.`)
   }
 
-  async #folderOf(directory: Directory): Promise<Folder> {
-    const { capability } = directory
-    if (!(await this.#isDirectory(capability)))
-      throw new CardumenError(
-        'not-a-directory',
-        'The path leads through something that is not a folder of this system.',
-      )
-    // The server checks the capability with all its caveats.
-    if (hasRights(capability.rights, rights.owner)) await directory.list('/', { prefix: '.' }).next()
-    return { directory, number: objectIn(capability), isOwned: hasRights(capability.rights, rights.owner) }
+  /** Empty unless the row leads to a folder that the caller owns. */
+  async #below(parent: Folder, rowName: string, capability: Capability): Promise<Folder[]> {
+    if (!hasRights(capability.rights, rights.owner) || !(await this.#isDirectory(capability))) return []
+    try {
+      return [await folderOf(await parent.directory.open(rowName), [...parent.names, fileNameOf(rowName)])]
+    } catch (error) {
+      if (isCardumenError(error) && /^(capability-|right-|name-|object-)/.test(error.code)) return []
+      throw error
+    }
   }
 
   async #isDirectory(capability: Capability): Promise<boolean> {
-    if (mayBeFile(capability)) return false
-    this.#port ??= (await this.#member.issuer(directoryIdentity)).port
-    if (Capability.portOf(capability) !== this.#port) return false
-    return (await this.#member.engine.get(headKeyOf(objectIn(capability)))) !== undefined
+    if (Capability.portOf(capability) !== (await this.#directories()).port) return false
+    const object = objectIn(capability)
+    // The root is written when the directory is first served.
+    return object === rootObject || (await this.#member.engine.get(headKeyOf(object))) !== undefined
+  }
+
+  async #directories(): Promise<Issuer> {
+    return (this.#issuer ??= await this.#member.issuer(directoryIdentity))
   }
 }
 
-function pathOf(names: readonly string[]): string {
-  return `/${names.join('/')}`
+async function folderOf(directory: Directory, names: readonly string[]): Promise<Folder> {
+  const { capability } = directory
+  // Has the server check that the capability is genuine, and may list.
+  await directory.list('/', { prefix: '..' }).next()
+  return { directory, names, number: objectIn(capability), isOwned: hasRights(capability.rights, rights.owner) }
+}
+
+/** Undefined if the name is free. */
+async function versionToReplace(
+  directory: Directory,
+  name: string,
+  { row: { masks }, sizeBytes }: Kept,
+  path: string,
+  overwrite: boolean | undefined,
+): Promise<number | undefined> {
+  const [present] = await directory.lookupMany([name])
+  if (present === undefined) return undefined
+  if (overwrite !== true)
+    throw new CardumenError('name-exists', `${path} exists already.`, {
+      hint: 'Bring it back under another name, or let it overwrite the present file.',
+    })
+  if (sizeBytes === undefined || !mayBeFile(present.capability))
+    throw new CardumenError('wrong-kind', `Only a file can be overwritten, by a file; give ${path} another name.`)
+  // A row that is replaced keeps its masks.
+  if ((await directory.getMasks(name)).every((mask, column) => hasRights(masks[column] ?? 0, mask)))
+    return present.version
+  throw new CardumenError('access-refused', `The masks of ${path} now give rights that the old version denied.`, {
+    hint: 'Bring it back under another name, or narrow the masks first.',
+  })
+}
+
+async function* lastOfEachName(rows: AsyncIterable<Kept>): AsyncGenerator<Kept> {
+  let last: Kept | undefined
+  for await (const row of rows) {
+    if (last?.how === 'removed' && last.name !== row.name) yield last
+    last = row
+  }
+  if (last?.how === 'removed') yield last
+}
+
+function shown({ name, version, how, removedMs, sizeBytes }: Kept, folder: readonly string[]): DeletedFile {
+  const path = `/${[...folder, fileNameOf(name)].join('/')}`
+  return { path, kind: sizeBytes === undefined ? 'folder' : 'file', version, how, removedMs, sizeBytes }
 }
 
 function nothingKept(path: string, version: number | undefined): CardumenError {

@@ -1,0 +1,124 @@
+/** What `cardumen collect`, `undelete` and `usage` do and print. */
+import { CardumenError } from '../../base/cardumen-error.ts'
+import {
+  collect,
+  type CollectedFile,
+  type Distribution,
+  type Fate,
+  setGraceMs,
+  usageOf,
+} from '../../services/files/client.ts'
+import type { DeletedFile } from '../../services/files/interface.ts'
+import type { StandardOptions } from '../command.ts'
+import type { CollectCommandOptions, UndeleteCommandOptions } from '../commands/file-collection.ts'
+import { oneLine, timeText } from '../facts.ts'
+import { joinExisting } from '../joined.ts'
+import { type Column, tableOf } from '../table.ts'
+import { note, print, styled } from '../terminal.ts'
+import { counted, duration, size } from '../units.ts'
+
+const fateMeanings: Readonly<Record<Fate, string>> = {
+  kept: 'named, or new',
+  reprieved: 'condemned earlier, but named again',
+  condemned: 'nothing names them; their grace begins',
+  waiting: 'in their time of grace',
+  deleted: 'their grace is over',
+}
+
+export async function runCollection(options: CollectCommandOptions): Promise<void> {
+  const { dryRun = false, setGrace, json = false } = options
+  await using system = await joinExisting(options)
+  if (setGrace !== undefined) {
+    await setGraceMs(system.member.engine, setGrace)
+    return print(json ? JSON.stringify({ graceMs: setGrace }) : `The time of grace is ${duration(setGrace)}.`)
+  }
+  const onFile = (file: CollectedFile): void => {
+    const { fate, sizeBytes, path, object } = file
+    const text = `${fate.padEnd(10)}${size(sizeBytes).padStart(8)}  ${oneLine(path ?? `(object ${object})`)}`
+    print(json ? JSON.stringify(file) : text)
+  }
+  const report = await collect(system, { dryRun, onFile: dryRun ? onFile : undefined })
+  if (!dryRun && report.deleted.files > 0) await system.contents.upkeep()
+  if (json) return print(JSON.stringify(report))
+  const columns: readonly Column<Fate>[] = [
+    { title: dryRun ? 'WOULD BE' : 'FATE', cell: (fate) => fate },
+    { title: 'FILES', align: 'right', cell: (fate) => String(report[fate].files) },
+    { title: 'SIZE', align: 'right', cell: (fate) => size(report[fate].bytes) },
+    { title: 'WHY', cell: (fate) => fateMeanings[fate] },
+  ]
+  print(tableOf(columns, Object.keys(fateMeanings) as Fate[]))
+  print(`The time of grace is ${duration(report.graceMs)}.${dryRun ? ' No file was changed.' : ''}`)
+}
+
+const deletedColumns: readonly Column<DeletedFile>[] = [
+  { title: 'ID', align: 'right', isWhole: true, cell: ({ version }) => String(version) },
+  { title: 'WHEN', isWhole: true, cell: ({ removedMs }) => timeText(removedMs) },
+  { title: 'HOW', cell: ({ how }) => how },
+  { title: 'SIZE', align: 'right', cell: ({ sizeBytes }) => (sizeBytes === undefined ? 'folder' : size(sizeBytes)) },
+  { title: 'PATH', isWhole: true, cell: ({ path }) => oneLine(path) },
+]
+
+export async function undelete(options: UndeleteCommandOptions, path: string | undefined): Promise<void> {
+  const { id: version, as, overwrite, json = false } = options
+  if (path === undefined && (version ?? as ?? overwrite) !== undefined)
+    throw new CardumenError('option-invalid', 'Give the path of what to bring back.')
+  await using system = await joinExisting(options)
+  if (path !== undefined && options.list !== true) {
+    const restored = await system.files.undelete(path, { version, as, overwrite })
+    return print(json ? JSON.stringify(restored) : `Brought back the ${restored.kind} ${oneLine(restored.path)}.`)
+  }
+  const rows: DeletedFile[] = []
+  for await (const deleted of system.files.deleted(path))
+    if (json) print(JSON.stringify(deleted))
+    else rows.push(deleted)
+  if (rows.length > 0) print(tableOf(deletedColumns, rows))
+  else if (!json) note('There is nothing to bring back.')
+}
+
+export async function printUsage(options: StandardOptions): Promise<void> {
+  await using system = await joinExisting(options)
+  const usage = await usageOf(system)
+  if (options.json === true) return print(JSON.stringify(usage))
+  const { reads, writes, sinceMs, contents, unnamed } = usage
+  const time = (ms: number): string => duration(ms).replace(/ 0 \w+$/, '')
+  printDistribution('Sizes', 'the files that something names', usage.sizes, size)
+  printDistribution('Ages', 'the same files, since they were created', usage.ages, time)
+  printDistribution('Lifetimes', 'files removed or overwritten within the time of grace', usage.lifetimes, time)
+  printDistribution('Sharing', 'how many rows and values name each file', usage.names, String)
+  const ratio = writes === 0 ? '' : `: ${(reads / writes).toFixed(1)} to 1`
+  printHeading('Reads to writes', `all members${sinceMs === undefined ? '' : `, since ${timeText(sinceMs)}`}`)
+  print(`${counted(reads, 'read')}, ${counted(writes, 'write')}${ratio}\n`)
+  printHeading('Space', 'the records of all files; without copies')
+  print(`${size(contents.bytes)} in ${counted(contents.count, 'content')}, ${contents.shared} shared by several files`)
+  print(`${size(unnamed.bytes)} in ${counted(unnamed.files, 'file')} that nothing names`)
+}
+
+function printHeading(title: string, source: string): void {
+  print(`${styled('bold', title)} (${source})`)
+}
+
+function printDistribution(
+  title: string,
+  source: string,
+  buckets: Distribution,
+  text: (bound: number) => string,
+): void {
+  printHeading(title, source)
+  const total = buckets.reduce((sum, { files }) => sum + files, 0)
+  if (total === 0) return print('none\n')
+  let sum = 0
+  const rows = buckets.map((bucket, at) => ({
+    ...bucket,
+    from: buckets[at - 1]?.below ?? 0,
+    sum: (sum += bucket.files),
+  }))
+  const percent = (files: number): string => `${Math.round((100 * files) / total)}%`
+  const columns: readonly Column<(typeof rows)[number]>[] = [
+    { title: 'RANGE', cell: ({ from, below }) => (below === Infinity ? `from ${text(from)}` : `under ${text(below)}`) },
+    { title: 'FILES', align: 'right', cell: ({ files }) => String(files) },
+    { title: 'SHARE', align: 'right', cell: ({ files }) => percent(files) },
+    { title: 'UP TO HERE', align: 'right', cell: (row) => percent(row.sum) },
+    { title: 'SIZE', align: 'right', cell: ({ bytes }) => size(bytes) },
+  ]
+  print(`${tableOf(columns, rows.slice(0, rows.findLastIndex(({ files }) => files > 0) + 1))}\n`)
+}

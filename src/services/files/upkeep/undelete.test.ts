@@ -1,0 +1,98 @@
+/** Bringing back files and folders, in a simulated world. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { Capability } from '../../../kernel/capabilities/capability.ts'
+import { collect } from './collection.ts'
+import { collectFully, graceMs, listed, play, removedFile } from './fixtures/passes.ts'
+
+describe('undelete', () => {
+  it('brings back a file before any pass and during its grace, but not afterwards', () =>
+    play(async (system) => {
+      const { files } = system
+      for (const name of ['early\u202fone', 'late', 'never']) await removedFile(system, name)
+      await files.undelete('/early\u202fone')
+      await collect(system)
+      await files.undelete('/late')
+      await system.sleep(graceMs)
+      await collectFully(system)
+      assert.deepEqual([await files.text('/early\u202fone'), await files.text('/late')], ['early\u202fone', 'late'])
+      await assert.rejects(files.undelete('/never'), { code: 'name-unknown' })
+      assert.deepEqual(await listed(files.deleted()), [])
+    }))
+
+  it('lists overwritten versions but no moves, and replaces a file only when asked to', () =>
+    play(async ({ files }) => {
+      for (const text of ['1', '22']) await files.put('/d/f', text, { parents: true })
+      await files.put('/new', '333')
+      await files.move('/new', '/d/f', { overwrite: true })
+      const versions = await listed(files.deleted())
+      assert.deepEqual(
+        versions.map(({ path, how, sizeBytes }) => `${path} ${how} ${sizeBytes}`),
+        ['/d/f replaced 1', '/d/f replaced 2'],
+      )
+      await assert.rejects(files.undelete('/d/f'), { code: 'name-exists' })
+      await assert.rejects(files.undelete('/d/f', { as: '../f' }), { code: 'name-invalid' })
+      await files.undelete('/d/f', { as: 'old' })
+      await files.undelete('/d/f', { version: versions[0]?.version, overwrite: true })
+      assert.deepEqual([await files.text('/d/old'), await files.text('/d/f')], ['22', '1'])
+      assert.deepEqual(
+        (await listed(files.deleted('/d/f'))).map(({ sizeBytes }) => sizeBytes),
+        [3],
+      )
+    }))
+
+  for (const how of ['its name', 'everything in it'])
+    it(`brings back a folder with its masks, after ${how} was removed`, () =>
+      play(async (system) => {
+        const { files, directory } = system
+        for (let index = 0; index < 40; index++) await files.put(`/a/b/${index}`, `${index}`, { parents: true })
+        await directory.chmod('/a/b', ['all'])
+        await directory.enter('/a/b/up', (await directory.lookup('/a')).capability)
+        await (how === 'its name' ? directory.remove('/a') : files.remove('/a', { recursive: true }))
+        await collect(system)
+        assert.equal((await files.undelete('/a')).kind, 'folder')
+        await collectFully(system)
+        assert.deepEqual([await files.text('/a/b/up/b/39'), (await listed(files.list('/a/b'))).length], ['39', 41])
+        assert.deepEqual(await directory.getMasks('/a/b'), [0xffff_ffff, 0, 0, 0])
+      }))
+
+  it('gives no column what the masks of the old row denied it', () =>
+    play(async ({ files, directory }) => {
+      const others = files.at(directory.restrict({ rights: ['read', 'modify', 'create', 'other'] }))
+      await files.put('/secret', 'secret')
+      await directory.chmod('/secret', ['all'])
+      await directory.remove('/secret')
+      assert.deepEqual(await listed(others.deleted()), [])
+      await assert.rejects(others.undelete('/secret'), { code: 'access-refused' })
+      await files.put('/secret', 'public')
+      await assert.rejects(files.undelete('/secret', { overwrite: true }), { code: 'access-refused' })
+      await files.undelete('/secret', { as: 'back' })
+      await assert.rejects(others.text('/back'), { code: 'name-unknown' })
+      assert.equal(await files.text('/back'), 'secret')
+    }))
+
+  it('does not make a destroyed folder again for a capability that was narrowed or is not genuine', () =>
+    play(async ({ files, directory }) => {
+      await files.put('/private/file', 'secret', { parents: true })
+      const { capability } = await directory.lookup('/private')
+      const damaged = Capability.toBytes(capability).map((byte, at, all) => (at === all.length - 1 ? byte ^ 1 : byte))
+      await directory.enter('/narrowed', capability.restrict({ rights: ['read', 'other'] }))
+      await directory.enter('/damaged', new Capability(damaged))
+      await files.remove('/private', { recursive: true })
+      for (const path of ['/narrowed', '/damaged']) {
+        await directory.remove(path)
+        await assert.rejects(files.undelete(path), { code: 'name-unknown' })
+      }
+    }))
+
+  it('keeps all rows of the largest install, and none in a system without files', () =>
+    play(async ({ files, directory, member }) => {
+      await directory.create('/plain')
+      await directory.remove('/plain')
+      assert.deepEqual((await member.engine.list('removed/')).entries, [])
+      const paths = Array.from({ length: 32 }, (_, index) => `/${index}/file`)
+      for (const path of paths) await files.put(path, path, { parents: true })
+      await directory.install(paths.map((path) => ({ kind: 'remove', path })))
+      assert.equal((await listed(files.deleted())).length, 32)
+    }))
+})

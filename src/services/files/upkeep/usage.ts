@@ -1,0 +1,98 @@
+/** How the files of a system are used: counts from its rows, taken in one scan. It changes nothing. */
+import type { Signal } from '../../../base/signal.ts'
+import { decodeHold, holdPrefix } from '../../contents/interface.ts'
+import { decodeRemovedRow, removedPrefix } from '../../directory/client.ts'
+import { decodeRecord, mayBeFile, objectIn, objectOfKey, recordKeyOf, recordPrefix } from '../rows.ts'
+import { Marking, type UpkeepParts } from './marking.ts'
+import { readRow } from './rows.ts'
+import { Scanner } from './scanner.ts'
+
+/** Each bucket has the files whose value is at least that of the one before, and less than `below`. */
+export type Distribution = readonly { readonly below: number; files: number; bytes: number }[]
+
+export interface Usage {
+  /** Of the files that something names, in bytes. */
+  readonly sizes: Distribution
+  /** Of the same files, in milliseconds. */
+  readonly ages: Distribution
+  /** From creation until a name was removed or replaced, for the names that are in their time of grace. */
+  readonly lifetimes: Distribution
+  /** How many rows and values mention each named file. */
+  readonly names: Distribution
+  readonly unnamed: { files: number; bytes: number }
+  /** The different contents of all files, and how many of them belong to more than one file. */
+  readonly contents: { count: number; bytes: number; shared: number }
+  readonly reads: number
+  readonly writes: number
+  /** When the counting of reads and writes began, in milliseconds since 1970. */
+  readonly sinceMs: number | undefined
+}
+
+const sizeBounds = [1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9]
+const timeBounds = [1, 60, 3_600, 86_400, 7 * 86_400, 30 * 86_400, 365 * 86_400].map((seconds) => seconds * 1_000)
+const nameBounds = [2, 3, 10]
+
+/** @throws CardumenError `content-missing` if a large value cannot be read; `cancelled`. */
+export async function usageOf(parts: UpkeepParts, signal?: Signal): Promise<Usage> {
+  const { engine, clock } = parts.member
+  const scanner = new Scanner(parts.member, signal)
+  const { reads = 0, writes = 0, sinceMs } = (await readRow(engine, 'counts')) ?? {}
+  const usage: Usage = {
+    ...{ sizes: bucketsOf(sizeBounds), ages: bucketsOf(timeBounds), lifetimes: bucketsOf(timeBounds) },
+    ...{ names: bucketsOf(nameBounds), unnamed: { files: 0, bytes: 0 }, contents: { count: 0, bytes: 0, shared: 0 } },
+    ...{ reads, writes, sinceMs },
+  }
+  const marking = await Marking.begin(parts, signal)
+  await marking.markNamed().finally(marking.close)
+  const nowMs = clock.wallMs()
+  for await (const entries of scanner.pages(recordPrefix))
+    for (const { key, value } of entries) {
+      const { sizeBytes, createdMs } = decodeRecord(value)
+      const mentions = marking.mentionsOf(objectOfKey(key))
+      if (mentions === 0) {
+        usage.unnamed.files++
+        usage.unnamed.bytes += sizeBytes
+        continue
+      }
+      add(usage.sizes, sizeBytes, sizeBytes)
+      add(usage.ages, nowMs - createdMs, sizeBytes)
+      add(usage.names, mentions, sizeBytes)
+    }
+  for await (const entries of scanner.pages(removedPrefix))
+    await Promise.all(
+      entries.map(decodeRemovedRow).map(async ({ row, removedMs }) => {
+        const file = row.capabilities.find(mayBeFile)
+        const entry = file && (await engine.get(recordKeyOf(objectIn(file))))
+        const record = entry && decodeRecord(entry.value)
+        if (record !== undefined) add(usage.lifetimes, removedMs - record.createdMs, record.sizeBytes)
+      }),
+    )
+  await countContents(scanner, usage.contents)
+  return usage
+}
+
+/** Holds are in the order of their digests. */
+async function countContents(scanner: Scanner, contents: Usage['contents']): Promise<void> {
+  let last = { digest: '', files: 0 }
+  for await (const entries of scanner.pages(holdPrefix))
+    for (const hold of entries.map(decodeHold)) {
+      if (hold?.holder.startsWith(recordPrefix) !== true) continue
+      if (hold.digest !== last.digest) {
+        last = { digest: hold.digest, files: 0 }
+        contents.count++
+        contents.bytes += hold.sizeBytes
+      }
+      if (++last.files === 2) contents.shared++
+    }
+}
+
+function bucketsOf(bounds: readonly number[]): Distribution {
+  return [...bounds, Infinity].map((below) => ({ below, files: 0, bytes: 0 }))
+}
+
+function add(distribution: Distribution, value: number, sizeBytes: number): void {
+  const bucket = distribution.find(({ below }) => value < below)
+  if (bucket === undefined) return
+  bucket.files++
+  bucket.bytes += sizeBytes
+}
