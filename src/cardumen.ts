@@ -128,6 +128,13 @@ export {
   type ReadFileOptions,
   type Stat,
 } from './services/files/interface.ts'
+export type {
+  FileHandle,
+  FileRange,
+  FileTransaction,
+  FileTransactionOptions,
+  OpenFileOptions,
+} from './services/files/access/interface.ts'
 export type { Durability } from './services/contents/interface.ts'
 export { FaultHandler, type ProgramFault } from './services/faults/interface.ts'
 export type { Ending } from './kernel/ending.ts'

@@ -1,5 +1,5 @@
 /** Another member for the suite `files`: it answers null calls, fills a system with files, and lists a folder. */
-import { Capability, join } from '../../src/cardumen.ts'
+import { Capability, FileService, join } from '../../src/cardumen.ts'
 import { answer, childArgument } from '../harness/answer.ts'
 import { NullService } from './null-service.ts'
 
@@ -13,6 +13,9 @@ const { engine } = system.member
 const methods = {
   serve: async (_: undefined) =>
     void (await system.serve(NullService, { nothing: () => undefined }, { name: NullService.name })),
+  /** The first member that needs a server for files starts one. */
+  serveFiles: async (_: undefined) =>
+    void (await system.open(FileService, (await system.files.create('')).capability).stat()),
   fill,
   async list({ folder, stat }: { readonly folder: string; readonly stat: boolean }) {
     const startMs = performance.now()

@@ -28,6 +28,7 @@ export const filesSuite: Suite = inParts('files', 'creating, reading and listing
   create: measureOneCopy,
   copies: measureTwoCopies,
   read: measureReads,
+  transfer: measureTransfer,
   million: measureMillion,
 })
 
@@ -125,6 +126,34 @@ async function measureReads({ effort, progress, folder, diskFolder }: Context): 
     figure(rounds, 'by path', { ...small, what: 'a warm file of 4 KiB, by path', floor: 'null call' }),
   ]
   return { rows, skipped: [], raw: Object.fromEntries(rounds) }
+}
+
+/** Each round reads the whole file from the memory of another process, which serves the files. */
+async function measureTransfer({ effort, progress, folder }: Context): Promise<SuiteResult> {
+  await using server = memberAt(folder)
+  await server.request('serveFiles', undefined)
+  await using system = await join({ home: folder })
+  await system.files.put('/file', randomBytes(4 * MIB))
+  const ways = {
+    whole: { transfer: 'whole' },
+    'blocks of 8 KiB': { transfer: 'remote' },
+    'blocks of 64 KiB': { transfer: 'remote', blockBytes: 65_536 },
+  } as const
+  const readOf = (name: string) => async (): Promise<void> => {
+    await using file = await system.files.open('/file', { ...ways[name as keyof typeof ways], cache: 'server-memory' })
+    await file.read()
+  }
+  const rounds = await interleave(Object.keys(ways), effort.rounds, progress, (name) =>
+    afterLeadIn(effort.latencyMs, (ms) => measureLatency(readOf(name), ms, noCpu)),
+  )
+  const row = figure(rounds, 'whole', {
+    what: 'a file of 4 MiB, whole against block by block',
+    unit: 'MiB/s',
+    value: ({ medianUs }) => 4 / (medianUs / 1e6),
+    floor: ['blocks of 8 KiB', { atLeast: 3 }],
+    peers: ['blocks of 64 KiB'],
+  })
+  return { rows: [row], skipped: [], raw: Object.fromEntries(rounds) }
 }
 
 /** The member that lists also serves the directory, and has not done the filling. */

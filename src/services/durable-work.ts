@@ -107,7 +107,7 @@ export class DurableWork {
   }
 
   get leaders(): Leaders {
-    this.#leaders ??= new Leaders(this.#member, this.places, this.#waiting)
+    this.#leaders ??= new Leaders(this.#member, this.places, this.waiting)
     if (this.#isLeaving) void this.#leaders.close({})
     return this.#leaders
   }
@@ -118,12 +118,7 @@ export class DurableWork {
   }
 
   lock(target: PlaceTarget, kind: 'lock' | 'semaphore', units: number): LockClient {
-    return new LockClient(
-      { clock: this.#member.clock, places: this.places, queues: this.#waiting },
-      target,
-      kind,
-      units,
-    )
+    return new LockClient({ clock: this.#member.clock, places: this.places, queues: this.waiting }, target, kind, units)
   }
 
   group(target: PlaceTarget): Group {
@@ -154,7 +149,7 @@ export class DurableWork {
     return (this.#groups ??= load())
   }
 
-  get #waiting(): WaitQueues {
+  get waiting(): WaitQueues {
     return (this.#waitQueues ??= new WaitQueues(this.#member))
   }
 }

@@ -475,7 +475,14 @@ export class System implements AsyncDisposable {
     const load = async (): Promise<FileStore> => {
       const { contents, places } = this.#work
       const { FileStore: Store = (await import('./files/client.ts')).FileStore, openLocalFile } = this.#machine
-      return new Store({ member: this.#member, contents, places, directories: this.#directories, openLocalFile })
+      return new Store({
+        member: this.#member,
+        contents,
+        places,
+        queues: () => this.#work.waiting,
+        directories: this.#directories,
+        openLocalFile,
+      })
     }
     return (this.#fileStore ??= load())
   }

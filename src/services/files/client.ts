@@ -13,14 +13,19 @@ import type { Contents } from '../contents/client.ts'
 import { type ContentReference, holdKey } from '../contents/interface.ts'
 import type { Directory } from '../directory/client.ts'
 import { DirectoryService } from '../directory/interface.ts'
+import type { WaitQueues } from '../locks/client.ts'
 import type { Places } from '../places/client.ts'
+import type { FileHandle, FileTransaction, FileTransactionOptions, OpenFileOptions } from './access/interface.ts'
+import { openFile } from './access/open.ts'
+import { Pieces } from './access/pieces.ts'
+import { transact } from './access/transaction.ts'
 import {
   type CreateFileOptions,
   copiesDefault,
   FileService,
   type FileSource,
   type FileStat,
-  type Files,
+  type BasicFiles,
   filesFeature,
   type ReadFileOptions,
   type Stat,
@@ -49,6 +54,7 @@ export interface FileStoreParts {
   readonly member: Member
   readonly contents: Contents
   readonly places: Places
+  readonly queues: () => WaitQueues
   readonly directories: { directory(capability: Capability): Directory; root(): Promise<Capability> }
   /** Left out in a simulation. */
   readonly openLocalFile?: OpenLocalFile | undefined
@@ -68,6 +74,7 @@ export class FileStore {
   readonly #cached = new Map<string, Uint8Array>()
   #cachedBytes = 0
   #isMarked = false
+  #pieces: Pieces | undefined
   #serving: Promise<void> | undefined
 
   constructor(parts: FileStoreParts) {
@@ -87,8 +94,22 @@ export class FileStore {
     return this.#reporter.close()
   }
 
-  below(root: () => Capability): Omit<Files, 'at'> {
+  below(root: () => Capability): BasicFiles {
     return new FileTree(this, root)
+  }
+
+  open(files: BasicFiles, path: string, options?: OpenFileOptions): Promise<FileHandle> {
+    const { member, contents, queues } = this.#parts
+    const pieces = (this.#pieces ??= new Pieces(member, contents.files, (capability) => this.ensureServed(capability)))
+    return openFile({ member, pieces, queues }, files, path, options)
+  }
+
+  transaction<Result>(
+    files: BasicFiles,
+    work: (files: FileTransaction) => Promise<Result> | Result,
+    options?: FileTransactionOptions,
+  ): Promise<Result> {
+    return transact(this.member, files, work, options)
   }
 
   directoryAt(capability: Capability): Directory {

@@ -6,9 +6,10 @@
  */
 import type { Signal } from '../../base/signal.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
-import { bytes, checked, finiteNumber, objectOf, optional, wholeNumber } from '../../kernel/schemas.ts'
+import { bytes, checked, finiteNumber, objectOf, optional, truth, wholeNumber } from '../../kernel/schemas.ts'
 import { defineService } from '../../kernel/service.ts'
 import { isDigest } from '../../platform/content-files.ts'
+import type { FileHandle, FileTransaction, FileTransactionOptions, OpenFileOptions } from './access/interface.ts'
 import { blockBytes, type Durability } from '../contents/interface.ts'
 
 export { fileNameOf, rowNameOf, rowPathOf } from './names.ts'
@@ -39,10 +40,10 @@ export const FileService = defineService('file', {
     }),
     idempotent: true,
   },
-  /** A range that reaches beyond the end of the file is cut off there. */
+  /** A range that reaches beyond the end of the file is cut off there. `cache` allows the server to keep it in memory. */
   read: {
     right: 'read',
-    input: objectOf({ offset: optional(wholeNumber()), sizeBytes: optional(wholeNumber()) }),
+    input: objectOf({ offset: optional(wholeNumber()), sizeBytes: optional(wholeNumber()), cache: optional(truth()) }),
     output: bytes(pieceBytesMax),
     stream: true,
   },
@@ -220,6 +221,22 @@ export interface Files {
   undelete(path: string, options?: UndeleteOptions): Promise<DeletedFile>
   /** Without a target, the version starts empty. */
   edit(target?: FileTarget): Promise<FileEdit>
+  /**
+   * Opens a file to read or change parts of it, with the semantics, transfer and cache of your choice.
+   * @throws CardumenError `option-invalid` if the options cannot keep their promise, `wrong-kind`, `timed-out`.
+   */
+  open(path: string, options?: OpenFileOptions): Promise<FileHandle>
+  /**
+   * Reads and changes up to 32 files, serialisably and all or nothing. `work` runs again if one of them changes meanwhile.
+   * @throws what `work` throws; CardumenError `try-again`, `too-large`, `cancelled`.
+   */
+  transaction<Result>(
+    work: (files: FileTransaction) => Promise<Result> | Result,
+    options?: FileTransactionOptions,
+  ): Promise<Result>
   /** The files below a directory, with only the rights of its capability. */
   at(directory: Capability | { readonly capability: Capability }): Files
 }
+
+/** The methods on which the others are built. */
+export type BasicFiles = Omit<Files, 'at' | 'open' | 'transaction'>

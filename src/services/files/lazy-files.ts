@@ -1,16 +1,16 @@
 /** `system.files` without its code, which is loaded at the first call. */
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { FileStore } from './client.ts'
-import type { Files, FileTarget, ListFilesOptions, Stat } from './interface.ts'
+import type { BasicFiles, Files, FileTarget, ListFilesOptions, Stat } from './interface.ts'
 
 /** @param root - only called for paths, so that a process without a root directory can use capabilities. */
 export function lazyFiles(store: () => Promise<FileStore>, root: () => Capability): Files {
-  let loaded: Omit<Files, 'at'> | undefined
-  const files = async (): Promise<Omit<Files, 'at'>> => {
+  let loaded: BasicFiles | undefined
+  const files = async (): Promise<BasicFiles> => {
     const ready = await store()
     return (loaded ??= ready.below(root))
   }
-  return {
+  const all: Files = {
     put: async (...given) => (await files()).put(...given),
     create: async (...given) => (await files()).create(...given),
     read: async (...given) => (loaded ?? (await files())).read(...given),
@@ -29,6 +29,8 @@ export function lazyFiles(store: () => Promise<FileStore>, root: () => Capabilit
     async *deleted(...given) {
       yield* (await files()).deleted(...given)
     },
+    open: async (...given) => (await store()).open(all, ...given),
+    transaction: async (...given) => (await store()).transaction(all, ...given),
     async *stream(...given) {
       yield* (await files()).stream(...given)
     },
@@ -40,4 +42,5 @@ export function lazyFiles(store: () => Promise<FileStore>, root: () => Capabilit
     },
     at: (directory) => lazyFiles(store, () => ('capability' in directory ? directory.capability : directory)),
   }
+  return all
 }

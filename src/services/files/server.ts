@@ -3,10 +3,14 @@ import { isCardumenError } from '../../base/cardumen-error.ts'
 import { portKeyOf } from '../../kernel/ports/server-rows.ts'
 import type { Handlers } from '../../kernel/service.ts'
 import type { ObjectHooks } from '../../kernel/standard/standard-objects.ts'
+import { MemoryCache } from './access/caches.ts'
 import type { FileStore } from './client.ts'
-import { FileService, filesIdentity } from './interface.ts'
+import { FileService, filesIdentity, pieceBytesMax } from './interface.ts'
+import { collected, rangeOf } from './options.ts'
 import { unknownFile } from './records.ts'
 import type { FileRecord } from './rows.ts'
+
+const serverCacheBytesMax = 64 * 1_048_576
 
 /** Serves until the member leaves, unless a member serves already. */
 export async function serveFiles(store: FileStore): Promise<void> {
@@ -17,13 +21,25 @@ export async function serveFiles(store: FileStore): Promise<void> {
     if (record === undefined) throw unknownFile()
     return record
   }
+  const cached = new MemoryCache(serverCacheBytesMax)
   const handlers: Handlers<(typeof FileService)['operations']> = {
     async stat(_, { object }) {
       const { sizeBytes, modifiedMs, digest } = await recordOf(object)
       return { sizeBytes, modifiedMs, digest }
     },
-    async *read(range, { object, signal }) {
-      yield* store.piecesOf(await recordOf(object), { ...range, signal })
+    async *read({ cache, ...range }, { object, signal }) {
+      const record = await recordOf(object)
+      if (cache !== true) return yield* store.piecesOf(record, { ...range, signal })
+      const { offset: start, sizeBytes: wantedBytes } = rangeOf(record.sizeBytes, range)
+      const end = start + wantedBytes
+      for (let offset = start - (start % pieceBytesMax); offset < end; offset += pieceBytesMax) {
+        const sizeBytes = Math.min(pieceBytesMax, record.sizeBytes - offset)
+        const name = { digest: record.digest, offset, sizeBytes }
+        const piece =
+          cached.get(name) ?? (await collected(store.piecesOf(record, { offset, sizeBytes, signal }), sizeBytes))
+        cached.set(name, piece)
+        yield piece.subarray(Math.max(0, start - offset), end - offset)
+      }
     },
   }
   const objects: ObjectHooks = {

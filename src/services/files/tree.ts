@@ -15,7 +15,7 @@ import type {
   FileEntry,
   FileSource,
   FileStat,
-  Files,
+  BasicFiles,
   FileTarget,
   LinkOptions,
   ListFilesOptions,
@@ -45,7 +45,7 @@ const putNames = [...createNames, ...linkNames]
 
 type Named = Omit<FileEntry, 'kind'>
 
-export class FileTree implements Omit<Files, 'at'> {
+export class FileTree implements BasicFiles {
   readonly #store: FileStore
   readonly #root: () => Capability
   #opened: Slots | undefined

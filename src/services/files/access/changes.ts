@@ -1,0 +1,36 @@
+/**
+ * The changes of a handle that are not stored yet. They do not depend on a version, so a handle that loses a race for
+ * the row applies them to the winner's version: both writes survive, and an append goes to the new end.
+ */
+export type Change =
+  | { readonly kind: 'write'; readonly offset: number; readonly bytes: Uint8Array }
+  | { readonly kind: 'append'; readonly bytes: Uint8Array }
+  | { readonly kind: 'truncate'; readonly sizeBytes: number }
+
+export function sizeAfter(sizeBytes: number, change: Change): number {
+  if (change.kind === 'truncate') return change.sizeBytes
+  if (change.kind === 'append') return sizeBytes + change.bytes.length
+  return Math.max(sizeBytes, change.offset + change.bytes.length)
+}
+
+/** How much of a version can still show after the changes. The rest need not be fetched. */
+export function keptBytes(sizeBytes: number, changes: readonly Change[]): number {
+  return changes.reduce((kept, each) => (each.kind === 'truncate' ? Math.min(kept, each.sizeBytes) : kept), sizeBytes)
+}
+
+/** Applies the changes to `window`, which holds the bytes from `start` on of a version of `baseBytes`. */
+export function applyChanges(window: Uint8Array, start: number, baseBytes: number, changes: readonly Change[]): void {
+  let sizeBytes = baseBytes
+  for (const change of changes) {
+    if (change.kind === 'truncate') window.fill(0, Math.max(0, change.sizeBytes - start))
+    else copyOverlap(window, start, change.bytes, change.kind === 'append' ? sizeBytes : change.offset)
+    sizeBytes = sizeAfter(sizeBytes, change)
+  }
+}
+
+/** Both arrays are parts of one file, and begin at the given offsets. */
+export function copyOverlap(window: Uint8Array, start: number, bytes: Uint8Array, offset: number): void {
+  const from = Math.max(start, offset)
+  const to = Math.min(start + window.length, offset + bytes.length)
+  if (from < to) window.set(bytes.subarray(from - offset, to - offset), from - start)
+}

@@ -1,0 +1,79 @@
+/** What handles and transactions share: finding the version at a path, and trying again after a lost race for a row. */
+import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import type { Signal } from '../../../base/signal.ts'
+import type { Member } from '../../../kernel/member.ts'
+import { sleep } from '../../../kernel/sleep.ts'
+import type { BasicFiles, FileStat, Stat } from '../interface.ts'
+import { fileNameOf, fileNamesIn, rowPathOf } from '../names.ts'
+import { waitMsDefault } from './policy.ts'
+
+const pauseMsMax = 500
+
+/** A file that is known by its content, and can therefore be cached without ever being invalidated. */
+export type Version = FileStat & { readonly digest: string }
+
+export async function statIfExists(files: BasicFiles, path: string): Promise<Stat | undefined> {
+  try {
+    return await files.stat(path)
+  } catch (error) {
+    if (isCardumenError(error, 'name-unknown')) return undefined
+    throw error
+  }
+}
+
+/** @throws CardumenError `wrong-kind` */
+export async function versionAt(files: BasicFiles, path: string): Promise<Version | undefined> {
+  const stat = await statIfExists(files, path)
+  return stat && asVersion(path, stat)
+}
+
+export function asVersion(path: string, stat: Stat): Version {
+  if (stat.kind !== 'file') throw new CardumenError('wrong-kind', `${path} is not a file.`)
+  if (stat.digest !== undefined) return stat as Version
+  throw new CardumenError('wrong-kind', `${path} is a file of another server, which can change it in place.`, {
+    hint: 'Read it with files.read, or copy it into the system.',
+  })
+}
+
+/** One spelling for each path. @throws CardumenError `name-invalid`, `too-large`. */
+export function normalPathOf(given: string): string {
+  return `/${fileNamesIn(rowPathOf(given)).map(fileNameOf).join('/')}`
+}
+
+export function folderOf(path: string): string {
+  return path.replace(/\/*[^/]+\/*$/, '') || '/'
+}
+
+export function missing(path: string): CardumenError {
+  return new CardumenError('name-unknown', `${path} does not exist.`)
+}
+
+export function isClash(error: unknown): boolean {
+  return isCardumenError(error, 'name-clash') || isCardumenError(error, 'name-exists')
+}
+
+/**
+ * Repeats `run` after each clash, with random pauses that grow.
+ * @throws CardumenError `try-again` when the time is up, `cancelled`.
+ */
+export async function untilNoClash<Result>(
+  { clock, random }: Member,
+  subject: string,
+  {
+    signal,
+    timeoutMs = waitMsDefault,
+  }: { readonly signal?: Signal | undefined; readonly timeoutMs?: number | undefined },
+  run: (attempt: number) => Promise<Result>,
+): Promise<Result> {
+  const untilMs = clock.now() + timeoutMs
+  for (let attempt = 0; ; attempt++) {
+    try {
+      return await run(attempt)
+    } catch (cause) {
+      if (!isClash(cause)) throw cause
+      if (clock.now() >= untilMs)
+        throw new CardumenError('try-again', `Other writers kept changing ${subject}; nothing was changed.`, { cause })
+    }
+    if (attempt > 0) await sleep(clock, random.next() * Math.min(pauseMsMax, 2 ** attempt), signal)
+  }
+}
