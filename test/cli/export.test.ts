@@ -56,9 +56,33 @@ describe('an exported folder', () => {
     assert.equal(await textOf(await capabilityAt('/hosts/now/a.txt')), 'the second')
     await assert.rejects(textOf(first), { code: 'object-unknown' })
     await assert.rejects(capabilityAt('/hosts/now/a.txt/x'), { code: 'not-a-directory' })
-    await assert.rejects(reader.directory.remove('/hosts/now/a.txt'), { code: 'access-refused' })
+    await assert.rejects(reader.directory.remove('/hosts/now/a.txt'), { code: 'right-missing' })
     await exported.close()
     assert.deepEqual(await namesIn('/hosts'), [])
+  })
+
+  it('is walked, read and copied by system.files, under its real names and despite a loop', async () => {
+    const names = ['10.00\u202fAM.png', 'cafe\u0301', '%{41}', 'ends with ']
+    const large = Uint8Array.from({ length: 2 * pieceBytesMax + 1 }, (_, at) => at % 251)
+    const folder = folderWith({ large, ...Object.fromEntries(names.map((name) => [`sub/${name}`, name])) })
+    symlinkSync('..', join(folder, 'sub/loop'))
+    await using _ = await exportFolder(host, folder, '/real')
+    const { files } = reader
+    const walked = (await Array.fromAsync(files.walk('/real'))).map(({ kind, path }) => `${kind} ${path}`)
+    const expected = ['file large', 'folder sub', 'folder sub/loop', ...names.map((name) => `file sub/${name}`)]
+    assert.deepEqual(walked.toSorted(), expected.toSorted())
+    for (const name of names) assert.equal(await files.text(`/real/sub/${name}`), name)
+    for (const path of ['/real', '/real/sub']) assert.equal((await files.stat(path)).kind, 'folder')
+    await files.copy('/real/large', '/copied')
+    assert.ok(Buffer.from(large).equals(await files.read('/copied')))
+    await assert.rejects(files.put('/real/new', 'text'), { code: 'right-missing' })
+    await assert.rejects(files.put('/real/large', 'text'), { code: 'right-missing' })
+    await assert.rejects(files.remove('/real/sub', { recursive: true }), { code: 'right-missing' })
+    await assert.rejects(files.mkdir('/real/new'), { code: 'right-missing' })
+    const { capability } = await files.stat('/real/large')
+    rmSync(join(folder, 'large'))
+    await assert.rejects(files.read(capability), { code: 'object-unknown' })
+    await assert.rejects(files.read('/real/sub'), { code: 'wrong-kind' })
   })
 
   it('is listed in pages', async () => {

@@ -58,16 +58,17 @@ export class ExportServer {
 
   #handlers(): ExportHandlers {
     const refuse = (): never => {
-      throw new CardumenError('access-refused', 'An exported folder is read-only.')
+      throw new CardumenError('right-missing', 'An exported folder is read-only.')
     }
-    const unsupported = (name: string) => (): never => {
-      throw new CardumenError('operation-unsupported', `An exported folder does not support ${name}.`)
+    const lookUp = async (path: readonly string[], context: CallContext): Promise<Answer<'lookup'>> => {
+      const entry = await this.#walk(path, context)
+      return { found: { capabilities: [await this.#capabilityOf(entry, context.rights)], version: entry.changedUs } }
     }
+    const ifAbsent = (error: unknown) => (isCardumenError(error, 'name-unknown') ? {} : Promise.reject(error))
     return {
-      lookup: async ({ path }, context) => {
-        const entry = await this.#walk(path, context)
-        return { found: { capabilities: [await this.#capabilityOf(entry, context.rights)], version: entry.changedUs } }
-      },
+      lookup: ({ path }, context) => lookUp(path, context),
+      // Not at one moment: a host's folder has no snapshots.
+      setlookup: ({ paths }, context) => Promise.all(paths.map((path) => lookUp(path, context).catch(ifAbsent))),
       getmasks: ({ path }, context) => this.#walk(path, context).then(() => ({ masks })),
       list: (input, context) => this.#page(input, context),
       sequence: async (_, context) => ({
@@ -80,9 +81,9 @@ export class ExportServer {
       },
       read: ({ offset = 0, sizeBytes = Infinity }, { object }) =>
         this.#host.read(this.#fileOf(object), offset, sizeBytes),
-      // A host's folder has no snapshots and no log of its changes.
-      setlookup: unsupported('lookupMany'),
-      watch: unsupported('watch'),
+      watch: () => {
+        throw new CardumenError('operation-unsupported', 'An exported folder cannot be watched.')
+      },
       enter: refuse,
       replace: refuse,
       remove: refuse,

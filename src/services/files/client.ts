@@ -137,7 +137,9 @@ export class FileStore {
     if (await this.#parts.places.isPlace(capability)) return 'other'
     const once = { timeoutMs: probeMs, semantics: 'at-most-once' } as const
     const { member } = this
-    if (await isAnswered(member.open(FileService, capability).stat(undefined, once))) return 'file'
+    // A file that is gone is still a file, so that reading it reports what has happened.
+    const ifGone = (error: unknown) => isCardumenError(error, 'object-unknown') || Promise.reject(error)
+    if (await isAnswered(member.open(FileService, capability).stat(undefined, once).catch(ifGone))) return 'file'
     const page = { rowsMax: 1, columns: false, capabilities: false }
     return (await isAnswered(member.open(DirectoryService, capability).list(page, once))) ? 'folder' : 'other'
   }
