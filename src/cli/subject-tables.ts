@@ -25,11 +25,14 @@ export function noteSubjects(): void {
   note(wrapped(`"cardumen tables SUBJECT" compares more algorithms: ${subjectNames}.`, terminalWidth(), ''))
 }
 
-export function printSubject(name: string, { json }: StandardOptions): number {
+export async function printSubject(name: string, { json }: StandardOptions): Promise<number> {
   const subject = subjects.find((each) => each.name === name)
   if (subject === undefined) throw usageError(`There is no table "${name}".`, `The subjects are ${subjectNames}.`)
   const costs = subject.costs()
-  const comparisons = subject.comparisons?.() ?? []
+  const comparisons = [
+    ...(subject.comparisons?.() ?? []),
+    ...((await subject.productComparisons?.(setImmediate)) ?? []),
+  ]
   const costTables = [...Map.groupBy(costs, ({ algorithm }) => algorithm)].map(([algorithm, rows]) =>
     titled(algorithm, tableOf(costColumns, rows)),
   )

@@ -26,6 +26,7 @@ export const tablesCommand: CommandDefinition = {
     ['cardumen tables exclusion', 'compare the algorithms of a subject'],
     ['cardumen tables', 'token ring and bully, with 2 to 10 members'],
     ['cardumen tables bully', 'one of these two'],
+    ['cardumen tables files', 'semantics, caches and copies of files'],
     ['cardumen tables calls', 'the 81 forms of a call over a lossy network'],
   ],
   async run(options: StandardOptions, table?: string) {

@@ -1,6 +1,7 @@
 /** The two ways to update the copies of a file: their claims, and what each does when a member is down. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { slow } from '../../../test/effort.ts'
 import { assertTranscript, testSubject } from '../protocol/fixtures/subject-tests.ts'
 import { Story } from '../protocol/story.ts'
 import { primaryCopy } from './primary-copy.ts'
@@ -42,4 +43,25 @@ describe('the copies of a file', () => {
       [0, 4, 0, 1, 2],
     )
   })
+})
+
+it('each way to access a file allows the stale reads that it promises, and saves messages by them', slow, async () => {
+  const tables = (await files.productComparisons?.(setImmediate)) ?? []
+  const rows = new Map(tables.flatMap(({ rows }) => rows).map(([name, ...cells]) => [name, cells]))
+  const stale = (name: string) => rows.get(name)?.slice(3)
+  const messages = (name: string): number => Number(rows.get(name)?.[0])
+  for (const name of ['unix', 'write-through']) assert.deepEqual(stale(name), [0, 0, 0], name)
+  for (const name of ['session', 'immutable', 'remote, none']) assert.deepEqual(stale(name), [8, 1, 0], name)
+  for (const name of ['transaction', 'on-close']) assert.deepEqual(stale(name), [8, 0, 0], name)
+  assert.deepEqual(stale('central'), ['waits', 0, 0])
+  for (const name of ['delayed', 'the same, maxAgeMs']) assert.match(String(stale(name)), /^[1-7],/, name)
+  const savings = [
+    ['session', 'unix'],
+    ['delayed', 'write-through'],
+    ['on-close', 'delayed'],
+    ['whole, none', 'remote, none'],
+    ['whole, client-disk', 'whole, none'],
+    ['remote, client-memory', 'remote, server-memory'],
+  ] as const
+  for (const [cheap, dear] of savings) assert.ok(messages(cheap) < messages(dear), `${cheap} against ${dear}`)
 })

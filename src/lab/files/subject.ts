@@ -11,6 +11,7 @@ export const files: Subject = {
   algorithms: [primaryCopy, weightedVoting],
   costs: () => [...primaryCosts(), ...votingCosts(1, 5), ...votingCosts(2, 4), ...votingCosts('majority', 3)],
   comparisons: () => [staleReads()],
+  productComparisons: async (macrotask) => (await import('./access-costs.ts')).accessCosts(macrotask),
 }
 
 const n = 5

@@ -1,4 +1,5 @@
 /** A subject of the lab: algorithms for one problem, and the measurements that compare them. */
+import type { Macrotask } from '../../simulator/scenario.ts'
 import type { AnyAlgorithm } from './algorithm.ts'
 
 export interface Subject {
@@ -9,6 +10,8 @@ export interface Subject {
   costs(): readonly Cost[]
   /** Measures what has no formula. */
   comparisons?(): readonly Comparison[]
+  /** Measures the product itself, on whole simulated members. */
+  productComparisons?(macrotask: Macrotask): Promise<readonly Comparison[]>
 }
 
 export interface Cost {
