@@ -84,6 +84,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Transactions that one member runs at once', 'src/services/objects/waiting-calls.ts', 'attemptsAtOnceMax'],
   ['Runs that one call starts', 'src/services/objects/invocation.ts', 'startsPerCallMax'],
   ['Objects in a transaction', 'src/services/objects/transaction-attempt.ts', 'objectsPerTransactionMax'],
+  ['Files, and folders, that an export remembers', 'src/node/export/exported-objects.ts', 'exportedObjectsMax'],
   ['Size of an argument, result or item between systems', 'src/node/gateway/wire.ts', 'gatewayBodyBytesMax'],
   ['Connections of one grant to a gateway', 'src/node/gateway/server.ts', 'connectionsPerGrantMax'],
   ['Connections to a gateway that have shown no invitation', 'src/node/gateway/server.ts', 'strangersMax'],

@@ -43,14 +43,16 @@ export async function exportFolder(system: System, folder: string, path: string)
   undo.use(served)
   await enterAt(directory, names, capability)
   undo.move()
-  let closing: Promise<void> | undefined
-  const close = (options?: CloseOptions): Promise<void> => {
-    // The name goes first: as long as the identity is served, the row cannot be that of a later export.
-    const removal = (): Promise<void> =>
-      system.member.farewell === undefined ? removeAt(directory, names, capability) : Promise.resolve()
-    closing ??= removal().finally(() => served.close(options))
-    return closing
+  const end = async (options?: CloseOptions): Promise<void> => {
+    try {
+      // The name goes first: as long as the identity is served, the row cannot be that of a later export.
+      if (system.member.farewell === undefined) await removeAt(directory, names, capability)
+    } finally {
+      await served.close(options)
+    }
   }
+  let closing: Promise<void> | undefined
+  const close = (options?: CloseOptions): Promise<void> => (closing ??= end(options))
   return { capability, close, [Symbol.asyncDispose]: () => close() }
 }
 
