@@ -6,7 +6,7 @@ import { signalSource } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { Capability } from '../../../kernel/capabilities/capability.ts'
 import { defineService } from '../../../kernel/service.ts'
-import type { Engine } from '../../../platform/engine.ts'
+import type { Engine, WatchBatch } from '../../../platform/engine.ts'
 import { surroundings } from '../../../simulator/members/fixtures/on-hosts.ts'
 import { memberScenario } from '../../../simulator/members/member-scenario.ts'
 import { planOf } from '../../../simulator/search/plans.ts'
@@ -201,6 +201,42 @@ describe('a pass', () => {
       for (const name of ['m1', 'm2', 'm1', 'm2', 'm1', 'm2', 'm1']) await world.on(name, (each) => collect(each))
       assert.equal(await exists(system, file), true)
       await assert.rejects(setGraceMs(system.member.engine, Number.NaN), { code: 'option-invalid' })
+    }))
+
+  it('misses no file that leaves a directory which only the late watch has led to', () =>
+    play(async (system, world) => {
+      const folder = await system.directory.create('/folder')
+      const { capability: file } = await system.files.put('/folder/file', 'moves')
+      await system.directory.remove('/folder')
+      const { engine } = world.system('m2').member
+      const [watch, list, transact] = [
+        engine.watch.bind(engine),
+        engine.list.bind(engine),
+        engine.transact.bind(engine),
+      ]
+      const isBarrier = ({ key }: { readonly key: string }): boolean => key.endsWith('/barrier')
+      let [barriers, hasMoved] = [0, false]
+      engine.watch = async function* (prefix, options) {
+        const late: WatchBatch[] = []
+        for await (const batch of watch(prefix, options)) {
+          late.push(batch)
+          if (prefix !== '' || batch.changes.some(isBarrier)) yield* late.splice(0)
+        }
+      }
+      engine.transact = async (transaction) => {
+        if (transaction.then.some(isBarrier) && barriers++ === 0)
+          await system.member.engine.put('folder', Capability.toBytes(folder.capability))
+        return await transact(transaction)
+      }
+      engine.list = async (prefix, options) => {
+        if (barriers > 0 && prefix.startsWith('row/') && !hasMoved) {
+          hasMoved = true
+          await system.member.engine.put('named', Capability.toBytes(file))
+          await world.on('m1', () => folder.remove('file'))
+        }
+        return await list(prefix, options)
+      }
+      assert.deepEqual([(await world.on('m2', (other) => collect(other))).kept.files, hasMoved], [1, true])
     }))
 
   it('misses no capability that moves between rows, directories and large values during the scan', async () => {
