@@ -1,21 +1,23 @@
 /** Another member for the suite `files`: it answers null calls, fills a system with files, and lists a folder. */
-import { Capability, FileService, join } from '../../src/cardumen.ts'
+import type * as Cardumen from '../../src/cardumen.ts'
 import { answer, childArgument } from '../harness/answer.ts'
-import { NullService } from './null-service.ts'
 
 /** Three rows each, and a transaction has at most 128. */
 const FILES_PER_TRANSACTION = 42
 const TRANSACTIONS_AT_ONCE = 16
 
-const system = await join({ home: childArgument<string>() })
+const { home, entryPoint } = childArgument<{ readonly home: string; readonly entryPoint: string }>()
+const { Capability, defineService, FileService, join } = (await import(entryPoint)) as typeof Cardumen
+const system = await join({ home })
 const { engine } = system.member
 
 const methods = {
-  serve: async (_: undefined) =>
-    void (await system.serve(NullService, { nothing: () => undefined }, { name: NullService.name })),
   /** The first member that needs a server for files starts one. */
   serveFiles: async (_: undefined) =>
     void (await system.open(FileService, (await system.files.create('')).capability).stat()),
+  async serve(name: string) {
+    await system.serve(defineService(name, { nothing: {} }), { nothing: () => undefined }, { name })
+  },
   fill,
   async list({ folder, stat }: { readonly folder: string; readonly stat: boolean }) {
     const startMs = performance.now()

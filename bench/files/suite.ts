@@ -5,7 +5,9 @@ import { mkdir, open, rename, writeFile } from 'node:fs/promises'
 import { join as joinPath } from 'node:path'
 import { Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { join, type System } from '../../src/cardumen.ts'
+import { pathToFileURL } from 'node:url'
+import { stageCode } from '../../scripts/package.ts'
+import { defineService, join, type System } from '../../src/cardumen.ts'
 import { needsEtcd } from '../../test/engine/fixtures/etcd.ts'
 import { Machines } from '../../test/enrolment/fixtures/machines.ts'
 import { figure } from '../harness/figure.ts'
@@ -15,7 +17,6 @@ import { Remote } from '../harness/remote.ts'
 import { interleave } from '../harness/rounds.ts'
 import { type Context, inParts, type Suite, type SuiteResult } from '../harness/suite.ts'
 import type { MemberMethods } from './member-process.ts'
-import { NullService } from './null-service.ts'
 
 const MIB = 2 ** 20
 const SMALL_BYTES = 4_096
@@ -89,7 +90,7 @@ async function measureCreates(context: Context, { files }: System, how: string, 
 
 async function measureReads({ effort, progress, folder, diskFolder }: Context): Promise<SuiteResult> {
   await using other = memberAt(folder)
-  await other.request('serve', undefined)
+  await other.request('serve', 'null')
   await using system = await join({ home: folder })
   const { files } = system
   const onDisk = joinPath(diskFolder, 'large')
@@ -97,7 +98,7 @@ async function measureReads({ effort, progress, folder, diskFolder }: Context): 
   await files.put('/large', { file: onDisk })
   const { capability } = await files.put('/small', randomBytes(SMALL_BYTES))
   const drain = (source: Readable): Promise<void> => pipeline(source, new Writable({ write: (_, __, done) => done() }))
-  const client = system.open(NullService)
+  const client = system.open(defineService('null', { nothing: {} }))
   const calls: Record<string, Call> = {
     'bare pipe': () => drain(createReadStream(onDisk)),
     'bare pipe, 1 MiB pieces': () => drain(createReadStream(onDisk, { highWaterMark: MIB })),
@@ -156,7 +157,7 @@ async function measureTransfer({ effort, progress, folder }: Context): Promise<S
   return { rows: [row], skipped: [], raw: Object.fromEntries(rounds) }
 }
 
-/** The member that lists also serves the directory, and has not done the filling. */
+/** The member that lists also serves the directory, and runs the package, since compiling the sources takes memory. */
 async function measureMillion({ effort, progress, diskFolder }: Context): Promise<SuiteResult> {
   const folders = effort.isQuick ? 3 : 100
   {
@@ -166,7 +167,9 @@ async function measureMillion({ effort, progress, diskFolder }: Context): Promis
       await filler.request('fill', { folder: `/${index}`, count: FOLDER_FILES })
     }
   }
-  await using member = memberAt(diskFolder)
+  const staged = joinPath(diskFolder, 'package')
+  await stageCode(staged)
+  await using member = memberAt(diskFolder, pathToFileURL(joinPath(staged, 'dist/cardumen.js')))
   await member.request('put', '/one-more')
   let listed = 0
   const list = async (name: string): Promise<number> => {
@@ -175,20 +178,25 @@ async function measureMillion({ effort, progress, diskFolder }: Context): Promis
     return ms
   }
   await list('names')
-  const rounds = await interleave(['names', 'stat'], effort.rounds, progress, list)
+  const names = await interleave(['names'], effort.rounds, progress, list)
+  const memoryMb = canObserve ? residentMb(member.pid) : undefined
+  const rounds = new Map([...names, ...(await interleave(['stat'], effort.rounds, progress, list))])
   const among = `among ${(folders * FOLDER_FILES).toLocaleString('en')} files`
   const time = { unit: 'ms', value: Number }
   const rows = [
     figure(rounds, 'names', { ...time, what: `a folder of 10,000 is listed, ${among}`, bound: { atMost: 100 } }),
     figure(rounds, 'stat', { ...time, what: 'the same with sizes and times' }),
   ]
-  if (!canObserve) return { rows, skipped: ['memory: needs Linux'], raw: undefined }
-  rows.push({ what: 'memory of that member', unit: 'MB', value: residentMb(member.pid), bound: { atMost: 150 } })
+  if (memoryMb === undefined) return { rows, skipped: ['memory: needs Linux'], raw: undefined }
+  rows.push(
+    { what: 'memory of that member', unit: 'MB', value: memoryMb, bound: { atMost: 150 } },
+    { what: 'the same after the listings with sizes', unit: 'MB', value: residentMb(member.pid) },
+  )
   return { rows, skipped: [], raw: Object.fromEntries(rounds) }
 }
 
-function memberAt(home: string): Remote<MemberMethods> {
-  return new Remote(new URL('./member-process.ts', import.meta.url), home)
+function memberAt(home: string, entryPoint = new URL('../../src/cardumen.ts', import.meta.url)): Remote<MemberMethods> {
+  return new Remote(new URL('./member-process.ts', import.meta.url), { home, entryPoint: entryPoint.href })
 }
 
 function noCpu(): Promise<number> {

@@ -39,6 +39,9 @@ const restrictionKeys: readonly (keyof Restriction)[] = ['rights', 'operations',
 const shownCharactersMax = 80
 /** Tells the constructor that the bytes were already checked. */
 const wellFormed = Symbol('well-formed')
+/** These two spare a listing, whose capabilities mostly have one port and no caveats, an array for each row. */
+const sharedHeader = new Uint8Array(headerBytes)
+let lastPort: { readonly packed: string; readonly port: Port } | undefined
 
 /** Limits to add to a capability. A field that is left out changes nothing. */
 export interface Restriction {
@@ -119,16 +122,20 @@ export class Capability {
   }
 
   static portOf(capability: Capability): Port {
-    capability.#port ??= portIn(Capability.toBytes(capability))
-    return capability.#port
+    if (capability.#port !== undefined) return capability.#port
+    const packed = capability.#packed.slice(1, objectStart)
+    if (packed !== lastPort?.packed) lastPort = { packed, port: port(toHex(unpackBytes(packed))) }
+    return (capability.#port = lastPort.port)
   }
 
   /** The contents, for people and servers, without any secret. */
   static partsOf(capability: Capability): CapabilityParts {
-    const bytes = Capability.toBytes(capability)
-    const { object, generation, rights: headerRights, keyId } = decodeHeader(bytes)
-    const caveats = [...caveatsIn(bytes)].map(decodeCaveat).filter((caveat) => caveat !== undefined)
-    return { port: (capability.#port ??= portIn(bytes)), object, generation, headerRights, keyId, caveats }
+    const packed = capability.#packed
+    for (let at = objectStart; at < headerBytes; at++) sharedHeader[at] = packed.charCodeAt(at)
+    const { object, generation, rights: headerRights, keyId } = decodeHeader(sharedHeader)
+    const encoded = packed.charCodeAt(headerBytes) === 0 ? [] : [...caveatsIn(unpackBytes(packed))]
+    const caveats = encoded.map(decodeCaveat).filter((caveat) => caveat !== undefined)
+    return { port: Capability.portOf(capability), object, generation, headerRights, keyId, caveats }
   }
 
   /**
@@ -245,10 +252,6 @@ export function writePort(target: Uint8Array, offset: number, of: Port): void {
 
 function digitOf(code: number): number {
   return code < 58 ? code - 48 : code - 87
-}
-
-function portIn(bytes: Uint8Array): Port {
-  return port(toHex(bytes.subarray(1, objectStart)))
 }
 
 /** Object numbers have 128 bits on the wire, but servers only issue numbers of up to 53 bits. */

@@ -5,7 +5,7 @@ import type { Engine } from '../../platform/engine.ts'
 import { type Port, revision } from '../../base/identifiers.ts'
 import { Authority, checkExpiry, type Grant } from './authority.ts'
 import { Capability } from './capability.ts'
-import { keptIdentity } from './identity.ts'
+import { identityRows, keptIdentity } from './identity.ts'
 import { Revocations } from './revocations.ts'
 import { allRights } from './rights.ts'
 
@@ -17,6 +17,8 @@ export interface Issuer {
   mintNew(object: number): Capability
   /** @throws CardumenError `capability-refused`, `capability-revoked`, `capability-expired`. */
   verify(capability: Capability): Promise<Grant>
+  /** Returns `verify` for many capabilities at this moment. It reads nothing if the identity has no revocations. */
+  verifier(): Promise<Issuer['verify']>
 }
 
 /** @param publicKey - the key of the member that uses the capabilities. */
@@ -33,18 +35,26 @@ export async function issuerOf(
     await revocations.load({ engine, identity: name, port, portRevision: revision(0) }, object)
     return new Authority({ identity, systemId: engine.systemId, revocations })
   }
-  let unrevoked: Authority | undefined
+  let made: Authority | undefined
+  const unrevoked = (): Authority =>
+    (made ??= new Authority({ identity, systemId: engine.systemId, revocations: new Revocations(wallMs) }))
+  const grantOf = (authority: Authority, capability: Capability): Grant => {
+    const grant = authority.verify(capability, () => publicKey)
+    checkExpiry(grant, wallMs)
+    return grant
+  }
+  const verify: Issuer['verify'] = async (capability) =>
+    grantOf(await authorityFor(Capability.partsOf(capability).object), capability)
   return {
     port,
-    mintNew: (object) => {
-      unrevoked ??= new Authority({ identity, systemId: engine.systemId, revocations: new Revocations(wallMs) })
-      return unrevoked.mint(object, allRights)
-    },
     mint: async (object) => (await authorityFor(object)).mint(object, allRights),
-    verify: async (capability) => {
-      const grant = (await authorityFor(Capability.partsOf(capability).object)).verify(capability, () => publicKey)
-      checkExpiry(grant, wallMs)
-      return grant
+    mintNew: (object) => unrevoked().mint(object, allRights),
+    verify,
+    async verifier() {
+      // In this order, since revoking a generation deletes its revoked branches.
+      for (const rows of ['revoked', 'generation'] as const)
+        if ((await engine.list(identityRows(name, rows), { entriesMax: 1 })).entries.length > 0) return verify
+      return async (capability) => grantOf(unrevoked(), capability)
     },
   }
 }

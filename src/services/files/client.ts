@@ -207,6 +207,12 @@ export class FileStore {
     return statOf(capability, { sizeBytes, modifiedMs, digest, copies: 1 })
   }
 
+  /** Takes files of this system. */
+  async statMany(capabilities: readonly Capability[]): Promise<Promise<FileStat>[]> {
+    const records = capabilities.length === 0 ? [] : await this.records.openMany(capabilities)
+    return records.map(async (record, at) => statOf(capabilities[at] as Capability, await record))
+  }
+
   async read(capability: Capability, options: ReadFileOptions): Promise<Uint8Array> {
     if (!(await this.records.isOwn(capability))) {
       const range = rangeOf((await this.stat(capability)).sizeBytes, options)

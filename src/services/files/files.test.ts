@@ -301,6 +301,12 @@ describe('the capability of a file', () => {
       const fresh = await system.revoke(capability)
       await assert.rejects(files.read(capability), { code: 'capability-revoked' })
       assert.equal(await others.text(fresh), 'x')
+      await system.directory.enter('/revoked', capability)
+      await files.link('/valid', fresh)
+      assert.deepEqual(
+        (await all(others.list('/', { stat: true }))).map(({ kind }) => kind),
+        ['other', 'file'],
+      )
       await system.standard(fresh).destroy()
       await world.sleep(trustedMs)
       await assert.rejects(others.read(fresh), { code: 'object-unknown' })

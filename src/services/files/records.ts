@@ -70,15 +70,19 @@ export class Records {
       if (this.#known.size >= filesKnownMax) this.#known.clear()
       this.#known.set(key, known)
     }
-    const { rights: held, operations } = known.grant
-    const needed = neededRights[use]
-    if (!hasRights(held, needed))
-      throw new CardumenError(
-        'right-missing',
-        `To ${use} this file you need the right ${rightsText(needed)}; you have ${rightsText(held)}.`,
-      )
-    if (use === 'link' || operations?.includes(use) !== false) return known
-    throw new CardumenError('right-missing', `The capability of this file leaves out the operation "${use}".`)
+    checkUse(known.grant, use)
+    return known
+  }
+
+  /** For a listing, which would only displace what is remembered. Each promise fails as `open` does. */
+  async openMany(capabilities: readonly Capability[]): Promise<Promise<FileRecord>[]> {
+    const verify = await (await this.issuer()).verifier()
+    return capabilities.map(async (capability) => {
+      const [grant, record] = await Promise.all([verify(capability), this.read(objectIn(capability))])
+      if (record === undefined) throw unknownFile()
+      checkUse(grant, 'stat')
+      return record
+    })
   }
 
   async read(object: number): Promise<FileRecord | undefined> {
@@ -123,6 +127,17 @@ export class Records {
     if (record === undefined) throw unknownFile()
     return { object, record, grant, untilMs: Math.min(untilMs, clock.now() + grant.expiresAtMs - clock.wallMs()) }
   }
+}
+
+function checkUse({ rights: held, operations }: Grant, use: FileUse): void {
+  const needed = neededRights[use]
+  if (!hasRights(held, needed))
+    throw new CardumenError(
+      'right-missing',
+      `The operation "${use}" of a file needs the rights ${rightsText(needed)}; you have ${rightsText(held)}.`,
+    )
+  if (use !== 'link' && operations?.includes(use) === false)
+    throw new CardumenError('right-missing', `The capability of this file leaves out the operation "${use}".`)
 }
 
 export function isRefusal({ code }: CardumenError): boolean {

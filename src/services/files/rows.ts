@@ -6,7 +6,7 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { decode, encode } from '../../base/codec.ts'
 import type { Random } from '../../base/random.ts'
-import { Capability, decodeHeader } from '../../kernel/capabilities/capability.ts'
+import { Capability } from '../../kernel/capabilities/capability.ts'
 
 const formatVersion = 1
 const objectDigits = 14
@@ -41,7 +41,7 @@ export function mayBeFile(capability: Capability): boolean {
 }
 
 export function objectIn(capability: Capability): number {
-  return decodeHeader(Capability.toBytes(capability)).object
+  return Capability.partsOf(capability).object
 }
 
 export function recordKeyOf(object: number): string {

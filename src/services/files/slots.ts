@@ -16,6 +16,7 @@ import { objectIn } from './rows.ts'
 
 /** How often a change is sent again whose answer was lost. */
 const doubtsMax = 4
+const changedMeanwhile = ['name-clash', 'name-exists', 'name-unknown', 'object-unknown']
 
 /** A row that may or may not exist. */
 export interface Slot {
@@ -38,13 +39,16 @@ export class Slots {
     await this.#soon()
     const batch = gather()
     const folder = await this.root.open(`/${way.join('/')}`)
-    const found = await folder.lookupMany(batch.map(({ name }) => name))
-    return batch.map((wanted, at) => ({ ...wanted, folder, found: found[at] }))
+    // A look-up of several names reads them one after another, and then waits for the commits in progress.
+    return batch.map(async (wanted) => ({ ...wanted, folder, found: (await folder.lookupMany([wanted.name]))[0] }))
   })
-  readonly #entries = new Batches<Entering, number>(changesPerInstallMax, async (_, gather) => {
-    await this.#soon()
-    return enterTogether(this.root, gather())
-  })
+  readonly #entries = new Batches<Entering & Pick<Slot, 'folder'>, number>(
+    changesPerInstallMax,
+    async ({ folder }, gather) => {
+      await this.#soon()
+      return enterTogether(folder, gather())
+    },
+  )
 
   constructor(store: FileStore, root: Directory) {
     this.#store = store
@@ -84,19 +88,19 @@ export class Slots {
   async enter(first: Slot, capability: Capability, expected: ExpectedVersion | undefined): Promise<number> {
     const doubts: CardumenError[] = []
     for (let slot = first; ; ) {
-      const { found, rowPath: path, folder, way } = slot
+      const { found, name: path, folder } = slot
       let failure: CardumenError
       try {
         return await this.#entries.add(
-          way.join('/'),
+          Capability.toText(folder.capability),
           found === undefined
-            ? { kind: 'enter', path, capability, ...masksIn(folder.capability) }
-            : { kind: 'replace', path, capability, expected: found.version },
+            ? { kind: 'enter', folder, path, capability, ...masksIn(folder.capability) }
+            : { kind: 'replace', folder, path, capability, expected: found.version },
         )
       } catch (error) {
         if (!isCardumenError(error)) throw error
         if (error.executed !== 'no') doubts.push(error)
-        else if (!['name-clash', 'name-exists', 'name-unknown'].includes(error.code)) throw doubts[0] ?? error
+        else if (!changedMeanwhile.includes(error.code)) throw doubts[0] ?? error
         failure = error
       }
       slot = await this.find(slot.path).catch((error: unknown) => Promise.reject(doubts[0] ?? error))

@@ -45,6 +45,13 @@ const putNames = [...createNames, ...linkNames]
 
 type Named = Omit<FileEntry, 'kind'>
 
+interface Listed {
+  readonly named: Named
+  /** Undefined unless it is a folder, or a file of this system. */
+  readonly kind: 'file' | 'folder' | undefined
+  readonly enteredMs: number
+}
+
 export class FileTree implements BasicFiles {
   readonly #store: FileStore
   readonly #root: () => Capability
@@ -97,21 +104,22 @@ export class FileTree implements BasicFiles {
     const { capability: folder } = await this.#resolve(target, options)
     const { port } = await this.#store.records.issuer()
     const rows = this.#store.directoryAt(folder).list('/', { capabilities: true, ...(signal && { signal }) })
-    const pending: Promise<FileEntry>[] = []
+    const pending: Listed[] = []
     try {
-      for await (const { name: rowName, capabilities: [capability] = [], version, enteredMs, isDirectory } of rows) {
+      for await (const { name: rowName, capabilities, version, enteredMs, isDirectory } of rows) {
+        const capability = capabilities?.[0]
         if (capability === undefined) continue
         const name = fileNameOf(rowName)
         const kind = isDirectory ? 'folder' : Capability.portOf(capability) === port ? 'file' : undefined
         if (kind !== undefined && !stat && pending.length === 0) yield { name, kind, capability, version }
-        else pending.push(handled(this.#examine({ name, capability, version }, kind, enteredMs, stat)))
-        if (pending.length >= rowsInFlightMax) yield* pending.splice(0)
+        else pending.push({ named: { name, capability, version }, kind, enteredMs })
+        if (pending.length >= rowsInFlightMax) yield* await this.#examine(pending.splice(0), stat)
       }
     } catch (error) {
       if (!isCardumenError(error, 'not-a-directory')) throw error
       throw restated(error, { message: `${typeof target === 'string' ? target : 'This object'} is not a folder.` })
     }
-    yield* pending
+    yield* await this.#examine(pending, stat)
   }
 
   async *walk(
@@ -310,19 +318,22 @@ export class FileTree implements BasicFiles {
     if (kind !== 'file') throw notAFile(target, kind)
   }
 
-  /** One row that cannot be examined must not fail a listing. */
-  async #examine(named: Named, known: Stat['kind'] | undefined, modifiedMs: number, stat: boolean): Promise<FileEntry> {
-    const isOwn = known === 'file'
-    try {
-      const kind = known ?? (await this.#store.kindOf(named.capability))
-      if (!stat) return { ...named, kind }
-      return kind === 'file'
-        ? { ...(await this.#store.stat(named.capability)), ...named }
-        : ({ ...named, kind, modifiedMs } as Stat)
-    } catch (error) {
-      if (!isCardumenError(error) || (isOwn && !isRefusal(error))) throw error
-      return { ...named, kind: 'other', ...(stat && { modifiedMs }) }
+  /** A file that refuses its capability, or whose server is away, must not fail the listing. */
+  async #examine(rows: readonly Listed[], stat: boolean): Promise<FileEntry[]> {
+    const own = stat ? rows.filter(({ kind }) => kind === 'file').map(({ named }) => named.capability) : []
+    const ownStats = (await this.#store.statMany(own)).values()
+    const examine = async ({ named, kind: known, enteredMs: modifiedMs }: Listed): Promise<FileEntry> => {
+      const ownStat = known === 'file' ? ownStats.next().value : undefined
+      try {
+        const kind = known ?? (await this.#store.kindOf(named.capability))
+        if (!stat || kind !== 'file') return { ...named, kind, ...(stat && { modifiedMs }) }
+        return { ...(await (ownStat ?? this.#store.stat(named.capability))), ...named }
+      } catch (error) {
+        if (!isCardumenError(error) || (known === 'file' && !isRefusal(error))) throw error
+        return { ...named, kind: 'other', ...(stat && { modifiedMs }) }
+      }
     }
+    return await Promise.all(rows.map(examine))
   }
 
   /** Only a listing tells when a row was entered. */
@@ -402,10 +413,4 @@ function existing({ found, path }: Slot): Found {
 
 function checkCapability(given: Capability): void {
   if (!(given instanceof Capability)) throw invalidOption('The capability', typeof given, 'a Capability')
-}
-
-/** The reader of a listing may leave before it gets to this row. */
-function handled<Value>(promise: Promise<Value>): Promise<Value> {
-  promise.catch(() => undefined)
-  return promise
 }
