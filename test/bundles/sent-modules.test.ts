@@ -149,7 +149,7 @@ describe('a module that is sent to another host', slowWithEtcd, () => {
     })
   })
 
-  it('joins and serves, stores large values, and has its own jobs confined', async () => {
+  it('joins and serves, stores large values and files, and has its own jobs confined', async () => {
     const server = a.write(
       'server.ts',
       `import { defineService, join } from 'cardumen'
@@ -158,12 +158,14 @@ describe('a module that is sent to another host', slowWithEtcd, () => {
       const stored = await system.contents.store(new Uint8Array(100_000), 'holder')
       const size = (await system.contents.load(stored)).length
       await system.serve(defineService('shop', { rate: { right: 'read' } }), { rate: () => {} }, { name: 'shop' })
-      console.log(size, await rate())`,
+      await system.files.put('/confined', [new Uint8Array(3_000_000)])
+      console.log(size, (await system.files.read('/confined')).length, await rate())`,
     )
     const program = await system.run(server)
     const output = program.stdout[Symbol.asyncIterator]()
     const { value } = await output.next()
-    assert.equal(value ? Buffer.from(value).toString() : await program.stderr.text(), '100000 1 confined\n')
+    assert.equal(value ? Buffer.from(value).toString() : await program.stderr.text(), '100000 3000000 1 confined\n')
+    assert.equal((await system.files.read('/confined')).length, 3_000_000)
     await until('the service is seen', () => system.member.servers('shop').length === 1)
     await system.open(defineService('shop', { rate: { right: 'read' } })).rate()
     await program.kill('SIGKILL')
