@@ -1,8 +1,11 @@
 /**
- * The public entry point for serving a service as JSON over HTTP. No other entry point loads this one.
+ * The public entry point for HTTP: services as JSON, and files over WebDAV. No other entry point loads this one.
  */
 import './check-node.ts'
 
+export { davHandler, type DavOptions } from './http/dav/handler.ts'
+export { createDavPassword, removeDavPassword } from './http/dav/passwords.ts'
+export { serveDav, type ServeDavOptions } from './http/dav/serve.ts'
 export { type HttpHandler, httpHandler, type HttpOptions } from './http/handler.ts'
 export { type OpenApiDocument, openApiOf, type OpenApiOptions } from './http/open-api.ts'
 export { type ServedHttp, serveHttp, type ServeHttpOptions } from './http/serve.ts'

@@ -128,6 +128,13 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Time for those headers to arrive', 'src/http/listener.ts', 'headersMsMax'],
   ['Time for a whole HTTP request to arrive', 'src/http/listener.ts', 'requestMsMax'],
   ['Connections to an HTTP port', 'src/http/listener.ts', 'connectionsMax'],
+  ['WebDAV requests of a gateway at once', 'src/http/dav/handler.ts', 'requestsAtOnceMax'],
+  ['Pause in a WebDAV upload, or time for another body', 'src/http/dav/handler.ts', 'bodyPauseMsMax'],
+  ['XML in a WebDAV request', 'src/http/dav/xml.ts', 'xmlBytesMax'],
+  ['Elements in that XML', 'src/http/dav/xml.ts', 'elementsMax'],
+  ['WebDAV properties of a file or folder', 'src/http/dav/property-table.ts', 'propertiesBytesMax'],
+  ['WebDAV locks of a system', 'src/http/dav/lock-table.ts', 'locksMax'],
+  ['Time of a WebDAV lock', 'src/http/dav/locking.ts', 'lockMsMax'],
 ]
 /** What the text of docs/limits.md says about hostile peers. */
 const limitsInText: readonly (readonly [phrase: string, file: string, name: string])[] = [

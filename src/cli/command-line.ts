@@ -15,6 +15,7 @@ import { checkCommand } from './commands/check.ts'
 import { completionCommand } from './commands/completion.ts'
 import { consoleCommand } from './commands/console.ts'
 import { downCommand, upCommand } from './commands/daemons.ts'
+import { davCommand } from './commands/dav.ts'
 import { demoCommand } from './commands/demo.ts'
 import { doctorCommand } from './commands/doctor.ts'
 import { drainCommand } from './commands/drain.ts'
@@ -95,6 +96,7 @@ export const commands: readonly CommandDefinition[] = [
   killCommand,
   callCommand,
   httpCommand,
+  davCommand,
   serviceCommand,
   upgradeCommand,
   workCommand,

@@ -55,7 +55,7 @@ export function sendFailure(response: ServerResponse, error: unknown, status = s
   // The user's server may have answered meanwhile, after a timeout of its own.
   if (response.writableEnded) return
   if (response.headersSent) return void response.destroy()
-  if (status === 401) response.setHeader('www-authenticate', 'Bearer')
+  if (status === 401 && !response.hasHeader('www-authenticate')) response.setHeader('www-authenticate', 'Bearer')
   if (status === 413) response.setHeader('connection', 'close')
   sendJson(response, status, failureJsonOf(error))
 }
@@ -85,7 +85,8 @@ export async function sendStream(
   }
 }
 
-async function drained(response: ServerResponse, signal: AbortSignal): Promise<void> {
+/** Waits until the client has room, and cuts it off if that takes too long. */
+export async function drained(response: ServerResponse, signal: AbortSignal): Promise<void> {
   const timer = setTimeout(() => response.destroy(), unreadMsMax)
   try {
     await once(response, 'drain', { signal })

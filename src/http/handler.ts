@@ -14,7 +14,7 @@ import { type Client, hasState, type OperationDefinition, type Operations, type 
 import type { System } from '../services/system.ts'
 import { sendFailure, sendJson, sendResult, sendStream } from './answers.ts'
 import { readBytes, readJson } from './argument.ts'
-import { bearerOf, hashOf, presentedCapability } from './bearer.ts'
+import { bearerOf, checkToken, hashOf, presentedCapability } from './bearer.ts'
 import { Refusal, statusOf } from './failure.ts'
 import type { JsonSchemas } from './json-schemas.ts'
 import { directoryOf, type OpenApiDocument, openApiOf, type OpenApiOptions, schemaOf, schemasOf } from './open-api.ts'
@@ -41,7 +41,6 @@ export interface HttpHandler extends Disposable {
 
 const bodyBytesMaxDefault = 1_024 * 1_024
 const callsAtOnceMax = 1_024
-const tokenCharactersMin = 16
 const documentName = 'openapi.json'
 const optionNames = ['target', 'token', 'acceptCapabilities', 'path', 'hosts', 'timeoutMs', 'bodyBytesMax']
 const headers = new Map([
@@ -235,14 +234,11 @@ function usesTarget({ token, acceptCapabilities }: HttpOptions): boolean {
 function checkOptions(service: Service, options: HttpOptions): void {
   if (typeof service?.operations !== 'object') throw invalidOption('service', typeof service, 'from defineService')
   checkOptionNames('httpHandler', options, optionNames)
-  const { target, token, acceptCapabilities = false, path = '/', hosts = [], timeoutMs = 0, bodyBytesMax = 1 } = options
+  const { target, acceptCapabilities = false, path = '/', hosts = [], timeoutMs = 0, bodyBytesMax = 1 } = options
   const refuse = (message: string): never => {
     throw new CardumenError('option-invalid', message)
   }
-  // An environment variable that is not set must not leave the service open.
-  const isToken = typeof token === 'string' && token.length >= tokenCharactersMin && /^[!-~]+$/.test(token)
-  if ('token' in options && !isToken)
-    refuse(`The token must have at least ${tokenCharactersMin} ASCII characters, and no spaces.`)
+  checkToken(options)
   if (typeof acceptCapabilities !== 'boolean')
     throw invalidOption('acceptCapabilities', acceptCapabilities, 'a boolean')
   if (typeof path !== 'string' || !path.startsWith('/')) throw invalidOption('path', path, 'a path such as /api/')

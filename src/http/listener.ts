@@ -27,10 +27,16 @@ export interface Listener {
 
 /**
  * @param subject - begins the message of the error.
+ * @param requestTimeout - 0 for a handler that takes uploads of any length, and limits their pauses itself.
  * @throws CardumenError `option-invalid` if it cannot listen.
  */
-export async function listen(subject: string, handler: RequestListener, options: ListenOptions): Promise<Listener> {
-  const limits = { maxHeaderSize: headerBytesMax, headersTimeout: headersMsMax, requestTimeout: requestMsMax }
+export async function listen(
+  subject: string,
+  handler: RequestListener,
+  options: ListenOptions,
+  requestTimeout = requestMsMax,
+): Promise<Listener> {
+  const limits = { maxHeaderSize: headerBytesMax, headersTimeout: headersMsMax, requestTimeout }
   const server = createServer(limits, (request, response) => {
     response.once('close', () => server.listening || server.closeIdleConnections())
     handler(request, response)

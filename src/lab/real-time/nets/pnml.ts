@@ -7,7 +7,9 @@
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { plainText } from '../../../simulator/traces/plain-text.ts'
 import type { Interval, Net } from './net.ts'
-import { parseXml, refusal, type XmlElement } from './xml.ts'
+import { parseXml, type XmlElement } from '../../../base/xml.ts'
+
+const elementsMax = 1_000_000
 
 const decorations = ['name', 'graphics', 'toolspecific', 'label', 'labels']
 const pageParts = ['page', 'place', 'transition', 'arc', 'referencePlace', 'referenceTransition']
@@ -32,7 +34,7 @@ const grammar = new Map(
 
 /** @throws CardumenError `option-invalid`, with the line and the element. */
 export function readPnml(source: string): Net {
-  const parts = partsOf(onlyNet(parseXml(source)))
+  const parts = partsOf(onlyNet(parseXml(source, elementsMax, refusal)))
   const all = (kind: string): XmlElement[] => parts.filter(({ name }) => name === kind)
   const nodes = nodesById(parts.filter(({ name }) => name !== 'arc'))
   const places = namesOf(all('place'))
@@ -178,4 +180,9 @@ function childOf(parent: XmlElement, name: string): XmlElement | undefined {
   const [child, second] = parent.children.filter((each) => each.name === name)
   if (second !== undefined) throw refusal(second, `appears twice in <${parent.name}>`)
   return child
+}
+
+function refusal({ name, line, attributes }: XmlElement, problem: string): CardumenError {
+  const id = attributes.has('id') ? ` id="${attributes.get('id')}"` : ''
+  return new CardumenError('option-invalid', plainText(`Line ${line}: <${plainText(name + id, 100)}> ${problem}.`, 300))
 }

@@ -1,30 +1,45 @@
-/** Reads the XML that PNML needs: elements, attributes and text. It defines no entities and opens no other file. */
-import { CardumenError } from '../../../base/cardumen-error.ts'
-import { plainText } from '../../../simulator/traces/plain-text.ts'
+/** Reads the XML that PNML and WebDAV need: elements, attributes and text. It defines no entities and opens no other file. */
 
 export interface XmlElement {
   /** Without its namespace prefix. */
   readonly name: string
+  readonly prefix: string
   readonly line: number
+  /** How much of its parent's text comes before it. */
+  readonly textOffset: number
   readonly attributes: Map<string, string>
   readonly children: XmlElement[]
   text: string
 }
 
 const depthMax = 100
-/** Each element takes about 400 bytes, however short it is in the file. */
-const elementsMax = 1_000_000
 const entities = new Map(Object.entries({ '&lt;': '<', '&gt;': '>', '&amp;': '&', '&quot;': '"', '&apos;': "'" }))
 const skipped = /<!--.*?-->|<\?.*?\?>|<!DOCTYPE[^[>]*>/sy
 const characters = /([^<]+)|<!\[CDATA\[(.*?)\]\]>/sy
-const tagStart = /<(\/?)(?:[\w.-]+:)?([\p{L}_][\p{L}\w.-]{0,999})/uy
+const tagStart = /<(\/?)(?:([\w.-]+):)?([\p{L}_][\p{L}\w.-]{0,999})/uy
 const attribute = /\s+([^\s=<>/]+)\s*=\s*(?:"([^"]*)"|'([^']*)')/y
 const tagEnd = /\s*(\/?)>/y
 
-/** Returns the elements at the top level. @throws CardumenError `option-invalid` */
-export function parseXml(source: string): readonly XmlElement[] {
+/**
+ * Returns the elements at the top level.
+ * @param elementsMax - each element takes about 400 bytes, however short it is in the source.
+ * @param refusal - makes the error to throw.
+ */
+export function parseXml(
+  source: string,
+  elementsMax: number,
+  refusal: (element: XmlElement, problem: string) => Error,
+): readonly XmlElement[] {
   let [offset, line, elements] = [0, 1, 0]
-  const newElement = (name: string): XmlElement => ({ name, line, attributes: new Map(), children: [], text: '' })
+  const newElement = (name: string, prefix = '', textOffset = 0): XmlElement => ({
+    name,
+    prefix,
+    line,
+    textOffset,
+    attributes: new Map(),
+    children: [],
+    text: '',
+  })
   const document = newElement('')
   const open: XmlElement[] = []
   while (offset < source.length) {
@@ -38,9 +53,9 @@ export function parseXml(source: string): readonly XmlElement[] {
   return document.children
 
   function readTag(parent: XmlElement): void {
-    const [, slash, name] = take(tagStart) ?? []
+    const [, slash, prefix, name] = take(tagStart) ?? []
     if (name === undefined) throw refusal(newElement(take(/<([^\s>]*)/y)?.[1] ?? ''), 'is not valid or supported XML')
-    const element = newElement(name)
+    const element = newElement(name, prefix, parent.text.length)
     for (let found = take(attribute); found !== null; found = take(attribute))
       element.attributes.set(found[1] ?? '', unescaped(found[2] ?? found[3] ?? ''))
     const end = take(tagEnd)
@@ -50,7 +65,8 @@ export function parseXml(source: string): readonly XmlElement[] {
       parent.children.push(element)
       if (end[1] === '' && open.push(element) > depthMax) throw refusal(element, 'is nested too deeply')
     } else if (open.pop() === undefined) throw refusal(element, 'is closed, but was never opened')
-    else if (parent.name !== name) throw refusal(parent, `is closed by </${name}> in line ${line}`)
+    else if (parent.name !== name || parent.prefix !== element.prefix)
+      throw refusal(parent, `is closed by </${name}> in line ${line}`)
   }
 
   function take(pattern: RegExp): RegExpExecArray | null {
@@ -60,11 +76,6 @@ export function parseXml(source: string): readonly XmlElement[] {
     line += found?.[0].match(/\r\n?|\n/g)?.length ?? 0
     return found
   }
-}
-
-export function refusal({ name, line, attributes }: XmlElement, problem: string): CardumenError {
-  const id = attributes.has('id') ? ` id="${attributes.get('id')}"` : ''
-  return new CardumenError('option-invalid', plainText(`Line ${line}: <${plainText(name + id, 100)}> ${problem}.`, 300))
 }
 
 function unescaped(text: string): string {

@@ -1,0 +1,71 @@
+/** GET and HEAD: a file or one range of it, or the names in a folder as text. */
+import { Refusal } from '../failure.ts'
+import { checkConditions, etagOf } from './conditions.ts'
+import { type Exchange, headerOf, sendPieces } from './exchange.ts'
+import { existing, membersOf, type Resource } from './tree.ts'
+
+const textType = 'text/plain; charset=utf-8'
+/** Only types that a browser does not run. HTML, SVG, XML and scripts are sent as plain bytes. */
+const typesByExtension = new Map(
+  Object.entries({
+    txt: textType,
+    md: textType,
+    csv: 'text/csv',
+    json: 'application/json',
+    pdf: 'application/pdf',
+    zip: 'application/zip',
+    gif: 'image/gif',
+    jpeg: 'image/jpeg',
+    jpg: 'image/jpeg',
+    png: 'image/png',
+    webp: 'image/webp',
+    mp3: 'audio/mpeg',
+    mp4: 'video/mp4',
+    webm: 'video/webm',
+  }),
+)
+
+export function mediaTypeOf({ names }: Resource): string {
+  const extension = /\.(\w+)$/.exec(names.at(-1) ?? '')?.[1] ?? ''
+  return typesByExtension.get(extension.toLowerCase()) ?? 'application/octet-stream'
+}
+
+export async function onGet(exchange: Exchange, resource: Resource): Promise<void> {
+  const { request, response, files } = exchange
+  const { stat } = existing(resource)
+  const isHead = request.method === 'HEAD'
+  const etag = etagOf(stat)
+  if (etag !== undefined) response.setHeader('etag', etag)
+  await checkConditions(exchange, resource)
+  if (stat.kind !== 'file')
+    return await sendPieces(exchange, 200, { 'content-type': textType }, isHead ? [] : linesOf(exchange, resource))
+  const modified = new Date(stat.modifiedMs).toUTCString()
+  const isSameVersion = [undefined, etag, modified].includes(headerOf(exchange, 'if-range'))
+  const range = isSameVersion && !isHead ? rangeOf(exchange, stat.sizeBytes) : undefined
+  const headers = {
+    'accept-ranges': 'bytes',
+    'content-length': (range ?? stat).sizeBytes,
+    'content-type': mediaTypeOf(resource),
+    'last-modified': modified,
+    ...(range && { 'content-range': `bytes ${range.offset}-${range.offset + range.sizeBytes - 1}/${stat.sizeBytes}` }),
+  }
+  // A file of an exported folder can change its size while it is read.
+  response.strictContentLength = !isHead
+  // By capability, so that the bytes belong to the headers even if the name is replaced meanwhile.
+  await sendPieces(exchange, range ? 206 : 200, headers, isHead ? [] : files.stream(stat.capability, range ?? {}))
+}
+
+/** Several ranges or a malformed one get the whole file, as HTTP allows. @throws Refusal 416. */
+function rangeOf(exchange: Exchange, fileBytes: number): { offset: number; sizeBytes: number } | undefined {
+  const [, first = '', last = ''] = /^bytes=(\d*)-(\d*)$/i.exec(headerOf(exchange, 'range') ?? '') ?? []
+  if (first + last === '' || (last !== '' && Number(last) < Number(first))) return undefined
+  const offset = first === '' ? Math.max(0, fileBytes - Number(last)) : Number(first)
+  const end = first === '' || last === '' ? fileBytes : Math.min(fileBytes, Number(last) + 1)
+  if (offset < end) return { offset, sizeBytes: end - offset }
+  exchange.response.setHeader('content-range', `bytes */${fileBytes}`)
+  throw new Refusal(416, 'range-invalid', `The range is outside the file, which has ${fileBytes} bytes.`)
+}
+
+async function* linesOf({ files }: Exchange, folder: Resource): AsyncGenerator<string> {
+  for await (const { stat } of membersOf(files, folder)) yield `${stat.name}${stat.kind === 'folder' ? '/' : ''}\n`
+}

@@ -1,0 +1,225 @@
+/**
+ * Files and folders as a WebDAV handler for `node:http` (RFC 4918, classes 1 and 2).
+ *
+ * Credentials only choose a directory capability, and a request does everything through it. A request is checked in this
+ * order: `Host`, `Origin`, credentials, method, path, rights, conditions and locks. A gateway keeps nothing that matters
+ * in memory, so any number of them can serve the same files.
+ */
+import { once } from 'node:events'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
+import type { ErrorCode } from '../../base/error-codes.ts'
+import { checkOptionNames } from '../../base/option-names.ts'
+import { Capability } from '../../kernel/capabilities/capability.ts'
+import type { System } from '../../services/system.ts'
+import { sendFailure } from '../answers.ts'
+import { bearerOf, checkToken, hashOf, presentedCapability } from '../bearer.ts'
+import { Refusal, statusOf } from '../failure.ts'
+import type { HttpHandler } from '../handler.ts'
+import { acceptedHosts, checkHost, checkOrigin } from '../request-source.ts'
+import { onCopy, onDelete, onMkcol, onMove, onPut } from './changes.ts'
+import { type Exchange, FailedCondition, type Method, sendStatus, sendXml } from './exchange.ts'
+import { onGet } from './get.ts'
+import { LockTable } from './lock-table.ts'
+import { onLock, onUnlock } from './locking.ts'
+import { capabilityOfPassword } from './passwords.ts'
+import { onPropfind, onProppatch } from './properties.ts'
+import { PropertyTable } from './property-table.ts'
+import { locate } from './tree.ts'
+import { Urls } from './urls.ts'
+
+export interface DavOptions {
+  /** The directory that holders of `token` see: a path or a capability. Default `/`. */
+  readonly root?: string | Capability | undefined
+  /** A secret of at least 16 characters, which clients send as their password or bearer token. */
+  readonly token?: string
+  /** Clients may send a directory capability instead, or a password of `createDavPassword`, and see that directory. */
+  readonly acceptCapabilities?: boolean | undefined
+  /** The whole path of the URL below which it answers, such as `/dav/`. Default `/`. */
+  readonly path?: string | undefined
+  /** Host names, without a port, under which it answers. `localhost` and IP addresses are always accepted. */
+  readonly hosts?: readonly string[] | undefined
+}
+
+const requestsAtOnceMax = 256
+const bodyPauseMsMax = 60_000
+const sweepEveryMs = 3_600_000
+const methods = new Map<string, Method>(
+  Object.entries({
+    OPTIONS: async (exchange: Exchange) => sendStatus(exchange, 200),
+    GET: onGet,
+    HEAD: onGet,
+    PUT: onPut,
+    DELETE: onDelete,
+    MKCOL: onMkcol,
+    COPY: onCopy,
+    MOVE: onMove,
+    PROPFIND: onPropfind,
+    PROPPATCH: onProppatch,
+    LOCK: onLock,
+    UNLOCK: onUnlock,
+  }),
+)
+const headers = new Map([
+  ['allow', [...methods.keys()].join(', ')],
+  ['dav', '1, 2'],
+  ['ms-author-via', 'DAV'],
+  ['cache-control', 'private, no-cache'],
+  // A stored page must not run as this origin, where the browser would add the user's password to its requests.
+  ['content-security-policy', "sandbox; default-src 'none'; img-src 'self'; media-src 'self'"],
+  ['cross-origin-resource-policy', 'same-origin'],
+  ['x-content-type-options', 'nosniff'],
+])
+/** Where a path of the client is meant, and not the name of a service. */
+const statusByCode: Partial<Record<ErrorCode, number>> = { 'name-unknown': 404, 'operation-unsupported': 403 }
+
+/**
+ * It needs `token`, `acceptCapabilities` or both. Mount it before anything that reads bodies.
+ * @throws CardumenError `option-invalid`.
+ */
+export function davHandler(system: System, options: DavOptions): HttpHandler {
+  const gateway = new Gateway(system, options)
+  const close = (): void => gateway.close()
+  return Object.assign(gateway.handle.bind(gateway), { close, [Symbol.dispose]: close })
+}
+
+/** The capability that holders of the token use. A path is looked up again for each request. */
+export async function rootOf(system: System, { root = '/' }: DavOptions): Promise<Capability> {
+  return typeof root === 'string' ? (await system.files.stat(root)).capability : root
+}
+
+class Gateway {
+  readonly #system: System
+  readonly #options: DavOptions
+  readonly #path: string
+  readonly #hosts: ReadonlySet<string>
+  readonly #locks: LockTable
+  readonly #properties: PropertyTable
+  #sweptAtMs = -Infinity
+  #requestCount = 0
+  #isClosed = false
+
+  constructor(system: System, options: DavOptions) {
+    checkOptions(options)
+    this.#system = system
+    this.#options = { ...options }
+    this.#path = (options.path ?? '/').replace(/\/?$/, '/')
+    this.#hosts = acceptedHosts(options.hosts)
+    this.#locks = new LockTable(system.member.engine, system.clock)
+    this.#properties = new PropertyTable(system.member.engine)
+  }
+
+  handle(request: IncomingMessage, response: ServerResponse, next?: () => void): void {
+    // Express and Connect remove the path at which a handler is mounted from `url`.
+    const { originalUrl: url = request.url ?? '' } = request as { readonly originalUrl?: string }
+    if (next !== undefined && !`${url.split('?')[0]}/`.startsWith(this.#path)) return next()
+    // Only an upload extends this time. A body that was refused is read and dropped, so that its client sees the answer.
+    const slowBody = setTimeout(() => request.complete || request.destroy(), bodyPauseMsMax).unref()
+    request.once('close', () => clearTimeout(slowBody))
+    this.#answer(request, response, url, () => slowBody.refresh()).catch((error: unknown) => {
+      refuse(response, error)
+      request.resume()
+    })
+  }
+
+  close(): void {
+    this.#isClosed = true
+  }
+
+  async #answer(
+    request: IncomingMessage,
+    response: ServerResponse,
+    url: string,
+    onProgress: () => void,
+  ): Promise<void> {
+    const left = new AbortController()
+    response.once('close', () => response.writableFinished || left.abort())
+    response.setHeaders(headers)
+    checkHost(request, this.#hosts)
+    checkOrigin(request)
+    // A pipelined request waits for its turn: until then, its response would not tell that the client has left.
+    if (response.socket === null) await once(response, 'socket')
+    if (this.#isClosed) throw new CardumenError('closed', 'This gateway is closing.')
+    const capability = await this.#admit(request)
+    const method = methods.get(request.method ?? '')
+    if (method === undefined) throw new Refusal(405, 'method-refused', 'Use one of the methods in "Allow".')
+    const urls = new Urls(this.#path, request.headers.host)
+    const names = url === '*' && request.method === 'OPTIONS' ? [] : urls.namesOf(url)
+    if (names === undefined) throw new Refusal(404, 'not-found', `The files are below ${this.#path}.`)
+    if (this.#requestCount >= requestsAtOnceMax)
+      throw new CardumenError('try-again', `This gateway already has ${requestsAtOnceMax} requests.`)
+    this.#requestCount++
+    try {
+      this.#sweepIfDue()
+      const files = this.#system.files.at(capability)
+      const root = { names: [], stat: await files.stat('/'), parent: undefined }
+      const tables = { locks: this.#locks, properties: this.#properties, clock: this.#system.clock }
+      const exchange = { request, response, signal: left.signal, onProgress, files, root, urls, ...tables }
+      await method({ ...exchange, principal: capability.branch }, await locate(files, root, names))
+    } finally {
+      this.#requestCount--
+    }
+  }
+
+  /** Only a call shows whether a capability is genuine and not revoked, and some methods would make none. */
+  async #admit(request: IncomingMessage): Promise<Capability> {
+    const capability = await this.#capabilityOf(secretOf(request))
+    if (capability === undefined)
+      throw new Refusal(401, 'credentials-refused', 'Send a valid password, with any user name, or a bearer token.')
+    await this.#system.openDirectory(capability).sequence()
+    return capability
+  }
+
+  async #capabilityOf(secret: string): Promise<Capability | undefined> {
+    const { token, acceptCapabilities } = this.#options
+    if (token !== undefined && hashOf(secret) === hashOf(token)) return await rootOf(this.#system, this.#options)
+    if (acceptCapabilities !== true || secret === '') return undefined
+    return secret.startsWith('cap:') ? presentedCapability(secret) : await capabilityOfPassword(this.#system, secret)
+  }
+
+  #sweepIfDue(): void {
+    const nowMs = this.#system.clock.now()
+    if (nowMs - this.#sweptAtMs < sweepEveryMs) return
+    this.#sweptAtMs = nowMs
+    // What a failed sweep leaves is removed by the next one.
+    this.#properties.sweep().catch(() => undefined)
+  }
+}
+
+/** The bearer token, or the password of basic authentication. The user's name means nothing. */
+function secretOf(request: IncomingMessage): string {
+  const basic = /^Basic +(\S+)$/i.exec(request.headers.authorization ?? '')?.[1]
+  return basic === undefined
+    ? (bearerOf(request) ?? '')
+    : Buffer.from(basic, 'base64')
+        .toString()
+        .replace(/^[^:]*:/, '')
+}
+
+function refuse(response: ServerResponse, error: unknown): void {
+  const status = (isCardumenError(error) ? statusByCode[error.code] : undefined) ?? statusOf(error)
+  if (response.headersSent) return sendFailure(response, error, status)
+  if (status === 304) return void response.writeHead(status).end()
+  if (error instanceof FailedCondition) return sendXml(response, status, 'error', error.xml)
+  if (status === 401) response.setHeader('www-authenticate', ['Basic realm="Cardumen", charset="UTF-8"', 'Bearer'])
+  sendFailure(response, error, status)
+}
+
+function checkOptions(options: DavOptions): void {
+  checkOptionNames('davHandler', options, ['root', 'token', 'acceptCapabilities', 'path', 'hosts'])
+  checkToken(options)
+  const { root, token, acceptCapabilities = false, path = '/' } = options
+  if (typeof acceptCapabilities !== 'boolean')
+    throw invalidOption('acceptCapabilities', acceptCapabilities, 'a boolean')
+  if (typeof path !== 'string' || !/^(?=\/)(?:\/[\w~-][\w.~-]*)*\/?$/.test(path))
+    throw invalidOption('path', path, 'a path such as /dav/')
+  if (root !== undefined && typeof root !== 'string' && !(root instanceof Capability))
+    throw invalidOption('root', typeof root, 'a path or a capability')
+  if (token === undefined && !acceptCapabilities)
+    throw new CardumenError('option-invalid', 'A WebDAV gateway needs a token, acceptCapabilities or both.')
+  if (token === undefined && root !== undefined)
+    throw new CardumenError(
+      'option-invalid',
+      'Each request sees the directory of its own capability; leave out the root, or add a token for it.',
+    )
+}
