@@ -39,9 +39,9 @@ const ofRows: readonly Mutant[] = [
     name: 'directory-changes-in-two-transactions',
     breaks: 'Of an install or a move, one row is written first, and the rest afterwards.',
     file: 'src/services/directory/writes.ts',
-    find: '    return await store.write(conditions, [...plan.operations, ...audited(start, plan.changes)])\n',
+    find: '    return await store.write(conditions, [...plan.operations, ...kept, ...audited(start, plan.changes)])\n',
     replace:
-      '    const all = [...plan.operations, ...audited(start, plan.changes)]\n' +
+      '    const all = [...plan.operations, ...kept, ...audited(start, plan.changes)]\n' +
       '    const version = await store.write(conditions, all.slice(0, 1))\n' +
       '    return version && (await store.write([], all.slice(1)))\n',
     scenarios: ['directory'],
@@ -74,8 +74,8 @@ const ofRows: readonly Mutant[] = [
     name: 'directory-replace-resets-masks',
     breaks: 'Replacing a capability resets the masks of its row.',
     file: edits,
-    find: 'enteredRow(given(edit.capabilities), masks, asking)',
-    replace: 'enteredRow(given(edit.capabilities), masks.slice(4, 4).length > 0 ? masks : undefined, asking)',
+    find: 'enteredRow(given(edit.capabilities), row.masks, asking)',
+    replace: 'enteredRow(given(edit.capabilities), undefined, asking)',
     scenarios: ['directory'],
   },
   {
