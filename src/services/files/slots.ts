@@ -113,7 +113,7 @@ export class Slots {
       )
         return slot.found.version
       // After a lost answer, another writer may have replaced this very file; writing it again would undo that.
-      if (doubts.length > (isUnchanged ? doubtsMax : 0)) throw doubts[0]
+      if (doubts.length > (isUnchanged ? doubtsMax : 0)) throw doubts[0] ?? failure
       // The row exists, but is hidden from the caller.
       if (isUnchanged && failure.code === 'name-exists') throw doubts[0] ?? failure
       await this.#checkFree(slot, expected)

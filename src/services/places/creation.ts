@@ -5,7 +5,6 @@
  * the id of a place is a hash of its name and its directory's id, which is derived in the same way. Directories keep
  * their first id, because processes with different roots reach them by different paths.
  */
-import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Issuer } from '../../kernel/capabilities/issuer.ts'
 import { hasRights, rights } from '../../kernel/capabilities/rights.ts'
 import type { Member } from '../../kernel/member.ts'
