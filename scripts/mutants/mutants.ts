@@ -4,6 +4,7 @@
 import { capabilityMutants } from './capability-mutants.ts'
 import { directoryMutants } from './directory-mutants.ts'
 import { durableMutants } from './durable-mutants.ts'
+import { fileMutants } from './file-mutants.ts'
 import { groupMutants } from './group-mutants.ts'
 import { hostMutants } from './host-mutants.ts'
 import { kernelMutants } from './kernel-mutants.ts'
@@ -29,6 +30,7 @@ export const mutants: readonly Mutant[] = [
   ...leaderMutants,
   ...lockMutants,
   ...objectMutants,
+  ...fileMutants,
   ...topicMutants,
   ...groupMutants,
   ...hostMutants,

@@ -24,6 +24,7 @@ import { execCommand } from './commands/exec.ts'
 import { exploreCommand } from './commands/explore.ts'
 import { exportCommand } from './commands/export.ts'
 import { collectCommand, undeleteCommand, usageCommand } from './commands/file-collection.ts'
+import { copiesCommand, verifyCommand } from './commands/file-copies.ts'
 import { gatewayCommand } from './commands/gateway.ts'
 import { hostCommand, tokenCommand } from './commands/hosts.ts'
 import { httpCommand } from './commands/http.ts'
@@ -109,6 +110,8 @@ export const commands: readonly CommandDefinition[] = [
   chmodCommand,
   exportCommand,
   undeleteCommand,
+  verifyCommand,
+  copiesCommand,
   collectCommand,
   usageCommand,
   capCommand,

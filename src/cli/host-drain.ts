@@ -11,13 +11,14 @@ import { enrolledHost } from '../node/hosts/host-file.ts'
 import { hostRows, unknownHost } from '../node/hosts/host-rows.ts'
 import { stateFolderOf } from '../node/state-folder.ts'
 import { drainedKeyOf, markDrained, readDrainedHosts } from '../services/drained-hosts.ts'
+import { evacuate, type Stranded } from '../services/files/client.ts'
 import type { ServiceDescription } from '../services/keeper/interface.ts'
 import { MemberService, memberServiceName } from '../services/member/interface.ts'
 import type { System } from '../services/system.ts'
 import type { DrainOptions } from './commands/drain.ts'
 import { joinAs, membersOf } from './joined.ts'
 import { note, print } from './terminal.ts'
-import { duration } from './units.ts'
+import { counted, duration, size } from './units.ts'
 
 const lookMs = 200
 const answerTimeoutMs = 1_000
@@ -40,7 +41,9 @@ async function drain(system: System, host: string, { untilRestart, timeout }: Dr
   await markDrained(engine, host, { untilRestart })
   const deadlineMs = performance.now() + timeout
   let told: string | undefined
-  for (let left = await leftOn(system, host); left !== ''; left = await leftOn(system, host)) {
+  await using files = new Evacuation(system, host)
+  const look = async (): Promise<string> => [...(await files.left()), ...(await leftOn(system, host))].join(', ')
+  for (let left = await look(); left !== ''; left = await look()) {
     if ((await engine.get(drainedKeyOf(host))) === undefined)
       throw new CardumenError('cancelled', `The drain of "${host}" was undone before the host was empty.`)
     if (performance.now() >= deadlineMs)
@@ -55,6 +58,39 @@ async function drain(system: System, host: string, { untilRestart, timeout }: Dr
   const others = membersOf(system).filter((entry) => entry.host === host)
   if (others.length > 0)
     note(`These joined on their own, and still run there: ${others.map(({ id }) => id).join(', ')}.`)
+}
+
+/** Copies the host's files as its daemons do, since it may have only members that joined on their own. */
+class Evacuation implements AsyncDisposable {
+  readonly #stop = new AbortController()
+  readonly #ended: Promise<void>
+  #stranded: Stranded | 'unknown' | 'none' = 'unknown'
+
+  constructor(system: System, host: string) {
+    const onStranded = (stranded: Stranded): void => void (this.#stranded = stranded)
+    this.#ended = evacuate(system, host, { onStranded, signal: this.#stop.signal }).then(
+      () => void (this.#stranded = 'none'),
+    )
+    this.#ended.catch(() => undefined) // `left` throws it.
+  }
+
+  async left(): Promise<string[]> {
+    await Promise.race([
+      this.#ended,
+      delay(this.#stranded === 'unknown' ? answerTimeoutMs : 0, undefined, { ref: false }),
+    ])
+    if (this.#stranded === 'none') return []
+    if (this.#stranded === 'unknown') return ['files that are being counted']
+    const { count, sizeBytes, reason } = this.#stranded
+    return [
+      `${counted(count, 'file')} with too few copies elsewhere (${size(sizeBytes)}${reason === undefined ? '' : `; ${reason}`})`,
+    ]
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#stop.abort()
+    await this.#ended.catch(() => undefined)
+  }
 }
 
 function daemonsOn(system: System, host: string): MemberEntry[] {
@@ -84,13 +120,13 @@ async function servicesOn(system: System, host: string): Promise<ServiceDescript
   return (await system.services.list()).filter(({ copies }) => copies.some((copy) => copy.host === host))
 }
 
-/** What is still on the host, in words; empty if nothing is. */
-async function leftOn(system: System, host: string): Promise<string> {
+/** What is still on the host, in words. */
+async function leftOn(system: System, host: string): Promise<string[]> {
   const services = (await servicesOn(system, host)).map(
     ({ path, reason }) => `the service ${path}${reason === undefined ? '' : ` (${reason})`}`,
   )
   const daemons = await Promise.all(daemonsOn(system, host).map((entry) => describe(system, entry)))
-  return [...services, ...daemons].join(', ')
+  return [...services, ...daemons]
 }
 
 async function describe(system: System, { id }: MemberEntry): Promise<string> {

@@ -37,6 +37,10 @@ export async function removeMarkUntilRestart(engine: Engine, host: string): Prom
   })
 }
 
+export async function isDrainedUntilRestart(engine: Engine, host: string): Promise<boolean> {
+  return (await engine.get(drainedKeyOf(host)))?.value[0] === untilRestartValue[0]
+}
+
 export async function readDrainedHosts(engine: Engine): Promise<Set<string>> {
   const entries: Entry[] = []
   for await (const page of pagesOf(engine, drainedPrefix)) entries.push(...page.entries)

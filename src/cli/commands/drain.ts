@@ -11,7 +11,7 @@ export const drainCommand: CommandDefinition = {
   name: 'drain',
   summary: 'move all work off a host',
   description:
-    'Marks a host as drained, and waits until it is empty. Its kept services move to other hosts, then its members finish their work and leave.\nThe host takes no work until --undo, even after a reboot. Programs that joined on their own are not affected.',
+    'Marks a host as drained, and waits until it is empty. Its kept services and files move to other hosts, then its members finish their work and leave.\nThe host takes no work until --undo, even after a reboot. Programs that joined on their own are not affected.',
   inputs: [
     argument('[host]', 'as "host ls" shows it (default: this host)'),
     option('--undo', 'let the host take work again'),

@@ -109,7 +109,7 @@ const expelHost: CommandDefinition = {
   name: 'expel',
   summary: 'remove another host from the system',
   description:
-    'Deletes the user of a host in etcd and ends its members, whether it is up or down. Its name becomes free.\nIt still knows what it has read: see docs/several-machines.md.',
+    'Deletes the user of a host in etcd and ends its members, whether it is up or down. Its name becomes free.\nIf it is up, run "cardumen drain" first, so that its files get their copies elsewhere.\nIt still knows what it has read: see docs/several-machines.md.',
   inputs: [argument('<name>', 'as "host ls" shows it'), passwordOption],
   examples: [['cardumen host expel c', 'c needs a new token to return']],
   async run(options: AdminOptions, name: string) {
@@ -126,7 +126,7 @@ const leaveHost: CommandDefinition = {
   name: 'leave',
   summary: 'remove this host from the system',
   description:
-    'Stops the members of this host, removes it from the system, and deletes its credentials. It needs no password.',
+    'Stops the members of this host, removes it from the system, and deletes its credentials. It needs no password.\nRun "cardumen drain" first, so that its files get their copies elsewhere.',
   inputs: [option('--force', 'do not contact etcd; the system lists this host until it is expelled'), passwordOption],
   examples: [
     ['cardumen host leave', 'also after this host was expelled'],

@@ -1,7 +1,7 @@
 /**
- * What a daemon does on a drained host: when its copies of kept services have moved, it leaves as it would for `down`, but
- * without a time limit. Its process then waits outside the system until the mark is gone. The row alone decides, so
- * `cardumen drain` may be interrupted.
+ * What a daemon does on a drained host: when its copies of kept services have moved and its files have their copies
+ * elsewhere, it leaves as it would for `down`, but without a time limit. Its process then waits outside the system until the
+ * mark is gone. The row alone decides, so `cardumen drain` may be interrupted.
  */
 import { addAbortListener } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -16,7 +16,7 @@ const copiesLookMs = 250
 
 /**
  * Closes the system, after calling `onLeaving`, once its host is drained and the keeper has moved this daemon's copies.
- * If the host is drained already, that happens before this resolves.
+ * If the host is drained already and no file depends on it, that happens before this resolves.
  */
 export async function leaveWhenDrained(system: System, onLeaving: () => void): Promise<void> {
   const { name } = enrolledHost(system.stateFolder)
@@ -31,14 +31,40 @@ export async function leaveWhenDrained(system: System, onLeaving: () => void): P
   const leaveLater = async (): Promise<void> => {
     for (;;) {
       while (!drained.has(name)) await new Promise<void>((resolve) => (wake = resolve))
-      const isEmpty = !(await mayHaveCopies(system))
+      const undone = new AbortController()
+      wake = () => void (drained.has(name) || undone.abort())
+      const isEmpty = !(await mayHaveCopies(system)) && (await hasEvacuated(system, name, undone.signal))
       if (system.member.isClosing || system.member.farewell !== undefined) return
       if (isEmpty && drained.has(name)) return leave()
       await delay(copiesLookMs)
     }
   }
-  if (drained.has(name)) leave()
+  if (drained.has(name) && !(await mayHaveStranded(system, name))) leave()
   else void leaveLater()
+}
+
+async function mayHaveStranded(system: System, host: string): Promise<boolean> {
+  if (!system.contents.files.isUsed()) return false
+  const { strandedOn } = await import('../../services/files/client.ts')
+  return await strandedOn(system, host).then(
+    ({ count }) => count > 0,
+    (error: unknown) => {
+      if (!isCardumenError(error)) throw error
+      return true
+    },
+  )
+}
+
+async function hasEvacuated(system: System, host: string, signal: AbortSignal): Promise<boolean> {
+  if (!system.contents.files.isUsed()) return true
+  const { evacuate } = await import('../../services/files/client.ts')
+  return await evacuate(system, host, { signal }).then(
+    () => true,
+    (error: unknown) => {
+      if (!isCardumenError(error)) throw error
+      return false
+    },
+  )
 }
 
 async function mayHaveCopies(system: System): Promise<boolean> {

@@ -239,7 +239,7 @@ export class Contents {
       (await this.#member.engine.transact({ conditions: fence, then: [] })).succeeded
     if (!(await holds())) return false
     await this.files.rename(digest, name)
-    if (!(await holds())) {
+    if (!(await holds()) || (await this.#hasNewHolder(digest, fence))) {
       await this.local.installUnsynced(name, digest)
       return false
     }
@@ -289,6 +289,14 @@ export class Contents {
       failure ??= await this.#copies.replenish([...digests]).then(() => undefined, asCardumenError)
     })
     if (failure !== undefined) throw failure
+  }
+
+  /** A writer that came after the fence may count on this copy, and may want more copies than the dropper has kept. */
+  async #hasNewHolder(digest: string, fence: readonly Condition[]): Promise<boolean> {
+    const since = Math.min(...fence.flatMap((condition) => (condition.kind === 'revision' ? condition.equals : [])))
+    for await (const { entries } of pagesOf(this.#member.engine, holdKey(digest, '')))
+      if (entries.some(({ revision }) => revision > since)) return true
+    return false
   }
 
   async #stage(source: Uint8Array | Draft, isSynced: boolean, options: CommitOptions): Promise<Staged> {

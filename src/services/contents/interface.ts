@@ -84,7 +84,7 @@ export interface HostContents {
    * @throws CardumenError `content-missing`.
    */
   fetch(reference: ContentReference, bytesPerSecond?: number, signal?: Signal): Promise<void>
-  /** Removes the host's copy. Returns false, and keeps it, if one of the conditions does not hold. */
+  /** Removes the host's copy. Returns false, and keeps it, if one of the conditions does not hold, or a hold is newer than a revision in them. */
   drop(digest: string, fence: readonly Condition[], signal?: Signal): Promise<boolean>
 }
 

@@ -35,10 +35,15 @@ import { Records, unknownFile } from './records.ts'
 import { drawObject, encodeRecord, type FileRecord, objectIn, recordKeyOf } from './rows.ts'
 import { serveFiles } from './server.ts'
 import { FileTree } from './tree.ts'
+import { repairAll } from './copies/repair.ts'
 import { CountReporter } from './upkeep/counts.ts'
 import { offerUpkeep } from './upkeep/service.ts'
 import { Uploads } from './uploads.ts'
 
+export { readBandwidth, setBandwidth } from './copies/bandwidth.ts'
+export { evacuate, type Stranded, strandedOn } from './copies/evacuation.ts'
+export { repair, type RepairOptions } from './copies/repair.ts'
+export { allWishes, type Wish } from './copies/wishes.ts'
 export { fileNameOf, fileNamesIn, rowNameOf, rowPathOf } from './names.ts'
 export { collect, type CollectedFile, type Fate } from './upkeep/collection.ts'
 export { setGraceMs } from './upkeep/rows.ts'
@@ -86,7 +91,10 @@ export class FileStore {
     parts.member.onceInUse(filesFeature, () => {
       if (this.#isMarked) return
       this.#isMarked = true
-      void offerUpkeep(parts, { onFailure: (duty, error) => this.onUpkeepFailure?.(duty, error) })
+      void offerUpkeep(parts, {
+        repair: (_, signal) => repairAll(parts, signal),
+        onFailure: (duty, error) => this.onUpkeepFailure?.(duty, error),
+      })
     })
   }
 

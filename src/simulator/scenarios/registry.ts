@@ -9,6 +9,7 @@ import { directoryWatchScenario } from './directory-watch.ts'
 import { directoryScenario } from './directory.ts'
 import { durableScenario } from './durable.ts'
 import { engineScenario } from './engine.ts'
+import { filesScenario } from './files.ts'
 import { firstCallsScenario } from './first-calls.ts'
 import { forgeriesScenario } from './forgeries.ts'
 import { groupsScenario } from './groups.ts'
@@ -55,5 +56,6 @@ export const productScenarios: readonly Scenario[] = [
   schedulesScenario(),
   topicsScenario(),
   groupsScenario(),
+  filesScenario(),
   engineScenario(),
 ]

@@ -6,6 +6,8 @@
  *     file-upkeep/repaired                 the last complete pass of repair
  *     file-upkeep/barrier                  empty; a pass writes it to learn how far its watch has come
  *     file-upkeep/grace                    the time of grace, if it was set
+ *     file-upkeep/bandwidth                the limit of the repair, if it was set
+ *     file-upkeep/dropping                 empty; its revision is the fence of the drops of surplus copies
  *     file-upkeep/counts                   reads and writes of all members
  */
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
@@ -32,6 +34,8 @@ interface Rows {
   readonly collected: Collected
   readonly repaired: { readonly wallMs: number; readonly fromRevision: number }
   readonly grace: { readonly graceMs: number }
+  readonly bandwidth: { readonly bytesPerSecond: number }
+  readonly dropping: object
   readonly counts: { readonly reads: number; readonly writes: number; readonly sinceMs: number }
 }
 

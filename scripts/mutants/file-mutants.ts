@@ -1,0 +1,21 @@
+/** Planted bugs in the copies of files. */
+import type { Mutant } from './mutant.ts'
+
+const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
+  {
+    name: 'files-drop-unverified',
+    breaks: 'A surplus copy is dropped although the copy that stays is damaged.',
+    file: 'src/services/files/copies/repair.ts',
+    find: 'for (const host of keepers) if (!(await this.#fetch(host, wish))) return',
+    replace: '',
+  },
+  {
+    name: 'files-first-wish-counts',
+    breaks: 'Equal files get the copies that the first of them asks for, not the most.',
+    file: 'src/services/files/copies/wishes.ts',
+    find: 'wish.copies > (wishes.get(wish.digest)?.copies ?? 0)',
+    replace: 'wish.copies > 0 && !wishes.has(wish.digest)',
+  },
+]
+
+export const fileMutants: readonly Mutant[] = bugs.map((bug) => ({ ...bug, scenarios: ['files'] }))

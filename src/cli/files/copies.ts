@@ -1,0 +1,135 @@
+/** What `cardumen verify` and `copies` do and print. */
+import { posix } from 'node:path'
+import process from 'node:process'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { hostRows } from '../../node/hosts/host-rows.ts'
+import { readDrainedHosts } from '../../services/drained-hosts.ts'
+import { readBandwidth, repair, type RepairOptions, setBandwidth, type Wish } from '../../services/files/client.ts'
+import { copiesMax, type FileStat } from '../../services/files/interface.ts'
+import { mayBeFile } from '../../services/files/rows.ts'
+import type { System } from '../../services/system.ts'
+import type { CopiesOptions, VerifyOptions } from '../commands/file-copies.ts'
+import { exitCode } from '../exit-code.ts'
+import { oneLine } from '../facts.ts'
+import { usageError } from '../failure.ts'
+import { joinExisting } from '../joined.ts'
+import { checkedPath } from '../path-text.ts'
+import { ProgressBar } from '../progress-bar.ts'
+import { note, print, styled } from '../terminal.ts'
+import { counted, size } from '../units.ts'
+
+const filesPerPage = 500
+const settingsInFlightMax = 32
+
+type NamedFile = FileStat & Wish & { readonly path: string }
+
+interface Survey extends Pick<RepairOptions, 'checkedShare' | 'dryRun'> {
+  /** True: prints the files that have their copies too. */
+  readonly listsAll?: boolean
+  readonly json?: boolean | undefined
+}
+
+export async function verify({ dryRun, ...options }: VerifyOptions, path: string): Promise<number> {
+  await using system = await joinExisting(options)
+  return await survey(system, checkedPath(path), { checkedShare: 1, dryRun, json: options.json })
+}
+
+export async function showOrSetCopies(options: CopiesOptions, given?: string, count?: string): Promise<number> {
+  const { json } = options
+  const copies = Number(count)
+  if (count !== undefined && !(/^\d+$/.test(count) && copies >= 1 && copies <= copiesMax))
+    throw usageError(`The number of copies must be a whole number from 1 to ${copiesMax}, not "${oneLine(count)}".`)
+  await using system = await joinExisting(options)
+  const { engine } = system.member
+  if (options.setBandwidth !== undefined) await setBandwidth(engine, options.setBandwidth)
+  if (given === undefined) {
+    const bytesPerSecond = await readBandwidth(engine)
+    const limit = Number.isFinite(bytesPerSecond) ? `up to ${size(bytesPerSecond)} a second` : 'without a limit'
+    print(json === true ? JSON.stringify({ bytesPerSecond }) : `Repairs send ${limit}.`)
+    return exitCode.ok
+  }
+  const path = checkedPath(given)
+  if (count === undefined) return await survey(system, path, { dryRun: true, listsAll: true, json })
+  for await (const page of pagesAt(system, path, settingsInFlightMax))
+    await Promise.all(
+      page.filter((file) => file.copies !== copies).map((file) => system.files.setCopies(file.capability, copies)),
+    )
+  return await survey(system, path, { json })
+}
+
+/** A file is short of copies only if the system has more hosts, up or down, that could have one. */
+async function survey(system: System, path: string, options: Survey): Promise<number> {
+  const { listsAll = false, json = false } = options
+  const hostCount = await countHosts(system)
+  const totals = { files: 0, sizeBytes: 0, lost: 0, short: 0 }
+  let totalBytes = 0
+  if (process.stderr.isTTY)
+    for await (const page of pagesAt(system, path)) for (const { sizeBytes } of page) totalBytes += sizeBytes
+  using bar = new ProgressBar('checking', 100)
+  let page = new Map<string, NamedFile[]>()
+  async function* wishes(): AsyncGenerator<Wish[]> {
+    for await (const files of pagesAt(system, path)) {
+      page = Map.groupBy(files, ({ digest }) => digest)
+      yield [...page.values()].map((equal) => equal.reduce((most, file) => (file.copies > most.copies ? file : most)))
+    }
+  }
+  const onContent: RepairOptions['onContent'] = ({ digest }, holders) => {
+    const hosts = holders.map(({ host }) => host).sort()
+    for (const { path, sizeBytes, copies } of page.get(digest) ?? []) {
+      const state = hosts.length === 0 ? 'lost' : hosts.length < Math.min(copies, hostCount) ? 'short' : 'ok'
+      totals.files++
+      totals.sizeBytes += sizeBytes
+      if (state !== 'ok') totals[state]++
+      else if (!listsAll) continue
+      bar.clear()
+      const word = styled(state === 'ok' ? 'green' : 'red', state.padEnd(5))
+      const where = hosts.length === 0 ? '' : `  (${hosts.join(', ')})`
+      print(
+        json
+          ? JSON.stringify({ path, state, copies, hosts })
+          : `${word}  ${hosts.length} of ${copies}  ${oneLine(path)}${where}`,
+      )
+    }
+    const share = Math.min(1, totals.sizeBytes / Math.max(1, totalBytes))
+    bar.advanceTo(Math.floor(100 * share), `${size(totals.sizeBytes)} of ${size(totalBytes)}`)
+  }
+  const { failures, ...copies } = await repair(system, wishes(), { ...options, onContent })
+  bar.clear()
+  for (const [host, { message }] of failures) note(`${host}: ${message}`)
+  const changes = Object.entries(copies).flatMap(([what, count]) => (count === 0 ? [] : `${count} ${what}`))
+  const summary = `${counted(totals.files, 'file')}, ${size(totals.sizeBytes)}: ${totals.lost} lost, ${totals.short} short of copies.`
+  print(
+    json
+      ? JSON.stringify({ ...totals, ...copies })
+      : summary + (changes.length > 0 ? ` Copies: ${changes.join(', ')}.` : ''),
+  )
+  if (totals.lost > 0)
+    note('No running host has an intact copy of a lost file. Start the hosts that are down, or put the file again.')
+  const isDamageLeft = options.dryRun === true && copies.damaged > 0
+  return totals.lost + totals.short > 0 || isDamageLeft ? exitCode.failed : exitCode.ok
+}
+
+async function countHosts({ member }: System): Promise<number> {
+  const drained = await readDrainedHosts(member.engine)
+  const enrolled = (await hostRows.list(member.engine)).map(({ name }) => name)
+  return new Set([...enrolled, ...member.members().map(({ host }) => host)]).difference(drained).size
+}
+
+/** The files that this system stores at or below a path; those of exported folders have no copies. */
+async function* pagesAt(system: System, path: string, filesMax = filesPerPage): AsyncGenerator<NamedFile[]> {
+  const { records } = await system.fileStore()
+  const top = await system.files.stat(path)
+  if (top.kind !== 'folder' && !(await records.isOwn(top.capability)))
+    throw new CardumenError('wrong-kind', `${oneLine(path)} is neither a stored file nor a folder.`)
+  let page: NamedFile[] = []
+  for await (const found of top.kind === 'folder' ? system.files.walk(path) : [{ ...top, path: '' }]) {
+    if (!mayBeFile(found.capability) || !(await records.isOwn(found.capability))) continue
+    const named = { path: posix.join(path, found.path) }
+    if (found.kind === 'file' && found.digest !== undefined) page.push({ ...found, ...named, digest: found.digest })
+    else note(`${oneLine(named.path)} is left out: its capability does not allow reading, or the file was destroyed.`)
+    if (page.length < filesMax) continue
+    yield page
+    page = []
+  }
+  if (page.length > 0) yield page
+}

@@ -1,0 +1,102 @@
+/**
+ * Copies the contents of a drained host to the others. Only a member of that host can send them, so its daemons do this
+ * before they leave.
+ */
+import { isCardumenError } from '../../../base/cardumen-error.ts'
+import type { Signal } from '../../../base/signal.ts'
+import { sleep } from '../../../kernel/sleep.ts'
+import { isDrainedUntilRestart } from '../../drained-hosts.ts'
+import { inTurn } from '../upkeep/turns.ts'
+import { type Host, hostsOf, repair, type RepairParts } from './repair.ts'
+import { allWishes, type Wish } from './wishes.ts'
+
+const againMs = 2_000
+
+/** The contents on a host that lack copies elsewhere. */
+export interface Stranded {
+  readonly count: number
+  readonly sizeBytes: number
+  /** Why the last attempt left them. */
+  readonly reason: string | undefined
+}
+
+export interface EvacuateOptions {
+  /** Called before each attempt. */
+  readonly onStranded?: (stranded: Stranded) => void
+  readonly signal?: Signal
+}
+
+/**
+ * Resolves when the others have all that the host could give them, or when no member of the host answers. It copies in
+ * the turn of the repair, so that one limit of bandwidth holds for both.
+ * @throws CardumenError `cancelled`, or the member's farewell.
+ */
+export async function evacuate(parts: RepairParts, host: string, options: EvacuateOptions = {}): Promise<void> {
+  const { member } = parts
+  const { signal, onStranded } = options
+  for (let reason: string | undefined; ; await sleep(member.clock, againMs, signal)) {
+    try {
+      const stranded = await strandedOn(parts, host, signal)
+      if (stranded.count === 0) return
+      onStranded?.({ ...stranded, reason })
+      reason = await inTurn(member, 'repairer', signal, (_, signal) => copyStranded(parts, host, signal))
+      if (reason === undefined) return
+    } catch (error) {
+      if (!isCardumenError(error) || member.farewell !== undefined) throw error
+      reason = error.message
+    }
+  }
+}
+
+export async function strandedOn(parts: RepairParts, host: string, signal?: Signal): Promise<Omit<Stranded, 'reason'>> {
+  const stranded = { count: 0, sizeBytes: 0 }
+  for await (const wishes of strandedPages(parts, host, signal)) {
+    stranded.count += wishes.length
+    for (const { sizeBytes } of wishes) stranded.sizeBytes += sizeBytes
+  }
+  return stranded
+}
+
+/** Returns why some are left, if any are. A content of which no host has an intact copy is not waited for. */
+async function copyStranded(parts: RepairParts, host: string, signal: Signal): Promise<string | undefined> {
+  let left = 0
+  const onContent = ({ copies }: Wish, hosts: readonly Host[]): void => {
+    if (hosts.length > 0 && hosts.filter((each) => stays(each, host)).length < copies) left++
+  }
+  const { failures } = await repair(parts, strandedPages(parts, host, signal), {
+    keepsSurplus: true,
+    onContent,
+    signal,
+  })
+  if (left === 0) return undefined
+  return [...failures].map(([name, { message }]) => `${name}: ${message}`)[0] ?? 'Too few hosts are up and have room.'
+}
+
+function stays({ host, isDrained, isTransient }: Host, leaving: string): boolean {
+  return host !== leaving && !isDrained && !isTransient
+}
+
+/** A host that only restarts keeps its copies, so one other copy is enough: it keeps the content readable. */
+async function* strandedPages(parts: RepairParts, name: string, signal: Signal | undefined): AsyncGenerator<Wish[]> {
+  const { engine } = parts.member
+  for await (const wishes of allWishes(engine)) {
+    const hosts = await hostsOf(parts, signal)
+    const leaving = hosts.find(({ host }) => host === name)
+    if (leaving === undefined) return
+    const staying = hosts.filter((host) => stays(host, name))
+    const copiesMax = (await isDrainedUntilRestart(engine, name))
+      ? Math.min(1, staying.length)
+      : Math.max(1, staying.length)
+    const digests = wishes.map(({ digest }) => digest)
+    const [notHere, ...notThere] = await Promise.all(
+      [leaving, ...staying].map(async (host) => new Set(await host.missing(digests, signal))),
+    )
+    const stranded = wishes
+      .map((wish) => ({ ...wish, copies: Math.min(wish.copies, copiesMax) }))
+      .filter(
+        ({ digest, copies }) =>
+          notHere?.has(digest) === false && notThere.filter((missing) => !missing.has(digest)).length < copies,
+      )
+    if (stranded.length > 0) yield stranded
+  }
+}

@@ -1,0 +1,223 @@
+/**
+ * Brings contents to their number of copies: adds, replaces, moves and drops them. Where copies are is stored nowhere, so
+ * each page of contents begins by asking the hosts.
+ *
+ * Any number of members may repair at once, and each may be stopped anywhere, for any time. Only a drop can do harm, and
+ * it goes in this order:
+ *
+ *   1. The repairer writes the row `dropping`. Its revision is the fence of the drops that follow.
+ *   2. It reads the wish again, and has each host that is to keep a copy verify and sync it under its final name.
+ *   3. The other host takes the final name from its copy, checks the fence, and only then removes the file.
+ *
+ * So an earlier drop has either taken its name before step 1, and then step 2 does not count that copy, or it finds the
+ * fence gone and puts the copy back. The turn of the service would not do as the fence, because a drop whose call has
+ * timed out may still happen later in the same turn.
+ */
+import { type CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import type { Signal } from '../../../base/signal.ts'
+import type { Member } from '../../../kernel/member.ts'
+import type { Condition } from '../../../platform/engine.ts'
+import type { Contents } from '../../contents/client.ts'
+import type { ContentHost } from '../../contents/interface.ts'
+import { putRow } from '../upkeep/rows.ts'
+import { Pacer, readBandwidth } from './bandwidth.ts'
+import { place, type Place } from './placement.ts'
+import { allWishes, type Wish, wishedCopies } from './wishes.ts'
+
+const contentsInFlightMax = 8
+/** With a pass every hour, a copy is read about once a month. */
+const scrubShare = 1 / 720
+/** After any other error, a host is not asked again for the rest of the page. */
+const codesOfOneCopy: readonly string[] = ['content-missing', 'disk-full', 'disk-failed']
+const finalCodes: readonly string[] = ['cancelled', 'closed', 'lease-lost']
+
+export interface RepairParts {
+  readonly member: Member
+  readonly contents: Contents
+}
+
+export interface RepairOptions {
+  /** The share of the contents whose copies are compared with their SHA-256; the others only have to exist. Default 0. */
+  readonly checkedShare?: number
+  /** True: only looks, and changes nothing. */
+  readonly dryRun?: boolean | undefined
+  readonly keepsSurplus?: boolean
+  /** Called when a content has all the copies that it will get. `hosts` have one that is not known to be damaged. */
+  readonly onContent?: (wish: Wish, hosts: readonly Host[]) => void
+  readonly signal?: Signal | undefined
+}
+
+/** Numbers of copies. */
+export interface RepairReport {
+  added: number
+  damaged: number
+  replaced: number
+  dropped: number
+  /** The last error of each host that had one. */
+  readonly failures: Map<string, CardumenError>
+}
+
+export type Host = ContentHost & Place
+
+interface Surplus {
+  readonly wish: Wish
+  readonly keepers: readonly Host[]
+  readonly others: readonly Host[]
+}
+
+/** The pass of the service. False if a host failed, so that it should be repeated soon. */
+export async function repairAll(parts: RepairParts, signal?: Signal): Promise<boolean> {
+  const { failures } = await repair(parts, allWishes(parts.member.engine), { checkedShare: scrubShare, signal })
+  return (
+    failures.size === 0 &&
+    (await hostsOf(parts, signal)).length >= new Set(parts.member.members().map(({ host }) => host)).size
+  )
+}
+
+/**
+ * A wish may be lower than that of another holder of the content: no copy is dropped because of it.
+ * @throws CardumenError `cancelled`, and those of the engine. Errors of hosts are in the report.
+ */
+export async function repair(
+  parts: RepairParts,
+  pages: AsyncIterable<readonly Wish[]> | Iterable<readonly Wish[]>,
+  options: RepairOptions = {},
+): Promise<RepairReport> {
+  const report: RepairReport = { added: 0, damaged: 0, replaced: 0, dropped: 0, failures: new Map() }
+  const pacer = new Pacer(parts.member.clock)
+  for await (const wishes of pages) {
+    const [hosts, bytesPerSecond] = await Promise.all([
+      hostsOf(parts, options.signal),
+      readBandwidth(parts.member.engine),
+    ])
+    await new PageRepair(parts.member, hosts, { ...options, pacer, bytesPerSecond }, report).run(wishes)
+  }
+  return report
+}
+
+export async function hostsOf({ member, contents }: RepairParts, signal: Signal | undefined): Promise<Host[]> {
+  const hosts = await contents.hosts(signal)
+  const lasting = new Set(member.members().flatMap(({ host, tags }) => (tags['command'] === undefined ? host : [])))
+  return hosts.map((host) => ({ ...host, isTransient: !lasting.has(host.host) }))
+}
+
+type PageOptions = RepairOptions & { readonly pacer: Pacer; readonly bytesPerSecond: number }
+
+class PageRepair {
+  readonly #member: Member
+  /** Those that still answer. */
+  readonly #hosts: Set<Host>
+  readonly #options: PageOptions
+  readonly #report: RepairReport
+  readonly #surplus: Surplus[] = []
+
+  constructor(member: Member, hosts: readonly Host[], options: PageOptions, report: RepairReport) {
+    this.#member = member
+    this.#hosts = new Set(hosts)
+    this.#options = options
+    this.#report = report
+  }
+
+  async run(wishes: readonly Wish[]): Promise<void> {
+    const digests = wishes.map(({ digest }) => digest)
+    const lookAt = async (host: Host) => {
+      const missing = await this.#ask(host, () => host.missing(digests, this.#options.signal))
+      return { host, missing: new Set(missing ?? digests) }
+    }
+    const found = await Promise.all([...this.#hosts].map(lookAt))
+    await forEach(wishes, (wish) =>
+      this.#complete(wish, new Set(found.flatMap(({ host, missing }) => (missing.has(wish.digest) ? [] : host)))),
+    )
+    if (this.#surplus.length === 0) return
+    const claim = putRow('dropping', {})
+    const { revision } = await this.#member.engine.transact({ then: [claim] })
+    await forEach(this.#surplus, (each) => this.#drop(each, [{ kind: 'revision', key: claim.key, equals: revision }]))
+  }
+
+  async #complete(wish: Wish, holders: Set<Host>): Promise<void> {
+    const { checkedShare = 0, dryRun = false, keepsSurplus = false, onContent } = this.#options
+    const intact = new Set(holders)
+    const isChecked = checkedShare > 0 && this.#member.random.next() < checkedShare
+    if (isChecked) await this.#check(wish, intact)
+    if (!dryRun && holders.size > 0) {
+      const { keepers, hasFailed } = await this.#fill(wish, holders, intact)
+      // The reason may be that the sources are damaged.
+      if (hasFailed && !isChecked && keepers.length < wish.copies) await this.#check(wish, intact)
+      const others = [...holders].filter((host) => !keepers.includes(host))
+      const isSafe = keepers.length === wish.copies && !keepers.some(({ isTransient }) => isTransient)
+      if (isSafe && others.length > 0 && !keepsSurplus) this.#surplus.push({ wish, keepers, others })
+    }
+    onContent?.(wish, [...intact])
+  }
+
+  /** Takes the hosts whose copy is not intact out of the set. */
+  async #check({ digest }: Wish, intact: Set<Host>): Promise<void> {
+    const check = async (host: Host): Promise<void> => {
+      const state = await this.#ask(host, () => host.check(digest, this.#options.signal))
+      if (state === 'damaged') this.#report.damaged++
+      if (state !== 'intact') intact.delete(host)
+    }
+    await Promise.all([...intact].map(check))
+  }
+
+  /** Returns the hosts that should keep a copy, each of which now has one. Where a host fails, the next best is tried. */
+  async #fill(
+    wish: Wish,
+    holders: ReadonlySet<Host>,
+    intact: Set<Host>,
+  ): Promise<{ readonly keepers: Host[]; readonly hasFailed: boolean }> {
+    const { pacer, bytesPerSecond, signal } = this.#options
+    const fits = (host: Host): boolean => holders.has(host) || host.freeBytes >= wish.sizeBytes
+    let candidates = [...this.#hosts].filter((host) => !host.isDrained && fits(host))
+    const candidateCount = candidates.length
+    for (;;) {
+      const keepers = place(candidates, new Set([...holders, ...intact]), wish.copies)
+      const next = keepers.find((host) => !intact.has(host))
+      if (next === undefined) return { keepers, hasFailed: candidates.length < candidateCount }
+      if (this.#hosts.has(next)) await pacer.admit(wish.sizeBytes, bytesPerSecond, signal)
+      if (await this.#fetch(next, wish)) {
+        intact.add(next)
+        this.#report[holders.has(next) ? 'replaced' : 'added']++
+      } else candidates = candidates.filter((host) => host !== next)
+    }
+  }
+
+  async #drop({ wish, keepers, others }: Surplus, fence: readonly Condition[]): Promise<void> {
+    if ((await wishedCopies(this.#member.engine, wish.digest)) > keepers.length) return
+    for (const host of keepers) if (!(await this.#fetch(host, wish))) return
+    for (const host of others)
+      if ((await this.#ask(host, () => host.drop(wish.digest, fence, this.#options.signal))) === true)
+        this.#report.dropped++
+  }
+
+  /** True if the host has verified and synced its copy, or made one. */
+  async #fetch(host: Host, { digest, sizeBytes }: Wish): Promise<boolean> {
+    const { bytesPerSecond, signal } = this.#options
+    const fetch = (): Promise<boolean> => host.fetch({ digest, sizeBytes }, bytesPerSecond, signal).then(() => true)
+    return (await this.#ask(host, fetch)) ?? false
+  }
+
+  /** Undefined if the host failed. */
+  async #ask<Answer>(host: Host, ask: () => Promise<Answer>): Promise<Answer | undefined> {
+    if (!this.#hosts.has(host)) return undefined
+    try {
+      return await ask()
+    } catch (error) {
+      if (!isCardumenError(error) || finalCodes.includes(error.code)) throw error
+      this.#report.failures.set(host.host, error)
+      if (!codesOfOneCopy.includes(error.code)) this.#hosts.delete(host)
+      return undefined
+    }
+  }
+}
+
+/** Works on a few items at once. After an error it starts no more, and throws when the others have ended. */
+async function forEach<Item>(items: readonly Item[], work: (item: Item) => Promise<void>): Promise<void> {
+  const left = items.values()
+  const errors: unknown[] = []
+  const lane = async (): Promise<void> => {
+    for (const item of left) if (errors.length === 0) await work(item).catch((error: unknown) => errors.push(error))
+  }
+  await Promise.all(Array.from({ length: contentsInFlightMax }, lane))
+  if (errors.length > 0) throw errors[0]
+}
