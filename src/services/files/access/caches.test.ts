@@ -1,3 +1,4 @@
+/** Eviction from both caches, and damage to the one on disk. */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -100,6 +100,17 @@ describe('UNIX semantics', () => {
         assert.equal(await stored(), expected)
       }))
 
+  it('keep the changes of a flush whose read was not answered', () =>
+    play(async ({ files, open, stored }) => {
+      const writer = await open('m2', delayed)
+      await writer.append('+')
+      const failure = new CardumenError('timed-out', 'No answer.', { executed: 'unknown' })
+      mock.method(files('m2'), 'stat', () => Promise.reject(failure), { times: 1 })
+      await assert.rejects(writer.flush(), { executed: 'no' })
+      await writer.close()
+      assert.equal(await stored(), 'old+')
+    }))
+
   it('create a file at the open, and do not bring back one that was removed', () =>
     play(async ({ files, open, stored }) => {
       await files('m1').remove(path)

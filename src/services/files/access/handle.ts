@@ -48,7 +48,7 @@ export class Handle implements FileHandle {
   #closing: Promise<void> | undefined
   #cancelDelay: Cancel | undefined
   /** Why a delayed write failed, until a call has reported it. */
-  #failure: unknown
+  #failure: { readonly error: unknown } | undefined
 
   static async open(parts: HandleParts): Promise<Handle> {
     const handle = new Handle(parts)
@@ -161,8 +161,8 @@ export class Handle implements FileHandle {
   }
 
   #reportFailure(): void {
-    const failure = this.#failure
-    if (failure === undefined) return
+    if (this.#failure === undefined) return
+    const failure = this.#failure.error
     this.#failure = undefined
     if (!isCardumenError(failure)) throw failure
     throw restated(failure, { message: `A delayed write to ${this.#parts.path} failed: ${failure.message}` })
@@ -236,7 +236,7 @@ export class Handle implements FileHandle {
   #onDelay(): void {
     this.#cancelDelay = undefined
     if (this.#closing !== undefined) return
-    this.#lastCall = this.#lastCall.then(() => this.#store()).catch((error: unknown) => (this.#failure = error))
+    this.#lastCall = this.#lastCall.then(() => this.#store()).catch((error: unknown) => (this.#failure = { error }))
   }
 
   /** Makes the changes the current version. After an error they are kept only if they certainly were not stored. */

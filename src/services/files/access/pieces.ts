@@ -9,7 +9,7 @@ import { FileService } from '../interface.ts'
 import { collected } from '../options.ts'
 import { DiskCache, MemoryCache, type PieceName } from './caches.ts'
 import type { Policy } from './policy.ts'
-import type { Version } from './versions.ts'
+import { failUnchanged, type Version } from './versions.ts'
 
 const clientCacheBytesMax = 128 * 1_048_576
 /** For one piece, including the time until another member has taken over from a server that died. */
@@ -32,7 +32,7 @@ export class Pieces {
     const name = { digest: version.digest, offset, sizeBytes: Math.min(pieceBytes, version.sizeBytes - offset) }
     const cached = await this.#caches[cache]?.get(name)
     if (cached !== undefined) return cached
-    const bytes = await this.fetch(version.capability, name, cache === 'server-memory')
+    const bytes = await this.fetch(version.capability, name, cache === 'server-memory').catch(failUnchanged)
     await this.#caches[cache]?.set(name, bytes)
     return bytes
   }

@@ -1,3 +1,4 @@
+/** The combinations of options that `files.open` refuses. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { OpenFileOptions } from './interface.ts'

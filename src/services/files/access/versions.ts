@@ -1,5 +1,5 @@
 /** What handles and transactions share: finding the version at a path, and trying again after a lost race for a row. */
-import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { sleep } from '../../../kernel/sleep.ts'
@@ -17,8 +17,13 @@ export async function statIfExists(files: BasicFiles, path: string): Promise<Sta
     return await files.stat(path)
   } catch (error) {
     if (isCardumenError(error, 'name-unknown')) return undefined
-    throw error
+    return failUnchanged(error)
   }
+}
+
+/** A read with an unknown outcome has changed nothing, so the write that needed it can be repeated. */
+export function failUnchanged(error: unknown): never {
+  throw isCardumenError(error) ? restated(error, { executed: 'no' }) : error
 }
 
 /** @throws CardumenError `wrong-kind` */
