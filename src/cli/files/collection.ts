@@ -30,7 +30,7 @@ export async function runCollection(options: CollectCommandOptions): Promise<voi
   await using system = await joinExisting(options)
   if (setGrace !== undefined) {
     await setGraceMs(system.member.engine, setGrace)
-    return print(json ? JSON.stringify({ graceMs: setGrace }) : `The time of grace is ${duration(setGrace)}.`)
+    return print(json ? JSON.stringify({ graceMs: setGrace }) : `The time of grace is ${time(setGrace)}.`)
   }
   const onFile = (file: CollectedFile): void => {
     const { fate, sizeBytes, path, object } = file
@@ -47,7 +47,7 @@ export async function runCollection(options: CollectCommandOptions): Promise<voi
     { title: 'WHY', cell: (fate) => fateMeanings[fate] },
   ]
   print(tableOf(columns, Object.keys(fateMeanings) as Fate[]))
-  print(`The time of grace is ${duration(report.graceMs)}.${dryRun ? ' No file was changed.' : ''}`)
+  print(`The time of grace is ${time(report.graceMs)}.${dryRun ? ' No file was changed.' : ''}`)
 }
 
 const deletedColumns: readonly Column<DeletedFile>[] = [
@@ -80,7 +80,6 @@ export async function printUsage(options: StandardOptions): Promise<void> {
   const usage = await usageOf(system)
   if (options.json === true) return print(JSON.stringify(usage))
   const { reads, writes, sinceMs, contents, unnamed } = usage
-  const time = (ms: number): string => duration(ms).replace(/ 0 \w+$/, '')
   printDistribution('Sizes', 'the files that something names', usage.sizes, size)
   printDistribution('Ages', 'the same files, since they were created', usage.ages, time)
   printDistribution('Lifetimes', 'files removed or overwritten within the time of grace', usage.lifetimes, time)
@@ -91,6 +90,11 @@ export async function printUsage(options: StandardOptions): Promise<void> {
   printHeading('Space', 'the records of all files; without copies')
   print(`${size(contents.bytes)} in ${counted(contents.count, 'content')}, ${contents.shared} shared by several files`)
   print(`${size(unnamed.bytes)} in ${counted(unnamed.files, 'file')} that nothing names`)
+}
+
+/** "7 d" instead of "7 d 0 h". */
+function time(ms: number): string {
+  return duration(ms).replace(/ 0 \w+$/, '')
 }
 
 function printHeading(title: string, source: string): void {

@@ -5,7 +5,8 @@ import type { Member } from '../../../kernel/member.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { Entry } from '../../../platform/engine.ts'
 
-const smallRowsPerPage = 500
+/** Larger pages are faster, but make the heap grow. */
+const smallRowsPerPage = 128
 /** For rows that may have a megabyte each. */
 const anyRowsPerPage = 32
 /** A page costs about as much as this many rows. */

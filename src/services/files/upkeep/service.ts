@@ -9,11 +9,9 @@ import type { MemberEntry } from '../../../kernel/membership.ts'
 import type { Owned } from '../../../kernel/ownership.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import { DrainedHosts } from '../../drained-hosts.ts'
-import { decodeRecord, type FileRecord, objectOfKey, recordPrefix } from '../rows.ts'
 import { collectAs } from './collection.ts'
 import type { UpkeepParts } from './marking.ts'
 import { currentRevision, putRow, readRow } from './rows.ts'
-import { Scanner } from './scanner.ts'
 import { type Duty, inTurn } from './turns.ts'
 
 export const passEveryMs = 3_600_000
@@ -73,15 +71,6 @@ export async function offerUpkeep(parts: UpkeepParts, options: UpkeepOptions = {
     for (const remove of listeners) remove()
     await drained?.close()
   }
-}
-
-/** All records in pages, including the condemned ones, which may still be brought back. */
-export async function* recordPages(
-  member: Member,
-  signal: Signal | undefined,
-): AsyncGenerator<readonly (FileRecord & { readonly object: number })[]> {
-  for await (const entries of new Scanner(member, signal).pages(recordPrefix))
-    yield entries.map(({ key, value }) => ({ ...decodeRecord(value), object: objectOfKey(key) }))
 }
 
 /** One member's offer of one duty. */
