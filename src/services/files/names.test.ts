@@ -1,6 +1,7 @@
+/** File names as names of rows, and back. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import fc from 'fast-check'
+import { fc } from '../../../test/seeded-properties.ts'
 import { isName } from '../directory/client.ts'
 import { fileNameOf, rowNameOf, rowPathOf } from './names.ts'
 
