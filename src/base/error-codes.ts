@@ -47,6 +47,7 @@ export const errorCodes = {
   'disk-failed': 'A disk operation failed; data that was not synced counts as lost.',
   'content-missing': 'No running host has an intact copy of a large value.',
   'digest-mismatch': 'The bytes of a file do not have the SHA-256 that was expected.',
+  'file-changed': 'A file on disk changed while it was read.',
   'engine-failed': 'An operation of the engine failed.',
   'engine-refused': 'etcd refused the user or the password, as it does for a host that was expelled.',
   'system-absent': 'No system is running in this state folder, or etcd has none under the prefix.',

@@ -25,6 +25,7 @@ import { exploreCommand } from './commands/explore.ts'
 import { exportCommand } from './commands/export.ts'
 import { collectCommand, undeleteCommand, usageCommand } from './commands/file-collection.ts'
 import { copiesCommand, verifyCommand } from './commands/file-copies.ts'
+import { catCommand, cpCommand, duCommand, getCommand, putCommand, statCommand } from './commands/files.ts'
 import { gatewayCommand } from './commands/gateway.ts'
 import { hostCommand, tokenCommand } from './commands/hosts.ts'
 import { httpCommand } from './commands/http.ts'
@@ -107,6 +108,12 @@ export const commands: readonly CommandDefinition[] = [
   mkdirCommand,
   rmCommand,
   mvCommand,
+  putCommand,
+  getCommand,
+  catCommand,
+  cpCommand,
+  statCommand,
+  duCommand,
   chmodCommand,
   exportCommand,
   undeleteCommand,

@@ -33,7 +33,7 @@ function tellCause(cause: unknown): void {
   if (cause instanceof Error && cause.stack !== undefined) note(cause.stack)
 }
 
-function isSystemError(error: unknown): error is NodeJS.ErrnoException & { code: string } {
+export function isSystemError(error: unknown): error is NodeJS.ErrnoException & { code: string } {
   return error instanceof Error && 'syscall' in error && 'code' in error && typeof error.code === 'string'
 }
 

@@ -32,3 +32,15 @@ export function pathsTo(path: string): readonly string[] {
   const names = path.split('/').filter((name) => name !== '')
   return names.map((_, at) => `/${names.slice(0, at + 1).join('/')}`)
 }
+
+/** For commands that take `SOURCE… TARGET`. */
+export function splitTarget(
+  first: string,
+  others: readonly string[],
+): { readonly sources: readonly string[]; readonly target: string } {
+  return { sources: [first, ...others.slice(0, -1)], target: others.at(-1) ?? first }
+}
+
+export const patternHelp = `
+Quote a pattern, so that the shell leaves it alone: * ? [a-z] {a,b} match within
+a name, ** any number of folders. A name that exists is never taken as a pattern.`

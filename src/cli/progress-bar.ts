@@ -22,7 +22,12 @@ export class ProgressBar implements Disposable {
 
   /** `remark` is shown after the numbers. */
   advanceTo(done: number, remark = ''): void {
-    if (this.#isShown) process.stderr.write(clearLine + this.#line(done, remark))
+    this.show(this.#total === 0 ? 1 : done / this.#total, `${done}/${this.#total}${remark === '' ? '' : `, ${remark}`}`)
+  }
+
+  /** For work that has figures of its own. `share` goes from 0 to 1. */
+  show(share: number, figures: string): void {
+    if (this.#isShown) process.stderr.write(clearLine + this.#line(Math.min(1, share), figures))
   }
 
   clear(): void {
@@ -33,11 +38,11 @@ export class ProgressBar implements Disposable {
     this.clear()
   }
 
-  #line(done: number, remark: string): string {
-    const figures = ` ${done}/${this.#total}${remark === '' ? '' : `, ${remark}`}`
-    const room = (process.stderr.columns || columnsDefault) - this.#label.length - figures.length - 2
-    const columns = Math.max(0, Math.min(barColumnsMax, room))
-    const filled = this.#total === 0 ? columns : Math.round((columns * done) / this.#total)
-    return `${this.#label} ${styledError('green', '█'.repeat(filled))}${styledError('dim', '░'.repeat(columns - filled))}${figures}`
+  /** The line never wraps, because only its last row could be redrawn. */
+  #line(share: number, figures: string): string {
+    const room = Math.max(0, (process.stderr.columns || columnsDefault) - this.#label.length - 3)
+    const columns = Math.max(0, Math.min(barColumnsMax, room - figures.length))
+    const filled = Math.round(columns * share)
+    return `${this.#label} ${styledError('green', '█'.repeat(filled))}${styledError('dim', '░'.repeat(columns - filled))} ${figures.slice(0, room)}`
   }
 }

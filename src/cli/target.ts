@@ -13,6 +13,7 @@ import type { System } from '../services/system.ts'
 import { capabilitiesAt } from './capability-facts.ts'
 import { checkedPath, isPath } from './path-text.ts'
 import { type StandardOptions, argument } from './command.ts'
+import { meantRowPath } from './files/typed-paths.ts'
 import { readText } from './text-file.ts'
 import { joinExisting } from './joined.ts'
 import { usageError } from './failure.ts'
@@ -25,7 +26,7 @@ const inputBytesMax = 64 * 1_024
  * @throws CardumenError `capability-invalid`, `option-invalid`.
  */
 export async function clientTargetOf(system: System, text: string): Promise<string | Capability> {
-  if (isPath(text)) return checkedPath(text) === '/' ? system.directory.capability : checkedPath(text)
+  if (isPath(text)) return checkedPath(text) === '/' ? system.directory.capability : await meantRowPath(system, text)
   if (!isSecret(text)) return checkedName(text)
   const [capability, ...others] = await secretsOf(text)
   if (capability === undefined || others.length > 0) throw usageError('Give exactly one capability.')
@@ -34,7 +35,7 @@ export async function clientTargetOf(system: System, text: string): Promise<stri
 
 /** Returns all capabilities: for a path, those of its row; for a name, one per server; for stdin, one per line. */
 export async function capabilitiesOf(system: System, text: string): Promise<readonly Capability[]> {
-  if (isPath(text)) return await capabilitiesAt(system.directory, checkedPath(text))
+  if (isPath(text)) return await capabilitiesAt(system.directory, await meantRowPath(system, text))
   if (isSecret(text)) return await secretsOf(text)
   const name = checkedName(text)
   const servers = system.member.servers(name)

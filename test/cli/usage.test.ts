@@ -8,6 +8,7 @@ import { Sandbox } from './fixtures/sandbox.ts'
 const commands = [
   ...['up', 'down', 'status', 'ps', 'run', 'kill', 'call', 'trace', 'doctor', 'backup', 'restore', 'migrate'],
   ...['ls', 'tree', 'enter', 'mkdir', 'rm', 'mv', 'chmod', 'cap', 'info', 'touch', 'params', 'audit'],
+  ...['put', 'get', 'cat', 'cp', 'stat', 'du'],
 ]
 
 describe('the command line', () => {

@@ -7,13 +7,18 @@
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Row } from '../../services/directory/changes.ts'
+import { fileNameOf, rowPathOf } from '../../services/files/names.ts'
 import type { System } from '../../services/system.ts'
 import { argument, type CommandDefinition, option, type StandardOptions } from '../command.ts'
+import { timeText } from '../facts.ts'
+import { fileOf, matchesOf } from '../files/typed-paths.ts'
+import { jsonLine, visible } from '../files/visible-text.ts'
 import { joinExisting } from '../joined.ts'
-import { checkedPath, lastName } from '../path-text.ts'
+import { checkedPath, folderOf, lastName, pathWithin, patternHelp } from '../path-text.ts'
 import { masksText, plusJoined } from '../rights-text.ts'
 import { type Column, tableOf } from '../table.ts'
 import { outputDrained, print } from '../terminal.ts'
+import { size } from '../units.ts'
 
 interface Options extends StandardOptions {
   readonly long?: boolean
@@ -24,22 +29,29 @@ export const lsCommand: CommandDefinition = {
   summary: 'list the names in a directory',
   description: 'Lists the names in a directory; by default in the root. Names of directories end with "/".',
   inputs: [
-    argument('[path]', 'a directory, or a single name', '/'),
-    option('-l, --long', 'also print rights, masks, and the description of each object'),
+    argument('[path]', 'a directory, a single name, or a pattern', '/'),
+    option('-l, --long', 'also print rights, masks, the size of each file and the description of other objects'),
     option('--json', 'print JSON, one line per name'),
   ],
+  notes: [patternHelp],
   examples: [
     ['cardumen ls', 'the root'],
     ['cardumen ls -l /services', 'with rights, masks and objects'],
+    ["cardumen ls -l '/docs/*.pdf'", 'the paths that match, with sizes'],
     ['cardumen ls /services --json | jq -r .name', 'for a script'],
   ],
   async run(options: Options, given: string) {
-    const path = checkedPath(given)
+    checkedPath(given)
     await using system = await joinExisting(options)
+    const { paths, isPattern } = await matchesOf(system, given)
+    const [path = '/'] = paths
+    const isLong = options.long === true
     let hasHeading = true
-    for await (const rows of rowPagesOf(system, path, options.long === true)) {
-      if (options.json === true) for (const row of rows) print(JSON.stringify(row))
-      else if (options.long !== true) for (const row of rows) print(nameOf(row))
+    for await (const rows of isPattern
+      ? matchPagesOf(system, paths, isLong)
+      : rowPagesOf(system, rowPathOf(path), isLong)) {
+      if (options.json === true) for (const row of rows) print(jsonLine(row))
+      else if (!isLong) for (const row of rows) print(nameOf(row))
       else if (rows.length > 0) print(tableOf(columns, rows, { hasHeading }))
       hasHeading = false
       await outputDrained()
@@ -55,11 +67,11 @@ const columns: readonly Column<ListedRow>[] = [
   { title: 'ENTERED', isWhole: true, cell: ({ enteredAt }) => enteredAt?.slice(0, 19) ?? '-' },
   { title: 'BY', cell: ({ enteredBy }) => enteredBy ?? '-' },
   { title: 'NAME', cell: nameOf },
-  { title: 'OBJECT', cell: ({ object }) => object ?? '-' },
+  { title: 'OBJECT', cell: ({ object }) => visible(object ?? '-') },
 ]
 
 function nameOf({ name, isDirectory }: ListedRow): string {
-  return isDirectory ? `${name}/` : name
+  return visible(isDirectory ? `${name}/` : name)
 }
 
 interface ListedRow {
@@ -77,6 +89,10 @@ interface ListedRow {
   readonly masks?: string
   /** The object's description, or the error code in parentheses. */
   readonly object?: string
+  /** Only for files, like the next two. */
+  readonly sizeBytes?: number
+  readonly modifiedMs?: number
+  readonly digest?: string | undefined
 }
 
 const rowsPerPage = 512
@@ -104,12 +120,28 @@ async function* rowPagesOf(system: System, path: string, isLong: boolean): Async
   yield await listed(system, page, isLong)
 }
 
+/** Each row has its whole path as its name. */
+async function* matchPagesOf(
+  system: System,
+  paths: readonly string[],
+  isLong: boolean,
+): AsyncGenerator<readonly ListedRow[]> {
+  const rows: Row[] = []
+  for (const [folder, matches] of Map.groupBy(paths.map(rowPathOf), folderOf)) {
+    const names = new Set(matches.map(lastName))
+    for await (const row of system.directory.list(folder, { columns: isLong, capabilities: isLong }))
+      if (names.has(row.name)) rows.push({ ...row, name: pathWithin(folder, row.name) })
+  }
+  for (let at = 0; at < rows.length; at += rowsPerPage)
+    yield await listed(system, rows.slice(at, at + rowsPerPage), isLong)
+}
+
 async function listed(system: System, rows: readonly Row[], isLong: boolean): Promise<readonly ListedRow[]> {
   if (!isLong) return rows.map(rowOf)
   const long: ListedRow[] = []
   for (let at = 0; at < rows.length; at += askedAtOnceMax) {
     const some = rows.slice(at, at + askedAtOnceMax)
-    const asked = some.map(async (row) => ({ ...rowOf(row), object: await lineOf(system, row.capabilities?.[0]) }))
+    const asked = some.map(async (row) => ({ ...rowOf(row), ...(await objectOf(system, row.capabilities?.[0])) }))
     long.push(...(await Promise.all(asked)))
   }
   return long
@@ -117,7 +149,7 @@ async function listed(system: System, rows: readonly Row[], isLong: boolean): Pr
 
 function rowOf(row: Row): ListedRow {
   return {
-    name: row.name,
+    name: row.name.split('/').map(fileNameOf).join('/'),
     isDirectory: row.isDirectory,
     rights: plusJoined(row.rights),
     count: row.count,
@@ -131,16 +163,24 @@ function rowOf(row: Row): ListedRow {
 async function onlyRow(system: System, path: string, isLong: boolean): Promise<ListedRow> {
   const { capability, capabilities, version } = await system.directory.lookup(path)
   return {
-    name: lastName(path),
+    name: fileNameOf(lastName(path)),
     isDirectory: false,
     rights: plusJoined(capability.rights),
     count: capabilities.length,
     version,
     ...(isLong && {
       masks: masksText(await system.directory.getMasks(path)),
-      object: await lineOf(system, capability),
+      ...(await objectOf(system, capability)),
     }),
   }
+}
+
+/** The size comes first, so that it remains if the cell is shortened. */
+async function objectOf(system: System, capability: Capability | undefined): Promise<Partial<ListedRow>> {
+  const file = await fileOf(system, capability)
+  if (file === undefined) return { object: await lineOf(system, capability) }
+  const { sizeBytes, modifiedMs, digest } = file
+  return { object: `${size(sizeBytes)}, ${timeText(modifiedMs)}`, sizeBytes, modifiedMs, digest }
 }
 
 async function lineOf(system: System, capability: Capability | undefined): Promise<string> {

@@ -6,10 +6,13 @@
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Row } from '../../services/directory/changes.ts'
+import { rowPathOf } from '../../services/files/names.ts'
 import type { System } from '../../services/system.ts'
 import { argument, type CommandDefinition, option, type StandardOptions } from '../command.ts'
+import { Failures, folderRefused } from '../files/failures.ts'
+import { allMatchesOf, fileOf, meantPath, meantRowPath, outermost } from '../files/typed-paths.ts'
 import { joinExisting } from '../joined.ts'
-import { checkedPath, folderOf, lastName, pathsTo, pathWithin } from '../path-text.ts'
+import { checkedPath, folderOf, lastName, pathsTo, pathWithin, patternHelp, splitTarget } from '../path-text.ts'
 import { parseMasks, withMasks } from '../rights-text.ts'
 import { capabilitiesOf, targetHelp } from '../target.ts'
 
@@ -32,8 +35,9 @@ export const chmodCommand: CommandDefinition = {
   ],
   async run(options: StandardOptions, masks: string, given: string) {
     const wanted = parseMasks(masks)
-    const path = checkedPath(given)
+    checkedPath(given)
     await using system = await joinExisting(options)
+    const path = await meantRowPath(system, given)
     const present = await presentRow(system, path)
     const { version: expected } = present
     await system.directory.chmod(path, withMasks(present.masks ?? [], wanted), { expected })
@@ -76,9 +80,10 @@ export const enterCommand: CommandDefinition = {
     ['cardumen enter /here/mail /services/mail', 'a second name for the same object'],
   ],
   async run(options: EnterOptions, given: string, targets: readonly string[]) {
-    const path = checkedPath(given)
+    checkedPath(given)
     const masks = masksOf(options.masks)
     await using system = await joinExisting(options)
+    const path = await meantRowPath(system, given)
     const capabilities: Capability[] = []
     for (const target of targets) capabilities.push(...(await capabilitiesOf(system, target)))
     if (options.replace === true) {
@@ -111,9 +116,10 @@ export const mkdirCommand: CommandDefinition = {
     ['cardumen mkdir /private --masks owner=all,group=,other=', 'for holders of "owner" only'],
   ],
   async run(options: MkdirOptions, given: string) {
-    const path = checkedPath(given)
+    checkedPath(given)
     const masks = masksOf(options.masks)
     await using system = await joinExisting(options)
+    const path = await meantRowPath(system, given)
     if (options.parents !== true) await system.directory.create(path, masks)
     else for (const each of pathsTo(path)) await ensureDirectory(system, each, masks)
   },
@@ -121,51 +127,96 @@ export const mkdirCommand: CommandDefinition = {
 
 interface RmOptions extends StandardOptions {
   readonly destroy?: boolean
+  readonly recursive?: boolean
 }
 
 export const rmCommand: CommandDefinition = {
   name: 'rm',
-  summary: 'remove a name from its directory',
+  summary: 'remove names from their directories',
   description:
     'Removes the name. The object stays: anyone who holds a capability for it can still use it.\nWith --destroy, the object is destroyed first, and the name is removed only if that succeeded.',
   inputs: [
-    argument('<path>', 'name to remove'),
+    argument('<path...>', 'names to remove, or patterns'),
+    option('-r, --recursive', 'also remove all names below a directory, and destroy it').conflicts('destroy'),
     option('--destroy', 'destroy the object too; a directory must be empty'),
   ],
+  notes: [patternHelp],
   examples: [
     ['cardumen rm /services/mail', 'remove only the name'],
     ['cardumen rm --destroy /old', 'remove an empty directory and its name'],
+    ["cardumen rm -r /drafts '/logs/*.gz'", 'remove a folder, and the files that match'],
   ],
-  async run(options: RmOptions, given: string) {
-    const path = checkedPath(given)
+  async run(options: RmOptions, given: readonly string[]) {
+    for (const path of given) checkedPath(path)
     await using system = await joinExisting(options)
-    if (options.destroy !== true) {
-      await system.directory.remove(path)
-      return
-    }
-    const { capabilities, version } = await system.directory.lookup(path)
-    for (const capability of capabilities) await system.standard(capability).destroy()
-    await system.directory.remove(path, { expected: version })
+    const failures = new Failures()
+    const { paths, isPattern } = await allMatchesOf(system, given, failures)
+    for (const path of options.recursive === true ? outermost(paths) : new Set(paths))
+      await failures.attempt(path, () => remove(system, path, options, isPattern))
+    return failures.exitCode
   },
+}
+
+/** Files are removed through `system.files`, which notes their paths for `undelete`. */
+async function remove(system: System, path: string, options: RmOptions, isPattern: boolean): Promise<void> {
+  const rowPath = rowPathOf(path)
+  if (options.destroy === true) {
+    const { capabilities, version } = await system.directory.lookup(rowPath)
+    for (const capability of capabilities) await system.standard(capability).destroy()
+    await system.directory.remove(rowPath, { expected: version })
+  } else if (options.recursive === true || (await isFile(system, path)))
+    await system.files.remove(path, { recursive: options.recursive })
+  else if (isPattern && (await presentRow(system, rowPath)).isDirectory) throw folderRefused(path)
+  else await system.directory.remove(rowPath)
+}
+
+interface MvOptions extends StandardOptions {
+  readonly replace?: boolean
 }
 
 export const mvCommand: CommandDefinition = {
   name: 'mv',
-  summary: 'rename a name, or move it',
+  summary: 'rename a name, or move names',
   description:
-    'Moves a name, with its capabilities and masks, in one atomic step: readers always see exactly one of the two names.\nIf TO ends with "/", it is the directory to move the name into. An existing name is never replaced.',
-  inputs: [argument('<from>', 'existing name'), argument('<to>', 'new name')],
+    'Moves a name, with its capabilities and masks, in one atomic step: readers always see exactly one of the two names.\nIf TO ends with "/", or there are several names, it is the directory to move them into. An existing name is never replaced, except a file with --replace.',
+  inputs: [
+    argument('<from>', 'existing name, or a pattern'),
+    argument('<to...>', 'new name; more existing names may come before it'),
+    option('--replace', 'let a file replace another file'),
+  ],
+  notes: [patternHelp],
   examples: [
     ['cardumen mv /services/mail /services/post', 'rename it'],
     ['cardumen mv /services/mail /old/', 'keep the name, in another directory'],
+    ["cardumen mv '/inbox/*.pdf' /docs/", 'move all that match'],
   ],
-  async run(options: StandardOptions, givenSource: string, givenTarget: string) {
-    const source = checkedPath(givenSource)
-    const target = checkedPath(givenTarget)
-    const isInto = givenTarget.endsWith('/')
+  async run(options: MvOptions, first: string, others: readonly string[]) {
+    const { sources, target: given } = splitTarget(first, others)
+    for (const path of [...sources, given]) checkedPath(path)
     await using system = await joinExisting(options)
-    await system.directory.move(source, isInto ? pathWithin(target, lastName(source)) : target)
+    const failures = new Failures()
+    const { paths, isPattern } = await allMatchesOf(system, sources, failures)
+    const isInto = given.endsWith('/') || isPattern || sources.length > 1
+    const moved = new Set<string>()
+    for (const source of outermost(paths))
+      await failures.attempt(source, async () => {
+        const isOfFile = await isFile(system, source)
+        const to = await meantPath(system, given, !isOfFile)
+        const target = isInto ? pathWithin(to, lastName(source)) : to
+        // Of two sources with the same name, the second must not replace the first.
+        if (isOfFile)
+          await system.files.move(source, target, { overwrite: options.replace === true && !moved.has(target) })
+        else await system.directory.move(rowPathOf(source), rowPathOf(target))
+        moved.add(target)
+      })
+    return failures.exitCode
   },
+}
+
+/** If the name cannot be looked up, the change itself reports why. */
+async function isFile(system: System, path: string): Promise<boolean> {
+  const found = await system.directory.lookup(rowPathOf(path)).catch(() => undefined)
+  return (await fileOf(system, found?.capability)) !== undefined
 }
 
 function masksOf(text: string | undefined): { readonly masks?: readonly number[] } {

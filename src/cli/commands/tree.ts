@@ -9,12 +9,15 @@
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Row } from '../../services/directory/changes.ts'
+import { fileNameOf } from '../../services/files/names.ts'
 import type { System } from '../../services/system.ts'
 import { argument, type CommandDefinition, option, type StandardOptions, wholeNumber } from '../command.ts'
+import { fileOf, meantRowPath } from '../files/typed-paths.ts'
+import { visible } from '../files/visible-text.ts'
 import { joinExisting } from '../joined.ts'
 import { checkedPath, pathWithin } from '../path-text.ts'
 import { note, outputDrained, print, styled } from '../terminal.ts'
-import { counted } from '../units.ts'
+import { counted, size } from '../units.ts'
 
 interface Options extends StandardOptions {
   readonly depth?: number
@@ -36,19 +39,25 @@ export const treeCommand: CommandDefinition = {
     ['cardumen tree /services --depth 2', 'two levels of one directory'],
   ],
   async run(options: Options, given: string) {
-    const path = checkedPath(given)
+    checkedPath(given)
     await using system = await joinExisting(options)
+    const path = await meantRowPath(system, given)
     let directories = 0
     let names = 0
     for await (const { branches, name, isDirectory, remark } of treeOf(system, path, options.depth ?? depthMax)) {
       const isBelow = branches !== ''
       if (isBelow) names++
       if (isBelow && isDirectory) directories++
-      print(`${styled('dim', branches)}${name}${remark === undefined ? '' : styled('dim', `  ${remark}`)}`)
+      print(`${styled('dim', branches)}${shown(name)}${remark === undefined ? '' : styled('dim', `  ${remark}`)}`)
       await outputDrained()
     }
     note(`${counted(names, 'name')}, including ${counted(directories, 'directory', 'directories')}.`)
   },
+}
+
+/** A name or a path of the directory, in real file names. */
+function shown(path: string): string {
+  return visible(path.split('/').map(fileNameOf).join('/'))
 }
 
 interface TreeLine {
@@ -56,8 +65,8 @@ interface TreeLine {
   readonly branches: string
   readonly name: string
   readonly isDirectory: boolean
-  /** Why nothing is drawn below it. */
-  readonly remark?: string
+  /** The size of a file, or why nothing is drawn below a directory. */
+  readonly remark?: string | undefined
 }
 
 interface Walk {
@@ -78,7 +87,7 @@ interface Place {
 async function* treeOf(system: System, path: string, depthMax: number): AsyncGenerator<TreeLine> {
   const { capability } = path === '/' ? system.directory : await system.directory.lookup(path)
   const walk: Walk = { system, depthMax, drawn: new Map([[Capability.partsOf(capability).object, path]]) }
-  const rows = system.directory.list(path)
+  const rows = system.directory.list(path, { capabilities: true })
   const first = await rows.next()
   yield { branches: '', name: path, isDirectory: true }
   yield* below(walk, { path, depth: 1, indentation: '' }, first, rows)
@@ -91,7 +100,7 @@ async function* below(
   rows: AsyncGenerator<Row>,
 ): AsyncGenerator<TreeLine> {
   for (let next = first; next.done !== true; ) {
-    const { name, directory } = next.value
+    const { name, directory, capabilities } = next.value
     next = await rows.next()
     const isLast = next.done === true
     const branches = place.indentation + (isLast ? '└── ' : '├── ')
@@ -100,8 +109,10 @@ async function* below(
       depth: place.depth + 1,
       indentation: place.indentation + (isLast ? '    ' : '│   '),
     }
-    if (directory === undefined) yield { branches, name, isDirectory: false }
-    else yield* directoryLines(walk, inside, { branches, name: `${name}/`, isDirectory: true }, directory)
+    if (directory === undefined) {
+      const file = await fileOf(walk.system, capabilities?.[0])
+      yield { branches, name, isDirectory: false, remark: file && size(file.sizeBytes) }
+    } else yield* directoryLines(walk, inside, { branches, name: `${name}/`, isDirectory: true }, directory)
   }
 }
 
@@ -109,7 +120,7 @@ async function* directoryLines(walk: Walk, place: Place, line: TreeLine, directo
   const { path, depth } = place
   const drawnAs = walk.drawn.get(directory)
   if (drawnAs !== undefined) {
-    const remark = isAbove(drawnAs, path) ? `a cycle: this is ${drawnAs}` : `the same as ${drawnAs}`
+    const remark = isAbove(drawnAs, path) ? `a cycle: this is ${shown(drawnAs)}` : `the same as ${shown(drawnAs)}`
     yield { ...line, remark }
     return
   }
@@ -117,7 +128,7 @@ async function* directoryLines(walk: Walk, place: Place, line: TreeLine, directo
     yield line
     return
   }
-  const rows = walk.system.directory.list(path)
+  const rows = walk.system.directory.list(path, { capabilities: true })
   const first = await begun(rows)
   if (typeof first === 'string') yield { ...line, remark: `(${first})` }
   else {

@@ -7,8 +7,10 @@
  */
 import { homedir } from 'node:os'
 import type { SystemLocation } from '../../node/state-folder.ts'
+import { fileNameOf, rowPathOf } from '../../services/files/names.ts'
 import type { System } from '../../services/system.ts'
 import type { StandardOptions } from '../command.ts'
+import { visible } from '../files/visible-text.ts'
 import { joinRunning, membersOf, namesOf } from '../joined.ts'
 import type { ValueKind } from './shape.ts'
 import type { Wanted } from './wanted.ts'
@@ -56,9 +58,11 @@ async function lookUp(kind: FoundKind, start: string, options: StandardOptions, 
 /** Adds the rows of the directory that the path has reached so far. */
 async function addPaths(system: System, start: string, found: string[]): Promise<void> {
   const folder = start.slice(0, start.lastIndexOf('/') + 1) || '/'
-  const typed = start.slice(start.lastIndexOf('/') + 1)
-  for await (const { name, isDirectory } of system.directory.list(folder, { prefix: typed })) {
-    found.push(`${folder}${name}${isDirectory ? '/' : ''}`)
+  // Only this much of a file's name is certain to be the same in its row.
+  const [prefix = ''] = /^[\w.-]*/.exec(start.slice(start.lastIndexOf('/') + 1)) ?? []
+  for await (const { name, isDirectory } of system.directory.list(rowPathOf(folder), { prefix })) {
+    const path = `${folder}${fileNameOf(name)}${isDirectory ? '/' : ''}`
+    if (path.startsWith(start) && visible(path) === path) found.push(path)
     if (found.length >= candidatesMax) break
   }
 }

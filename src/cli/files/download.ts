@@ -1,0 +1,118 @@
+/**
+ * Writes the files and folders of `get` on this machine.
+ *
+ * A file is written beside its target, checked, synced and renamed, so the target is always the old file or the new one.
+ * The partial file is named after the target and the contents, so that a later `get` of the same contents continues it.
+ * Below the target that the user named, no symbolic link is followed: it could lead out of the target.
+ */
+import { createHash, randomUUID } from 'node:crypto'
+import { constants, type Stats } from 'node:fs'
+import { type FileHandle, lstat, mkdir, open, realpath, rename, rm, stat } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import type { Files, FileStat } from '../../services/files/interface.ts'
+import { isSystemError } from '../failure.ts'
+import { pathWithin } from '../path-text.ts'
+import { wrongKind } from './failures.ts'
+import { hashOf } from './local-reading.ts'
+import { continuedBytesMin, type FileJob, type Outcome } from './transfer.ts'
+
+type Job = FileJob<FileStat>
+
+const { O_CREAT, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_RDWR } = constants
+
+export async function makeLocalFolder(path: string, isNamed: boolean): Promise<void> {
+  const present = await presentAt(path, isNamed)
+  if (present === undefined) await mkdir(path, { recursive: isNamed })
+  else if (present.isSymbolicLink()) throw wrongKind(path, 'a symbolic link, and nothing is written through it')
+  else if (!present.isDirectory()) throw new CardumenError('not-a-directory', `${path} exists and is not a folder.`)
+}
+
+export async function presentAt(path: string, followsLinks: boolean): Promise<Stats | undefined> {
+  try {
+    return await (followsLinks ? stat : lstat)(path)
+  } catch (error) {
+    if (isSystemError(error) && error.code === 'ENOENT') return undefined
+    throw error
+  }
+}
+
+export async function download(files: Files, job: Job): Promise<Outcome> {
+  const { file, target, isTargetNamed } = job
+  const facts = { sizeBytes: file.sizeBytes, digest: file.digest }
+  try {
+    const present = await presentAt(target, isTargetNamed)
+    if (present === undefined) return { ...facts, continuedBytes: await replace(files, job, target, undefined) }
+    if (present.isDirectory()) throw wrongKind(target, 'a folder, not a file')
+    if (isTargetNamed && !present.isFile()) {
+      // A device or a pipe, such as /dev/null, must not be replaced.
+      await using handle = await open(target, 'w')
+      for await (const piece of files.stream(file.capability, { signal: job.signal })) await handle.writeFile(piece)
+      return facts
+    }
+    const path = isTargetNamed ? await realpath(target) : target
+    if (await isSame(job, path, present)) return { ...facts, isUnchanged: true }
+    return { ...facts, continuedBytes: await replace(files, job, path, present.isFile() ? present.mode : undefined) }
+  } catch (error) {
+    // The user does not know the partial file, and an error of a write names no file.
+    throw isSystemError(error) ? Object.assign(error, { path: target }) : error
+  }
+}
+
+/** Compares the contents. If they are the same, it also corrects the modification time. */
+async function isSame(job: Job, path: string, present: Stats): Promise<boolean> {
+  const { sizeBytes, digest, modifiedMs } = job.file
+  if (!present.isFile() || present.size !== sizeBytes || digest === undefined) return false
+  await using handle = await open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
+  if ((await hashOf(handle, sizeBytes, job)).digest('hex') !== digest) return false
+  if (Math.abs(present.mtimeMs - modifiedMs) >= 1) await setTime(handle, modifiedMs)
+  return true
+}
+
+/** Resolves to the number of bytes that an earlier command had written. A replaced file keeps its permissions. */
+async function replace(files: Files, job: Job, path: string, mode: number | undefined): Promise<number> {
+  const { digest, sizeBytes, modifiedMs } = job.file
+  const isContinuable = digest !== undefined && sizeBytes >= continuedBytesMin
+  const key = isContinuable ? `${path.slice(path.lastIndexOf('/') + 1)}/${digest}` : randomUUID()
+  const name = `.cardumen-${createHash('sha256').update(key).digest('hex').slice(0, 24)}.part`
+  const partial = pathWithin(dirname(path), name)
+  await using handle = await open(partial, O_RDWR | O_CREAT | O_NOFOLLOW, mode === undefined ? 0o666 : 0o600)
+  try {
+    let continuedBytes = isContinuable ? Math.min((await handle.stat()).size, sizeBytes) : 0
+    if (!(await fill(files, job, handle, continuedBytes))) {
+      if (continuedBytes === 0 || !(await fill(files, job, handle, 0)))
+        throw new CardumenError('content-missing', `${job.source} arrived with other contents than its SHA-256 names.`)
+      continuedBytes = 0
+    }
+    if (mode !== undefined) await handle.chmod(mode & 0o777)
+    await setTime(handle, modifiedMs)
+    await handle.sync()
+    await rename(partial, path)
+    return continuedBytes
+  } catch (error) {
+    // If the local disk failed or is full, its space is given back.
+    if (!isContinuable || isSystemError(error)) await rm(partial, { force: true })
+    throw error
+  }
+}
+
+/** Writes the file from `start` on, and says whether the whole has the right SHA-256. */
+async function fill(files: Files, job: Job, handle: FileHandle, start: number): Promise<boolean> {
+  const { file, signal } = job
+  const hash = await hashOf(handle, start, job)
+  let position = start
+  for await (const piece of files.stream(file.capability, { offset: start, signal })) {
+    signal.throwIfAborted()
+    hash.update(piece)
+    for (let at = 0; at < piece.length; )
+      at += (await handle.write(piece, at, piece.length - at, position + at)).bytesWritten
+    job.onProgress((position += piece.length))
+  }
+  if (start > 0) await handle.truncate(position)
+  return file.digest === undefined || hash.digest('hex') === file.digest
+}
+
+function setTime(handle: FileHandle, modifiedMs: number): Promise<void> {
+  // The time is passed on as a fraction of seconds, which could otherwise be rounded down to the millisecond before.
+  return handle.utimes(new Date(), String((modifiedMs + 0.002) / 1_000))
+}

@@ -1,0 +1,95 @@
+/** What `stat` and `du` print. Both resolve to the exit code. */
+import type { Stat } from '../../services/files/interface.ts'
+import type { System } from '../../services/system.ts'
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import { printFacts, timeText } from '../facts.ts'
+import { plusJoined } from '../rights-text.ts'
+import { type Column, tableOf } from '../table.ts'
+import { outputDrained, print } from '../terminal.ts'
+import { size } from '../units.ts'
+import { Failures } from './failures.ts'
+import { storedSources } from './stored-sources.ts'
+import { allMatchesOf } from './typed-paths.ts'
+import { jsonLine, visible } from './visible-text.ts'
+
+export async function printStats(system: System, given: readonly string[], isJson: boolean): Promise<number> {
+  const failures = new Failures()
+  let isFirst = true
+  for (const path of (await allMatchesOf(system, given, failures)).paths) {
+    await failures.attempt(path, async () => {
+      const stat = await system.files.stat(path)
+      if (!isJson && !isFirst) print('')
+      isFirst = false
+      printStat(path, stat, isJson)
+      await outputDrained()
+    })
+  }
+  return failures.exitCode
+}
+
+function printStat(path: string, stat: Stat, isJson: boolean): void {
+  const { kind, version, modifiedMs } = stat
+  const { sizeBytes, digest, copies } = stat.kind === 'file' ? stat : {}
+  const rights = plusJoined(stat.capability.rights)
+  if (isJson) return print(jsonLine({ path, kind, sizeBytes, modifiedMs, digest, copies, rights, version }))
+  printFacts([
+    ['path', visible(path)],
+    ['kind', kind],
+    [
+      'size',
+      sizeBytes === undefined ? undefined : `${size(sizeBytes)}${sizeBytes < 1_000 ? '' : ` (${sizeBytes} bytes)`}`,
+    ],
+    kind === 'file' ? ['modified', timeText(modifiedMs)] : ['entered', version > 0 ? timeText(modifiedMs) : undefined],
+    ['sha256', digest],
+    ['copies', copies?.toString()],
+    ['rights', rights],
+    ['version', version > 0 ? String(version) : undefined],
+  ])
+}
+
+interface Sum {
+  readonly path: string
+  files: number
+  sizeBytes: number
+}
+
+const sumColumns: readonly Column<Sum>[] = [
+  { title: 'SIZE', align: 'right', cell: ({ sizeBytes }) => size(sizeBytes) },
+  { title: 'FILES', align: 'right', cell: ({ files }) => String(files) },
+  { title: 'PATH', cell: ({ path }) => visible(path) },
+]
+
+export async function printSums(
+  system: System,
+  given: readonly string[],
+  depth: number,
+  isJson: boolean,
+): Promise<number> {
+  const failures = new Failures()
+  const sums: Sum[] = []
+  /** The sums of the folders around the current source, from the outermost on. */
+  let open: Sum[] = []
+  const { paths } = await allMatchesOf(system, given, failures)
+  for await (const source of storedSources(paths, { files: system.files, recursive: true })) {
+    if (source.kind === 'failure') {
+      // Other objects, and further names of a folder, have no size to add.
+      if (!isCardumenError(source.error, 'wrong-kind')) failures.add(source.path, source.error)
+      continue
+    }
+    const level = source.below === '' ? 0 : source.below.split('/').length
+    open = open.slice(0, level)
+    if (level === 0 || (source.kind === 'folder' && level <= depth)) {
+      const sum = { path: source.path, files: 0, sizeBytes: 0 }
+      open.push(sum)
+      sums.push(sum)
+    }
+    if (source.kind === 'folder') continue
+    for (const sum of open) {
+      sum.files++
+      sum.sizeBytes += source.sizeBytes
+    }
+  }
+  if (isJson) for (const sum of sums) print(jsonLine(sum))
+  else if (sums.length > 0) print(tableOf(sumColumns, sums))
+  return failures.exitCode
+}

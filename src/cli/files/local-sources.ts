@@ -1,0 +1,80 @@
+/**
+ * Finds the files that `put` reads from this machine.
+ *
+ * A source that the user names is taken for what it leads to, also if it is a link or a pipe. Inside a folder only regular
+ * files and folders count, and links only on request: a link could lead to files that the user never meant to share.
+ */
+import { isUtf8 } from 'node:buffer'
+import type { BigIntStats } from 'node:fs'
+import { lstat, readdir, stat } from 'node:fs/promises'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { pathWithin } from '../path-text.ts'
+import { folderRefused, wrongKind } from './failures.ts'
+import type { Source } from './transfer.ts'
+
+/** A stream is standard input, a pipe or a device: it can be read only once, and its size is not known. */
+export type LocalFile = 'regular' | 'stream'
+
+interface Walk {
+  readonly recursive?: boolean
+  readonly follow?: boolean
+}
+
+export async function* localSources(paths: readonly string[], walk: Walk): AsyncGenerator<Source<LocalFile>> {
+  for (const path of paths) {
+    if (path === '-') yield { kind: 'file', path, below: '', sizeBytes: 0, file: 'stream' }
+    else yield* sourcesAt(path, '', walk, [])
+  }
+}
+
+/** @param above - the folders that contain the path. */
+async function* sourcesAt(
+  path: string,
+  below: string,
+  walk: Walk,
+  above: readonly BigIntStats[],
+): AsyncGenerator<Source<LocalFile>> {
+  try {
+    const isNamed = below === ''
+    const stats = await (isNamed || walk.follow === true ? stat : lstat)(path, { bigint: true })
+    if (stats.isFile()) yield { kind: 'file', path, below, sizeBytes: Number(stats.size), file: 'regular' }
+    else if (stats.isDirectory()) {
+      if (walk.recursive !== true) throw folderRefused(path)
+      if (above.some(({ dev, ino }) => dev === stats.dev && ino === stats.ino))
+        throw wrongKind(path, 'a link to a folder that contains it, and was left out')
+      yield* folderSources(path, below, walk, [...above, stats])
+    } else if (stats.isSymbolicLink())
+      throw wrongKind(path, 'a symbolic link, and was left out', 'Add --follow to store what links lead to.')
+    else if (isNamed && !stats.isSocket()) yield { kind: 'file', path, below, sizeBytes: 0, file: 'stream' }
+    else
+      throw wrongKind(path, `a ${stats.isSocket() ? 'socket' : stats.isFIFO() ? 'pipe' : 'device'}, and was left out`)
+  } catch (error) {
+    yield { kind: 'failure', path, below, error }
+  }
+}
+
+async function* folderSources(
+  path: string,
+  below: string,
+  walk: Walk,
+  above: readonly BigIntStats[],
+): AsyncGenerator<Source<LocalFile>> {
+  const names = await readdir(path, { encoding: 'buffer' })
+  yield { kind: 'folder', path, below }
+  for (const bytes of names.sort((left, right) => left.compare(right))) {
+    const name = isUtf8(bytes) ? bytes.toString() : withByteEscapes(bytes)
+    const inner = { path: pathWithin(path, name), below: below === '' ? name : `${below}/${name}` }
+    if (isUtf8(bytes)) yield* sourcesAt(inner.path, inner.below, walk, above)
+    else yield { kind: 'failure', ...inner, error: notUtf8(inner.path) }
+  }
+}
+
+function withByteEscapes(bytes: Buffer): string {
+  return bytes.toString('latin1').replaceAll(/[\u0080-\u00ff]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16)}`)
+}
+
+function notUtf8(path: string): CardumenError {
+  return new CardumenError('name-invalid', `${path} has a name that is not UTF-8, and was left out.`, {
+    hint: 'Rename it; "convmv" converts the names of a whole folder.',
+  })
+}

@@ -1,0 +1,110 @@
+/** What `put`, `get` and `cp` each read and write. They resolve to the exit code. */
+import type { Files, FileStat } from '../../services/files/interface.ts'
+import type { System } from '../../services/system.ts'
+import { usageError } from '../failure.ts'
+import { download, makeLocalFolder, presentAt } from './download.ts'
+import { Failures } from './failures.ts'
+import { type LocalFile, localSources } from './local-sources.ts'
+import { storedSources } from './stored-sources.ts'
+import { carryOut, type FileJob, type Outcome } from './transfer.ts'
+import { allMatchesOf, identityOf, meantPath, outermost } from './typed-paths.ts'
+import { storedAt, upload, type UploadOptions } from './upload.ts'
+
+export interface TransferOptions extends UploadOptions {
+  readonly recursive?: boolean
+  readonly json?: boolean
+}
+
+export async function put(
+  system: System,
+  sources: readonly string[],
+  to: string,
+  options: TransferOptions,
+): Promise<number> {
+  const { files } = system
+  const target = await meantPath(system, to)
+  const isInto = to.endsWith('/') || sources.length > 1
+  const isTargetFolder = (await storedAt(files, target))?.kind === 'folder'
+  if (sources.includes('-') && (isInto || isTargetFolder))
+    throw usageError('The input has no name, so the target must be the path of a file.', 'cardumen put - /folder/name')
+  return await carryOut<LocalFile>(
+    {
+      verb: 'put',
+      target,
+      isInto,
+      isTargetFolder,
+      sources: () => localSources(sources, options),
+      makeFolder: (path) => files.mkdir(path, { parents: true }),
+      transfer: (job) => upload(files, job, options),
+    },
+    options.json === true,
+  )
+}
+
+export async function get(
+  system: System,
+  sources: readonly string[],
+  target: string,
+  options: TransferOptions,
+): Promise<number> {
+  const { files } = system
+  const recursive = options.recursive === true
+  const failures = new Failures()
+  const { paths, isPattern } = await allMatchesOf(system, sources, failures)
+  return await carryOut<FileStat>(
+    {
+      verb: 'get',
+      target,
+      isInto: /(?:^|\/)\.{0,2}$/.test(target) || isPattern || sources.length > 1,
+      isTargetFolder: (await presentAt(target, true))?.isDirectory() === true,
+      sources: () => storedSources(recursive ? outermost(paths) : paths, { files, recursive }),
+      makeFolder: makeLocalFolder,
+      transfer: (job) => download(files, job),
+    },
+    options.json === true,
+    failures,
+  )
+}
+
+export async function cp(
+  system: System,
+  sources: readonly string[],
+  to: string,
+  options: TransferOptions,
+): Promise<number> {
+  const { files } = system
+  const recursive = options.recursive === true
+  const target = await meantPath(system, to)
+  const failures = new Failures()
+  const { paths, isPattern } = await allMatchesOf(system, sources, failures)
+  const written = new Set<string>()
+  return await carryOut<FileStat>(
+    {
+      verb: 'cp',
+      target,
+      isInto: to.endsWith('/') || isPattern || sources.length > 1,
+      isTargetFolder: (await storedAt(files, target))?.kind === 'folder',
+      sources: () => storedSources(recursive ? outermost(paths) : paths, { files, recursive, written }),
+      async makeFolder(path) {
+        await files.mkdir(path, { parents: true })
+        written.add(identityOf((await files.stat(path)).capability))
+      },
+      transfer: (job) => copy(files, job, options.copies),
+    },
+    options.json === true,
+    failures,
+  )
+}
+
+async function copy(files: Files, job: FileJob<FileStat>, copies: number | undefined): Promise<Outcome> {
+  const { file, target } = job
+  const present = await storedAt(files, target)
+  const isUnchanged =
+    present?.kind === 'file' &&
+    file.digest !== undefined &&
+    present.digest === file.digest &&
+    present.modifiedMs === file.modifiedMs
+  const stored = isUnchanged ? present : await files.copy(file.capability, target, { parents: job.isTargetNamed })
+  if (copies !== undefined && copies !== stored.copies) await files.setCopies(target, copies)
+  return { ...stored, isUnchanged }
+}

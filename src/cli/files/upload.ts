@@ -1,0 +1,118 @@
+/**
+ * Stores one file of `put`.
+ *
+ * A target is left as it is only if its SHA-256 is that of the source: equal sizes and times do not prove equal contents.
+ * The name of an upload follows from the state of its source, so a later `put` continues it only if that has not changed.
+ */
+import { createHash } from 'node:crypto'
+import { type BigIntStats, constants, createReadStream } from 'node:fs'
+import { type FileHandle, open } from 'node:fs/promises'
+import process from 'node:process'
+import { addAbortSignal, type Readable } from 'node:stream'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import type { Files, FileStat, PutOptions, Stat } from '../../services/files/interface.ts'
+import { wrongKind } from './failures.ts'
+import { hashOf, pieceBytes, piecesOf } from './local-reading.ts'
+import type { LocalFile } from './local-sources.ts'
+import { continuedBytesMin, type FileJob, type Outcome } from './transfer.ts'
+
+type Job = FileJob<LocalFile>
+
+export interface UploadOptions {
+  readonly copies?: number
+  readonly follow?: boolean
+}
+
+export async function upload(files: Files, job: Job, { copies, follow }: UploadOptions): Promise<Outcome> {
+  const { source, target, signal } = job
+  const present = await storedAt(files, target)
+  if (present?.kind === 'folder') throw wrongKind(target, 'a folder, not a file')
+  const options: PutOptions = {
+    copies: copies ?? (present?.kind === 'file' ? present.copies : undefined),
+    parents: job.isTargetNamed,
+    onProgress: (doneBytes) => job.onProgress(doneBytes),
+    signal,
+  }
+  if (job.file === 'stream')
+    return await putStream(files, job, source === '-' ? process.stdin : createReadStream(source), options)
+  // The file may have been replaced by a link or a pipe since its folder was read.
+  const { O_RDONLY, O_NONBLOCK, O_NOFOLLOW } = constants
+  await using handle = await open(
+    source,
+    O_RDONLY | O_NONBLOCK | (job.isSourceNamed || follow === true ? 0 : O_NOFOLLOW),
+  )
+  const stats = await handle.stat({ bigint: true })
+  if (!stats.isFile()) throw changed(source)
+  if (present?.kind === 'file' && (await isSame(job, handle, stats, present))) {
+    if (copies !== undefined && copies !== present.copies) await files.setCopies(target, copies)
+    return { ...present, isUnchanged: true }
+  }
+  const sizeBytes = Number(stats.size)
+  let continuedBytes = 0
+  const piecesFrom = (offset: number): AsyncIterable<Uint8Array> =>
+    steadyPieces(source, handle, stats, (continuedBytes = offset))
+  const stored = await files.put(
+    target,
+    sizeBytes < pieceBytes ? Buffer.concat(await Array.fromAsync(piecesFrom(0))) : piecesFrom,
+    {
+      ...options,
+      modifiedMs: Number(stats.mtimeMs),
+      upload:
+        sizeBytes >= continuedBytesMin
+          ? createHash('sha256')
+              .update(`${stateOf(stats)} ${target}`)
+              .digest('hex')
+          : undefined,
+    },
+  )
+  return { ...stored, continuedBytes }
+}
+
+export async function storedAt(files: Files, path: string): Promise<Stat | undefined> {
+  try {
+    return await files.stat(path)
+  } catch (error) {
+    if (isCardumenError(error, 'name-unknown') || isCardumenError(error, 'object-unknown')) return undefined
+    throw error
+  }
+}
+
+function putStream(files: Files, { target, signal }: Job, stream: Readable, options: PutOptions): Promise<FileStat> {
+  return files.put(
+    target,
+    addAbortSignal(
+      signal,
+      stream.on('error', () => undefined),
+    ),
+    options,
+  )
+}
+
+async function isSame(job: Job, handle: FileHandle, stats: BigIntStats, present: FileStat): Promise<boolean> {
+  if (present.sizeBytes !== Number(stats.size) || present.modifiedMs !== Number(stats.mtimeMs)) return false
+  return (await hashOf(handle, present.sizeBytes, job)).digest('hex') === present.digest
+}
+
+/** Fails before its end if the file has changed, so that a mixture of two versions is never stored. */
+async function* steadyPieces(
+  path: string,
+  handle: FileHandle,
+  before: BigIntStats,
+  offset: number,
+): AsyncGenerator<Uint8Array> {
+  // The files of /proc say that they are empty, but are not.
+  if (before.size === 0n) yield await handle.readFile()
+  else yield* piecesOf(handle, offset, Number(before.size))
+  if (stateOf(await handle.stat({ bigint: true })) !== stateOf(before)) throw changed(path)
+}
+
+/** Includes the time of the last change, which unlike the modification time cannot be set back. */
+function stateOf({ dev, ino, size, mtimeNs, ctimeNs }: BigIntStats): string {
+  return [dev, ino, size, mtimeNs, ctimeNs].join(' ')
+}
+
+function changed(path: string): CardumenError {
+  return new CardumenError('file-changed', `${path} changed while it was read, and was not stored.`, {
+    hint: 'Repeat the command when nothing writes to the file.',
+  })
+}

@@ -1,0 +1,344 @@
+/** `put`, `get`, `cp`, `cat`, `stat` and `du`, and what `ls`, `tree`, `mv` and `rm` do with files. All share one system. */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import * as fs from 'node:fs'
+import { createServer } from 'node:net'
+import { dirname, join } from 'node:path'
+import { after, before, describe, it } from 'node:test'
+import type { System } from '../../src/cardumen.ts'
+import { download } from '../../src/cli/files/download.ts'
+import { upload } from '../../src/cli/files/upload.ts'
+import type { FileJob } from '../../src/cli/files/transfer.ts'
+import { slow } from '../effort.ts'
+import { ended, Sandbox, until } from './fixtures/sandbox.ts'
+
+const mebibyte = 1_024 * 1_024
+const sandbox = new Sandbox()
+let system: System
+before(async () => {
+  system = await sandbox.member('m1')
+})
+after(() => sandbox[Symbol.asyncDispose]())
+
+const local = (path: string): string => join(sandbox.folder, path)
+
+function write(folder: string, files: Readonly<Record<string, string | Uint8Array>>): void {
+  for (const [path, contents] of Object.entries(files)) {
+    fs.mkdirSync(dirname(local(`${folder}/${path}`)), { recursive: true })
+    fs.writeFileSync(local(`${folder}/${path}`), contents)
+  }
+}
+
+async function store(folder: string, files: Readonly<Record<string, string>>): Promise<void> {
+  for (const [path, text] of Object.entries(files)) await system.files.put(`${folder}/${path}`, text, { parents: true })
+}
+
+function namesIn(folder: string): string[] {
+  return fs.readdirSync(local(folder), { recursive: true, encoding: 'utf8' }).sort()
+}
+
+async function storedIn(folder: string): Promise<string[]> {
+  return (await Array.fromAsync(system.files.walk(folder), ({ path }) => path)).sort()
+}
+
+async function done(...args: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await sandbox.run(args)
+  assert.equal(code, 0, `${args.join(' ')}: ${stderr}`)
+  return stdout
+}
+
+async function failed(...args: readonly string[]): Promise<string> {
+  const { code, stderr } = await sandbox.run(args)
+  assert.equal(code, 1, `${args.join(' ')}: ${stderr}`)
+  return stderr
+}
+
+async function linesOf(...args: readonly string[]): Promise<Record<string, unknown>[]> {
+  const lines = (await done(...args, '--json')).split('\n').slice(0, -1)
+  return lines.map((line) => JSON.parse(line) as Record<string, unknown>)
+}
+
+async function resultsOf(...args: readonly string[]): Promise<unknown> {
+  return Object.fromEntries((await linesOf(...args)).map(({ target, result }) => [target, result]))
+}
+
+/** For tests that must act at a known point of a transfer. */
+function jobOf<File>(job: Pick<FileJob<File>, 'source' | 'target' | 'file' | 'onProgress'>): FileJob<File> {
+  return { isSourceNamed: true, isTargetNamed: true, signal: new AbortController().signal, ...job }
+}
+
+describe('a tree with odd names', () => {
+  const names = [
+    ...['-r', ' spaces ', 'dot.', '.hidden', 'CON', 'back\\slash', '*', '[1]', '%{202F}', '%{2F}', 'x'.repeat(255)],
+    ...['caf\u00e9', 'cafe\u0301', '9.41\u202fAM.png', 'a \u2013 b/\u0441', '\u2764\ufe0f'],
+    ...['line\nbreak', 'red\u001b[31m/\u009b2J', '\u202egpj.exe'],
+  ]
+  before(async () => {
+    write('odd', {
+      ...Object.fromEntries(names.map((name) => [name, name])),
+      empty: '',
+      large: randomBytes(mebibyte + 1),
+    })
+    fs.mkdirSync(local('odd/empty folder'))
+    fs.utimesSync(local('odd/CON'), 0, new Date(1_234_567_890_123))
+    await done('put', '-r', 'odd', '/odd')
+  })
+
+  it('comes back with the same names, bytes and times, also through a copy', async () => {
+    await done('cp', '-r', '/odd', '/odd-copy')
+    await done('get', '-r', '/odd-copy', 'odd-back')
+    assert.deepEqual(namesIn('odd-back'), namesIn('odd'))
+    for (const name of [...names, 'empty', 'large']) {
+      const [sent, back] = ['odd', 'odd-back'].map((folder) => {
+        const path = local(`${folder}/${name}`)
+        return [fs.readFileSync(path), fs.statSync(path, { bigint: true }).mtimeMs]
+      })
+      assert.deepEqual(back, sent, name)
+    }
+  })
+
+  it('is shown by its real names, but without a raw control character', async () => {
+    const commands = [
+      ['ls', '/odd'],
+      ['ls', '-l', '/odd/**'],
+      ['ls', '/odd', '--json'],
+      ['tree', '/odd'],
+      ['stat', '/odd/**'],
+    ]
+    for (const args of commands) {
+      const text = await done(...args)
+      assert.doesNotMatch(text, /(?!\n)[\p{Cc}\p{Bidi_Control}]/u)
+      for (const name of ['line\\nbreak', 'red\\u001b[31m', '9.41\u202fAM.png']) assert.ok(text.includes(name), text)
+    }
+    assert.match(await failed('cat', '/odd/red*'), /^error \[wrong-kind\]: \/odd\/red\\u001b\[31m is a folder/)
+    assert.deepEqual(
+      (await linesOf('ls', '/odd')).map(({ name }) => String(name)).toSorted(),
+      fs.readdirSync(local('odd')).sort(),
+    )
+  })
+
+  it('is found by its real names, which come before patterns', async () => {
+    assert.equal(await done('cat', ...names.map((name) => `/odd/${name}`)), names.join(''))
+    assert.match(await done('info', '/odd/a \u2013 b/\u0441'), /^file/)
+    await done('mkdir', '-p', '/typed/x \u2013 y/cafe\u0301')
+    await done('put', 'odd/empty', '/typed/x \u2013 y/cafe\u0301/')
+    assert.deepEqual(await storedIn('/typed/x \u2013 y'), ['caf\u00e9', 'caf\u00e9/empty'])
+  })
+})
+
+describe('put', () => {
+  it('places a source by the form of its target, and the same when it is repeated', async () => {
+    write('place', { a: 'a', 'in/b': 'b', 'in/a': 'other' })
+    for (const result of ['copied', 'unchanged']) {
+      assert.deepEqual(await resultsOf('put', '-r', 'place/in', '/place/as'), {
+        '/place/as/a': result,
+        '/place/as/b': result,
+      })
+      assert.deepEqual(await resultsOf('put', '-r', 'place/in/', '/place/'), {
+        '/place/in/a': result,
+        '/place/in/b': result,
+      })
+      assert.deepEqual(await resultsOf('put', 'place/a', '/place'), { '/place/a': result })
+      assert.deepEqual(await resultsOf('put', 'place/a', '/place/new/name'), { '/place/new/name': result })
+    }
+    assert.match(
+      await failed('put', 'place/a', 'place/in/a', '/place/two'),
+      /place\/in\/a would replace \/place\/two\/a/,
+    )
+    assert.equal(await system.files.text('/place/two/a'), 'a')
+    assert.match(await failed('put', 'place', '/place/x'), /place is a folder.\nnext: Add -r/)
+  })
+
+  it('notices other contents with the same size and time, and keeps the number of copies', async () => {
+    for (const [text, ...options] of [['one', '--copies', '3'], ['two']] as const) {
+      write('twins', { file: text })
+      fs.utimesSync(local('twins/file'), 1, 1)
+      await done('put', 'twins/file', '/twin', ...options)
+    }
+    assert.equal(await done('cat', '/twin'), 'two')
+    assert.match(
+      await done('stat', '/twin'),
+      /^size +3 B\nmodified +1970-01-01T00:00:01Z\nsha256 +3fc4\w{60}\ncopies +3$/m,
+    )
+    await done('put', 'twins/file', '/twin', '--copies', '1')
+    assert.equal((await linesOf('stat', '/twin'))[0]?.['copies'], 1)
+  })
+
+  it('names each thing that it leaves out, and stores the rest', async () => {
+    write('mixed', { 'in/file': 'x', z: 'z' })
+    fs.symlinkSync('..', local('mixed/in/up'))
+    fs.symlinkSync('z', local('mixed/link'))
+    fs.symlinkSync('self', local('mixed/self'))
+    // Not even root can read its first byte.
+    fs.symlinkSync('/proc/self/mem', local('mixed/unreadable'))
+    fs.writeFileSync(Buffer.concat([Buffer.from(local('mixed/caf')), Buffer.of(0xe9)]), '')
+    execFileSync('mkfifo', [local('mixed/pipe')])
+    await using server = createServer()
+    await new Promise<void>((resolve) => server.listen(local('mixed/socket'), resolve))
+    const plain = await failed('put', '-r', 'mixed', 'nothing', '/')
+    for (const text of [
+      'mixed/caf\\xe9 has a name',
+      'mixed/link is a symbolic link',
+      'mixed/pipe is a pipe',
+      'mixed/socket is a socket',
+      'nothing does not exist',
+      '8 errors',
+    ])
+      assert.ok(plain.includes(text), `${text}: ${plain}`)
+    assert.deepEqual(await storedIn('/mixed'), ['in', 'in/file', 'z'])
+    const followed = await failed('put', '-r', '--follow', 'mixed', '/')
+    for (const text of [
+      'mixed/in/up is a link to a folder that contains it',
+      'mixed/self cannot be opened',
+      'mixed/unreadable',
+    ])
+      assert.ok(followed.includes(text), `${text}: ${followed}`)
+    assert.deepEqual(await storedIn('/mixed'), ['in', 'in/file', 'link', 'z'])
+  })
+
+  it('does not store a file that changes while it is read', async () => {
+    write('moving', { file: new Uint8Array(16 * mebibyte) })
+    await system.files.put('/moving', 'old')
+    const source = local('moving/file')
+    const job = jobOf({
+      source,
+      target: '/moving',
+      file: 'regular' as const,
+      onProgress: () => fs.appendFileSync(source, '!'),
+    })
+    await assert.rejects(upload(system.files, job, {}), { code: 'file-changed' })
+    assert.equal(await system.files.text('/moving'), 'old')
+  })
+
+  it('reads its input, and a pipe that is named', async () => {
+    const { stdout, stderr } = await sandbox.shell(
+      'seq 3 | cardumen put - /piped/a && cardumen put <(echo 4) /piped/b && cardumen get /piped/a /piped/b -',
+    )
+    assert.equal(stdout, '1\n2\n3\n4\n', stderr)
+    assert.equal((await sandbox.run(['put', '-', '/piped'])).code, 2)
+  })
+
+  it('continues after kill -9, and shows nothing of the file until then', slow, async () => {
+    const bytes = randomBytes(24 * mebibyte)
+    write('killed', { large: bytes, small: 'small' })
+    await done('put', 'killed/small', '/killed/')
+    const hook = new URL('./fixtures/stalled-reads.ts', import.meta.url)
+    const child = sandbox.start(['put', '-r', 'killed', '/killed'], { env: { NODE_OPTIONS: `--import=${hook.href}` } })
+    const end = ended(child)
+    await until('the put stalls', () => fs.existsSync(local('stalled')) || child.exitCode !== null)
+    child.kill('SIGKILL')
+    assert.equal((await end).signal, 'SIGKILL')
+    assert.deepEqual(await storedIn('/killed'), ['small'])
+    const lines = await linesOf('put', '-r', 'killed', '/killed')
+    const [large, small] = ['large', 'small'].map((name) => lines.find(({ target }) => target === `/killed/${name}`))
+    assert.equal(small?.['result'], 'unchanged')
+    assert.ok(Number(large?.['continuedBytes']) > 0, JSON.stringify(large))
+    assert.ok(bytes.equals(await system.files.read('/killed/large')))
+  })
+})
+
+describe('get', () => {
+  it('writes nothing through a link in its target, and keeps the permissions of a file', async () => {
+    await store('/guard', { 'folder/file': 'new', link: 'new', secret: 'new' })
+    write('.', { 'outside/file': 'old', 'guard/secret': 'old' })
+    fs.chmodSync(local('guard/secret'), 0o640)
+    fs.symlinkSync('../outside', local('guard/folder'))
+    fs.symlinkSync('../outside/file', local('guard/link'))
+    assert.match(await failed('get', '-r', '/guard'), /guard\/folder is a symbolic link[^]*2 files copied/)
+    assert.equal(fs.readFileSync(local('outside/file'), 'utf8'), 'old')
+    assert.ok(fs.lstatSync(local('guard/link')).isFile())
+    assert.equal(fs.statSync(local('guard/secret')).mode & 0o777, 0o640)
+    assert.deepEqual(await resultsOf('get', '/guard/secret', 'guard'), { 'guard/secret': 'unchanged' })
+  })
+
+  it('continues a partial file, and starts again if that is damaged', async () => {
+    const bytes = randomBytes(5 * mebibyte)
+    const file = await system.files.put('/partial', bytes)
+    for (const isDamaged of [false, true]) {
+      write('partial', { file: 'old' })
+      const onProgress = (): never => assert.fail('interrupted')
+      await assert.rejects(
+        download(system.files, jobOf({ source: '/partial', target: local('partial/file'), file, onProgress })),
+        /interrupted/,
+      )
+      const [partial = ''] = namesIn('partial')
+      assert.equal(fs.readFileSync(local('partial/file'), 'utf8'), 'old')
+      if (isDamaged) write('partial', { [partial]: 'damaged' })
+      const keptBytes = fs.statSync(local(`partial/${partial}`)).size
+      assert.ok(keptBytes > 0)
+      const [line] = await linesOf('get', '/partial', 'partial/file')
+      assert.equal(line?.['continuedBytes'], isDamaged ? 0 : keptBytes)
+      assert.deepEqual(namesIn('partial'), ['file'])
+      assert.ok(bytes.equals(fs.readFileSync(local('partial/file'))))
+    }
+  })
+
+  it('reports a full disk, and ends when its reader leaves, as cat does', slow, async () => {
+    await system.files.put('/flood', new Uint8Array(3 * mebibyte))
+    // More files than are transferred at once, so that work remains after the first line.
+    await Promise.all(Array.from({ length: 20 }, (_, at) => system.files.put(`/many/${at}`, 'x', { parents: true })))
+    const { stdout, stderr } = await sandbox.shell(`
+      cardumen cat /flood > /dev/full; echo $?
+      cardumen cat /flood | head -c 1 > /dev/null; echo \${PIPESTATUS[0]}
+      exec 3> >(true); wait $!; cardumen get -r /many many --json >&3; echo $?`)
+    assert.deepEqual(
+      [stdout, stderr],
+      ['1\n0\n141\n', 'error [enospc]: The output cannot be written: the disk is full.\n'],
+    )
+    assert.match(
+      await failed('get', '/flood', '/dev/full'),
+      /^error \[enospc\]: .*\/dev\/full cannot be written: the disk is full/,
+    )
+    assert.ok(fs.statSync('/dev/full').isCharacterDevice())
+  })
+})
+
+describe('files in the system', () => {
+  it('are printed in ranges', async () => {
+    await system.files.put('/digits', '0123456789')
+    const ranges = {
+      '--offset 2 --length 3': '234',
+      '--offset -2': '89',
+      '--offset -99 --length 1': '0',
+      '--offset 99': '',
+      '--length 0': '',
+    }
+    for (const [range, text] of Object.entries(ranges))
+      assert.equal(await done('cat', '/digits', ...range.split(' ')), text)
+    const { code, stdout } = await sandbox.run(['cat', '/nothing', '/digits'])
+    assert.deepEqual([code, stdout], [1, '0123456789'])
+  })
+
+  it('are listed, added up, moved and removed by patterns', async () => {
+    await store('/glob', { 'a.txt': '1', 'b.md': '22', '.c.txt': '333', 'in/d.txt': '4444', 'in/deep/a.txt': '55555' })
+    assert.equal(await done('ls', '/glob/**/*.txt'), '/glob/a.txt\n/glob/in/d.txt\n/glob/in/deep/a.txt\n')
+    assert.equal(await done('ls', '/glob/*/'), '/glob/in/\n')
+    assert.match(await done('ls', '-l', '/glob'), / b\.md +2 B, \d{4}-/)
+    assert.equal(await done('tree', '/glob/in'), '/glob/in\n├── d.txt  4 B\n└── deep/\n    └── a.txt  5 B\n')
+    assert.equal(await done('du', '/glob'), 'SIZE  FILES  PATH\n15 B      5  /glob\n 9 B      2  /glob/in\n')
+    assert.match(await failed('rm', '/glob/*.pdf'), /\/glob\/\*\.pdf does not exist, and matches nothing/)
+    assert.match(await failed('mv', '/glob/?.{txt,md}', '/glob/in/deep'), /deep\/a\.txt exists already/)
+    await done('mv', '--replace', '/glob/a.txt', '/glob/in/deep/')
+    assert.equal(await done('cat', '/glob/in/deep/*'), '122')
+    assert.match(await failed('rm', '/glob/in/*'), /\/glob\/in\/deep is a folder/)
+    assert.deepEqual(await storedIn('/glob/in'), ['deep', 'deep/a.txt', 'deep/b.md'])
+    await done('rm', '-r', '/glob/**')
+    assert.deepEqual(await storedIn('/glob'), ['.c.txt'])
+  })
+
+  it('are visited once in folders that form a loop, or that are copied into themselves', async () => {
+    await store('/loop', { 'in/file': 'x' })
+    await done('enter', '/loop/in/up', '/loop')
+    await done('enter', '/loop/service', 'run')
+    const text = await failed('get', '-r', '/loop', 'loop')
+    assert.match(text, /\/loop\/in\/up is the same folder as \/loop,[^]*\/loop\/service is not a file/)
+    assert.deepEqual(namesIn('loop'), ['in', 'in/file'])
+    assert.deepEqual(await linesOf('du', '/loop', '--depth', '0'), [{ path: '/loop', files: 1, sizeBytes: 1 }])
+    assert.equal(await done('ls', '/loop/**/file'), '/loop/in/file\n')
+    assert.match(await failed('cp', '-r', '/loop', '/loop/in/copy'), /\/loop\/in\/copy is a target of this command/)
+    assert.deepEqual(await storedIn('/loop/in/copy'), ['in', 'in/file'])
+    await done('rm', '-r', '/loop/in')
+    assert.deepEqual(await storedIn('/loop'), ['service'])
+  })
+})
