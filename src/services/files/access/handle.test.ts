@@ -1,11 +1,12 @@
 /** What each policy lets a reader see, and what it costs, on whole members in virtual time. */
 import assert from 'node:assert/strict'
 import { describe, it, mock } from 'node:test'
+import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../simulator/members/world.ts'
-import type { Files } from '../interface.ts'
+import { type Files, pieceBytesMax } from '../interface.ts'
 import { pendingChangesMax } from './handle.ts'
 import { cacheNames, type OpenFileOptions, transferNames } from './interface.ts'
 import { Pieces } from './pieces.ts'
@@ -278,6 +279,18 @@ describe('a handle', () => {
         counted.mock.restore()
         assert.deepEqual(counts, fetches)
       }))
+
+  it('reads and changes a range across the pieces that the server caches', () =>
+    play(async ({ files, open }) => {
+      const bytes = new Uint8Array(pieceBytesMax + 9).map((_, at) => at % 251)
+      await files('m1').put(path, bytes)
+      const handle = await open('m2', { ...write, transfer: 'remote', cache: 'server-memory', blockBytes: 7 })
+      const offset = pieceBytesMax - 9
+      await handle.write(pieceBytesMax - 1, 'ab')
+      bytes.set(toUtf8('ab'), pieceBytesMax - 1)
+      assert.deepEqual(await handle.read({ offset }), bytes.subarray(offset))
+      assert.ok(equalBytes(await files('m4').read(path), bytes))
+    }))
 
   it('keeps the order of calls, the bytes as they were passed, and the number of copies', () =>
     play(async ({ files, open, stored }) => {
