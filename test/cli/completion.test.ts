@@ -38,7 +38,7 @@ async function wordsAfter(sandbox: Sandbox, ...words: readonly string[]): Promis
 
 describe('completion', () => {
   const lines: readonly (readonly [words: readonly string[], answer: readonly string[]])[] = [
-    [['sta'], ['words', 'status']],
+    [['statu'], ['words', 'status']],
     [
       ['cap', ''],
       ['words', 'show', 'restrict', 'revoke'],
