@@ -120,7 +120,7 @@ describe('the scripts', () => {
   it('for bash completes names of commands and options by itself, and values with the command', async () => {
     await using sandbox = new Sandbox()
     await sandbox.member('m1')
-    assert.equal(await inBash(sandbox, 'cardumen stat'), 'status\n')
+    assert.equal(await inBash(sandbox, 'cardumen statu'), 'status\n')
     assert.equal(await inBash(sandbox, 'cardumen --system x cap restrict --r'), '--rights\n')
     assert.equal(await inBash(sandbox, 'cardumen cap '), 'show\nrestrict\nrevoke\n')
     assert.equal(await inBash(sandbox, 'cardumen trace --member '), 'm1\n')
@@ -138,7 +138,7 @@ describe('the scripts', () => {
   it('for fish completes names of commands, options and values', { skip: skipOf('fish') }, async () => {
     await using sandbox = new Sandbox()
     await sandbox.member('m1')
-    assert.match(await inFish(sandbox, 'cardumen stat'), /^status\t/)
+    assert.match(await inFish(sandbox, 'cardumen statu'), /^status\t/)
     assert.match(await inFish(sandbox, 'cardumen cap restrict --ri'), /^--rights\t/)
     assert.match(await inFish(sandbox, 'cardumen trace --member '), /^m1\t/)
   })
