@@ -2,6 +2,7 @@
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { Member } from '../../kernel/member.ts'
+import type { CallOptions } from '../../kernel/service.ts'
 import { DrainedHosts } from '../drained-hosts.ts'
 import { untilAnswered } from '../until-answered.ts'
 import { type ContentHost, type ContentReference, digestsPerCallMax, type HostContents } from './interface.ts'
@@ -111,26 +112,40 @@ export class Copies {
 }
 
 function contentsOf({ service }: Peer): HostContents {
+  const within = (timeoutMs: number, signal: Signal | undefined): CallOptions => ({
+    ...transferOf(0, signal),
+    timeoutMs,
+  })
   return {
     async missing(digests, signal) {
       const missing: string[] = []
       for (let start = 0; start < digests.length; start += digestsPerCallMax) {
         const page = digests.slice(start, start + digestsPerCallMax)
-        missing.push(...(await service.missingContents(page, { priority: 2, ...(signal && { signal }) })))
+        missing.push(...(await service.missingContents(page, within(copyPatienceMs, signal)).catch(throwAsOnHost)))
       }
       return missing
     },
-    check: (digest, signal) => service.checkContent(digest, { ...transferOf(0, signal), timeoutMs: checkMsMax }),
+    check: (digest, signal) => service.checkContent(digest, within(checkMsMax, signal)).catch(throwAsOnHost),
     async fetch({ digest, sizeBytes }, bytesPerSecond = Number.POSITIVE_INFINITY, signal) {
       const limit = Number.isFinite(bytesPerSecond) && bytesPerSecond > 0 ? Math.ceil(bytesPerSecond) : undefined
-      const bytesPerMs = Math.min(bytesPerMsMin, (limit ?? Number.POSITIVE_INFINITY) / 2_000)
-      await service.fetchContent(
-        { digest, sizeBytes, bytesPerSecond: limit },
-        transferOf(sizeBytes, signal, bytesPerMs),
+      const options = transferOf(
+        sizeBytes,
+        signal,
+        Math.min(bytesPerMsMin, (limit ?? Number.POSITIVE_INFINITY) / 2_000),
       )
+      await service.fetchContent({ digest, sizeBytes, bytesPerSecond: limit }, options).catch(throwAsOnHost)
     },
-    drop: (digest, fence, signal) => service.dropContent({ digest, fence }, { priority: 2, ...(signal && { signal }) }),
+    drop: (digest, fence, signal) =>
+      service.dropContent({ digest, fence }, within(copyPatienceMs, signal)).catch(throwAsOnHost),
   }
+}
+
+/** Another host fails with the same codes as this one. */
+function throwAsOnHost(error: unknown): never {
+  const cause = isCardumenError(error) && error.code === 'handler-failed' ? error.cause : undefined
+  const { code, message = '' } = (cause ?? {}) as { code?: unknown; message?: string }
+  const isOfStore = code === 'content-missing' || code === 'disk-full' || code === 'disk-failed'
+  throw isOfStore ? new CardumenError(code, message, { cause: error }) : error
 }
 
 function refusalOf({ host }: Peer, cause: CardumenError): CardumenError {
