@@ -3,7 +3,7 @@
  *
  * For a small file, a trip to the thread pool costs more than the system call that it makes, so there are few of them.
  */
-import { createHash, hash } from 'node:crypto'
+import * as nodeCrypto from 'node:crypto'
 import { constants, existsSync, readFileSync, writeFile } from 'node:fs'
 import { type FileHandle, link, mkdir, open, opendir, readFile, rename, stat, statfs, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -33,7 +33,10 @@ export class ContentFolder implements ContentFiles {
 
   /** Systems in etcd can share a state folder, and must not collect each other's files. */
   constructor(stateFolder: string, systemId: string) {
-    this.path = join(contentsPath(stateFolder), createHash('sha256').update(systemId).digest('hex').slice(0, 16))
+    this.path = join(
+      contentsPath(stateFolder),
+      nodeCrypto.createHash('sha256').update(systemId).digest('hex').slice(0, 16),
+    )
   }
 
   isUsed(): boolean {
@@ -41,12 +44,12 @@ export class ContentFolder implements ContentFiles {
   }
 
   async digestOf(bytes: Uint8Array): Promise<string> {
-    if (bytes.length <= inLineBytesMax) return hash('sha256', bytes)
+    if (bytes.length <= inLineBytesMax) return nodeCrypto.hash('sha256', bytes)
     return Buffer.from(await crypto.subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>)).toString('hex')
   }
 
   newHash(): Hash {
-    const state = createHash('sha256')
+    const state = nodeCrypto.createHash('sha256')
     return { update: (bytes) => void state.update(bytes), digest: () => state.copy().digest('hex') }
   }
 
