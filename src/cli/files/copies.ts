@@ -10,13 +10,13 @@ import { mayBeFile } from '../../services/files/rows.ts'
 import type { System } from '../../services/system.ts'
 import type { CopiesOptions, VerifyOptions } from '../commands/file-copies.ts'
 import { exitCode } from '../exit-code.ts'
-import { oneLine } from '../facts.ts'
 import { usageError } from '../failure.ts'
 import { joinExisting } from '../joined.ts'
-import { checkedPath } from '../path-text.ts'
 import { ProgressBar } from '../progress-bar.ts'
 import { note, print, styled } from '../terminal.ts'
 import { counted, size } from '../units.ts'
+import { meantPath } from './typed-paths.ts'
+import { jsonLine, visible } from './visible-text.ts'
 
 const filesPerPage = 500
 const settingsInFlightMax = 32
@@ -31,14 +31,14 @@ interface Survey extends Pick<RepairOptions, 'checkedShare' | 'dryRun'> {
 
 export async function verify({ dryRun, ...options }: VerifyOptions, path: string): Promise<number> {
   await using system = await joinExisting(options)
-  return await survey(system, checkedPath(path), { checkedShare: 1, dryRun, json: options.json })
+  return await survey(system, await meantPath(system, path), { checkedShare: 1, dryRun, json: options.json })
 }
 
 export async function showOrSetCopies(options: CopiesOptions, given?: string, count?: string): Promise<number> {
   const { json } = options
   const copies = Number(count)
   if (count !== undefined && !(/^\d+$/.test(count) && copies >= 1 && copies <= copiesMax))
-    throw usageError(`The number of copies must be a whole number from 1 to ${copiesMax}, not "${oneLine(count)}".`)
+    throw usageError(`The number of copies must be a whole number from 1 to ${copiesMax}, not "${visible(count)}".`)
   await using system = await joinExisting(options)
   const { engine } = system.member
   if (options.setBandwidth !== undefined) await setBandwidth(engine, options.setBandwidth)
@@ -48,7 +48,7 @@ export async function showOrSetCopies(options: CopiesOptions, given?: string, co
     print(json === true ? JSON.stringify({ bytesPerSecond }) : `Repairs send ${limit}.`)
     return exitCode.ok
   }
-  const path = checkedPath(given)
+  const path = await meantPath(system, given)
   if (count === undefined) return await survey(system, path, { dryRun: true, listsAll: true, json })
   for await (const page of pagesAt(system, path, settingsInFlightMax))
     await Promise.all(
@@ -86,12 +86,12 @@ async function survey(system: System, path: string, options: Survey): Promise<nu
       const where = hosts.length === 0 ? '' : `  (${hosts.join(', ')})`
       print(
         json
-          ? JSON.stringify({ path, state, copies, hosts })
-          : `${word}  ${hosts.length} of ${copies}  ${oneLine(path)}${where}`,
+          ? jsonLine({ path, state, copies, hosts })
+          : `${word}  ${hosts.length} of ${copies}  ${visible(path)}${where}`,
       )
     }
     const share = Math.min(1, totals.sizeBytes / Math.max(1, totalBytes))
-    bar.advanceTo(Math.floor(100 * share), `${size(totals.sizeBytes)} of ${size(totalBytes)}`)
+    bar.show(share, `${size(totals.sizeBytes)} of ${size(totalBytes)}`)
   }
   const { failures, ...copies } = await repair(system, wishes(), { ...options, onContent })
   bar.clear()
@@ -120,13 +120,13 @@ async function* pagesAt(system: System, path: string, filesMax = filesPerPage): 
   const { records } = await system.fileStore()
   const top = await system.files.stat(path)
   if (top.kind !== 'folder' && !(await records.isOwn(top.capability)))
-    throw new CardumenError('wrong-kind', `${oneLine(path)} is neither a stored file nor a folder.`)
+    throw new CardumenError('wrong-kind', `${visible(path)} is neither a stored file nor a folder.`)
   let page: NamedFile[] = []
   for await (const found of top.kind === 'folder' ? system.files.walk(path) : [{ ...top, path: '' }]) {
     if (!mayBeFile(found.capability) || !(await records.isOwn(found.capability))) continue
     const named = { path: posix.join(path, found.path) }
     if (found.kind === 'file' && found.digest !== undefined) page.push({ ...found, ...named, digest: found.digest })
-    else note(`${oneLine(named.path)} is left out: its capability does not allow reading, or the file was destroyed.`)
+    else note(`${visible(named.path)} is left out: its capability does not allow reading, or the file was destroyed.`)
     if (page.length < filesMax) continue
     yield page
     page = []

@@ -53,7 +53,8 @@ describe('the repair of copies', () => {
         const digest = await put(world, 1)
         await world.system('m2').contents.write(digest, bytes)
         const { files } = world.system('m2').contents
-        const { freeBytes, [step]: original } = files
+        const freeBytes = files.freeBytes.bind(files)
+        const original = files[step].bind(files)
         files.freeBytes = () => Promise.resolve(0)
         let wasStopped = false
         const stopped = async (source: string, target: string): Promise<unknown> => {
@@ -72,7 +73,7 @@ describe('the repair of copies', () => {
       const digest = await put(world, 1)
       const { contents } = world.system('m2')
       await contents.write(digest, bytes)
-      const { rename } = contents.files
+      const rename = contents.files.rename.bind(contents.files)
       contents.files.freeBytes = () => Promise.resolve(0)
       contents.files.rename = async (source, target) => {
         contents.files.rename = rename
