@@ -6,7 +6,7 @@
  * It needs Linux and room for five times the large file in the temporary folder, and removes all that it writes.
  */
 import assert from 'node:assert/strict'
-import { createHash, randomBytes } from 'node:crypto'
+import { createHash, type Hash, randomBytes } from 'node:crypto'
 import { createReadStream, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { copyFile, readdir, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -61,6 +61,9 @@ const works: Readonly<Record<string, Work>> = {
   },
 }
 
+// Ctrl-C also ends the client and the gateway. The step then fails, and everything is unmounted and removed.
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => undefined)
+
 for (const client of positionals.length > 0 ? positionals : Object.keys(works)) {
   const work = works[client]
   assert.ok(work, `"${client}" is not one of ${Object.keys(works).join(', ')}.`)
@@ -73,8 +76,9 @@ async function measured(work: Work): Promise<string> {
   const local = (name: string): string => join(sandbox.folder, name)
   mkdirSync(local('tree'))
   for (const name of names) writeFileSync(local(`tree/${name}`), name.padEnd(4_096))
-  await writeFile(local('large'), randomMebibytes(Number(values.mebibytes)))
-  const digest = await digestOf(local('large'))
+  const hash = createHash('sha256')
+  await writeFile(local('large'), randomMebibytes(Number(values.mebibytes), hash))
+  const digest = hash.digest('hex')
   const { files } = await sandbox.member('m1')
   const { child, url, password } = await startGateway(sandbox)
   const peak = (): string =>
@@ -84,6 +88,7 @@ async function measured(work: Work): Promise<string> {
     return stats.filter((stat) => stat.kind === 'file' && stat.sizeBytes === 4_096).length === names.length
   }
   const isStored = async (): Promise<boolean> => {
+    assert.equal(child.exitCode ?? child.signalCode, null, 'The gateway has ended.')
     const large = await files.stat('/large')
     return large.kind === 'file' && large.digest === digest && (await hasTree('/tree'))
   }
@@ -94,8 +99,12 @@ async function measured(work: Work): Promise<string> {
   return `${names.length} files and ${values.mebibytes} MiB in ${seconds} s; the gateway grew from ${peakAtStart} to ${peak()}`
 }
 
-function* randomMebibytes(count: number): Generator<Buffer> {
-  for (let at = 0; at < count; at++) yield randomBytes(1_048_576)
+function* randomMebibytes(count: number, hash: Hash): Generator<Buffer> {
+  for (let at = 0; at < count; at++) {
+    const piece = randomBytes(1_048_576)
+    hash.update(piece)
+    yield piece
+  }
 }
 
 async function digestOf(file: string): Promise<string> {

@@ -189,7 +189,9 @@ describe('a WebDAV gateway', () => {
 
   it('lets one of several conditional writers win, and all unconditional ones', async () => {
     const race = async (headers: Headers, round: string): Promise<unknown[]> =>
-      (await Promise.all([1, 2, 3, 4].map((n) => client.status('PUT', '/raced', headers, round + n)))).sort()
+      (await Promise.all([1, 2, 3, 4].map((n) => client.status('PUT', '/raced', headers, round + n)))).sort(
+        (a = 0, b = 0) => a - b,
+      )
     assert.deepEqual(await race({ 'if-none-match': '*' }, 'a'), [201, 412, 412, 412])
     const { etag = '' } = (await client.send('HEAD', '/raced')).headers
     assert.deepEqual(await race({ 'if-match': etag }, 'b'), [204, 412, 412, 412])
