@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { type ClientRequest, createServer, type IncomingMessage, request } from 'node:http'
+import { Agent, type ClientRequest, createServer, type IncomingMessage, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, describe, it } from 'node:test'
@@ -33,7 +33,9 @@ class Client {
   }
 
   begin(method: string, path: string, headers: Headers = {}): ClientRequest {
-    return request(this.#url, { method, path, headers: { authorization: this.#authorization, ...headers } })
+    // A connection of its own: one that is used again may be closed by the server just then.
+    const agent = new Agent({ keepAlive: true })
+    return request(this.#url, { agent, method, path, headers: { authorization: this.#authorization, ...headers } })
   }
 
   send(method: string, path: string, headers: Headers = {}, body: string | Buffer = ''): Promise<Answer> {
