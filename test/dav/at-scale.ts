@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { createHash, type Hash, randomBytes } from 'node:crypto'
 import { createReadStream, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { copyFile, readdir, rename, writeFile } from 'node:fs/promises'
+import { copyFile, mkdir, readdir, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { Sandbox, until } from '../cli/fixtures/sandbox.ts'
@@ -45,7 +45,7 @@ const works: Readonly<Record<string, Work>> = {
   },
   async davfs2(clients, local, isStored) {
     await clients.mounted(async (mountPoint) => {
-      mkdirSync(join(mountPoint, 'tree'))
+      await mkdir(join(mountPoint, 'tree'))
       for (const name of names) await copyFile(local(`tree/${name}`), join(mountPoint, 'tree', name))
       await copyFile(local('large'), join(mountPoint, 'large'))
       await until('davfs2 has uploaded everything', isStored, stepMsMax)
