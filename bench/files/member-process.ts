@@ -19,10 +19,11 @@ const methods = {
     await system.serve(defineService(name, { nothing: {} }), { nothing: () => undefined }, { name })
   },
   fill,
-  async list({ folder, stat }: { readonly folder: string; readonly stat: boolean }) {
+  async list({ folder, way }: { readonly folder: string; readonly way: string }) {
     const startMs = performance.now()
+    const rows = way === 'names' ? system.directory.list(folder) : system.files.list(folder, { stat: way === 'stat' })
     let count = 0
-    for await (const { kind } of system.files.list(folder, { stat })) if (kind === 'file') count++
+    for await (const _ of rows) count++
     return { count, ms: performance.now() - startMs }
   },
   put: async (path: string) => void (await system.files.read((await system.files.put(path, path)).capability)),

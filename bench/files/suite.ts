@@ -172,19 +172,20 @@ async function measureMillion({ effort, progress, diskFolder }: Context): Promis
   await using member = memberAt(diskFolder, pathToFileURL(joinPath(staged, 'dist/cardumen.js')))
   await member.request('put', '/one-more')
   let listed = 0
-  const list = async (name: string): Promise<number> => {
-    const { count, ms } = await member.request('list', { folder: `/${listed++ % folders}`, stat: name === 'stat' })
+  const list = async (way: string): Promise<number> => {
+    const { count, ms } = await member.request('list', { folder: `/${listed++ % folders}`, way })
     if (count !== FOLDER_FILES) throw new Error(`${count} files were listed`)
     return ms
   }
-  await list('names')
-  const names = await interleave(['names'], effort.rounds, progress, list)
+  await list('capabilities')
+  const names = await interleave(['names', 'capabilities'], effort.rounds, progress, list)
   const memoryMb = canObserve ? residentMb(member.pid) : undefined
   const rounds = new Map([...names, ...(await interleave(['stat'], effort.rounds, progress, list))])
   const among = `among ${(folders * FOLDER_FILES).toLocaleString('en')} files`
   const time = { unit: 'ms', value: Number }
   const rows = [
     figure(rounds, 'names', { ...time, what: `a folder of 10,000 is listed, ${among}`, bound: { atMost: 100 } }),
+    figure(rounds, 'capabilities', { ...time, what: 'the same with capabilities', bound: { atMost: 100 } }),
     figure(rounds, 'stat', { ...time, what: 'the same with sizes and times' }),
   ]
   if (memoryMb === undefined) return { rows, skipped: ['memory: needs Linux'], raw: undefined }
