@@ -66,6 +66,12 @@ describe('an upload', () => {
     }
   })
 
+  it('reports the error of a stream that fails before it is read', async () => {
+    const missing = () => createReadStream(joinPath(folder, 'missing'))
+    await assert.rejects(system.files.put('/never', missing()), { code: 'ENOENT' })
+    await assert.rejects(system.files.create(missing()), { code: 'ENOENT' })
+  })
+
   it('starts over after it was continued with other bytes', async () => {
     const wrong = [
       ['input-refused', [bytes.subarray(0, 10)], undefined],

@@ -4,7 +4,7 @@
  * The member uses the engine and its host's contents directly, so no server has to run. A capability of another port is
  * a file if its server answers `FileService`.
  */
-import { isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Member } from '../../kernel/member.ts'
 import { inUseMark } from '../../kernel/ports/server-rows.ts'
@@ -15,6 +15,7 @@ import type { Directory } from '../directory/client.ts'
 import { DirectoryService } from '../directory/interface.ts'
 import type { WaitQueues } from '../locks/client.ts'
 import type { Places } from '../places/client.ts'
+import { MemoryCache } from './access/caches.ts'
 import type { FileHandle, FileTransaction, FileTransactionOptions, OpenFileOptions } from './access/interface.ts'
 import { openFile } from './access/open.ts'
 import { Pieces } from './access/pieces.ts'
@@ -51,7 +52,6 @@ export { type Distribution, usageOf } from './upkeep/usage.ts'
 
 const cachedFileBytesMax = 65_536
 const cachedBytesMax = 8 * 1_048_576
-const cachedFilesMax = 4_096
 /** Time for another server to say what kind of object it has. */
 const probeMs = 5_000
 
@@ -75,9 +75,7 @@ export class FileStore {
   readonly #parts: FileStoreParts
   readonly #reporter: CountReporter
   readonly #uploads: Uploads
-  /** Small contents by digest, the most recently used last. */
-  readonly #cached = new Map<string, Uint8Array>()
-  #cachedBytes = 0
+  readonly #cached = new MemoryCache(cachedBytesMax)
   #isMarked = false
   #pieces: Pieces | undefined
   #serving: Promise<void> | undefined
@@ -176,8 +174,8 @@ export class FileStore {
   /** A file of this system shares its contents with the copy. */
   async copy(original: Capability, path: string): Promise<FileStat> {
     if (!(await this.records.isOwn(original))) {
-      const { modifiedMs } = await this.stat(original)
-      return await this.create(this.stream(original, {}), { modifiedMs }, path)
+      const stat = await this.stat(original)
+      return await this.create(this.streamUnchanged(stat, {}), { modifiedMs: stat.modifiedMs }, path)
     }
     const { engine, clock, random } = this.member
     const known = await this.records.open(original, 'read')
@@ -211,8 +209,9 @@ export class FileStore {
   async stat(capability: Capability): Promise<FileStat> {
     if (await this.records.isOwn(capability))
       return statOf(capability, (await this.records.open(capability, 'stat')).record)
-    const { sizeBytes, modifiedMs, digest } = await this.member.open(FileService, capability).stat()
-    return statOf(capability, { sizeBytes, modifiedMs, digest, copies: 1 })
+    const { sizeBytes, modifiedMs } = await this.member.open(FileService, capability).stat()
+    // Caches are keyed by digest, so a server that claimed another file's digest could replace that file's bytes.
+    return statOf(capability, { sizeBytes, modifiedMs, digest: undefined, copies: 1 })
   }
 
   /** Takes files of this system. */
@@ -229,8 +228,12 @@ export class FileStore {
     const { record } = await this.records.open(capability, 'read')
     const { offset, sizeBytes } = rangeOf(record.sizeBytes, options)
     if (record.sizeBytes > cachedFileBytesMax) return await collected(this.piecesOf(record, options), sizeBytes)
-    const bytes = this.#takeCached(record.digest) ?? (await this.#parts.contents.readAll(record, options.signal))
-    this.#cache(record.digest, bytes)
+    const name = { digest: record.digest, offset: 0, sizeBytes: record.sizeBytes }
+    let bytes = this.#cached.get(name)
+    if (bytes === undefined) {
+      bytes = await this.#parts.contents.readAll(record, options.signal)
+      this.#cached.set(name, bytes)
+    }
     this.counts.reads++
     this.counts.readBytes += sizeBytes
     return new Uint8Array(bytes.subarray(offset, offset + sizeBytes))
@@ -243,6 +246,15 @@ export class FileStore {
     yield* this.member
       .open(FileService, capability)
       .read({ offset, sizeBytes }, { timeoutMs: Infinity, ...(signal && { signal }) })
+  }
+
+  /** Like `stream`, but fails at the end if another server has changed the file since `seen`. */
+  async *streamUnchanged(seen: FileStat, options: ReadFileOptions): AsyncGenerator<Uint8Array> {
+    yield* this.stream(seen.capability, options)
+    if (await this.records.isOwn(seen.capability)) return
+    const { sizeBytes, modifiedMs } = await this.stat(seen.capability)
+    if (sizeBytes !== seen.sizeBytes || modifiedMs !== seen.modifiedMs)
+      throw new CardumenError('output-refused', 'The original file has changed on its server; start again.')
   }
 
   /** For a caller whose capability was checked. */
@@ -258,20 +270,6 @@ export class FileStore {
   async revive(capability: Capability): Promise<void> {
     if (await this.records.isOwn(capability))
       await this.records.touch((await this.records.open(capability, 'link')).object)
-  }
-
-  #takeCached(digest: string): Uint8Array | undefined {
-    const bytes = this.#cached.get(digest)
-    if (this.#cached.delete(digest)) this.#cachedBytes -= bytes?.length ?? 0
-    return bytes
-  }
-
-  #cache(digest: string, bytes: Uint8Array): void {
-    this.#takeCached(digest)
-    this.#cached.set(digest, bytes)
-    this.#cachedBytes += bytes.length
-    while (this.#cachedBytes > cachedBytesMax || this.#cached.size > cachedFilesMax)
-      this.#takeCached(this.#cached.keys().next().value as string)
   }
 }
 

@@ -1,5 +1,6 @@
 /** Files in a simulated world: m1 and m4 run on h1, m2 on h2, m3 on h3. */
 import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
 import { describe, it } from 'node:test'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { toUtf8 } from '../../base/text.ts'
@@ -259,6 +260,93 @@ describe('a loop of folders', () => {
     }))
 })
 
+describe('a link to a folder', () => {
+  it('only loses its name if it leads to the root of the system, which lies above every folder', () =>
+    play(async ({ files, system: { directory } }) => {
+      await files.put('/keep', '')
+      await files.mkdir('/home/a', { parents: true })
+      await directory.enter('/home/a/root', directory.capability)
+      await files.at(await files.stat('/home')).remove('/a', { recursive: true })
+      assert.deepEqual(await pathsIn(files), ['home', 'keep'])
+    }))
+
+  it('is passed over and can be removed once it has expired, and does not hide a valid one', () =>
+    play(async ({ files, system: { directory, clock }, world }) => {
+      await files.put('/a/m/file', '', { parents: true })
+      const lent = (await files.stat('/a/m')).capability.restrict({ expiresAtMs: clock.wallMs() + trustedMs })
+      for (const path of ['/a/b', '/a/z', '/lent']) await directory.enter(path, lent)
+      await world.sleep(2 * trustedMs)
+      assert.deepEqual(await pathsIn(files, '/a'), ['b', 'm', 'm/file', 'z'])
+      await files.remove('/lent')
+      const { capability } = await files.stat('/a/m')
+      await files.remove('/a', { recursive: true })
+      assert.deepEqual(await pathsIn(files), [])
+      await assert.rejects(all(files.list(capability)), { code: 'object-unknown' })
+    }))
+})
+
+describe('the source of a file', () => {
+  it('does not keep a put from being cancelled by staying silent, and is ended when it answers', () =>
+    play(async ({ files, world }) => {
+      const controller = new AbortController()
+      const silence = Promise.withResolvers<void>()
+      let isEnded = false
+      async function* source(): AsyncGenerator<Uint8Array> {
+        try {
+          yield toUtf8('x')
+          controller.abort()
+          await silence.promise
+          yield toUtf8('y')
+        } finally {
+          isEnded = true
+        }
+      }
+      let code: string | undefined
+      files.put('/a', source(), { signal: controller.signal }).catch((error: CardumenError) => (code = error.code))
+      await world.until(() => code !== undefined, { withinMs: 60_000 })
+      assert.equal(code, 'cancelled')
+      silence.resolve()
+      await world.until(() => isEnded, { withinMs: 60_000 })
+    }))
+
+  it('is destroyed if it is a stream and the put fails before reading it', () =>
+    play(async ({ files }) => {
+      const stream = Readable.from([toUtf8('x')])
+      await assert.rejects(files.put('/missing/a', stream), { code: 'name-unknown' })
+      assert.ok(stream.destroyed)
+    }))
+})
+
+describe('a file of another server', () => {
+  const serve = async (system: System, state: { text: string; modifiedMs: number; digest?: string | undefined }) => {
+    const { capability } = await system.serve(FileService, {
+      stat: () => ({ sizeBytes: state.text.length, modifiedMs: state.modifiedMs, digest: state.digest }),
+      async *read({ offset = 0, sizeBytes = Infinity }) {
+        yield toUtf8(state.text).subarray(offset, offset + sizeBytes)
+      },
+    })
+    return capability
+  }
+
+  it('cannot pass for a file of the system by claiming its digest', () =>
+    play(async ({ files, system }) => {
+      const { digest } = await files.put('/own', 'true')
+      const linked = await files.link('/f', await serve(system, { text: 'fake', modifiedMs: 1, digest }))
+      assert.equal(linked.digest, undefined)
+      await assert.rejects(files.open('/f', { cache: 'client-memory' }), { code: 'wrong-kind' })
+    }))
+
+  it('is not mixed with an edit of its earlier state', () =>
+    play(async ({ files, system }) => {
+      const state = { text: 'old text', modifiedMs: 1 }
+      const edit = await files.edit(await serve(system, state))
+      edit.modify(0, 'OLD')
+      Object.assign(state, { text: 'new word', modifiedMs: 2 })
+      await assert.rejects(edit.commit({ path: '/a' }), { code: 'output-refused' })
+      assert.deepEqual(await pathsIn(files), [])
+    }))
+})
+
 describe('the capability of a file', () => {
   it('allows only what its rights and operations say', () =>
     play(async ({ files, system }) => {
@@ -327,6 +415,7 @@ describe('the capability of a file', () => {
     play(async ({ files, system }) => {
       await files.put('/d/a', 'x', { parents: true })
       const folder = await system.directory.open('/d')
+      await assert.rejects(files.at('/d' as never).text('/a'), { code: 'option-invalid' })
       const reader = files.at(folder.restrict({ rights: ['read', 'other'] }))
       assert.equal(await reader.text('/a'), 'x')
       for (const use of [() => reader.put('/b', ''), () => reader.remove('/a'), () => reader.edit('/a')])

@@ -72,7 +72,7 @@ export interface FileEntry {
 export interface FileStat extends FileEntry {
   readonly kind: 'file'
   readonly sizeBytes: number
-  /** SHA-256 in hexadecimal. A file of another server may have none. */
+  /** SHA-256 in hexadecimal. Undefined for a file of another server. */
   readonly digest: string | undefined
   /** Milliseconds since 1970. */
   readonly modifiedMs: number

@@ -1,7 +1,7 @@
 /** `system.files` without its code, which is loaded at the first call. */
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { FileStore } from './client.ts'
-import type { BasicFiles, Files, FileTarget, ListFilesOptions, Stat } from './interface.ts'
+import type { BasicFiles, Files, FileSource, FileTarget, ListFilesOptions, Stat } from './interface.ts'
 
 /** @param root - only called for paths, so that a process without a root directory can use capabilities. */
 export function lazyFiles(store: () => Promise<FileStore>, root: () => Capability): Files {
@@ -11,8 +11,8 @@ export function lazyFiles(store: () => Promise<FileStore>, root: () => Capabilit
     return (loaded ??= ready.below(root))
   }
   const all: Files = {
-    put: async (...given) => (await files()).put(...given),
-    create: async (...given) => (await files()).create(...given),
+    put: (path, source, options) => consuming(source, async () => (await files()).put(path, source, options)),
+    create: (source, options) => consuming(source, async () => (await files()).create(source, options)),
     read: async (...given) => (loaded ?? (await files())).read(...given),
     text: async (...given) => (await files()).text(...given),
     stat: async (...given) => (await files()).stat(...given),
@@ -40,7 +40,32 @@ export function lazyFiles(store: () => Promise<FileStore>, root: () => Capabilit
     async *walk(...given) {
       yield* (await files()).walk(...given)
     },
-    at: (directory) => lazyFiles(store, () => ('capability' in directory ? directory.capability : directory)),
+    at: (directory) =>
+      lazyFiles(
+        store,
+        () => (directory as { capability?: Capability } | undefined)?.capability ?? (directory as Capability),
+      ),
   }
   return all
+}
+
+interface NodeStream {
+  on(event: 'error', listener: () => void): unknown
+  destroy(): unknown
+}
+
+/**
+ * Owns a Node stream from the moment of the call, as `pipeline` does. Without a listener, a stream that fails before it
+ * is read would end the process; reading it reports the same error.
+ */
+async function consuming<Result>(source: FileSource, store: () => Promise<Result>): Promise<Result> {
+  const stream = source as Partial<NodeStream> | undefined
+  if (typeof stream?.on !== 'function' || typeof stream.destroy !== 'function') return await store()
+  stream.on('error', () => {})
+  try {
+    return await store()
+  } catch (error) {
+    stream.destroy()
+    throw error
+  }
 }

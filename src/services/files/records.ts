@@ -5,7 +5,7 @@
  * that a file can be read again without a message; a revocation or a destruction takes that long to apply.
  */
 import { packBytes } from '../../base/bytes.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Grant } from '../../kernel/capabilities/authority.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Issuer } from '../../kernel/capabilities/issuer.ts'
@@ -140,8 +140,13 @@ function checkUse({ rights: held, operations }: Grant, use: FileUse): void {
     throw new CardumenError('right-missing', `The capability of this file leaves out the operation "${use}".`)
 }
 
-export function isRefusal({ code }: CardumenError): boolean {
-  return code === 'object-unknown' || code === 'right-missing' || code.startsWith('capability-')
+export function isRefusal(error: CardumenError): boolean {
+  return error.code === 'right-missing' || leadsNowhere(error)
+}
+
+/** Whether the object is gone, or the capability is forged, expired or revoked. */
+export function leadsNowhere(error: unknown): boolean {
+  return isCardumenError(error) && (error.code === 'object-unknown' || error.code.startsWith('capability-'))
 }
 
 export function unknownFile(): CardumenError {

@@ -5,6 +5,7 @@ import { fromUtf8Lenient } from '../../base/text.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { Standard } from '../../kernel/standard/standard-service.ts'
 import { type Directory, type DirectoryChange, type Found, masksIn } from '../directory/client.ts'
+import { rootObject } from '../directory/interface.ts'
 import type { FileStore } from './client.ts'
 import { Edit } from './edit.ts'
 import type {
@@ -34,7 +35,7 @@ import {
   createNames,
   linkNames,
 } from './options.ts'
-import { isRefusal } from './records.ts'
+import { isRefusal, leadsNowhere } from './records.ts'
 import { objectIn } from './rows.ts'
 import { clashAt, identityOf, notAFile, type Slot, Slots, unlessGone } from './slots.ts'
 import { Undeleter } from './upkeep/undelete.ts'
@@ -129,20 +130,25 @@ export class FileTree implements BasicFiles {
     checkOptionNames('walk', options, ['signal'])
     checkWait(options)
     const { capability } = await this.#resolve(target, options)
-    const seen = new Set([identityOf(capability)])
+    const entered = new Set<string>()
     const folders = [{ capability, start: '' }]
-    for (let folder = folders.pop(); folder !== undefined; folder = folders.pop())
+    for (let folder = folders.pop(); folder !== undefined; folder = folders.pop()) {
+      const identity = identityOf(folder.capability)
+      if (entered.has(identity)) continue
+      const below: typeof folders = []
       try {
         for await (const stat of this.list(folder.capability, { ...options, stat: true })) {
           const path = folder.start + stat.name
+          entered.add(identity)
           yield { ...stat, path }
-          if (stat.kind !== 'folder' || seen.has(identityOf(stat.capability))) continue
-          seen.add(identityOf(stat.capability))
-          folders.push({ capability: stat.capability, start: `${path}/` })
+          if (stat.kind === 'folder') below.push({ capability: stat.capability, start: `${path}/` })
         }
       } catch (error) {
-        if (folder.start === '' || !isCardumenError(error, 'object-unknown')) throw error
+        // A valid capability of the same folder may still follow.
+        if (folder.start === '' || !leadsNowhere(error)) throw error
       }
+      for (const each of below.reverse()) folders.push(each)
+    }
   }
 
   async mkdir(path: string, options: { readonly parents?: boolean | undefined } = {}): Promise<void> {
@@ -276,9 +282,10 @@ export class FileTree implements BasicFiles {
     const copies = own && (await records.open(own, 'edit')).record.copies
     const edited = typeof target === 'string' ? target : undefined
     let version = named?.version
+    const original = named && (await this.#store.stat(named.capability))
     return new Edit({
-      sizeBytes: named === undefined ? 0 : (await this.#store.stat(named.capability)).sizeBytes,
-      stream: (range) => this.#store.stream((named as Named).capability, range),
+      sizeBytes: original?.sizeBytes ?? 0,
+      stream: (range) => this.#store.streamUnchanged(original as FileStat, range),
       commit: async (source, { path = edited, ...options }) => {
         if (own !== undefined) await records.open(own, 'commit')
         if (path === undefined) return await this.create(source, { copies, ...options })
@@ -374,11 +381,19 @@ export class FileTree implements BasicFiles {
     recursive: boolean,
     seen: Set<string>,
   ): Promise<void> {
-    if ((await this.#store.isOwnFolder(capability)) && !seen.has(identityOf(capability))) {
-      seen.add(identityOf(capability))
+    const identity = identityOf(capability)
+    // The root of the system lies above every folder, also if the caller's paths begin elsewhere.
+    if ((await this.#store.isOwnFolder(capability)) && objectIn(capability) !== rootObject && !seen.has(identity)) {
+      seen.add(identity)
       const folder = this.#store.directoryAt(capability)
-      if (recursive) await this.#empty(slot.path, folder, seen).catch(unlessGone)
-      await this.#destroy(slot.path, folder).catch(unlessGone)
+      try {
+        if (recursive) await this.#empty(slot.path, folder, seen)
+        await this.#destroy(slot.path, folder)
+      } catch (error) {
+        if (!leadsNowhere(error)) throw error
+        // A valid capability of the same folder may still follow.
+        seen.delete(identity)
+      }
     }
     await slot.folder.remove(slot.name, { expected: version })
   }

@@ -6,6 +6,7 @@
  */
 import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
 import { toUtf8 } from '../../base/text.ts'
+import { settlesWithin } from '../../kernel/sleep.ts'
 import type { FileStoreParts } from './client.ts'
 import { type CreateFileOptions, type FileSource, pieceBytesMax } from './interface.ts'
 import { checkNotCancelled } from './options.ts'
@@ -72,7 +73,7 @@ export class Uploads {
       onProgress?.(draft.sizeBytes)
       const pieces = piecesFrom(draft.sizeBytes)
       if (!isPieces(pieces)) throw invalidOption('What the source returns', typeof pieces, 'an iterable of bytes')
-      for await (const given of pieces) {
+      for await (const given of options.signal === undefined ? pieces : this.#untilCancelled(pieces, options)) {
         const piece = checkedPiece(given)
         for (let at = 0; at < piece.length; at += pieceBytesMax) {
           checkNotCancelled(options)
@@ -86,6 +87,25 @@ export class Uploads {
       const isUseless = isCardumenError(error, 'input-refused') || isCardumenError(error, 'disk-full')
       await (upload === undefined || isUseless ? draft.discard() : draft.close()).catch(() => undefined)
       throw error
+    }
+  }
+
+  /** A source that stays silent must not keep a cancelled upload and its draft open. */
+  async *#untilCancelled(pieces: Pieces, options: CreateFileOptions): AsyncGenerator<Uint8Array> {
+    const source = after(pieces, 0)
+    try {
+      for (;;) {
+        const next = source.next()
+        await settlesWithin(this.#parts.member.clock, Infinity, next, options.signal)
+        checkNotCancelled(options)
+        const step = await next
+        if (step.done === true) return
+        yield step.value
+      }
+    } finally {
+      // It takes effect only after the source has answered.
+      const ending = source.return(undefined).catch(() => undefined)
+      await settlesWithin(this.#parts.member.clock, Infinity, ending, options.signal)
     }
   }
 }
