@@ -221,8 +221,9 @@ class FilesRun extends SystemRun {
     await this.expectAnywhere('collecting', async (system) => {
       await setGraceMs(system.member.engine, graceMs)
       await world.sleep(graceMs)
-      await collect(system)
-      const left: string[] = []
+      const { condemned, waiting } = await collect(system)
+      // Such a record may share the content of a named file, and ask for more copies.
+      const left = condemned.files + waiting.files > 0 ? ['records that nothing names'] : []
       for (const { contents } of this.#hosts()) {
         await contents.upkeep()
         left.push(...(await contents.files.list('pending')))
