@@ -1,6 +1,6 @@
 /**
  * One pass of collection: marks what is named (`marking.ts`), condemns the other records, and deletes those that were
- * condemned a time of grace ago. Each host then removes the bytes, as those of any large value do.
+ * condemned a time of grace ago. Each host then removes the bytes, as it does for any large value.
  *
  * Nothing is written before the marks are complete. Each write has the pass's fence and the revision of its row as
  * conditions, and comes directly after the watch has caught up. So a collector that was stopped, for however long,
@@ -19,7 +19,7 @@ import { inTurn } from './turns.ts'
 
 /** A file that has never had a name is left alone for this long, whatever the grace: its put may still be making copies. */
 export const newFileMs = 3_600_000
-/** Each has a condition and up to two operations. */
+/** A write needs one condition and up to two operations, and a transaction can have 128 of each. */
 const writesAtOnce = 50
 
 /** `condemned` in this pass, `waiting` for the end of its grace, `deleted`, or `reprieved` because it is named again. */

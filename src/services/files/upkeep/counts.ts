@@ -20,7 +20,7 @@ export class CountReporter {
   #reported: Counts = { reads: 0, writes: 0 }
   #cancel: (() => void) | undefined
 
-  /** @param counts - they grow. */
+  /** @param counts - running totals, which the caller keeps increasing. */
   constructor(member: Member, counts: Counts) {
     this.#member = member
     this.#counts = counts
@@ -41,7 +41,7 @@ export class CountReporter {
     this.#cancel = this.#member.clock.after(reportEveryMs, report, { background: true })
   }
 
-  /** After an error they are dropped, because they may have been added. */
+  /** After an error the new counts are dropped, because they may have been added already. */
   async #report(): Promise<void> {
     const { engine, clock } = this.#member
     const [reads, writes] = [this.#counts.reads - this.#reported.reads, this.#counts.writes - this.#reported.writes]
