@@ -14,13 +14,20 @@ export type Masks = readonly number[]
 export type GivenMasks = readonly Rights[]
 
 /** A change for `install`, which carries out several together. */
-export type DirectoryChange =
+export type DirectoryChange = (
   | { readonly kind: 'enter'; readonly path: string; readonly capability: Capabilities; readonly masks?: GivenMasks }
   | { readonly kind: 'replace'; readonly path: string; readonly capability: Capabilities; readonly expected: number }
   | { readonly kind: 'remove'; readonly path: string; readonly expected?: number }
   | { readonly kind: 'masks'; readonly path: string; readonly masks: GivenMasks; readonly expected?: number }
   /** Changes nothing. The row must have the version `expected`; without one, it must not exist. */
   | { readonly kind: 'check'; readonly path: string; readonly expected?: number | undefined }
+) & {
+  /**
+   * The number of an object that the existing row must name. Rows that were written together have the same version, so
+   * the version alone does not show that the path now leads through another directory.
+   */
+  readonly expectedObject?: number | undefined
+}
 
 /** What a name led to at the moment of the look-up. */
 export interface Found {

@@ -318,7 +318,7 @@ function sentOf(change: DirectoryChange): Sent {
   const capabilities = 'capability' in change ? listOf(change.capability) : undefined
   const masks = 'masks' in change ? bitsOf(change.masks) : undefined
   const expected = 'expected' in change ? change.expected : undefined
-  return { kind, path, capabilities, masks, expected }
+  return { kind, path, capabilities, masks, expected, expectedObject: change.expectedObject }
 }
 
 /** @throws CardumenError `option-invalid` */

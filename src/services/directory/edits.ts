@@ -32,6 +32,7 @@ export interface Edit {
   readonly capabilities?: readonly Capability[] | undefined
   readonly masks?: Masks | undefined
   readonly expected?: number | undefined
+  readonly expectedObject?: number | undefined
 }
 
 /** The caller and its operation. */
@@ -68,11 +69,17 @@ export function planEdit(plan: Plan, target: Target, edit: Edit, asking: Asking)
 }
 
 /** Tells the caller no more than a listing would. */
-function planCheck(plan: Plan, { row, place }: Target, { expected }: Edit): void {
+function planCheck(plan: Plan, { row, place }: Target, { expected, expectedObject }: Edit): void {
   needColumn(place.rights)
   const isKnown = row.value !== undefined && mayKnowOf(row.value.masks, place.rights)
   if (expected !== (isKnown ? row.version : undefined)) throw clash()
+  if (isKnown) checkObject(row.value, expectedObject)
   plan.require(row.condition)
+}
+
+function checkObject({ capabilities }: DirectoryRow, expected: number | undefined): void {
+  if (expected !== undefined && !capabilities.some((each) => Capability.partsOf(each).object === expected))
+    throw clash()
 }
 
 /** @throws CardumenError as `planEdit`. */
@@ -101,9 +108,10 @@ function enteredRow(capabilities: readonly Capability[], masks: Masks | undefine
 }
 
 /** Returns the row to change, if it is as the caller expects. */
-function presentRow({ row, place }: Target, { expected }: Edit, { isInstall }: Asking): DirectoryRow {
+function presentRow({ row, place }: Target, { expected, expectedObject }: Edit, { isInstall }: Asking): DirectoryRow {
   if (row.value === undefined || !mayKnowOf(row.value.masks, place.rights)) throw isInstall ? clash() : absent()
   if (expected !== undefined && expected !== row.version) throw clash()
+  checkObject(row.value, expectedObject)
   return row.value
 }
 

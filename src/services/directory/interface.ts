@@ -122,6 +122,7 @@ const change = objectOf({
   capabilities: optional(capabilities),
   masks: optional(masks),
   expected: optional(version),
+  expectedObject: optional(wholeNumber()),
 })
 
 export const changeKinds = ['entered', 'replaced', 'removed', 'masks'] as const

@@ -57,8 +57,12 @@ type Pieces = Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 /** Text is stored as UTF-8. A function gets the offset from which an upload continues. */
 export type FileSource = string | Uint8Array | Pieces | ((offset: number) => Pieces) | { readonly file: string }
 
-/** The version that a row must have, or that it must not exist. */
-export type ExpectedVersion = number | 'absent'
+/**
+ * The version that a row must have, or an earlier result of `stat` for it. The latter also notices that the path now leads
+ * through another folder, whose row may have the same version.
+ */
+type ExpectedRow = number | Pick<FileEntry, 'version' | 'capability'>
+export type ExpectedVersion = ExpectedRow | 'absent'
 
 export interface FileEntry {
   /** Empty for a capability, and for the root. */
@@ -128,10 +132,10 @@ export interface ListFilesOptions {
 
 export type FileChange =
   | { readonly kind: 'enter'; readonly path: string; readonly capability: Capability }
-  | { readonly kind: 'replace'; readonly path: string; readonly capability: Capability; readonly expected: number }
-  | { readonly kind: 'remove'; readonly path: string; readonly expected?: number }
+  | { readonly kind: 'replace'; readonly path: string; readonly capability: Capability; readonly expected: ExpectedRow }
+  | { readonly kind: 'remove'; readonly path: string; readonly expected?: ExpectedRow }
   /** Changes nothing. The row must have the version `expected`; without one, it must not exist. */
-  | { readonly kind: 'check'; readonly path: string; readonly expected?: number | undefined }
+  | { readonly kind: 'check'; readonly path: string; readonly expected?: ExpectedRow | undefined }
 
 /** An uncommitted version of a file. It lives in this process, and only holds what was changed. */
 export interface FileEdit {

@@ -1,9 +1,18 @@
 /** Checks the options of the methods of `Files` before any work begins, and works out the ranges that they ask for. */
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { checkOptionNames, checkWait } from '../../base/option-names.ts'
+import { Capability } from '../../kernel/capabilities/capability.ts'
 import { isDigest } from '../../platform/content-files.ts'
 import { durabilities } from '../contents/interface.ts'
-import { type CreateFileOptions, copiesMax, type LinkOptions, type ReadFileOptions, readBytesMax } from './interface.ts'
+import {
+  type CreateFileOptions,
+  copiesMax,
+  type ExpectedVersion,
+  type LinkOptions,
+  type ReadFileOptions,
+  readBytesMax,
+} from './interface.ts'
+import { objectIn } from './rows.ts'
 
 export const linkNames = ['expected', 'parents']
 export const createNames = ['copies', 'durability', 'sha256', 'modifiedMs', 'upload', 'onProgress', 'signal']
@@ -33,7 +42,19 @@ export function checkCopies(copies: number): void {
 }
 
 export function checkExpected({ expected }: LinkOptions): void {
-  if (expected !== undefined && expected !== 'absent') checkCount('expected', expected)
+  if (expected !== undefined && expected !== 'absent') expectationOf(expected)
+}
+
+/** In the terms of the directory. @throws CardumenError `option-invalid`. */
+export function expectationOf(given: Exclude<ExpectedVersion, 'absent'>): {
+  readonly expected: number
+  readonly expectedObject?: number
+} {
+  const { version, capability } = typeof given === 'object' ? { ...given } : { version: given, capability: undefined }
+  checkCount('expected', version)
+  if (typeof given === 'number') return { expected: version }
+  if (capability instanceof Capability) return { expected: version, expectedObject: objectIn(capability) }
+  throw invalidOption('The capability of expected', typeof capability, 'a Capability')
 }
 
 export function checkRead(options: ReadFileOptions): void {

@@ -121,7 +121,7 @@ export class Slots {
   }
 
   async #checkFree({ path, found }: Slot, expected: ExpectedVersion | undefined): Promise<void> {
-    if (expected !== undefined && expected !== (found?.version ?? 'absent')) throw clashAt(path, found)
+    if (expected !== undefined && !isAsExpected(found, expected)) throw clashAt(path, found)
     const kind = found && (await this.#store.kindOf(found.capability))
     if (kind !== undefined && kind !== 'file') throw notAFile(path, kind)
   }
@@ -129,6 +129,11 @@ export class Slots {
   #soon(): Promise<void> {
     return new Promise((resolve) => this.#store.member.clock.soon(resolve))
   }
+}
+
+function isAsExpected(found: Found | undefined, expected: ExpectedVersion): boolean {
+  if (typeof expected !== 'object') return expected === (found?.version ?? 'absent')
+  return found?.version === expected.version && isSameObject(found.capability, expected.capability)
 }
 
 export function clashAt(path: string, found: Found | undefined): CardumenError {

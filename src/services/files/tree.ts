@@ -28,11 +28,11 @@ import type {
 import { fileNameOf, rowPathOf } from './names.ts'
 import {
   checkCopies,
-  checkCount,
   checkCreate,
   checkNotCancelled,
   checkRead,
   createNames,
+  expectationOf,
   linkNames,
 } from './options.ts'
 import { isRefusal, leadsNowhere } from './records.ts'
@@ -236,15 +236,17 @@ export class FileTree implements BasicFiles {
     if (!Array.isArray(changes)) throw invalidOption('The argument of install', changes, 'a list of changes')
     const prepare = async (change: FileChange): Promise<DirectoryChange> => {
       const path = rowPathOf(change.path)
-      if (change.kind === 'check') return { ...change, path }
-      if (change.kind === 'replace') checkCount('expected', change.expected)
+      if (change.kind === 'check')
+        return { kind: 'check', path, ...(change.expected !== undefined && expectationOf(change.expected)) }
       const expected = change.kind === 'enter' ? 'absent' : change.expected
       const { folder } = await this.#slots.findFree(change.path, { expected })
-      if (change.kind === 'remove') return { ...change, path }
+      if (change.kind === 'remove')
+        return { kind: 'remove', path, ...(change.expected !== undefined && expectationOf(change.expected)) }
       checkCapability(change.capability)
       await this.#checkIsFile(change.capability, change.capability)
       await this.#store.revive(change.capability)
-      return { ...change, path, ...(change.kind === 'enter' && masksIn(folder.capability)) }
+      if (change.kind === 'enter') return { ...change, path, ...masksIn(folder.capability) }
+      return { ...change, path, ...expectationOf(change.expected) }
     }
     return await this.#slots.root.install(await Promise.all(changes.map(prepare)))
   }
@@ -281,7 +283,7 @@ export class FileTree implements BasicFiles {
     const own = named && (await records.isOwn(named.capability)) ? named.capability : undefined
     const copies = own && (await records.open(own, 'edit')).record.copies
     const edited = typeof target === 'string' ? target : undefined
-    let version = named?.version
+    let current = named
     const original = named && (await this.#store.stat(named.capability))
     return new Edit({
       sizeBytes: original?.sizeBytes ?? 0,
@@ -290,9 +292,9 @@ export class FileTree implements BasicFiles {
         if (own !== undefined) await records.open(own, 'commit')
         if (path === undefined) return await this.create(source, { copies, ...options })
         const isEdited = edited !== undefined && rowPathOf(path) === rowPathOf(edited)
-        const expected = options.expected ?? (isEdited ? version : undefined)
+        const expected = options.expected ?? (isEdited ? current : undefined)
         const stat = await this.put(path, source, { copies, ...options, expected })
-        if (isEdited) version = stat.version
+        if (isEdited) current = stat
         return stat
       },
     })

@@ -53,6 +53,18 @@ describe('UNIX semantics', () => {
       assert.equal(await stored(), '012+++')
     }))
 
+  it('apply a write to the file of a folder that has replaced theirs, even if the rows have the same version', () =>
+    play(async ({ files }) => {
+      const others = files('m1')
+      for (const name of ['blue', 'green']) await others.mkdir(name)
+      await others.transaction((both) => Promise.all([both.put('/blue/f', 'blue'), both.put('/green/f', 'green')]))
+      const writer = await files('m2').open('/blue/f', { ...write, ...central })
+      await others.move('/blue', '/old')
+      await others.move('/green', '/blue')
+      await writer.append('+')
+      assert.equal(await others.text('/blue/f'), 'green+')
+    }))
+
   it('with maxAgeMs read an old version for that long', () =>
     play(async ({ world, files, open }) => {
       const reader = await open('m2', { maxAgeMs: 5_000, accept: ['stale-reads'] })
@@ -138,6 +150,17 @@ describe('session semantics', () => {
       await second.close()
       await idle.close()
       assert.equal(await stored(), 'old2')
+    }))
+
+  it('without changes create a missing file, but keep one that has appeared meanwhile', () =>
+    play(async ({ files, open, stored }) => {
+      await files('m1').remove(path)
+      const [first, second] = [await open('m2', session), await open('m3', session)]
+      await first.close()
+      assert.equal(await stored(), '')
+      await files('m1').put(path, 'new')
+      await second.close()
+      assert.equal(await stored(), 'new')
     }))
 
   it('with early writes show an unfinished session', () =>

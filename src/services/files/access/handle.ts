@@ -24,6 +24,9 @@ export const pendingChangesMax = 16_384
 /** Zeros are stored like other bytes, so a wrong offset must not fill the disk. */
 const gapBytesMax = 1_024 * 1_048_576
 
+/** The first change of a new file, which makes it appear even if nothing is written to it. */
+const creation: Change = { kind: 'truncate', sizeBytes: 0 }
+
 export interface HandleParts {
   readonly member: Member
   readonly files: BasicFiles
@@ -143,8 +146,7 @@ export class Handle implements FileHandle {
       if (this.#version !== undefined) return
       if (!policy.mayWrite) throw missing(path)
       if (policy.semantics === 'unix') this.#version = (await files.put(path, '', { expected: 'absent' })) as Version
-      // A new file appears even if nothing is written to it.
-      else this.#changes.push({ kind: 'truncate', sizeBytes: 0 })
+      else this.#changes.push(creation)
     })
     if (policy.semantics === 'immutable' && policy.mayWrite && this.#version !== undefined) throw exists(path)
   }
@@ -243,14 +245,17 @@ export class Handle implements FileHandle {
   async #store(): Promise<void> {
     if (this.#changes.length === 0) return
     const { files, path, policy } = this.#parts
+    // A session that has written nothing must not empty a file that another writer has created meanwhile.
+    const onlyCreates = this.#changes.at(-1) === creation
     try {
       if (policy.semantics === 'unix') await this.#merge()
       else {
-        const expected = policy.semantics === 'immutable' ? 'absent' : undefined
+        const expected = policy.semantics === 'immutable' || onlyCreates ? 'absent' : undefined
         await this.#makeVersion((source, copies) => files.put(path, source, { copies, expected }))
       }
     } catch (error) {
       if (policy.semantics === 'immutable' && isClash(error)) throw exists(path)
+      if (onlyCreates && isClash(error)) return this.#forgetChanges()
       if (isCardumenError(error) && error.executed === 'no') throw error
       // A second attempt could append twice. A session replaces the whole file, so it can be repeated.
       if (policy.semantics !== 'unix') throw error
@@ -265,7 +270,7 @@ export class Handle implements FileHandle {
     const { member, files, path } = this.#parts
     await untilNoClash(member, path, {}, async (attempt) => {
       await (attempt === 0 ? this.#refresh() : this.#ask())
-      const expected = this.#version?.version
+      const expected = this.#version
       await this.#makeVersion((source, copies) => files.put(path, source, { copies, expected }))
     })
   }

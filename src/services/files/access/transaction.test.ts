@@ -51,6 +51,28 @@ describe('a transaction over files', () => {
         assert.equal(await others.text('/b'), '2')
       }))
 
+  for (const target of ['/blue/f', '/a'])
+    it(`runs again if a folder gives way to one whose row has the same version, before it writes ${target}`, () =>
+      play(async (files, others) => {
+        for (const name of ['blue', 'green']) await files.mkdir(name)
+        await files.transaction((both) => Promise.all([both.put('/blue/f', 'blue'), both.put('/green/f', 'green')]))
+        await files.transaction(async (view) => {
+          const text = await view.text('/blue/f')
+          if (text === 'blue') await others.move('/blue', '/old').then(() => others.move('/green', '/blue'))
+          await view.put(target, `${text}+`)
+        })
+        assert.equal(await others.text(target), 'green+')
+      }))
+
+  it('changes nothing if its paths lead through too many folders', () =>
+    play(async (files) => {
+      const paths = Array.from({ length: 32 }, (_, index) => `/folder${index}/inner/file`)
+      for (const path of paths) await files.put(path, '1', { parents: true })
+      const work = (view: FileTransaction) => Promise.all(paths.map((path) => view.put(path, '2')))
+      await assert.rejects(files.transaction(work), { code: 'transaction-too-large', executed: 'no' })
+      assert.equal(await files.text('/folder0/inner/file'), '1')
+    }))
+
   it('runs again if it threw after it saw files of different moments', () =>
     play(async (files, others) => {
       let attempts = 0

@@ -157,8 +157,8 @@ function fileOf(path: string, { now }: Row): FileStat {
 function changeOf(path: string, { found, now }: Row): FileChange {
   if (now !== undefined && now !== found) {
     const { capability } = now
-    return found ? { kind: 'replace', path, capability, expected: found.version } : { kind: 'enter', path, capability }
+    return found ? { kind: 'replace', path, capability, expected: found } : { kind: 'enter', path, capability }
   }
-  if (found !== undefined && now === undefined) return { kind: 'remove', path, expected: found.version }
-  return { kind: 'check', path, expected: found?.version }
+  if (found !== undefined && now === undefined) return { kind: 'remove', path, expected: found }
+  return { kind: 'check', path, expected: found }
 }
