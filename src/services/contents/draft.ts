@@ -113,7 +113,10 @@ export class Draft {
         checkDigest(digest, expectedDigest)
         if (this.#onDisk === undefined) return await this.#store.stage(digest, tail, isSynced)
         if (tail.length > 0) await this.#writeTail()
-        await this.#onDisk.bytes.truncate(this.sizeBytes)
+        // The open file may belong to a later writer by now.
+        const found = await this.#files.stat(this.#name)
+        if (found === undefined) throw this.#lost()
+        if (found.sizeBytes > this.sizeBytes) await this.#onDisk.bytes.truncate(this.sizeBytes)
         if (isSynced) await this.#sync(this.#onDisk.bytes)
         const name = this.#store.pendingName(digest)
         if (!(await this.#files.rename(this.#name, name))) throw this.#lost()
@@ -217,8 +220,9 @@ export class Draft {
         this.#sums.push(sum)
       }
     }
-    // This also restarts the time until both files expire.
-    await bytes.truncate(this.sizeBytes)
+    // Both changes restart the time until the files expire. The bytes must not be cut here: if this writer was paused,
+    // a later one may have continued them.
+    if (this.sizeBytes > 0) await bytes.write(0, await bytes.read(0, 1))
     await sums.truncate((this.#sums.length + Math.sign(this.#tailBytes)) * entryBytes)
   }
 

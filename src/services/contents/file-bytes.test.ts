@@ -254,6 +254,56 @@ describe('a draft', () => {
       assert.equal(await stateOn(world, 'm2', referenceOf(large)), 'intact')
     }, oneHost))
 
+  it('is not damaged by a writer that was paused while it opened the draft', () =>
+    playOnHosts(async (world) => {
+      await begin(world, blockBytes, true)
+      const files = filesOf(world, 'm1')
+      const create = files.create.bind(files)
+      const [paused, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+      const pause = (): Promise<void> => {
+        paused.resolve()
+        return resumed.promise
+      }
+      files.create = async (name) => {
+        const file = await create(name)
+        return {
+          ...file,
+          write: (offset, bytes) => pause().then(() => file.write(offset, bytes)),
+          truncate: (sizeBytes) => pause().then(() => file.truncate(sizeBytes)),
+        }
+      }
+      const opening = world.system('m1').contents.openDraft('upload')
+      await paused.promise
+      const { contents } = world.system('m2')
+      const draft = await contents.openDraft('upload')
+      await draft.append(large.subarray(draft.sizeBytes))
+      resumed.resolve()
+      await (await opening).close()
+      await contents.commit(draft, heldBy('holder'))
+      assert.equal(await stateOn(world, 'm2', referenceOf(large)), 'intact')
+    }, oneHost))
+
+  it('is not cut short by the commit of an earlier writer', () =>
+    playOnHosts(async (world) => {
+      const first = await begin(world, blockBytes, false)
+      const { contents } = world.system('m2')
+      const draft = await contents.openDraft('upload')
+      await draft.append(large.subarray(draft.sizeBytes))
+      await assert.rejects(world.system('m1').contents.commit(first, heldBy('first')), { code: 'closed' })
+      await contents.commit(draft, heldBy('holder'))
+      assert.equal(await stateOn(world, 'm2', referenceOf(large)), 'intact')
+    }, oneHost))
+
+  it('drops the damaged end of an earlier upload that was longer', () =>
+    playOnHosts(async (world) => {
+      await begin(world, large.length, true)
+      const { contents } = world.system('m2')
+      const names = await contents.files.list('drafts')
+      await flip(world, 'm2', names.find((name) => !name.endsWith('.sums')) as string, blockBytes + 5)
+      const reference = await contents.commit(await contents.openDraft('upload'), heldBy('holder'))
+      assert.deepEqual([reference.sizeBytes, await stateOn(world, 'm2', reference)], [blockBytes, 'intact'])
+    }, oneHost))
+
   it('expires after a day, and not before', () =>
     playOnHosts(async (world) => {
       await begin(world, 10, true)
