@@ -66,6 +66,8 @@ describe('a file is kept by', () => {
       await system.serve(Box, { put: (given, { state }) => void (state.file = given) })
       await system.open(Box, '/box').put(file)
     },
+    'the capabilities of a kept service': (system, file) =>
+      system.keep('/service', 'file:///work.ts', { capabilities: { file } }),
     'a message, as text': async (system, file) => {
       await system.publish(defineTopic('notes', z.string()), `see ${Capability.toText(file)}.`)
     },
