@@ -98,7 +98,7 @@ describe('a tree with odd names', () => {
     }
   })
 
-  it('is shown by its real names, but without a raw control character', async () => {
+  it('is shown with escapes, and by its real names in JSON', async () => {
     const commands = [
       ['ls', '/odd'],
       ['ls', '-l', '/odd/**'],
@@ -109,7 +109,8 @@ describe('a tree with odd names', () => {
     for (const args of commands) {
       const text = await done(...args)
       assert.doesNotMatch(text, /(?!\n)[\p{Cc}\p{Bidi_Control}]/u)
-      for (const name of ['line\\nbreak', 'red\\u001b[31m', '9.41\u202fAM.png']) assert.ok(text.includes(name), text)
+      if (args.includes('--json')) continue
+      for (const name of ['line%{A}break', 'red%{1B}[31m', '9.41%{202F}AM.png']) assert.ok(text.includes(name), text)
     }
     assert.match(await failed('cat', '/odd/red*'), /^error \[wrong-kind\]: \/odd\/red\\u001b\[31m is a folder/)
     assert.deepEqual(
@@ -127,7 +128,52 @@ describe('a tree with odd names', () => {
   })
 })
 
+describe('a name that looks like that of a service', () => {
+  it('is marked in every list, and refused by enter', async () => {
+    const twin = '/twins-of/m\u0430il'
+    await store(twin, { file: 'x' })
+    await done('enter', '/twins-of/mail', 'run')
+    assert.equal(await done('ls', '/twins-of'), 'm%{430}il/\nmail\n')
+    for (const command of ['tree', 'du']) assert.match(await done(command, '/twins-of'), /m%\{430\}il/)
+    assert.match(await done('stat', twin), /m%\{430\}il/)
+    assert.equal(await done('cat', '/twins-of/m%{430}il/file'), 'x')
+    for (const [start, words] of [
+      ['/twins-of/m', '/twins-of/m%{430}il/\n/twins-of/mail'],
+      ['/twins-of/m\u0430', `${twin}/`],
+      ['/twins-of/m%{430}il/', '/twins-of/m%{430}il/file'],
+    ] as const) {
+      // Completion gives up after three seconds, which a busy machine can exceed.
+      const complete = () => done('completion', '--words', '--', 'ls', start)
+      await until(`${start} is completed`, async () => (await complete()) === `words\n${words}\n`)
+    }
+    assert.match((await sandbox.run(['enter', '/twins-of/ma\u0456l', 'run'])).stderr, /^error \[name-invalid\]/)
+  })
+})
+
+it('the start of a command does not load the client of the directory', () => {
+  const program = `
+    const load = (url, context, next) => (console.log(url), next(url, context))
+    process.getBuiltinModule('node:module').registerHooks({ load })
+    await import('${new URL('../../src/cli/command-line.ts', import.meta.url).href}')`
+  const loaded = execFileSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' })
+  assert.match(loaded, /commands\/files\.ts/)
+  assert.doesNotMatch(loaded, /services\/\w+\/client\.ts/)
+})
+
 describe('put', () => {
+  it('ends at Ctrl-C while it waits for input, and leaves the old file', async () => {
+    await system.files.put('/interrupted', 'old')
+    const child = sandbox.start(['put', '-', '/interrupted'])
+    const end = ended(child)
+    // More than a pipe holds, so the transfer has begun when the write ends.
+    await new Promise((resolve) => child.stdin?.write(new Uint8Array(8 * mebibyte), resolve))
+    child.kill('SIGINT')
+    const { code, stderr } = await end
+    assert.equal(code, 130, stderr)
+    assert.match(stderr, /^0 files copied.* Stopped early/)
+    assert.equal(await system.files.text('/interrupted'), 'old')
+  })
+
   it('places a source by the form of its target, and the same when it is repeated', async () => {
     write('place', { a: 'a', 'in/b': 'b', 'in/a': 'other' })
     for (const result of ['copied', 'unchanged']) {

@@ -50,7 +50,8 @@ export const lsCommand: CommandDefinition = {
     for await (const rows of isPattern
       ? matchPagesOf(system, paths, isLong)
       : rowPagesOf(system, rowPathOf(path), isLong)) {
-      if (options.json === true) for (const row of rows) print(jsonLine(row))
+      if (options.json === true)
+        for (const row of rows) print(jsonLine({ ...row, name: row.name.split('/').map(fileNameOf).join('/') }))
       else if (!isLong) for (const row of rows) print(nameOf(row))
       else if (rows.length > 0) print(tableOf(columns, rows, { hasHeading }))
       hasHeading = false
@@ -70,8 +71,9 @@ const columns: readonly Column<ListedRow>[] = [
   { title: 'OBJECT', cell: ({ object }) => visible(object ?? '-') },
 ]
 
+/** The name of the row, with its escapes: the real name of a file could look like that of another row. */
 function nameOf({ name, isDirectory }: ListedRow): string {
-  return visible(isDirectory ? `${name}/` : name)
+  return isDirectory ? `${name}/` : name
 }
 
 interface ListedRow {
@@ -149,7 +151,7 @@ async function listed(system: System, rows: readonly Row[], isLong: boolean): Pr
 
 function rowOf(row: Row): ListedRow {
   return {
-    name: row.name.split('/').map(fileNameOf).join('/'),
+    name: row.name,
     isDirectory: row.isDirectory,
     rights: plusJoined(row.rights),
     count: row.count,
@@ -163,7 +165,7 @@ function rowOf(row: Row): ListedRow {
 async function onlyRow(system: System, path: string, isLong: boolean): Promise<ListedRow> {
   const { capability, capabilities, version } = await system.directory.lookup(path)
   return {
-    name: fileNameOf(lastName(path)),
+    name: lastName(path),
     isDirectory: false,
     rights: plusJoined(capability.rights),
     count: capabilities.length,

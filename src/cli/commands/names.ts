@@ -6,6 +6,7 @@
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Row } from '../../services/directory/changes.ts'
+import { nameOf } from '../../services/directory/interface.ts'
 import { rowPathOf } from '../../services/files/names.ts'
 import type { System } from '../../services/system.ts'
 import { argument, type CommandDefinition, option, type StandardOptions } from '../command.ts'
@@ -80,7 +81,9 @@ export const enterCommand: CommandDefinition = {
     ['cardumen enter /here/mail /services/mail', 'a second name for the same object'],
   ],
   async run(options: EnterOptions, given: string, targets: readonly string[]) {
-    checkedPath(given)
+    const name = lastName(checkedPath(given))
+    // Only files and their folders get escaped names; here the directory's own rules apply.
+    if (options.replace !== true && name !== '') nameOf(name)
     const masks = masksOf(options.masks)
     await using system = await joinExisting(options)
     const path = await meantRowPath(system, given)

@@ -9,11 +9,9 @@
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Row } from '../../services/directory/changes.ts'
-import { fileNameOf } from '../../services/files/names.ts'
 import type { System } from '../../services/system.ts'
 import { argument, type CommandDefinition, option, type StandardOptions, wholeNumber } from '../command.ts'
 import { fileOf, meantRowPath } from '../files/typed-paths.ts'
-import { visible } from '../files/visible-text.ts'
 import { joinExisting } from '../joined.ts'
 import { checkedPath, pathWithin } from '../path-text.ts'
 import { note, outputDrained, print, styled } from '../terminal.ts'
@@ -48,16 +46,11 @@ export const treeCommand: CommandDefinition = {
       const isBelow = branches !== ''
       if (isBelow) names++
       if (isBelow && isDirectory) directories++
-      print(`${styled('dim', branches)}${shown(name)}${remark === undefined ? '' : styled('dim', `  ${remark}`)}`)
+      print(`${styled('dim', branches)}${name}${remark === undefined ? '' : styled('dim', `  ${remark}`)}`)
       await outputDrained()
     }
     note(`${counted(names, 'name')}, including ${counted(directories, 'directory', 'directories')}.`)
   },
-}
-
-/** A name or a path of the directory, in real file names. */
-function shown(path: string): string {
-  return visible(path.split('/').map(fileNameOf).join('/'))
 }
 
 interface TreeLine {
@@ -120,7 +113,7 @@ async function* directoryLines(walk: Walk, place: Place, line: TreeLine, directo
   const { path, depth } = place
   const drawnAs = walk.drawn.get(directory)
   if (drawnAs !== undefined) {
-    const remark = isAbove(drawnAs, path) ? `a cycle: this is ${shown(drawnAs)}` : `the same as ${shown(drawnAs)}`
+    const remark = isAbove(drawnAs, path) ? `a cycle: this is ${drawnAs}` : `the same as ${drawnAs}`
     yield { ...line, remark }
     return
   }

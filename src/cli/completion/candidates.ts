@@ -7,9 +7,10 @@
  */
 import { homedir } from 'node:os'
 import type { SystemLocation } from '../../node/state-folder.ts'
-import { fileNameOf, rowPathOf } from '../../services/files/names.ts'
+import { fileNameOf } from '../../services/files/names.ts'
 import type { System } from '../../services/system.ts'
 import type { StandardOptions } from '../command.ts'
+import { meantRowPath } from '../files/typed-paths.ts'
 import { visible } from '../files/visible-text.ts'
 import { joinRunning, membersOf, namesOf } from '../joined.ts'
 import type { ValueKind } from './shape.ts'
@@ -60,9 +61,12 @@ async function addPaths(system: System, start: string, found: string[]): Promise
   const folder = start.slice(0, start.lastIndexOf('/') + 1) || '/'
   // Only this much of a file's name is certain to be the same in its row.
   const [prefix = ''] = /^[\w.-]*/.exec(start.slice(start.lastIndexOf('/') + 1)) ?? []
-  for await (const { name, isDirectory } of system.directory.list(rowPathOf(folder), { prefix })) {
-    const path = `${folder}${fileNameOf(name)}${isDirectory ? '/' : ''}`
-    if (path.startsWith(start) && visible(path) === path) found.push(path)
+  for await (const { name, isDirectory } of system.directory.list(await meantRowPath(system, folder), { prefix })) {
+    // A real name could look like another row, so it is offered only if the user has typed its first odd character.
+    const path = [name, fileNameOf(name)]
+      .map((each) => `${folder}${each}${isDirectory ? '/' : ''}`)
+      .find((each) => each.startsWith(start))
+    if (path !== undefined && visible(path) === path) found.push(path)
     if (found.length >= candidatesMax) break
   }
 }

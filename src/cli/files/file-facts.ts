@@ -1,5 +1,6 @@
 /** What `stat` and `du` print. Both resolve to the exit code. */
 import type { Stat } from '../../services/files/interface.ts'
+import { rowPathOf } from '../../services/files/names.ts'
 import type { System } from '../../services/system.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { printFacts, timeText } from '../facts.ts'
@@ -10,7 +11,7 @@ import { size } from '../units.ts'
 import { Failures } from './failures.ts'
 import { storedSources } from './stored-sources.ts'
 import { allMatchesOf } from './typed-paths.ts'
-import { jsonLine, visible } from './visible-text.ts'
+import { jsonLine } from './visible-text.ts'
 
 export async function printStats(system: System, given: readonly string[], isJson: boolean): Promise<number> {
   const failures = new Failures()
@@ -33,7 +34,7 @@ function printStat(path: string, stat: Stat, isJson: boolean): void {
   const rights = plusJoined(stat.capability.rights)
   if (isJson) return print(jsonLine({ path, kind, sizeBytes, modifiedMs, digest, copies, rights, version }))
   printFacts([
-    ['path', visible(path)],
+    ['path', rowPathOf(path)],
     ['kind', kind],
     [
       'size',
@@ -56,7 +57,7 @@ interface Sum {
 const sumColumns: readonly Column<Sum>[] = [
   { title: 'SIZE', align: 'right', cell: ({ sizeBytes }) => size(sizeBytes) },
   { title: 'FILES', align: 'right', cell: ({ files }) => String(files) },
-  { title: 'PATH', cell: ({ path }) => visible(path) },
+  { title: 'PATH', cell: ({ path }) => rowPathOf(path) },
 ]
 
 export async function printSums(

@@ -7,7 +7,7 @@
 import { posix } from 'node:path'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
-import { isName } from '../../services/directory/client.ts'
+import { isName } from '../../services/directory/interface.ts'
 import type { FileStat } from '../../services/files/interface.ts'
 import { fileNameOf, fileNamesIn, rowNameOf, rowPathOf } from '../../services/files/names.ts'
 import { mayBeFile } from '../../services/files/rows.ts'

@@ -36,7 +36,6 @@ import {
 import { namesIn, namesToRow } from './paths.ts'
 
 export { type Entering, enterTogether, masksIn, mayNotCreate, openOrCreate } from './entering.ts'
-export { isName, nameBytesMax } from './names.ts'
 export { absent, columnNames, needColumn } from './access.ts'
 export { decodeRemovedRow, putRemovedRow, removedPrefix, removedPrefixOf, type RemovedRow } from './removed-rows.ts'
 export { headKeyOf, rowsPrefix, rowsPrefixOf } from './rows.ts'

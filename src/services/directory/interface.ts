@@ -26,6 +26,8 @@ import type { Row } from './changes.ts'
 import { isName, nameBytesMax } from './names.ts'
 import { positionBytes } from './positions.ts'
 
+export { isName, nameBytesMax, nameOf } from './names.ts'
+
 /** The kept identity of the directory server. Only one member serves it at a time. */
 export const directoryIdentity = 'directory'
 /** Object 0 is the server itself. */

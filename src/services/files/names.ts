@@ -7,8 +7,7 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { toUtf8 } from '../../base/text.ts'
-import { isName, nameBytesMax } from '../directory/client.ts'
-import { pathComponentsMax } from '../directory/interface.ts'
+import { isName, nameBytesMax, pathComponentsMax } from '../directory/interface.ts'
 
 const escaped = /%\{([0-9A-F]{1,6})\}/g
 const words = /[\p{L}\p{M}]+|[^]/gu
