@@ -16,6 +16,7 @@ import { Clients, reasonAgainstMounting } from './fixtures/clients.ts'
 import { startGateway } from './fixtures/gateway-process.ts'
 
 const stepMsMax = 3_600_000
+const filesPerDavfsFolder = 50
 const { values, positionals } = parseArgs({
   options: { files: { type: 'string', default: '10000' }, mebibytes: { type: 'string', default: '2048' } },
   allowPositionals: true,
@@ -45,8 +46,12 @@ const works: Readonly<Record<string, Work>> = {
   },
   async davfs2(clients, local, isStored) {
     await clients.mounted(async (mountPoint) => {
-      await mkdir(join(mountPoint, 'tree'))
-      for (const name of names) await copyFile(local(`tree/${name}`), join(mountPoint, 'tree', name))
+      // davfs2 lists a folder again whenever it creates a file there, so one large folder would take quadratic time.
+      for (const [at, name] of names.entries()) {
+        const folder = join(mountPoint, 'tree', String(Math.floor(at / filesPerDavfsFolder)))
+        if (at % filesPerDavfsFolder === 0) await mkdir(folder, { recursive: true })
+        await copyFile(local(`tree/${name}`), join(folder, name))
+      }
       await copyFile(local('large'), join(mountPoint, 'large'))
       await until('davfs2 has uploaded everything', isStored, stepMsMax)
       await rename(join(mountPoint, 'tree'), join(mountPoint, 'moved'))
@@ -54,7 +59,8 @@ const works: Readonly<Record<string, Work>> = {
     })
     let digest = ''
     await clients.mounted(async (mountPoint) => {
-      assert.equal((await readdir(join(mountPoint, 'moved'))).length, names.length)
+      const listed = await readdir(join(mountPoint, 'moved'), { recursive: true })
+      assert.equal(listed.filter((path) => path.includes('file-')).length, names.length)
       digest = await digestOf(join(mountPoint, 'large-copy'))
     })
     return digest
@@ -84,7 +90,7 @@ async function measured(work: Work): Promise<string> {
   const peak = (): string =>
     `${Math.round(Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${child.pid}/status`, 'latin1'))?.[1]) / 1_024)} MiB`
   const hasTree = async (path: string): Promise<boolean> => {
-    const stats = await Array.fromAsync(files.list(path, { stat: true }))
+    const stats = await Array.fromAsync(files.walk(path))
     return stats.filter((stat) => stat.kind === 'file' && stat.sizeBytes === 4_096).length === names.length
   }
   const isStored = async (): Promise<boolean> => {
