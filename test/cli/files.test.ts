@@ -174,6 +174,17 @@ describe('put', () => {
     assert.equal(await system.files.text('/interrupted'), 'old')
   })
 
+  it('ends at Ctrl-C while a named pipe is silent', async () => {
+    execFileSync('mkfifo', [local('silent')])
+    const child = sandbox.start(['put', 'silent', '/silent'])
+    const end = ended(child)
+    await using pipe = await fs.promises.open(local('silent'), 'w')
+    await pipe.writeFile(new Uint8Array(mebibyte))
+    child.kill('SIGINT')
+    await until('the put ends', () => child.exitCode !== null)
+    assert.equal((await end).code, 130)
+  })
+
   it('places a source by the form of its target, and the same when it is repeated', async () => {
     write('place', { a: 'a', 'in/b': 'b', 'in/a': 'other' })
     for (const result of ['copied', 'unchanged']) {
@@ -259,9 +270,10 @@ describe('put', () => {
 
   it('reads its input, and a pipe that is named', async () => {
     const { stdout, stderr } = await sandbox.shell(
-      'seq 3 | cardumen put - /piped/a && cardumen put <(echo 4) /piped/b && cardumen get /piped/a /piped/b -',
+      `seq 3 | cardumen put - /piped/a && cardumen put <(echo 4) /piped/b && cardumen put <(true) /piped/c
+      mkfifo fifo; echo 5 > fifo & cardumen put fifo /piped/d && cardumen get /piped/{a,b,c,d} -`,
     )
-    assert.equal(stdout, '1\n2\n3\n4\n', stderr)
+    assert.equal(stdout, '1\n2\n3\n4\n5\n', stderr)
     assert.equal((await sandbox.run(['put', '-', '/piped'])).code, 2)
   })
 

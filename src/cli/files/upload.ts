@@ -5,8 +5,9 @@
  * The name of an upload follows from the state of its source, so a later `put` continues it only if that has not changed.
  */
 import { createHash } from 'node:crypto'
-import { type BigIntStats, constants, createReadStream } from 'node:fs'
+import { type BigIntStats, constants, createReadStream, openSync, statSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
+import { Socket } from 'node:net'
 import process from 'node:process'
 import { addAbortSignal, type Readable } from 'node:stream'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
@@ -33,8 +34,7 @@ export async function upload(files: Files, job: Job, { copies, follow }: UploadO
     onProgress: (doneBytes) => job.onProgress(doneBytes),
     signal,
   }
-  if (job.file === 'stream')
-    return await putStream(files, job, source === '-' ? process.stdin : createReadStream(source), options)
+  if (job.file === 'stream') return await putStream(files, job, streamOf(source), options)
   // The file may have been replaced by a link or a pipe since its folder was read.
   const { O_RDONLY, O_NONBLOCK, O_NOFOLLOW } = constants
   await using handle = await open(
@@ -75,6 +75,13 @@ export async function storedAt(files: Files, path: string): Promise<Stat | undef
     if (isCardumenError(error, 'name-unknown') || isCardumenError(error, 'object-unknown')) return undefined
     throw error
   }
+}
+
+/** A read of a silent pipe would block a thread, which Ctrl-C cannot end. Only Linux polls named pipes reliably. */
+function streamOf(source: string): Readable {
+  if (source === '-') return process.stdin
+  if (process.platform !== 'linux' || !statSync(source).isFIFO()) return createReadStream(source)
+  return new Socket({ fd: openSync(source, constants.O_RDONLY | constants.O_NONBLOCK), writable: false })
 }
 
 function putStream(files: Files, { target, signal }: Job, stream: Readable, options: PutOptions): Promise<FileStat> {
