@@ -57,7 +57,7 @@ export function parseXml(
     if (name === undefined) throw refusal(newElement(take(/<([^\s>]*)/y)?.[1] ?? ''), 'is not valid or supported XML')
     const element = newElement(name, prefix, parent.text.length)
     for (let found = take(attribute); found !== null; found = take(attribute))
-      element.attributes.set(found[1] ?? '', unescaped(found[2] ?? found[3] ?? ''))
+      element.attributes.set(found[1] ?? '', unescaped((found[2] ?? found[3] ?? '').replaceAll(/\r\n|[\t\n\r]/g, ' ')))
     const end = take(tagEnd)
     if (end === null) throw refusal(element, 'is malformed: expected name="value" or ">"')
     if (slash === '') {

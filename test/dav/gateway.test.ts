@@ -297,6 +297,13 @@ describe('a WebDAV gateway', () => {
     assert.equal((await client.send('PROPFIND', '/copied', { depth: 1 })).body, body)
   })
 
+  it('gives back the white space of a property as an XML reader saw it', async () => {
+    await put('/spaces')
+    await client.send('PROPPATCH', '/spaces', {}, setting('<a xmlns="urn:n" b="1&#10;2&#9;3\r\n4">5&#13;\n6\r\n7</a>'))
+    const { body } = await client.send('PROPFIND', '/spaces')
+    assert.ok(body.includes('<a xmlns="urn:n" b="1&#10;2&#9;3 4">5&#13;\n6\n7</a>'), body)
+  })
+
   it('refuses XML with entities, beyond its limits, or that could not be written again', async () => {
     await put('/xml')
     const cases = [
@@ -304,6 +311,7 @@ describe('a WebDAV gateway', () => {
       [setting('<a>'.repeat(200) + '</a>'.repeat(200)), 400],
       [setting('<a/>'.repeat(3_000)), 400],
       ...['<a>&#0;</a>', '<u:a/>', '<a b"="c"/>', '<a u:b="c"/>'].map((xml) => [setting(xml), 400] as const),
+      [setting('<a xmlns:p="urn:n" xmlns:q="urn:n" p:b="1" q:b="2"/>'), 400],
       [setting(`<a>${'x'.repeat(70_000)}</a>`), 507],
     ] as const
     for (const [body, status] of cases)

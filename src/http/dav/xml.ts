@@ -48,18 +48,24 @@ export class Element implements Name {
     const { prefix, attributes, children, text } = this.#source
     const written = new Map([[declarationOf(prefix), this.namespace]])
     if (language) written.set('xml:lang', language)
+    const qualified = new Set<string>()
     for (const [name, value] of attributes) {
       const [first = '', second, ...more] = name.split(':').map(checkedName)
       if (more.length > 0) throw malformed('an attribute has two prefixes')
       if (first === 'xmlns') continue
-      if (second !== undefined && first !== 'xml') written.set(declarationOf(first), this.#namespaceOf(first))
+      if (second !== undefined && first !== 'xml') {
+        const namespace = this.#namespaceOf(first)
+        if (qualified.has(`${second} ${namespace}`)) throw malformed('an element has the same attribute twice')
+        qualified.add(`${second} ${namespace}`)
+        written.set(declarationOf(first), namespace)
+      }
       written.set(name, value)
     }
     const tag = prefix === '' ? this.name : `${checkedName(prefix)}:${this.name}`
     const pieces = [0, ...children.map((child) => child.textOffset)].map(
       (start, at) => escaped(text.slice(start, children[at]?.textOffset)) + (this.children[at]?.toXml('') ?? ''),
     )
-    return `<${tag}${[...written].map(([name, value]) => ` ${name}="${escaped(value)}"`).join('')}>${pieces.join('')}</${tag}>`
+    return `<${tag}${[...written].map(([name, value]) => ` ${name}=${quoted(value)}`).join('')}>${pieces.join('')}</${tag}>`
   }
 
   #namespaceOf(prefix: string): string {
@@ -79,7 +85,7 @@ export class Element implements Name {
 
 /** Resolves to undefined if the request has no body. @throws Refusal 400, 413. */
 export async function readXml(request: IncomingMessage, rootName: string): Promise<Element | undefined> {
-  const source = textOf(await readBody(request, xmlBytesMax))
+  const source = textOf(await readBody(request, xmlBytesMax)).replaceAll(/\r\n?/g, '\n')
   if (source.trim() === '') return undefined
   const [first, ...others] = parseXml(source, elementsMax, ({ line }, problem) =>
     malformed(`an element in line ${line} ${problem}`),
@@ -100,7 +106,7 @@ export function dav(name: string, ...content: readonly string[]): string {
 }
 
 export function emptyElement({ namespace, name }: Name): string {
-  return namespace === xmlNamespace ? `<xml:${name}/>` : `<${name} xmlns="${escaped(namespace)}"/>`
+  return namespace === xmlNamespace ? `<xml:${name}/>` : `<${name} xmlns=${quoted(namespace)}/>`
 }
 
 export function statusElement(status: number): string {
@@ -111,8 +117,14 @@ export function documentStart(rootName: string): string {
   return `<?xml version="1.0" encoding="utf-8"?>\n<D:${rootName} xmlns:D="DAV:">`
 }
 
-function escaped(text: string): string {
-  return checkedText(text).replace(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`)
+/** A reader would turn a plain carriage return into a line feed. */
+function escaped(text: string, special = /[&<>"\r]/g): string {
+  return checkedText(text).replace(special, (character) => `&#${character.charCodeAt(0)};`)
+}
+
+/** In an attribute, a reader would turn all plain white space into spaces. */
+function quoted(value: string): string {
+  return `"${escaped(value, /[&<>"\t\n\r]/g)}"`
 }
 
 function textOf(bytes: Buffer): string {
