@@ -1,5 +1,5 @@
 /** Reads `cardumen.config.ts`, which declares several kept services at once. */
-import { existsSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { CardumenError } from '../base/cardumen-error.ts'
@@ -17,7 +17,7 @@ export interface Declaration {
 
 /** Checks the whole file, and returns each service after those that it depends on. */
 export async function readConfig(file: string): Promise<Declaration[]> {
-  const url = fileUrlOf(file, '.')
+  const url = fileUrlOf(file)
   const loaded = (await import(url).catch((error: unknown) => {
     throw moduleFailed(url, error)
   })) as { readonly default?: Partial<Config> }
@@ -46,8 +46,9 @@ export async function readConfig(file: string): Promise<Declaration[]> {
   return [...ordered]
 }
 
-function fileUrlOf(file: string, folder: string): string {
-  const url = file.startsWith('file:') ? new URL(file) : pathToFileURL(resolve(folder, file))
-  if (existsSync(url)) return url.href
+/** @throws CardumenError `module-failed` unless it is a file. */
+export function fileUrlOf(file: string, folder = '.'): string {
+  const url = file.startsWith('file:') ? URL.parse(file) : pathToFileURL(resolve(folder, file))
+  if (url !== null && existsSync(url) && statSync(url).isFile()) return url.href
   throw new CardumenError('module-failed', `There is no file ${file}.`)
 }

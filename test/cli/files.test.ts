@@ -368,6 +368,11 @@ describe('files in the system', () => {
     assert.deepEqual([code, stdout], [1, '0123456789'])
   })
 
+  it('that are missing get a hint about files', async () => {
+    for (const command of ['cat', 'verify'])
+      assert.match(await failed(command, '/nothing'), /next: .*cardumen undelete/)
+  })
+
   it('are listed, added up, moved and removed by patterns', async () => {
     await store('/glob', { 'a.txt': '1', 'b.md': '22', '.c.txt': '333', 'in/d.txt': '4444', 'in/deep/a.txt': '55555' })
     assert.equal(await done('ls', '/glob/**/*.txt'), '/glob/a.txt\n/glob/in/d.txt\n/glob/in/deep/a.txt\n')

@@ -1,6 +1,4 @@
 /** `cardumen service` and `cardumen upgrade`: declare, inspect and replace the services that the system keeps running. */
-import { resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { ServiceDescription, ServiceSettings } from '../../services/keeper/interface.ts'
 import type { System } from '../../services/system.ts'
@@ -60,7 +58,8 @@ const addCommand: CommandDefinition = {
     ['cardumen service add /services/web web.ts --copies 2 --after /services/db', 'two copies, once db is ready'],
   ],
   async run(options: SettingOptions, path: string, file: string, args: readonly string[]) {
-    await declare(options, [{ path: checkedPath(path), module: urlOf(file), settings: settingsOf(options, args) }])
+    const module = await urlOf(file)
+    await declare(options, [{ path: checkedPath(path), module, settings: settingsOf(options, args) }])
   },
 }
 
@@ -173,9 +172,10 @@ export const upgradeCommand: CommandDefinition = {
   inputs: declarationInputs,
   examples: [['cardumen upgrade /services/web web.ts', 'run the file as it is now']],
   async run(options: SettingOptions, path: string, file: string, args: readonly string[]) {
+    const module = await urlOf(file)
     await using system = await joinExisting(options)
     using _telling = tellingOfWaits(system, path)
-    report(await system.services.upgrade(checkedPath(path), urlOf(file), settingsOf(options, args)), options)
+    report(await system.services.upgrade(checkedPath(path), module, settingsOf(options, args)), options)
   },
 }
 
@@ -225,8 +225,8 @@ function settingsOf(options: SettingOptions, args: readonly string[]): ServiceSe
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined))
 }
 
-function urlOf(file: string): string {
-  return file.startsWith('file:') ? file : pathToFileURL(resolve(file)).href
+async function urlOf(file: string): Promise<string> {
+  return (await import('../service-config.ts')).fileUrlOf(file)
 }
 
 function readyText({ copiesReady, copiesWanted }: ServiceDescription): string {

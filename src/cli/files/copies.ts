@@ -1,7 +1,7 @@
 /** What `cardumen verify` and `copies` do and print. */
 import { posix } from 'node:path'
 import process from 'node:process'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { hostRows } from '../../node/hosts/host-rows.ts'
 import { readDrainedHosts } from '../../services/drained-hosts.ts'
 import { readBandwidth, repair, type RepairOptions, setBandwidth, type Wish } from '../../services/files/client.ts'
@@ -15,6 +15,7 @@ import { joinExisting } from '../joined.ts'
 import { ProgressBar } from '../progress-bar.ts'
 import { note, print, styled } from '../terminal.ts'
 import { counted, size } from '../units.ts'
+import { missingFileHint } from './failures.ts'
 import { meantPath } from './typed-paths.ts'
 import { jsonLine, visible } from './visible-text.ts'
 
@@ -118,7 +119,9 @@ async function countHosts({ member }: System): Promise<number> {
 /** The files that this system stores at or below a path; those of exported folders have no copies. */
 async function* pagesAt(system: System, path: string, filesMax = filesPerPage): AsyncGenerator<NamedFile[]> {
   const { records } = await system.fileStore()
-  const top = await system.files.stat(path)
+  const top = await system.files.stat(path).catch((error: unknown) => {
+    throw isCardumenError(error, 'name-unknown') ? restated(error, { hint: missingFileHint }) : error
+  })
   if (top.kind !== 'folder' && !(await records.isOwn(top.capability)))
     throw new CardumenError('wrong-kind', `${visible(path)} is neither a stored file nor a folder.`)
   let page: NamedFile[] = []

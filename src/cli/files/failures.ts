@@ -7,6 +7,8 @@ import { visible } from './visible-text.ts'
 /** After one of these, all other files would fail too. */
 const finalCodes: ReadonlySet<string> = new Set(['disk-full', 'closed', 'lease-lost', 'enospc', 'edquot', 'erofs'])
 
+export const missingFileHint = '"cardumen ls" shows the names in a folder, "cardumen undelete" those that were removed.'
+
 export class Failures {
   count = 0
   exitCode: number = exitCode.ok
@@ -20,7 +22,7 @@ export class Failures {
     this.count++
     this.exitCode = Math.max(this.exitCode, exitCodeOf(error))
     if (isCardumenError(error)) {
-      const hint = nextStepOf(error)
+      const hint = error.code === 'name-unknown' ? (error.hint ?? missingFileHint) : nextStepOf(error)
       const message =
         error.message.includes(path) || error.message.startsWith('/') ? error.message : `${path}: ${error.message}`
       this.#print(error.code, message, this.#hints.has(hint) ? undefined : hint)
