@@ -432,7 +432,8 @@ describe('a gateway', () => {
 
   it('of a partner creates nothing for a wrong path or an invitation that is not a string', async () => {
     const invitation = await invite('careless')
-    assert.equal(await outcomeOf(connectGateway(two.theirs, invitation, '/careless/../shop')), 'name-invalid no')
+    for (const path of ['/careless/../shop', undefined, 7, ['careless']])
+      assert.equal(await outcomeOf(connectGateway(two.theirs, invitation, path as never)), 'name-invalid no')
     for (const given of [undefined, Buffer.from(invitation)])
       assert.equal(
         await outcomeOf(connectGateway(two.theirs, given as never, '/careless/shop')),

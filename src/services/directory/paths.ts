@@ -15,6 +15,7 @@ const pathCharactersMax = pathComponentsMax * (nameBytesMax + 1)
  * @throws CardumenError `name-invalid`; `too-large` over 64 names.
  */
 export function namesIn(path: string): readonly string[] {
+  if (typeof path !== 'string') throw new CardumenError('name-invalid', `A path must be a string, not ${typeof path}.`)
   if (path.length > pathCharactersMax) throw tooLong()
   const inner = path.startsWith('/') ? path.slice(1) : path
   if (inner === '') return []
