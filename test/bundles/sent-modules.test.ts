@@ -97,7 +97,7 @@ describe('a module that is sent to another host', slowWithEtcd, () => {
 
   it('runs where it is missing, and is fetched once', async () => {
     assert.equal(await shop().rate(), '1 confined')
-    const archives = (): number[] => filesOn(b, 'contents/*/*').map((file) => statSync(file).ctimeMs)
+    const archives = (): number[] => filesOn(b, 'contents/*/[0-9a-f][0-9a-f]*').map((file) => statSync(file).ctimeMs)
     const unpacked = (): number[] => filesOn(b, 'bundles/*/head').map((file) => statSync(file).ctimeMs)
     const first = [archives(), unpacked()]
     await assertEveryWay('1 confined')
