@@ -59,8 +59,11 @@ const works: Readonly<Record<string, Work>> = {
     })
     let digest = ''
     await clients.mounted(async (mountPoint) => {
-      const listed = await readdir(join(mountPoint, 'moved'), { recursive: true })
-      assert.equal(listed.filter((path) => path.includes('file-')).length, names.length)
+      // A recursive readdir blocks this thread, which serves the directory that the gateway asks.
+      let count = 0
+      for (const folder of await readdir(join(mountPoint, 'moved')))
+        count += (await readdir(join(mountPoint, 'moved', folder))).length
+      assert.equal(count, names.length)
       digest = await digestOf(join(mountPoint, 'large-copy'))
     })
     return digest
