@@ -4,6 +4,7 @@ import { isCardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
 import { parseEtcdAddress } from '../engines/etcd/address.ts'
 import { EtcdClient } from '../engines/etcd/client.ts'
+import { revokesLiveLeases } from '../engines/etcd/known-faults.ts'
 import { agentName, runningDaemons } from '../node/daemons/daemon-records.ts'
 import { fingerprintOf, validityOf } from '../node/hosts/certificates.ts'
 import { listHosts } from '../node/hosts/host-engine.ts'
@@ -38,6 +39,7 @@ export function agent(folder: string): Result {
 export async function etcdNodes(folder: string): Promise<Result> {
   const { engine } = enrolledHost(folder)
   const { endpoints, usesTls, prefix } = parseEtcdAddress(engine)
+  const versions: string[] = []
   const look = async (endpoint: string): Promise<string> => {
     using client = new EtcdClient({ ...engine, address: `etcd${usesTls ? '' : '+plain'}://${endpoint}${prefix}` })
     const status = await client.call('Maintenance/Status', {}, { timeoutMs: nodeTimeoutMs }).catch((error: unknown) => {
@@ -49,12 +51,18 @@ export async function etcdNodes(folder: string): Promise<Result> {
     if (status === undefined) return `${endpoint} answers`
     const alarms = status.repeated(8).join(', ')
     if (alarms !== '') throw new Error(`${endpoint} reports ${alarms}`)
+    versions.push(status.text(2))
     return `${endpoint} has version ${status.text(2)} and ${size(status.number(3))}`
   }
   const nodes = await Promise.allSettled(endpoints.map(look))
   const detail = nodes.map((node) => (node.status === 'fulfilled' ? node.value : messageOf(node.reason))).join('; ')
-  if (nodes.every((node) => node.status === 'fulfilled')) return ok(detail)
-  return warn(detail, 'Start, repair or replace those nodes; "cardumen host engine" changes the endpoints.')
+  if (nodes.some((node) => node.status === 'rejected'))
+    return warn(detail, 'Start, repair or replace those nodes; "cardumen host engine" changes the endpoints.')
+  if (nodes.length === 1 || !versions.some(revokesLiveLeases)) return ok(detail)
+  return warn(
+    detail,
+    'Upgrade etcd to 3.4.31, 3.5.13 or later: an older leader that has stalled can expel members that are healthy.',
+  )
 }
 
 /** @throws CardumenError `clock-wrong`. */

@@ -8,6 +8,7 @@ import { range } from '../../src/engines/etcd/kv.ts'
 import type { Served } from '../../src/kernel/serving.ts'
 import { runningDaemons } from '../../src/node/daemons/daemon-records.ts'
 import type { EtcdConfig } from '../../src/node/hosts/etcd-config.ts'
+import { revokesLiveLeases } from '../../src/engines/etcd/known-faults.ts'
 import { enrolledHost } from '../../src/node/hosts/host-file.ts'
 import { rootAccessOf } from '../../src/node/hosts/root-access.ts'
 import { hasState } from '../../src/node/state-folder.ts'
@@ -197,6 +198,9 @@ describe('hosts', slowWithEtcd, () => {
     const a = await machines.init()
     const [b, c] = [await machines.join('b'), await machines.join('c')]
     await c.output(['down'])
+    const findings = await a.output(['doctor'])
+    const version = /has version (\S+)/.exec(findings)?.[1] ?? assert.fail(findings)
+    assert.equal(findings.includes('Upgrade etcd to 3.4.31'), revokesLiveLeases(version), findings)
     await machines.nodes[0]?.kill()
     assert.match(await a.output(['doctor']), /warn {2}etcd: \S+: ECONNREFUSED; /)
     const config = await a.json<EtcdConfig>(['etcd-config', '--existing', ...places.slice(1)])
