@@ -1,11 +1,14 @@
 /**
  * A content that is being written, block by block, and can be continued after an interruption.
  *
- *   drafts/<key>.<unique>  the bytes; the key is a hash of the draft's id
- *   drafts/<key>.sums      the size and the CRC-32 of each block that was written
+ *   drafts/<key>.<unique>       the bytes; the key is a hash of the draft's id
+ *   drafts/<key>.<unique>.sums  the size and the CRC-32 of each block that was written
  *
- * Nothing is synced before the commit. To continue, a writer has to read the bytes again for their SHA-256 anyway, and
- * it keeps the blocks that match their sums. It also renames the file, which makes an earlier writer fail.
+ * A file is written only by the writer that created it. Nothing can take an open file away from an earlier writer, which
+ * may be paused just before a write. So to continue, a writer copies the blocks that match their sums to a file of its
+ * own; it has to read them for their SHA-256 anyway. Then it removes the earlier files, which makes their writers fail.
+ *
+ * Nothing is synced before the commit.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { toUtf8 } from '../../base/text.ts'
@@ -14,7 +17,10 @@ import { blockBytes } from './interface.ts'
 import { asCardumenError, type LocalStore, type Staged } from './local-store.ts'
 
 export const draftsFolder = 'drafts'
+const sumsEnding = '.sums'
 const entryBytes = 8
+/** The copy of an earlier upload must not fill the disk, which the engine may need too. The rest is sent again. */
+const freeShareMax = 0.5
 
 /** Call one method at a time. After an error, close the draft; opening it again continues from what was written. */
 export class Draft {
@@ -39,14 +45,9 @@ export class Draft {
     const draft = new Draft(store, id, stem)
     if (isNew) return draft
     try {
-      for (const name of await store.files.list(draftsFolder)) {
-        if (!name.startsWith(stem) || name === draft.#sumsName || !(await store.files.rename(name, draft.#name)))
-          continue
-        await draft.#recover()
-        break
-      }
+      await draft.#takeOver((await store.files.list(draftsFolder)).filter((name) => name.startsWith(stem)))
     } catch (error) {
-      await draft.#release()
+      await draft.discard().catch(asCardumenError)
       throw error
     }
     return draft
@@ -57,7 +58,7 @@ export class Draft {
     this.#store = store
     this.#files = store.files
     this.#name = stem + store.unique()
-    this.#sumsName = `${stem}sums`
+    this.#sumsName = this.#name + sumsEnding
     this.#hash = store.files.newHash()
   }
 
@@ -91,7 +92,7 @@ export class Draft {
   /** Closes the draft and frees its space. Harmless at any time. */
   async discard(): Promise<void> {
     await this.#release()
-    if (this.#onDisk === undefined || !(await this.#files.has(this.#name))) return
+    if (this.#onDisk === undefined) return
     await this.#files.remove(this.#name)
     await this.#files.remove(this.#sumsName)
   }
@@ -113,10 +114,6 @@ export class Draft {
         checkDigest(digest, expectedDigest)
         if (this.#onDisk === undefined) return await this.#store.stage(digest, tail, isSynced)
         if (tail.length > 0) await this.#writeTail()
-        // The open file may belong to a later writer by now.
-        const found = await this.#files.stat(this.#name)
-        if (found === undefined) throw this.#lost()
-        if (found.sizeBytes > this.sizeBytes) await this.#onDisk.bytes.truncate(this.sizeBytes)
         if (isSynced) await this.#sync(this.#onDisk.bytes)
         const name = this.#store.pendingName(digest)
         if (!(await this.#files.rename(this.#name, name))) throw this.#lost()
@@ -203,27 +200,37 @@ export class Draft {
     }
   }
 
-  async #recover(): Promise<void> {
-    const { bytes, sums } = await this.#openFiles()
+  /** The longest of the earlier files stays until it is copied, so a writer that dies here loses no progress. */
+  async #takeOver(names: readonly string[]): Promise<void> {
+    let longest = { name: '', sizeBytes: 0 }
+    for (const name of names) {
+      const sizeBytes = name.endsWith(sumsEnding) ? 0 : ((await this.#files.stat(name))?.sizeBytes ?? 0)
+      if (sizeBytes > longest.sizeBytes) longest = { name, sizeBytes }
+    }
+    const source = longest.sizeBytes === 0 ? [] : [longest.name, longest.name + sumsEnding]
+    for (const name of names) if (!source.includes(name)) await this.#files.remove(name)
+    if (source.length === 0) return
+    await this.#copy(longest.name, Math.min(longest.sizeBytes, freeShareMax * (await this.#files.freeBytes())))
+    for (const name of source) await this.#files.remove(name)
+  }
+
+  /** Copies up to the first block that does not match its sum. */
+  async #copy(name: string, bytesMax: number): Promise<void> {
+    await using bytes = await this.#files.open(name, 'read')
+    await using sums = await this.#files.open(name + sumsEnding, 'read')
+    if (bytes === undefined || sums === undefined) return
     while (this.#tailBytes === 0) {
-      const index = this.#sums.length
-      const entry = await sums.read(index * entryBytes, entryBytes)
-      if (entry.length < entryBytes) break
+      const entry = await sums.read(this.#sums.length * entryBytes, entryBytes)
+      if (entry.length < entryBytes) return
       const view = new DataView(entry.buffer, entry.byteOffset)
       const [sizeBytes, sum] = [view.getUint32(0), view.getUint32(4)]
-      const block = await bytes.read(index * blockBytes, Math.min(sizeBytes, blockBytes)).catch(asCardumenError)
-      if (!(block instanceof Uint8Array) || sizeBytes === 0) break
-      if (block.length !== sizeBytes || this.#files.checksumOf(block) !== sum) break
+      if (sizeBytes === 0 || sizeBytes > blockBytes || this.sizeBytes + sizeBytes > bytesMax) return
+      const block = await bytes.read(this.sizeBytes, sizeBytes).catch(asCardumenError)
+      if (!(block instanceof Uint8Array) || block.length !== sizeBytes || this.#files.checksumOf(block) !== sum) return
       if (sizeBytes < blockBytes) this.#addToTail(block)
-      else {
-        this.#hash.update(block)
-        this.#sums.push(sum)
-      }
+      else await this.#addBlock(block)
     }
-    // Both changes restart the time until the files expire. The bytes must not be cut here: if this writer was paused,
-    // a later one may have continued them.
-    if (this.sizeBytes > 0) await bytes.write(0, await bytes.read(0, 1))
-    await sums.truncate((this.#sums.length + Math.sign(this.#tailBytes)) * entryBytes)
+    await this.#writeTail()
   }
 
   async #release(): Promise<void> {

@@ -254,33 +254,61 @@ describe('a draft', () => {
       assert.equal(await stateOn(world, 'm2', referenceOf(large)), 'intact')
     }, oneHost))
 
-  it('is not damaged by a writer that was paused while it opened the draft', () =>
-    playOnHosts(async (world) => {
-      await begin(world, blockBytes, true)
-      const files = filesOf(world, 'm1')
-      const create = files.create.bind(files)
-      const [paused, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
-      const pause = (): Promise<void> => {
-        paused.resolve()
-        return resumed.promise
-      }
-      files.create = async (name) => {
-        const file = await create(name)
-        return {
-          ...file,
-          write: (offset, bytes) => pause().then(() => file.write(offset, bytes)),
-          truncate: (sizeBytes) => pause().then(() => file.truncate(sizeBytes)),
+  it('is not damaged by a writer with other bytes that was paused before any of its steps', slow, async () => {
+    let step = 0
+    for (let wasPaused = true; wasPaused; step++)
+      await playOnHosts(async (world) => {
+        await begin(world, 10, true)
+        const [paused, resumed] = [Promise.withResolvers<boolean>(), Promise.withResolvers<void>()]
+        let steps = 0
+        beforeEachChange(filesOf(world, 'm1'), () => {
+          if (steps++ === step) paused.resolve(true)
+          return steps > step ? resumed.promise : undefined
+        })
+        const write = async (): Promise<boolean> => {
+          await using draft = await world.system('m1').contents.openDraft('upload')
+          await draft.append(bytesOf(blockBytes, 1))
+          return false
         }
-      }
-      const opening = world.system('m1').contents.openDraft('upload')
-      await paused.promise
-      const { contents } = world.system('m2')
-      const draft = await contents.openDraft('upload')
-      await draft.append(large.subarray(draft.sizeBytes))
-      resumed.resolve()
-      await (await opening).close()
-      await contents.commit(draft, heldBy('holder'))
-      assert.equal(await stateOn(world, 'm2', referenceOf(large)), 'intact')
+        const earlier = write().catch((error: unknown) => asCardumenError(error).code !== 'closed' && assert.fail())
+        wasPaused = await Promise.race([paused.promise, earlier])
+        const { contents } = world.system('m2')
+        const draft = await contents.openDraft('upload')
+        await draft.append(twoBlocks.subarray(draft.sizeBytes))
+        const reference = await contents.commit(draft, heldBy('holder'))
+        resumed.resolve()
+        await earlier
+        assert.equal(await stateOn(world, 'm2', reference), 'intact', `step ${step}`)
+      }, oneHost)
+    assert.ok(step > 3)
+  })
+
+  it('keeps its progress when an earlier writer goes on, and gives up', () =>
+    playOnHosts(async (world) => {
+      const first = await world.system('m1').contents.openDraft('upload')
+      await begin(world, blockBytes + 10, true)
+      await first.append(bytesOf(blockBytes, 1))
+      await first.discard()
+      assert.equal(await finish(world), blockBytes + 10)
+    }, oneHost))
+
+  it('keeps its progress when a writer dies while it copies the draft', () =>
+    playOnHosts(async (world) => {
+      await begin(world, large.length, true)
+      const stopped = Promise.withResolvers<void>()
+      let steps = 0
+      beforeEachChange(filesOf(world, 'm1'), () => (++steps < 5 ? undefined : new Promise(() => stopped.resolve())))
+      void world.system('m1').contents.openDraft('upload')
+      await stopped.promise
+      world.crash('m1')
+      assert.equal(await finish(world), large.length)
+    }, oneHost))
+
+  it('continues from an earlier block if the disk has no room for a copy of all', () =>
+    playOnHosts(async (world) => {
+      await begin(world, large.length, true)
+      filesOf(world, 'm2').freeBytes = () => Promise.resolve(3 * blockBytes)
+      assert.equal(await finish(world), blockBytes)
     }, oneHost))
 
   it('is not cut short by the commit of an earlier writer', () =>
