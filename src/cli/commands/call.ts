@@ -118,5 +118,5 @@ function explained(error: unknown, system: System, name: string): unknown {
     return restated(error, { hint })
   }
   if (!isCardumenError(error, 'timed-out')) return error
-  return restated(error, { hint: 'Wait longer with --timeout. If the operation returns a stream, add --stream.' })
+  return restated(error, { hint: 'Wait longer with --timeout.' })
 }

@@ -44,7 +44,7 @@ export interface DispatchOptions {
   publicKeyOf(caller: Address): Uint8Array | undefined
   /** Whether many messages wait to be sent to the caller. Default: never. */
   isBackedUp?(caller: Address): boolean
-  /** Whether the caller of a running call reads a stream. Default: never. */
+  /** Whether the caller of a running call reads a stream. Without it, every caller is taken to expect what it gets. */
   readsStream?(caller: Address, slot: number): boolean
   /** Receives the operations that were still running when the time limit of a close expired. */
   onLate?(operations: readonly string[]): void
@@ -249,10 +249,10 @@ export class Dispatch {
     const target = this.#admit(service, request)
     running.context.admitted(target, service)
     const { asStream } = target.operation
-    const isForwardedStream =
-      asStream !== undefined && this.#options.readsStream?.(request.caller, request.slot) === true
-    running.operation = isForwardedStream ? asStream : target.operation
+    const readsStream = this.#options.readsStream?.(request.caller, request.slot)
+    running.operation = asStream !== undefined && readsStream === true ? asStream : target.operation
     const { definition, handler, refusal } = running.operation
+    if (readsStream === (definition.stream !== true)) throw wrongKindOfCall(refusal.subject, readsStream)
     if (service.identity.keptAs !== undefined && !target.operation.speaksForItself) running.ownership = 'held'
     const input = definition.raw === true ? request.body : readInput(request.body, refusal)
     const result = checked(definition.raw === true ? undefined : definition.input, input, refusal, (accepted) => {
@@ -444,6 +444,15 @@ function disowned(): CardumenError {
   const message =
     'The server could not renew its lease during the call and may have been replaced; the call may have run.'
   return new CardumenError('lease-lost', message, { executed: 'unknown' })
+}
+
+/** A plain call gives a stream no credit and would wait until its deadline; a stream would drop a single result. */
+function wrongKindOfCall(subject: string, readsStream: boolean): CardumenError {
+  const message = readsStream
+    ? `${subject} returns one result, but was called as a stream.`
+    : `${subject} returns a stream, but was called for one result.`
+  const hint = `${readsStream ? 'Remove' : 'Add'} "stream: true" in the caller's definition, or --stream for "cardumen call".`
+  return new CardumenError('input-refused', message, { executed: 'no', hint })
 }
 
 function notAStream(): CardumenError {
