@@ -3,20 +3,18 @@ import { once } from 'node:events'
 import process from 'node:process'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { System } from '../../services/system.ts'
-import { argument, type CommandDefinition, option, type StandardOptions, wholeNumber } from '../command.ts'
+import { argument, type CommandDefinition, option, type StandardOptions } from '../command.ts'
 import { usageError } from '../failure.ts'
 import { Interruption } from '../interruption.ts'
 import { joinAs, joinExisting } from '../joined.ts'
+import { type HttpListenOptions, httpListenOptions } from '../listen-options.ts'
 import { capabilitiesOf, firstOf, isSecret } from '../target.ts'
 import { note, print } from '../terminal.ts'
 import { readText } from '../text-file.ts'
 
 const passwordBytesMax = 1_024
 
-interface Options extends StandardOptions {
-  readonly port?: number
-  readonly listen?: string
-  readonly acceptHost?: readonly string[]
+interface Options extends StandardOptions, HttpListenOptions {
   readonly tokenEnv?: string
   readonly acceptCapabilities?: boolean
   readonly newPassword?: boolean
@@ -30,13 +28,7 @@ export const davCommand: CommandDefinition = {
     'Lets rclone, davfs2 and file managers use the files below a directory. It prints its URL, and a password for this run unless --token-env gives one. Clients may give any user name. With --accept-capabilities and neither PATH nor --token-env, only capabilities and their passwords are accepted.',
   inputs: [
     argument('[path]', 'the directory, or its capability as cap:…, env:NAME or - (default: /)'),
-    option('--port <number>', 'port to listen on (default: a free one)', wholeNumber(0, 65_535)),
-    option('--listen <address>', 'address to listen on (default: 127.0.0.1)'),
-    option<readonly string[]>(
-      '--accept-host <name>',
-      'also answer under this host name; may be repeated',
-      (name, before = []) => [...before, name],
-    ),
+    ...httpListenOptions(),
     option('--token-env <variable>', 'the password for PATH is in this environment variable'),
     option('--accept-capabilities', 'clients may show a directory capability or its password, and see that directory'),
     option('--new-password', 'only print a lasting password for PATH, for gateways that accept capabilities'),

@@ -17,6 +17,7 @@ import {
 import { usageError } from '../failure.ts'
 import { Interruption } from '../interruption.ts'
 import { joinExisting } from '../joined.ts'
+import { listenOption, portOption } from '../listen-options.ts'
 import { checkedPath } from '../path-text.ts'
 import { type Column, tableOf } from '../table.ts'
 import { note, print } from '../terminal.ts'
@@ -125,10 +126,7 @@ const serveCommand: CommandDefinition = {
   name: 'serve',
   summary: 'take the calls of partners',
   description: 'Serves all grants over TLS until it is interrupted, and prints the address at which it listens.',
-  inputs: [
-    option('--port <number>', 'port to listen on; 0 takes a free one (default: 7443)', wholeNumber(0, 65_535)),
-    option('--listen <address>', 'address to listen on (default: 127.0.0.1)'),
-  ],
+  inputs: [portOption('port to listen on; 0 takes a free one (default: 7443)'), listenOption],
   examples: [
     ['cardumen gateway serve', 'for systems on this machine'],
     ['cardumen gateway serve --listen 0.0.0.0', 'for other machines'],

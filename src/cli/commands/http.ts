@@ -10,14 +10,12 @@ import { argument, type CommandDefinition, option, type StandardOptions, timeOpt
 import { usageError } from '../failure.ts'
 import { Interruption } from '../interruption.ts'
 import { joinExisting } from '../joined.ts'
+import { type HttpListenOptions, httpListenOptions } from '../listen-options.ts'
 import { clientTargetOf, targetHelp } from '../target.ts'
 import { note, print } from '../terminal.ts'
 
-interface Options extends StandardOptions {
+interface Options extends StandardOptions, HttpListenOptions {
   readonly service?: string
-  readonly port?: number
-  readonly listen?: string
-  readonly acceptHost?: readonly string[]
   readonly tokenEnv?: string
   readonly acceptCapabilities?: boolean
   readonly timeout?: number
@@ -34,13 +32,7 @@ export const httpCommand: CommandDefinition = {
     argument('<contract>', 'module that exports the result of defineService'),
     argument('[target]', 'what to call (default: the name of the service)'),
     option('--service <name>', 'which service, if the module exports several'),
-    option('--port <number>', 'port to listen on (default: a free one)', wholeNumber(0, 65_535)),
-    option('--listen <address>', 'address to listen on (default: 127.0.0.1)'),
-    option<readonly string[]>(
-      '--accept-host <name>',
-      'also answer under this host name; may be repeated',
-      (name, before = []) => [...before, name],
-    ),
+    ...httpListenOptions(),
     option('--token-env <variable>', 'requests need the bearer token in this environment variable'),
     option('--accept-capabilities', 'requests show a capability as their bearer token, and call its object'),
     timeOption('--timeout <time>', 'time for a call (default: 30 s)'),

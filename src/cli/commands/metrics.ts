@@ -1,32 +1,20 @@
 /** `cardumen metrics`: prints the measurements of all members, or serves them to a scraper until it is interrupted. */
 import { once } from 'node:events'
-import { type CommandDefinition, jsonOption, option, type StandardOptions, wholeNumber } from '../command.ts'
+import { type CommandDefinition, jsonOption, type StandardOptions } from '../command.ts'
 import { usageError } from '../failure.ts'
 import { Interruption } from '../interruption.ts'
 import { joinExisting } from '../joined.ts'
+import { type HttpListenOptions, httpListenOptions } from '../listen-options.ts'
 import { print } from '../terminal.ts'
 
-interface Options extends StandardOptions {
-  readonly port?: number
-  readonly listen?: string
-  readonly acceptHost?: readonly string[]
-}
+type Options = StandardOptions & HttpListenOptions
 
 export const metricsCommand: CommandDefinition = {
   name: 'metrics',
   summary: 'print the measurements of all members, or serve them',
   description:
     'Prints calls, errors, latency, memory, CPU, event-loop delay and engine writes of every member as OpenMetrics. With --port it serves /metrics, /livez and /readyz instead, without a password.',
-  inputs: [
-    jsonOption,
-    option('--port <number>', 'serve on this port; 0 takes a free one', wholeNumber(0, 65_535)),
-    option('--listen <address>', 'address to listen on (default: 127.0.0.1)'),
-    option<readonly string[]>(
-      '--accept-host <name>',
-      'also answer under this host name; may be repeated',
-      (name, before = []) => [...before, name],
-    ),
-  ],
+  inputs: [jsonOption, ...httpListenOptions('serve on this port; 0 takes a free one')],
   examples: [
     ['cardumen metrics', 'print them once'],
     ['cardumen metrics --port 9464', 'for a scraper on this machine'],
