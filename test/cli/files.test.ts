@@ -6,7 +6,7 @@ import * as fs from 'node:fs'
 import { createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
-import type { System } from '../../src/cardumen.ts'
+import { defineService, type System } from '../../src/cardumen.ts'
 import { download } from '../../src/cli/files/download.ts'
 import { upload } from '../../src/cli/files/upload.ts'
 import type { FileJob } from '../../src/cli/files/transfer.ts'
@@ -371,6 +371,24 @@ describe('files in the system', () => {
   it('that are missing get a hint about files', async () => {
     for (const command of ['cat', 'verify'])
       assert.match(await failed(command, '/nothing'), /next: .*cardumen undelete/)
+  })
+
+  it('are not served by dav from a folder that is missing, or from a file', async () => {
+    await store('/served', { file: '1' })
+    for (const flags of [[], ['--new-password']]) {
+      assert.match(await failed('dav', '/nothing', ...flags), /The folder \/nothing does not exist\.\nnext: .*mkdir/)
+      assert.match(await failed('dav', '/served/file', ...flags), /\/served\/file is not a folder/)
+    }
+  })
+
+  it('have their copies shown, changed and verified by patterns', async () => {
+    await store('/copied', { 'a.txt': '1', 'b.md': '22', 'in/c.txt': '333' })
+    await system.directory.enter('/copied/service.txt', (await system.serve(defineService('idle', {}), {})).capability)
+    assert.match(await done('copies', '/copied/**/*.txt', '3'), /^2 files, 4 B/)
+    const lines = (await done('copies', '/copied/**')).match(/of \d+ +\S+/g)
+    assert.deepEqual(lines?.sort(), ['of 2  /copied/b.md', 'of 3  /copied/a.txt', 'of 3  /copied/in/c.txt'])
+    assert.match(await done('verify', '/copied/*.md'), /^1 file, 2 B/)
+    assert.match(await failed('copies', '/copied/*.png'), /matches nothing/)
   })
 
   it('are listed, added up, moved and removed by patterns', async () => {

@@ -1,10 +1,12 @@
 /** `cardumen dav`: serves files over WebDAV until it is interrupted, or creates or removes a password. */
 import { once } from 'node:events'
 import process from 'node:process'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { System } from '../../services/system.ts'
 import { argument, type CommandDefinition, option, type StandardOptions } from '../command.ts'
 import { usageError } from '../failure.ts'
+import { visible } from '../files/visible-text.ts'
 import { Interruption } from '../interruption.ts'
 import { joinAs, joinExisting } from '../joined.ts'
 import { type HttpListenOptions, httpListenOptions } from '../listen-options.ts'
@@ -72,9 +74,15 @@ async function changePassword(options: Options, path: string | undefined): Promi
   else print(await createDavPassword(system, await rootOf(system, { root: await rootAt(system, path) })))
 }
 
-/** The error does not repeat the text, which may be a capability whose beginning is missing. */
+/** An error repeats only a path: other text may be a capability whose beginning is missing. */
 async function rootAt(system: System, text: string): Promise<string | Capability> {
   if (isSecret(text)) return firstOf(await capabilitiesOf(system, text))
-  if (text.startsWith('/')) return text
-  throw usageError('PATH must begin with "/", or give a capability.')
+  if (!text.startsWith('/')) throw usageError('PATH must begin with "/", or give a capability.')
+  const { kind } = await system.files.stat(text).catch((error: unknown) => {
+    if (!isCardumenError(error, 'name-unknown')) throw error
+    const hint = '"cardumen mkdir" creates it, and "cardumen ls" shows the names in a folder.'
+    throw restated(error, { message: `The folder ${visible(text)} does not exist.`, hint })
+  })
+  if (kind !== 'folder') throw new CardumenError('not-a-directory', `${visible(text)} is not a folder.`)
+  return text
 }

@@ -1,6 +1,7 @@
 /** `cardumen verify` and `copies`. `src/cli/files/copies.ts` does the work. */
 import { InvalidArgumentError } from 'commander'
 import { argument, type CommandDefinition, jsonOption, option, type StandardOptions } from '../command.ts'
+import { patternHelp } from '../path-text.ts'
 
 export interface VerifyOptions extends StandardOptions {
   readonly dryRun?: boolean
@@ -18,7 +19,12 @@ export const verifyCommand: CommandDefinition = {
   summary: 'check every copy of files, and repair them',
   description:
     'Compares every copy of the files at PATH with its SHA-256, replaces damaged and missing copies, and names the files that are lost or short of copies.',
-  inputs: [argument('[path]', 'a file or a folder', '/'), option('--dry-run', 'check, but repair nothing'), jsonOption],
+  inputs: [
+    argument('[path]', 'a file, a folder or a pattern', '/'),
+    option('--dry-run', 'check, but repair nothing'),
+    jsonOption,
+  ],
+  notes: [patternHelp],
   examples: [
     ['cardumen verify', 'all files'],
     ['cardumen verify /photos --dry-run', 'only look'],
@@ -35,11 +41,12 @@ export const copiesCommand: CommandDefinition = {
   description:
     'Lists the hosts that have the files at PATH. With a number, gives every file there that many copies, and waits for them.\nWithout a path, shows the bandwidth that repairs may use.',
   inputs: [
-    argument('[path]', 'a file or a folder'),
+    argument('[path]', 'a file, a folder or a pattern'),
     argument('[number]', 'how many hosts should have each file'),
     option('--set-bandwidth <rate>', 'what repairs may send in a second, such as 10MB, or "unlimited"', bytesPerSecond),
     jsonOption,
   ],
+  notes: [patternHelp],
   examples: [
     ['cardumen copies /photos', 'where the copies are'],
     ['cardumen copies /photos 3', 'three copies of each file'],

@@ -16,7 +16,7 @@ import { ProgressBar } from '../progress-bar.ts'
 import { note, print, styled } from '../terminal.ts'
 import { counted, size } from '../units.ts'
 import { missingFileHint } from './failures.ts'
-import { meantPath } from './typed-paths.ts'
+import { type Matches, matchesOf, outermost } from './typed-paths.ts'
 import { jsonLine, visible } from './visible-text.ts'
 
 const filesPerPage = 500
@@ -32,7 +32,7 @@ interface Survey extends Pick<RepairOptions, 'checkedShare' | 'dryRun'> {
 
 export async function verify({ dryRun, ...options }: VerifyOptions, path: string): Promise<number> {
   await using system = await joinExisting(options)
-  return await survey(system, await meantPath(system, path), { checkedShare: 1, dryRun, json: options.json })
+  return await survey(system, await matchesOf(system, path), { checkedShare: 1, dryRun, json: options.json })
 }
 
 export async function showOrSetCopies(options: CopiesOptions, given?: string, count?: string): Promise<number> {
@@ -49,27 +49,27 @@ export async function showOrSetCopies(options: CopiesOptions, given?: string, co
     print(json === true ? JSON.stringify({ bytesPerSecond }) : `Repairs send ${limit}.`)
     return exitCode.ok
   }
-  const path = await meantPath(system, given)
-  if (count === undefined) return await survey(system, path, { dryRun: true, listsAll: true, json })
-  for await (const page of pagesAt(system, path, settingsInFlightMax))
+  const matches = await matchesOf(system, given)
+  if (count === undefined) return await survey(system, matches, { dryRun: true, listsAll: true, json })
+  for await (const page of pagesAt(system, matches, settingsInFlightMax))
     await Promise.all(
       page.filter((file) => file.copies !== copies).map((file) => system.files.setCopies(file.capability, copies)),
     )
-  return await survey(system, path, { json })
+  return await survey(system, matches, { json })
 }
 
 /** A file is short of copies only if the system has more hosts, up or down, that could have one. */
-async function survey(system: System, path: string, options: Survey): Promise<number> {
+async function survey(system: System, matches: Matches, options: Survey): Promise<number> {
   const { listsAll = false, json = false } = options
   const hostCount = await countHosts(system)
   const totals = { files: 0, sizeBytes: 0, lost: 0, short: 0 }
   let totalBytes = 0
   if (process.stderr.isTTY)
-    for await (const page of pagesAt(system, path)) for (const { sizeBytes } of page) totalBytes += sizeBytes
+    for await (const page of pagesAt(system, matches)) for (const { sizeBytes } of page) totalBytes += sizeBytes
   using bar = new ProgressBar('checking', 100)
   let page = new Map<string, NamedFile[]>()
   async function* wishes(): AsyncGenerator<Wish[]> {
-    for await (const files of pagesAt(system, path)) {
+    for await (const files of pagesAt(system, matches)) {
       page = Map.groupBy(files, ({ digest }) => digest)
       yield [...page.values()].map((equal) => equal.reduce((most, file) => (file.copies > most.copies ? file : most)))
     }
@@ -116,23 +116,29 @@ async function countHosts({ member }: System): Promise<number> {
   return new Set([...enrolled, ...member.members().map(({ host }) => host)]).difference(drained).size
 }
 
+async function* pagesAt(system: System, matches: Matches, filesMax = filesPerPage): AsyncGenerator<NamedFile[]> {
+  let page: NamedFile[] = []
+  for (const path of outermost(matches.paths))
+    for await (const file of filesAt(system, path, matches.isPattern)) {
+      if (page.push(file) < filesMax) continue
+      yield page
+      page = []
+    }
+  if (page.length > 0) yield page
+}
+
 /** The files that this system stores at or below a path; those of exported folders have no copies. */
-async function* pagesAt(system: System, path: string, filesMax = filesPerPage): AsyncGenerator<NamedFile[]> {
+async function* filesAt(system: System, path: string, isMatch: boolean): AsyncGenerator<NamedFile> {
   const { records } = await system.fileStore()
   const top = await system.files.stat(path).catch((error: unknown) => {
     throw isCardumenError(error, 'name-unknown') ? restated(error, { hint: missingFileHint }) : error
   })
-  if (top.kind !== 'folder' && !(await records.isOwn(top.capability)))
+  if (!isMatch && top.kind !== 'folder' && !(await records.isOwn(top.capability)))
     throw new CardumenError('wrong-kind', `${visible(path)} is neither a stored file nor a folder.`)
-  let page: NamedFile[] = []
   for await (const found of top.kind === 'folder' ? system.files.walk(path) : [{ ...top, path: '' }]) {
     if (!mayBeFile(found.capability) || !(await records.isOwn(found.capability))) continue
     const named = { path: posix.join(path, found.path) }
-    if (found.kind === 'file' && found.digest !== undefined) page.push({ ...found, ...named, digest: found.digest })
+    if (found.kind === 'file' && found.digest !== undefined) yield { ...found, ...named, digest: found.digest }
     else note(`${visible(named.path)} is left out: its capability does not allow reading, or the file was destroyed.`)
-    if (page.length < filesMax) continue
-    yield page
-    page = []
   }
-  if (page.length > 0) yield page
 }
