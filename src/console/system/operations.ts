@@ -6,6 +6,7 @@ import { commandTag, membersOf } from '../../cli/joined.ts'
 import { type MemberReport, reportsOf } from '../../cli/member-reports.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { objectOf, oneOf, text, wholeNumber } from '../../kernel/schemas.ts'
+import { settlesWithin } from '../../kernel/sleep.ts'
 import { ownHostOf, runningDaemons } from '../../node/daemons/daemon-records.ts'
 import { type HostReport, hostReports } from '../../node/hosts/host-rows.ts'
 import { isEnrolled } from '../../node/state-folder.ts'
@@ -75,9 +76,8 @@ export function systemOperations({ system, signal }: ConsoleContext) {
 
   /** While etcd is away, the members still answer. */
   async function isEngineRead(): Promise<boolean> {
-    const late = Promise.withResolvers<boolean>()
-    const timer = setTimeout(late.resolve, engineMsMax, false)
-    return await Promise.race([(reading ??= readEngine()), late.promise]).finally(() => clearTimeout(timer))
+    const read = (reading ??= readEngine())
+    return (await settlesWithin(system.clock, engineMsMax, read)) && (await read)
   }
 
   async function look(): Promise<Overview> {
