@@ -33,6 +33,7 @@ function digitOf(code: number): number {
 
 /** Packs bytes into a string, one character per byte. Saves memory for many small, long-lived pieces. */
 export function packBytes(bytes: Uint8Array): string {
+  if (bytes.length <= packedAtOnce) return Reflect.apply(String.fromCharCode, undefined, bytes) as string
   let packed = ''
   for (let start = 0; start < bytes.length; start += packedAtOnce) {
     // `Reflect.apply` is eight times as fast as spreading the bytes.

@@ -57,10 +57,14 @@ export function tagged(value: unknown, room?: Room): unknown {
   if (typeof value === 'bigint') return taggedBigint(value)
   if (typeof value !== 'object' || value === null) return value
   const inside = room && { ...room, depth: room.depth - 1 }
+  if (Array.isArray(value)) {
+    const items: unknown[] = [tagOf.array]
+    for (const item of value) items.push(tagged(item, inside))
+    return items
+  }
   const part = (each: unknown): unknown => tagged(each, inside)
   // What an error carries is copied: structured clone would send the whole memory behind a view.
   const bytesToSend = (bytes: Uint8Array): Uint8Array => (room === undefined ? bytes : new Uint8Array(bytes))
-  if (Array.isArray(value)) return [tagOf.array, ...value.map(part)]
   const prototype: unknown = Object.getPrototypeOf(value)
   if (prototype === Object.prototype || prototype === null) return taggedFields(Object.entries(value), part)
   // oxlint-disable-next-line no-restricted-globals -- a Date is a value that travels; nothing here reads a clock

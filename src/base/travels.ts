@@ -118,7 +118,7 @@ function tagging(kind: Kind): Kind {
 }
 
 export function isTypedArray(value: object): value is InstanceType<(typeof typedArrayClasses)[number]> {
-  return typedArrayClasses.some((typedArray) => value instanceof typedArray)
+  return ArrayBuffer.isView(value) && typedArrayClasses.some((typedArray) => value instanceof typedArray)
 }
 
 export interface Culprit {

@@ -4,7 +4,7 @@
  * For a small file, a trip to the thread pool costs more than the system call that it makes, so there are few of them.
  */
 import * as nodeCrypto from 'node:crypto'
-import { constants, existsSync, readFileSync, writeFile } from 'node:fs'
+import { closeSync, constants, existsSync, fsync, open as openFile, openSync, readFileSync, writeFile } from 'node:fs'
 import { type FileHandle, link, mkdir, open, opendir, readFile, rename, stat, statfs, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
@@ -18,8 +18,8 @@ import { isConfined } from './bundles/sent-code.ts'
 const inLineBytesMax = 65_536
 const namesPerPage = 1_000
 const { O_CREAT, O_DSYNC, O_RDWR, O_TRUNC, O_WRONLY } = constants
-/** Unlike the function in `node:fs/promises`, it needs no `FileHandle`. */
-const writeWhole = promisify(writeFile)
+/** Unlike a `FileHandle`, a descriptor can be closed without a trip. */
+const descriptors = { open: promisify(openFile), write: promisify(writeFile), sync: promisify(fsync) }
 
 export function contentsPath(stateFolder: string): string {
   return join(stateFolder, 'contents')
@@ -120,11 +120,14 @@ export class ContentFolder implements ContentFiles {
     const syncsByFlag = isSynced && process.platform === 'linux' && bytes.length > 0
     const flag = O_WRONLY | O_CREAT | O_TRUNC | (syncsByFlag ? O_DSYNC : 0)
     return this.#creating(name, async (path) => {
-      if (syncsByFlag || !isSynced) return await writeWhole(path, bytes, { mode: 0o600, flag: flag as never })
-      // A confined program may sync only through a `FileHandle`.
-      await using handle = await open(path, flag, 0o600)
-      await handle.writeFile(bytes)
-      await handle.sync()
+      // Closing may wait for bytes that are not synced yet.
+      if (!syncsByFlag) {
+        await using handle = await open(path, flag, 0o600)
+        await handle.writeFile(bytes)
+        return isSynced ? await handle.sync() : undefined
+      }
+      const descriptor = await descriptors.open(path, flag, 0o600)
+      await descriptors.write(descriptor, bytes).finally(() => closeSync(descriptor))
     })
   }
 
@@ -230,6 +233,11 @@ function openFileOf(handle: FileHandle, fail: (cause: unknown) => never): OpenFi
 /** Unlike the engine's function of this name, it does not block the thread. Windows cannot open a folder. */
 async function syncFolder(path: string): Promise<void> {
   if (process.platform === 'win32') return
-  await using folder = await open(path, 'r')
-  await folder.sync()
+  // Node's permission model allows a sync only through a `FileHandle`.
+  if ('permission' in process) {
+    await using folder = await open(path, 'r')
+    return await folder.sync()
+  }
+  const descriptor = openSync(path, 'r')
+  await descriptors.sync(descriptor).finally(() => closeSync(descriptor))
 }

@@ -221,12 +221,11 @@ export function encodeHeader(header: CapabilityHeader): Uint8Array {
 
 /** Reads the header without the port, which would take as long to decode as all the rest. */
 export function decodeHeader(bytes: Uint8Array): Omit<CapabilityHeader, 'port'> {
-  const view = new DataView(bytes.buffer, bytes.byteOffset)
   return {
-    object: objectOf(view),
-    generation: view.getUint32(generationStart),
-    rights: view.getUint32(generationStart + 4),
-    keyId: view.getUint32(generationStart + 8),
+    object: objectOf(bytes),
+    generation: wordAt(bytes, generationStart),
+    rights: wordAt(bytes, generationStart + 4),
+    keyId: wordAt(bytes, generationStart + 8),
   }
 }
 
@@ -255,15 +254,21 @@ function digitOf(code: number): number {
 }
 
 /** Object numbers have 128 bits on the wire, but servers only issue numbers of up to 53 bits. */
-function objectOf(view: DataView): number {
-  return view.getUint32(objectStart + 8) * 2 ** 32 + view.getUint32(objectStart + 12)
+function objectOf(bytes: Uint8Array): number {
+  return wordAt(bytes, objectStart + 8) * 2 ** 32 + wordAt(bytes, objectStart + 12)
+}
+
+/** Making a `DataView` would take longer than reading the whole header. */
+function wordAt(bytes: Uint8Array, start: number): number {
+  let word = 0
+  for (let at = start; at < start + 4; at++) word = word * 256 + (bytes[at] ?? 0)
+  return word
 }
 
 function isCapability(bytes: Uint8Array): boolean {
   if (bytes.length < headerBytes + 1 + tailBytes || bytes.length > capabilityBytesMax) return false
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-  const isInRange = view.getUint32(objectStart) === 0 && view.getUint32(objectStart + 4) === 0
-  if (bytes[0] !== capabilityVersion || !isInRange || objectOf(view) > objectMax) return false
+  const isInRange = wordAt(bytes, objectStart) === 0 && wordAt(bytes, objectStart + 4) === 0
+  if (bytes[0] !== capabilityVersion || !isInRange || objectOf(bytes) > objectMax) return false
   let count = 0
   for (let at = headerBytes + 1; at < bytes.length - tailBytes; count++) {
     const end = caveatEnd(bytes, at, bytes.length - tailBytes)

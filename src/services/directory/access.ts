@@ -36,7 +36,7 @@ export function mayKnowOf(masks: Masks, held: number): boolean {
 
 /** @throws CardumenError `too-large` if it has been narrowed too often. */
 export function narrowed(capability: Capability, mask: number): Capability {
-  return hasRights(mask, capability.rights) ? capability : capability.restrict({ rights: mask })
+  return mask === allRights || hasRights(mask, capability.rights) ? capability : capability.restrict({ rights: mask })
 }
 
 /**

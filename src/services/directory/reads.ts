@@ -154,6 +154,7 @@ export class Reads {
       needColumn(place.rights)
       const row = await this.#options.store.row(place.directory, place.name)
       conditions.push(row.condition)
+      if (row.value === undefined || !mayKnowOf(row.value.masks, place.rights)) return undefined
       return await refusedWith([], () => Promise.resolve(foundIn(place, row)))
     } catch (error) {
       if (!(error instanceof RefusedOnTheWay)) throw error
