@@ -1,4 +1,7 @@
-/** Another member for the suite `files`: it answers null calls, fills a system with files, and lists a folder. */
+/** Another member for the suite `files`: it answers null calls, fills a system with files, keeps them up, and lists a folder. */
+import { globSync, rmSync } from 'node:fs'
+import { monitorEventLoopDelay } from 'node:perf_hooks'
+import { setTimeout as delay } from 'node:timers/promises'
 import type * as Cardumen from '../../src/cardumen.ts'
 import { answer, childArgument } from '../harness/answer.ts'
 
@@ -25,6 +28,17 @@ const methods = {
     let count = 0
     for await (const _ of rows) count++
     return { count, ms: performance.now() - startMs }
+  },
+  /** Lets the sweep, the collector and the repair run as they do by themselves. Returns the longest delay of the event loop. */
+  async keepUp(_: undefined) {
+    const rows = ['file-upkeep/collected', 'file-upkeep/repaired']
+    for (const key of rows) await engine.delete(key)
+    for (const stamp of globSync(`${system.stateFolder}/contents/*/collected`)) rmSync(stamp)
+    await methods.put('/kept-up')
+    const delays = monitorEventLoopDelay()
+    delays.enable()
+    for (const key of rows) while ((await engine.get(key)) === undefined) await delay(100)
+    return delays.max / 1e6
   },
   put: async (path: string) => void (await system.files.read((await system.files.put(path, path)).capability)),
 }

@@ -1,8 +1,9 @@
 /** Suite `files`: creating and reading files beside bare Node, and a system with a million of them. */
 import { randomBytes } from 'node:crypto'
 import { createReadStream } from 'node:fs'
-import { mkdir, open, rename, writeFile } from 'node:fs/promises'
-import { join as joinPath } from 'node:path'
+import { mkdir, open, readFile, rename, writeFile } from 'node:fs/promises'
+import { stripTypeScriptTypes } from 'node:module'
+import { dirname, join as joinPath } from 'node:path'
 import { Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { pathToFileURL } from 'node:url'
@@ -23,7 +24,14 @@ const SMALL_BYTES = 4_096
 const LARGE_BYTES = 64 * MIB
 const IN_FLIGHT = 16
 const FOLDER_FILES = 10_000
+const UPKEEP_TIMEOUT_MS = 600_000
 const BARE_CREATE = 'write + fsync + rename'
+
+type Code = typeof sources
+const sources = {
+  script: new URL('./member-process.ts', import.meta.url),
+  entryPoint: new URL('../../src/cardumen.ts', import.meta.url),
+}
 
 export const filesSuite: Suite = inParts('files', 'creating, reading and listing files', {
   create: measureOneCopy,
@@ -157,7 +165,7 @@ async function measureTransfer({ effort, progress, folder }: Context): Promise<S
   return { rows: [row], skipped: [], raw: Object.fromEntries(rounds) }
 }
 
-/** The member that lists also serves the directory, and runs the package, since compiling the sources takes memory. */
+/** The member that lists also serves the directory. */
 async function measureMillion({ effort, progress, diskFolder }: Context): Promise<SuiteResult> {
   const folders = effort.isQuick ? 3 : 100
   {
@@ -167,9 +175,10 @@ async function measureMillion({ effort, progress, diskFolder }: Context): Promis
       await filler.request('fill', { folder: `/${index}`, count: FOLDER_FILES })
     }
   }
-  const staged = joinPath(diskFolder, 'package')
-  await stageCode(staged)
-  await using member = memberAt(diskFolder, pathToFileURL(joinPath(staged, 'dist/cardumen.js')))
+  const compiled = await compile(joinPath(diskFolder, 'package'))
+  progress.say('upkeep')
+  const upkeep = effort.isQuick ? [] : await measureUpkeep(diskFolder, compiled)
+  await using member = memberAt(diskFolder, compiled)
   await member.request('put', '/one-more')
   let listed = 0
   const list = async (way: string): Promise<number> => {
@@ -192,12 +201,40 @@ async function measureMillion({ effort, progress, diskFolder }: Context): Promis
   rows.push(
     { what: 'memory of that member', unit: 'MB', value: memoryMb, bound: { atMost: 150 } },
     { what: 'the same after the listings with sizes', unit: 'MB', value: residentMb(member.pid) },
+    ...upkeep,
   )
   return { rows, skipped: [], raw: Object.fromEntries(rounds) }
 }
 
-function memberAt(home: string, entryPoint = new URL('../../src/cardumen.ts', import.meta.url)): Remote<MemberMethods> {
-  return new Remote(new URL('./member-process.ts', import.meta.url), { home, entryPoint: entryPoint.href })
+async function measureUpkeep(home: string, compiled: Code): Promise<SuiteResult['rows']> {
+  await using member = memberAt(home, compiled)
+  const delayMs = await member.request('keepUp', undefined, UPKEEP_TIMEOUT_MS)
+  if (!canObserve) return []
+  return [
+    {
+      what: 'memory of a member that has swept, collected and repaired',
+      unit: 'MB',
+      value: residentMb(member.pid),
+      bound: { atMost: 150 },
+    },
+    { what: 'the longest delay of its event loop', unit: 'ms', value: delayMs },
+  ]
+}
+
+/** A process that loads any TypeScript keeps Node's compiler for it in memory. */
+async function compile(folder: string): Promise<Code> {
+  await stageCode(folder)
+  for (const name of ['files/member-process', 'harness/answer']) {
+    const source = await readFile(new URL(`../${name}.ts`, import.meta.url), 'utf8')
+    await mkdir(dirname(joinPath(folder, name)))
+    await writeFile(joinPath(folder, `${name}.mjs`), stripTypeScriptTypes(source).replaceAll(".ts'", ".mjs'"))
+  }
+  const urlOf = (path: string): URL => pathToFileURL(joinPath(folder, path))
+  return { script: urlOf('files/member-process.mjs'), entryPoint: urlOf('dist/cardumen.js') }
+}
+
+function memberAt(home: string, { script, entryPoint }: Code = sources): Remote<MemberMethods> {
+  return new Remote(script, { home, entryPoint: entryPoint.href })
 }
 
 function noCpu(): Promise<number> {

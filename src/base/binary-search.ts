@@ -1,7 +1,7 @@
 /** Binary search. The lists must be sorted; this is not checked. */
 
 /** Returns the index of the first item that is not before the one sought, or the length if there is none. */
-export function firstNotBefore<Item>(sorted: readonly Item[], isBefore: (item: Item) => boolean): number {
+export function firstNotBefore<Item>(sorted: ArrayLike<Item>, isBefore: (item: Item) => boolean): number {
   let low = 0
   let high = sorted.length
   while (low < high) {
@@ -12,6 +12,6 @@ export function firstNotBefore<Item>(sorted: readonly Item[], isBefore: (item: I
   return low
 }
 
-export function countBelow(sorted: readonly number[], limit: number): number {
+export function countBelow(sorted: ArrayLike<number>, limit: number): number {
   return firstNotBefore(sorted, (each) => each < limit)
 }

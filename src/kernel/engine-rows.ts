@@ -1,6 +1,13 @@
 /** What several parts of a member do with rows of the engine: read all under a prefix, and claim one for this member. */
 import type { Clock } from '../platform/clock.ts'
-import type { Condition, Engine, Entry, Listing, Operation } from '../platform/engine.ts'
+import {
+  type Condition,
+  type Engine,
+  type Entry,
+  type Listing,
+  type Operation,
+  operationsPerTransactionMax,
+} from '../platform/engine.ts'
 import type { Revision } from '../base/identifiers.ts'
 import { sleep } from './sleep.ts'
 
@@ -19,6 +26,18 @@ export async function* pagesOf(engine: Engine, prefix: string): AsyncGenerator<L
     after = page.entries.at(-1)?.key
     if (!page.more || after === undefined) return
   }
+}
+
+/** The entries of those keys that exist. They may be of different moments. */
+export async function entriesAt(engine: Engine, keys: readonly string[]): Promise<Entry[]> {
+  const entries: Entry[] = []
+  for (let start = 0; start < keys.length; start += operationsPerTransactionMax) {
+    const page = keys.slice(start, start + operationsPerTransactionMax)
+    const found = await (engine.getMany?.(page) ??
+      engine.transact({ then: page.map((key) => ({ kind: 'get', key })) }).then(({ reads }) => reads))
+    for (const entry of found) if (entry !== undefined) entries.push(entry)
+  }
+  return entries
 }
 
 /**

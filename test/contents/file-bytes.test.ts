@@ -9,6 +9,7 @@ import { DatabaseSync } from 'node:sqlite'
 import { describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { join, type System } from '../../src/cardumen.ts'
+import { collect } from '../../src/services/contents/collect.ts'
 import { bytesOf, heldBy } from '../../src/services/contents/fixtures/stored-files.ts'
 import { blockBytes, contentBytesMax, type ContentReference } from '../../src/services/contents/interface.ts'
 import { slow } from '../effort.ts'
@@ -33,6 +34,22 @@ async function commitAll(machine: Machine, all: readonly Uint8Array[]): Promise<
 }
 
 describe('the bytes of a file', () => {
+  it('are swept without blocking the event loop, although the engine reads at once', async () => {
+    await using a = new Machine('a')
+    await commitAll(
+      a,
+      Array.from({ length: 300 }, (_, index) => Uint8Array.of(index, index >> 8)),
+    )
+    await using system = await join({ home: a.home })
+    const turnsAtPages: number[] = []
+    let turns = 0
+    await collect(system.member, system.contents.local, async () => {
+      turnsAtPages.push(turns)
+      setTimeout(() => turns++, 0)
+    })
+    assert.deepEqual(turnsAtPages, [0, 1, 2])
+  })
+
   it('are whole, or can be continued, after kill -9 at each step', slow, async () => {
     await using a = new Machine('a')
     await using system = await join({ home: a.home })

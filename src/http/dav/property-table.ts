@@ -6,6 +6,7 @@
  */
 import { decode, encode } from '../../base/codec.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
+import { entriesAt } from '../../kernel/engine-rows.ts'
 import type { Condition, Engine } from '../../platform/engine.ts'
 import { headKeyOf } from '../../services/directory/rows.ts'
 import { recordKeyOf } from '../../services/files/rows.ts'
@@ -30,13 +31,10 @@ export class PropertyTable {
     this.#engine = engine
   }
 
-  /** One list for each of `stats`, of which there are no more than fit in a transaction. */
+  /** One list for each of `stats`. */
   async read(stats: readonly Stat[]): Promise<readonly (readonly Property[])[]> {
     const keys = stats.map(keyOf)
-    const entries =
-      (await this.#engine.getMany?.(keys)) ??
-      (await this.#engine.transact({ then: [...new Set(keys)].map((key) => ({ kind: 'get', key })) })).reads
-    const values = new Map(entries.map((entry) => [entry?.key, entry?.value]))
+    const values = new Map((await entriesAt(this.#engine, [...new Set(keys)])).map(({ key, value }) => [key, value]))
     return keys.map((key) => propertiesIn(values.get(key)))
   }
 

@@ -8,10 +8,10 @@ import { toHex } from '../../base/bytes.ts'
 import { CardumenError, invalidOption, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { incarnationOf } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
-import { pagesOf } from '../../kernel/engine-rows.ts'
 import type { Member } from '../../kernel/member.ts'
 import { type ContentFiles, isDigest } from '../../platform/content-files.ts'
 import type { Condition, Operation } from '../../platform/engine.ts'
+import { Scanner } from '../scanner.ts'
 import { collect, existingKeys, wasJustCollected } from './collect.ts'
 import { Copies, copiesDefault } from './copies.ts'
 import { checkDigest, Draft } from './draft.ts'
@@ -252,7 +252,7 @@ export class Contents {
   async *verify(): AsyncGenerator<Hold & { readonly isFound: boolean }> {
     const { engine } = this.#member
     let last: { readonly digest: string; readonly isFound: boolean } | undefined
-    for await (const { entries } of pagesOf(engine, holdPrefix)) {
+    for await (const entries of new Scanner(this.#member).pages(holdPrefix)) {
       const stored = entries.flatMap((entry) => decodeHold(entry) ?? []).filter(({ isStored }) => isStored)
       const holders = await existingKeys(
         engine,
@@ -294,7 +294,7 @@ export class Contents {
   /** A writer that came after the fence may count on this copy, and may want more copies than the dropper has kept. */
   async #hasNewHolder(digest: string, fence: readonly Condition[]): Promise<boolean> {
     const since = Math.min(...fence.flatMap((condition) => (condition.kind === 'revision' ? condition.equals : [])))
-    for await (const { entries } of pagesOf(this.#member.engine, holdKey(digest, '')))
+    for await (const entries of new Scanner(this.#member).pages(holdKey(digest, '')))
       if (entries.some(({ revision }) => revision > since)) return true
     return false
   }

@@ -10,11 +10,12 @@
  * that the engine is asked about.
  */
 import { countBelow } from '../../base/binary-search.ts'
-import { pagesOf } from '../../kernel/engine-rows.ts'
+import { entriesAt } from '../../kernel/engine-rows.ts'
 import type { Member } from '../../kernel/member.ts'
 import type { Clock } from '../../platform/clock.ts'
 import { type ContentFiles, digestInName, isDigest } from '../../platform/content-files.ts'
-import { type Engine, type Entry, operationsPerTransactionMax } from '../../platform/engine.ts'
+import type { Engine, Entry } from '../../platform/engine.ts'
+import { Scanner } from '../scanner.ts'
 import { draftsFolder } from './draft.ts'
 import { decodeHold, draftLifeMs, type Hold, holdKey, holdPrefix } from './interface.ts'
 import { type LocalStore, pendingFolder, pendingSinceMs, sumsFolder } from './local-store.ts'
@@ -41,24 +42,30 @@ export async function collect(
   await expireDrafts(store.files, member.clock)
   for (const name of await store.files.list(pendingFolder))
     if (Math.abs(member.clock.wallMs() - pendingSinceMs(name)) >= graceMs) await settle(member, store, name)
-  let held: number[] = []
+  // Outside the heap: a growing array would make V8 enlarge its space for young objects several times over.
+  const memory = new ArrayBuffer(0, { maxByteLength: 2 * digestsPerRoundMax * Float64Array.BYTES_PER_ELEMENT })
+  const held = new Float64Array(memory)
   let from = 0
   let holds = 0
-  for await (const { entries, more } of pagesOf(member.engine, holdPrefix)) {
-    const kept = await withoutAbandoned(member, entries)
-    holds += kept.length
-    for (const digest of kept.map(({ key }) => key.split('/', 2)[1])) if (isDigest(digest)) held.push(numberOf(digest))
-    await onHolds(kept.flatMap((entry) => decodeHold(entry) ?? []))
-    if (more && held.length < digestsPerRound) continue
-    const to = more ? (held.at(-1) as number) : Number.POSITIVE_INFINITY
+  const endRound = async (to: number): Promise<void> => {
     await removeUnheld(
       member,
       store,
       (number) => number >= from && number <= to && held[countBelow(held, number)] !== number,
     )
-    held = []
+    memory.resize(0)
     from = to + 1
   }
+  for await (const entries of new Scanner(member).pages(holdPrefix)) {
+    if (held.length >= digestsPerRound) await endRound(held.at(-1) as number)
+    const kept = await withoutAbandoned(member, entries)
+    holds += kept.length
+    const digests = kept.map(({ key }) => key.split('/', 2)[1]).filter(isDigest)
+    memory.resize(memory.byteLength + digests.length * Float64Array.BYTES_PER_ELEMENT)
+    held.set(digests.map(numberOf), held.length - digests.length)
+    await onHolds(kept.flatMap((entry) => decodeHold(entry) ?? []))
+  }
+  await endRound(Number.POSITIVE_INFINITY)
   if (holds >= sharedPassHoldsMin) await store.files.write(stampName, Uint8Array.of(1))
 }
 
@@ -69,13 +76,7 @@ export async function wasJustCollected(files: ContentFiles, clock: Clock, within
 }
 
 export async function existingKeys(engine: Engine, keys: readonly string[]): Promise<Set<string>> {
-  const existing = new Set<string>()
-  for (const page of piecesOf(keys, operationsPerTransactionMax)) {
-    const entries = await (engine.getMany?.(page) ??
-      engine.transact({ then: page.map((key) => ({ kind: 'get', key })) }).then(({ reads }) => reads))
-    for (const entry of entries) if (entry !== undefined) existing.add(entry.key)
-  }
-  return existing
+  return new Set((await entriesAt(engine, keys)).map(({ key }) => key))
 }
 
 /** The hold of a file is written with its holder, so it needs no grace. If a deletion fails, the next pass repeats it. */

@@ -136,7 +136,7 @@ class FilesRun extends SystemRun {
   }
 
   async #repair(system: System, checkedShare: number): Promise<void> {
-    const report = await repair(system, allWishes(system.member.engine), { checkedShare })
+    const report = await repair(system, allWishes(system.member), { checkedShare })
     for (const what of ['added', 'replaced', 'dropped'] as const) if (report[what] > 0) this.count(what)
   }
 

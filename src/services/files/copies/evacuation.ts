@@ -79,7 +79,7 @@ function stays({ host, isDrained, isTransient }: Host, leaving: string): boolean
 /** A host that only restarts keeps its copies, so one other copy is enough: it keeps the content readable. */
 async function* strandedPages(parts: RepairParts, name: string, signal: Signal | undefined): AsyncGenerator<Wish[]> {
   const { engine } = parts.member
-  for await (const wishes of allWishes(engine)) {
+  for await (const wishes of allWishes(parts.member)) {
     const hosts = await hostsOf(parts, signal)
     const leaving = hosts.find(({ host }) => host === name)
     if (leaving === undefined) return

@@ -17,7 +17,7 @@ async function put(world: World, copies: number, path = '/a', content = bytes): 
 }
 
 function repairOn(world: World, name: string, options?: RepairOptions): ReturnType<typeof repair> {
-  return world.on(name, (system) => repair(system, allWishes(system.member.engine), options))
+  return world.on(name, (system) => repair(system, allWishes(system.member), options))
 }
 
 async function holders(world: World, digest: string): Promise<string> {

@@ -67,7 +67,7 @@ interface Surplus {
 
 /** The pass of the service. False if a host failed, so that it should be repeated soon. */
 export async function repairAll(parts: RepairParts, signal?: Signal): Promise<boolean> {
-  const { failures } = await repair(parts, allWishes(parts.member.engine), { checkedShare: scrubShare, signal })
+  const { failures } = await repair(parts, allWishes(parts.member), { checkedShare: scrubShare, signal })
   return (
     failures.size === 0 &&
     (await hostsOf(parts, signal)).length >= new Set(parts.member.members().map(({ host }) => host)).size
@@ -183,7 +183,7 @@ class PageRepair {
   }
 
   async #drop({ wish, keepers, others }: Surplus, fence: readonly Condition[]): Promise<void> {
-    if ((await wishedCopies(this.#member.engine, wish.digest)) > keepers.length) return
+    if ((await wishedCopies(this.#member, wish.digest)) > keepers.length) return
     for (const host of keepers) if (!(await this.#fetch(host, wish))) return
     for (const host of others)
       if ((await this.#ask(host, () => host.drop(wish.digest, fence, this.#options.signal))) === true)

@@ -14,7 +14,7 @@ import { decodeRemovedRow, putRemovedRow, type RemovedRow, removedPrefix } from 
 import { decodeRecord, encodeRecord, type FileRecord, objectOfKey, recordPrefix } from '../rows.ts'
 import { Marking, type UpkeepParts } from './marking.ts'
 import { type Collected, putRow, readGraceMs, readRow, upkeepPrefix } from './rows.ts'
-import { Scanner } from './scanner.ts'
+import { Scanner } from '../../scanner.ts'
 import { inTurn } from './turns.ts'
 
 /** A file that has never had a name is left alone for this long, whatever the grace: its put may still be making copies. */

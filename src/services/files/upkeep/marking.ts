@@ -29,7 +29,7 @@ import { recordPrefix } from '../rows.ts'
 import { mentionCharacters, Mentions } from './mentions.ts'
 import { ObjectMarks } from './object-marks.ts'
 import { currentRevision } from './rows.ts'
-import { Scanner } from './scanner.ts'
+import { Scanner } from '../../scanner.ts'
 
 export interface UpkeepParts {
   readonly member: Member

@@ -36,5 +36,7 @@ export class ObjectMarks {
     this.#marks = new Uint8Array(2 * marks.length)
     this.#count = 0
     marks.forEach((mark, slot) => void (mark === 0 || this.set(objects[slot] ?? 0, mark)))
+    // Frees the memory now; a full collection may be far away.
+    for (const { buffer } of [objects, marks]) buffer.transfer(0)
   }
 }

@@ -24,7 +24,7 @@ import { changesPerInstallMax, directoryIdentity, rootObject } from '../../direc
 import type { DeletedFile, UndeleteOptions } from '../interface.ts'
 import { fileNameOf, fileNamesIn, rowNameOf } from '../names.ts'
 import { decodeRecord, mayBeFile, objectIn, recordKeyOf } from '../rows.ts'
-import { Scanner } from './scanner.ts'
+import { Scanner } from '../../scanner.ts'
 
 interface Folder {
   readonly directory: Directory

@@ -5,7 +5,7 @@ import { decodeRemovedRow, removedPrefix } from '../../directory/client.ts'
 import { decodeRecord, mayBeFile, objectIn, objectOfKey, recordKeyOf, recordPrefix } from '../rows.ts'
 import { Marking, type UpkeepParts } from './marking.ts'
 import { readRow } from './rows.ts'
-import { Scanner } from './scanner.ts'
+import { Scanner } from '../../scanner.ts'
 
 /** Each bucket has the files whose value is at least that of the one before, and less than `below`. */
 export type Distribution = readonly { readonly below: number; files: number; bytes: number }[]

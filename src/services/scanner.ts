@@ -1,9 +1,9 @@
 /** Reads many rows of the engine in pages, and lets the member's other work run in between. */
-import { CardumenError } from '../../../base/cardumen-error.ts'
-import type { Signal } from '../../../base/signal.ts'
-import type { Member } from '../../../kernel/member.ts'
-import { sleep } from '../../../kernel/sleep.ts'
-import type { Entry } from '../../../platform/engine.ts'
+import { CardumenError } from '../base/cardumen-error.ts'
+import type { Signal } from '../base/signal.ts'
+import type { Member } from '../kernel/member.ts'
+import { sleep } from '../kernel/sleep.ts'
+import type { Entry } from '../platform/engine.ts'
 
 /** Larger pages are faster, but make the heap grow. */
 const smallRowsPerPage = 128
@@ -17,7 +17,7 @@ export class Scanner {
   readonly #signal: Signal | undefined
   #rowsSincePause = 0
 
-  constructor(member: Pick<Member, 'engine' | 'clock'>, signal: Signal | undefined) {
+  constructor(member: Pick<Member, 'engine' | 'clock'>, signal?: Signal) {
     this.#member = member
     this.#signal = signal
   }
