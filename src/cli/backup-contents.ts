@@ -29,6 +29,9 @@ import { LocalStore } from '../services/contents/local-store.ts'
 import type { System } from '../services/system.ts'
 import { note } from './terminal.ts'
 
+/** Small contents are read and hashed without a turn of the event loop, which signals and a member's lease need. */
+const contentsPerTurnMax = 64
+
 interface PackOptions extends CopyOptions {
   /** Joins the system, for a content that this host does not have. */
   readonly joined?: () => Promise<Contents>
@@ -125,7 +128,9 @@ async function packContents(file: string, folder: string, options: PackOptions):
     const contents = await options.joined?.()
     return contents !== undefined && (await packBlocks(hold, contents.read(hold, { signal: options.signal })))
   }
+  let count = 0
   for (const hold of neededHolds(database)) {
+    if (++count % contentsPerTurnMax === 0) await setImmediate()
     throwIfCopyCancelled(options.signal)
     options.onProgress?.(progressAt(hold.digest))
     if (isPacked.get(hold.digest) === undefined && !(await pack(hold))) missing.add(hold.holder)
@@ -217,7 +222,9 @@ async function eachContent(
     }
     const digests = database.prepare(`SELECT digest, 1 AS isWhole FROM contents
       ${hasBlocks ? 'UNION ALL SELECT digest, 0 FROM content_blocks WHERE position = 0' : ''} ORDER BY digest`)
+    let count = 0
     for (const { digest, isWhole } of digests.iterate() as Iterable<{ digest: string; isWhole: number }>) {
+      if (++count % contentsPerTurnMax === 0) await setImmediate()
       onProgress?.(progressAt(digest))
       await use(store, digest, piecesOf(digest, isWhole === 1))
     }

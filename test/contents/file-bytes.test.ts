@@ -9,6 +9,8 @@ import { DatabaseSync } from 'node:sqlite'
 import { describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { join, type System } from '../../src/cardumen.ts'
+import { backUpWithContents, restoreWithContents } from '../../src/cli/backup-contents.ts'
+import { backUpState } from '../../src/engines/sqlite/backup.ts'
 import { collect } from '../../src/services/contents/collect.ts'
 import { bytesOf, heldBy } from '../../src/services/contents/fixtures/stored-files.ts'
 import { blockBytes, contentBytesMax, type ContentReference } from '../../src/services/contents/interface.ts'
@@ -106,6 +108,27 @@ describe('the bytes of a file', () => {
     writeFileSync(file, readFileSync(file).fill(0xff, blockBytes, blockBytes + 1))
     assert.match((await a.run(['doctor'])).stdout, /fail +large values: missing or damaged .*holder\/3/s)
     await assertFails(a.run(['backup', 'rest.db']), /\[content-missing\]: The backup was written, .*holder\/3/s)
+  })
+
+  it('do not keep Ctrl-C from a backup or a restore, although small ones are read at once', async () => {
+    await using a = new Machine('a')
+    await commitAll(
+      a,
+      Array.from({ length: 100 }, (_, index) => Uint8Array.of(index)),
+    )
+    const file = joinPath(a.folder, 'all.db')
+    const backUp = (signal: AbortSignal, onPacking: () => void): Promise<unknown> =>
+      backUpWithContents({ home: a.home }, { signal }, ({ complete }) =>
+        backUpState(a.stateFolder, file, { complete: async (partial) => (onPacking(), await complete?.(partial)) }),
+      )
+    const [ofBackup, ofRestore] = [new AbortController(), new AbortController()]
+    const backingUp = backUp(ofBackup.signal, () => setImmediate(() => ofBackup.abort()))
+    await assert.rejects(backingUp, { code: 'cancelled' })
+
+    await backUp(ofRestore.signal, () => undefined)
+    setImmediate(() => ofRestore.abort())
+    const restoring = restoreWithContents(file, a.stateFolder, { signal: ofRestore.signal }, () => assert.fail())
+    await assert.rejects(restoring, { code: 'cancelled' })
   })
 
   it('are restored from a backup of the previous version, which has no table of blocks', slow, async () => {
