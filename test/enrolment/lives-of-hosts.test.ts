@@ -198,7 +198,12 @@ describe('hosts', slowWithEtcd, () => {
     const a = await machines.init()
     const [b, c] = [await machines.join('b'), await machines.join('c')]
     await c.output(['down'])
-    const findings = await a.output(['doctor'])
+    let findings = ''
+    // A node that is slow to answer gets another warning.
+    await until('all nodes answer', async () => {
+      findings = await a.output(['doctor'])
+      return findings.match(/has version/g)?.length === 3
+    })
     const version = /has version (\S+)/.exec(findings)?.[1] ?? assert.fail(findings)
     assert.equal(findings.includes('Upgrade etcd to 3.4.31'), revokesLiveLeases(version), findings)
     await machines.nodes[0]?.kill()
