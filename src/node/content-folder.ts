@@ -224,7 +224,6 @@ function openFileOf(handle: FileHandle, fail: (cause: unknown) => never): OpenFi
       for (let done = 0; done < bytes.length; )
         done += (await handle.write(bytes, done, bytes.length - done, offset + done).catch(fail)).bytesWritten
     },
-    truncate: (sizeBytes) => handle.truncate(sizeBytes).catch(fail),
     sync: () => handle.sync().catch(fail),
     [Symbol.asyncDispose]: () => handle.close().catch(() => undefined),
   }

@@ -50,7 +50,6 @@ export interface OpenFile {
   /** Returns fewer bytes only at the end of the file. */
   read(offset: number, sizeBytes: number): Promise<Uint8Array>
   write(offset: number, bytes: Uint8Array): Promise<void>
-  truncate(sizeBytes: number): Promise<void>
   sync(): Promise<void>
   /** Closes the file. Never rejects. */
   [Symbol.asyncDispose](): Promise<void>

@@ -56,7 +56,6 @@ export function virtualContentFiles(
       resize(file, Math.max(file.bytes.length, offset + bytes.length))
       file.bytes.set(bytes, offset)
     },
-    truncate: (sizeBytes) => pass().then(() => resize(file, sizeBytes)),
     sync,
     [Symbol.asyncDispose]: () => pass(),
   })
