@@ -92,6 +92,8 @@ describe('a call that is given up', () => {
     const blocker = probe.run({ id: 'blocker-2', behaviour: 'ignore' })
     await server.line('running blocker-2')
     await assert.rejects(probe.run({ id: 'too-late', behaviour: 'now' }, { timeoutMs: 100 }), { code: 'timed-out' })
+    // This call follows the cancellation on the link; the release goes by another way, and could overtake it.
+    assert.equal(await waitingAt(system, 'server'), 0)
     server.tell('release blocker-2')
     await blocker
     await probe.run({ id: 'next-2', behaviour: 'now' })
