@@ -108,8 +108,8 @@ const ofRows: readonly Mutant[] = [
     name: 'directory-masks-not-applied',
     breaks: 'A look-up returns all rights of the entered capability, whatever the masks say.',
     file: access,
-    find: 'return hasRights(mask, capability.rights) ? capability : capability.restrict({ rights: mask })',
-    replace: 'return hasRights(mask, 0) ? capability : capability.restrict({ rights: mask })',
+    find: 'hasRights(mask, capability.rights) ? capability',
+    replace: 'hasRights(mask, 0) ? capability',
     scenarios: ['directory'],
   },
 ]
