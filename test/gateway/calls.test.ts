@@ -88,17 +88,13 @@ describe('a partner', () => {
     assert.deepEqual(await Array.fromAsync(shop.count(0)), [])
   })
 
-  it('is refused, like a caller inside, if it takes a stream for a plain call or the reverse', async () => {
+  it('is refused, like a caller inside, if it takes a stream for a plain call', async () => {
     await shopOf('mistaken')
-    const Mistaken = defineService('shop', { count: {}, order: { stream: true } })
-    const { orders } = two
+    const Mistaken = defineService('shop', { count: {} })
     for (const shop of [two.theirs.open(Mistaken, '/partners/mistaken'), two.ours.open(Mistaken, shopPath)]) {
       const refused = { code: 'input-refused', executed: 'no' }
       await assert.rejects(shop.count(3 as never), { ...refused, message: /count returns a stream/ })
-      const items = shop.order({ pieces: 1 } as never)
-      await assert.rejects(Array.fromAsync(items), { ...refused, message: /order returns one result/ })
     }
-    assert.equal(two.orders, orders)
   })
 
   it('has its deadline and its cancellation passed on', async () => {

@@ -252,7 +252,7 @@ export class Dispatch {
     const readsStream = this.#options.readsStream?.(request.caller, request.slot)
     running.operation = asStream !== undefined && readsStream === true ? asStream : target.operation
     const { definition, handler, refusal } = running.operation
-    if (readsStream === (definition.stream !== true)) throw wrongKindOfCall(refusal.subject, readsStream)
+    if (definition.stream === true && readsStream === false) throw unreadStream(refusal.subject)
     if (service.identity.keptAs !== undefined && !target.operation.speaksForItself) running.ownership = 'held'
     const input = definition.raw === true ? request.body : readInput(request.body, refusal)
     const result = checked(definition.raw === true ? undefined : definition.input, input, refusal, (accepted) => {
@@ -446,13 +446,12 @@ function disowned(): CardumenError {
   return new CardumenError('lease-lost', message, { executed: 'unknown' })
 }
 
-/** A plain call gives a stream no credit and would wait until its deadline; a stream would drop a single result. */
-function wrongKindOfCall(subject: string, readsStream: boolean): CardumenError {
-  const message = readsStream
-    ? `${subject} returns one result, but was called as a stream.`
-    : `${subject} returns a stream, but was called for one result.`
-  const hint = `${readsStream ? 'Remove' : 'Add'} "stream: true" in the caller's definition, or --stream for "cardumen call".`
-  return new CardumenError('input-refused', message, { executed: 'no', hint })
+/** A plain call gives a stream no credit, and would wait until its deadline. */
+function unreadStream(subject: string): CardumenError {
+  return new CardumenError('input-refused', `${subject} returns a stream, but was called for one result.`, {
+    executed: 'no',
+    hint: 'Add "stream: true" in the caller\'s definition, or --stream for "cardumen call".',
+  })
 }
 
 function notAStream(): CardumenError {
