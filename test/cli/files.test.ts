@@ -10,6 +10,7 @@ import { defineService, type System } from '../../src/cardumen.ts'
 import { download } from '../../src/cli/files/download.ts'
 import { upload } from '../../src/cli/files/upload.ts'
 import type { FileJob } from '../../src/cli/files/transfer.ts'
+import type { Files } from '../../src/services/files/interface.ts'
 import { slow } from '../effort.ts'
 import { ended, Sandbox, until } from './fixtures/sandbox.ts'
 
@@ -266,6 +267,29 @@ describe('put', () => {
     })
     await assert.rejects(upload(system.files, job, {}), { code: 'file-changed' })
     assert.equal(await system.files.text('/moving'), 'old')
+  })
+
+  it('succeeds although the same put takes its upload over', async () => {
+    const bytes = randomBytes(5 * mebibyte)
+    write('twice', { file: bytes })
+    const job = jobOf({ source: local('twice/file'), target: '/twice', file: 'regular' as const, onProgress: () => {} })
+    let other: ReturnType<typeof upload> | undefined
+    const overtaken: Files = {
+      ...system.files,
+      put: (path, source, options) => {
+        const piecesFrom = source as (offset: number) => AsyncIterable<Uint8Array>
+        async function* pausing(offset: number): AsyncGenerator<Uint8Array> {
+          for await (const piece of piecesFrom(offset)) {
+            yield piece
+            await (other ??= upload(system.files, job, {}))
+          }
+        }
+        return system.files.put(path, pausing, options)
+      },
+    }
+    await upload(overtaken, job, {})
+    assert.ok(Number((await other)?.continuedBytes) > 0)
+    assert.ok(bytes.equals(await system.files.read('/twice')))
   })
 
   it('reads its input, and a pipe that is named', async () => {

@@ -51,20 +51,18 @@ export async function upload(files: Files, job: Job, { copies, follow }: UploadO
   let continuedBytes = 0
   const piecesFrom = (offset: number): AsyncIterable<Uint8Array> =>
     steadyPieces(source, handle, stats, (continuedBytes = offset))
-  const stored = await files.put(
-    target,
-    sizeBytes < pieceBytes ? Buffer.concat(await Array.fromAsync(piecesFrom(0))) : piecesFrom,
-    {
-      ...options,
-      modifiedMs: Number(stats.mtimeMs),
-      upload:
-        sizeBytes >= continuedBytesMin
-          ? createHash('sha256')
-              .update(`${stateOf(stats)} ${target}`)
-              .digest('hex')
-          : undefined,
-    },
-  )
+  const whole = sizeBytes < pieceBytes ? Buffer.concat(await Array.fromAsync(piecesFrom(0))) : undefined
+  const put = (upload?: string): Promise<FileStat> =>
+    files.put(target, whole ?? piecesFrom, { ...options, modifiedMs: Number(stats.mtimeMs), upload })
+  if (sizeBytes < continuedBytesMin) return { ...(await put()), continuedBytes }
+  const name = createHash('sha256')
+    .update(`${stateOf(stats)} ${target}`)
+    .digest('hex')
+  const stored = await put(name).catch((error: unknown) => {
+    // The same command, run at the same time, has taken the upload over.
+    if (isCardumenError(error, 'closed') && error.executed === 'no') return put()
+    throw error
+  })
   return { ...stored, continuedBytes }
 }
 
