@@ -249,7 +249,8 @@ export class Dispatch {
     const target = this.#admit(service, request)
     running.context.admitted(target, service)
     const { asStream } = target.operation
-    const readsStream = this.#options.readsStream?.(request.caller, request.slot)
+    const mayStream = asStream !== undefined || target.operation.definition.stream === true
+    const readsStream = mayStream ? this.#options.readsStream?.(request.caller, request.slot) : undefined
     running.operation = asStream !== undefined && readsStream === true ? asStream : target.operation
     const { definition, handler, refusal } = running.operation
     if (definition.stream === true && readsStream === false) throw unreadStream(refusal.subject)
