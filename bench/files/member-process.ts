@@ -1,4 +1,4 @@
-/** Another member for the suite `files`: it answers null calls, fills a system with files, keeps them up, and lists a folder. */
+/** Another member for the suite `files`: it answers null calls, fills a system with files, runs their upkeep, and lists a folder. */
 import { globSync, rmSync } from 'node:fs'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'

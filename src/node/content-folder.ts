@@ -18,7 +18,7 @@ import { isConfined } from './bundles/sent-code.ts'
 const inLineBytesMax = 65_536
 const namesPerPage = 1_000
 const { O_CREAT, O_DSYNC, O_RDWR, O_TRUNC, O_WRONLY } = constants
-/** Unlike a `FileHandle`, a descriptor can be closed without a trip. */
+/** A descriptor can be closed on this thread; a `FileHandle` always uses the thread pool. */
 const descriptors = { open: promisify(openFile), write: promisify(writeFile), sync: promisify(fsync) }
 
 export function contentsPath(stateFolder: string): string {
@@ -120,7 +120,7 @@ export class ContentFolder implements ContentFiles {
     const syncsByFlag = isSynced && process.platform === 'linux' && bytes.length > 0
     const flag = O_WRONLY | O_CREAT | O_TRUNC | (syncsByFlag ? O_DSYNC : 0)
     return this.#creating(name, async (path) => {
-      // Closing may wait for bytes that are not synced yet.
+      // A file with unsynced bytes may be slow to close, so it is not closed on this thread.
       if (!syncsByFlag) {
         await using handle = await open(path, flag, 0o600)
         await handle.writeFile(bytes)

@@ -42,7 +42,7 @@ export async function collect(
   await expireDrafts(store.files, member.clock)
   for (const name of await store.files.list(pendingFolder))
     if (Math.abs(member.clock.wallMs() - pendingSinceMs(name)) >= graceMs) await settle(member, store, name)
-  // Outside the heap: a growing array would make V8 enlarge its space for young objects several times over.
+  // The digests stay outside the heap, since a growing array makes V8 enlarge its young generation.
   const memory = new ArrayBuffer(0, { maxByteLength: 2 * digestsPerRoundMax * Float64Array.BYTES_PER_ELEMENT })
   const held = new Float64Array(memory)
   let from = 0

@@ -20,7 +20,7 @@ export interface Wish extends ContentReference {
 export async function* allWishes(member: Reader, prefix = holdPrefix): AsyncGenerator<readonly Wish[]> {
   const wishes = new Map<string, Wish>()
   for await (const entries of new Scanner(member).pages(prefix)) {
-    // The last one may have more holders on this page.
+    // The last content so far may have more holders on this page.
     const complete = [...wishes.values()].slice(0, -1)
     for (const { digest } of complete) wishes.delete(digest)
     if (complete.length > 0) yield complete
