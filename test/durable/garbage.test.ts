@@ -21,6 +21,7 @@ async function execute(body: (context: StepContext) => unknown): Promise<unknown
   const replayer = new Replayer(argumentsOf(history, undefined), {
     clock: hostClock,
     exportNameOf: () => ballast[0],
+    exportNamed: () => undefined,
     send() {},
     abortJob() {},
     onEnd: resolve,

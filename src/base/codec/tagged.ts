@@ -197,7 +197,16 @@ export function unpackError(packed: PackedError): Error {
   return attempt(() => untaggedError(packed)) ?? new Error('an error that cannot be read was thrown')
 }
 
-const errorClasses = [
+/** Bytes that are sent with an error and that the codec does not read. Durable functions note its class there. */
+export const errorNotes = new WeakMap<Error, Uint8Array>()
+
+/** Whether an error can carry this value whole, as one of its fields. */
+export function isCarried(value: unknown): boolean {
+  const left = { errors: carriedErrorsMax - 1, size: carriedSizeMax }
+  return attempt(() => [tagged(value, { depth: carriedDepthMax - 2, causes: causesMax - 1, left })]) !== undefined
+}
+
+export const errorClasses = [
   ...[AggregateError, EvalError, RangeError, ReferenceError, SuppressedError, SyntaxError, TypeError, URIError],
 ]
 /** Fields that have their own position in a packed error. */
@@ -206,8 +215,8 @@ const sentApart: ReadonlySet<string> = new Set(['name', 'message', 'stack', 'cod
 const hiddenFields = ['errors', 'error', 'suppressed']
 
 /**
- * Errors can always be sent: `[3, name, message, stack, code, cause, fields, class]`. Earlier versions read only the
- * first six. Texts are cut where the room ends, a cause that cannot be sent becomes text, and of the error's own fields
+ * Errors can always be sent: `[3, name, message, stack, code, cause, fields, class, note]`. Earlier versions read only the
+ * first six or eight. Texts are cut where the room ends, a cause that cannot be sent becomes text, and of the error's own fields
  * those that cannot be sent are left out. The class is only named if `name` does not say it.
  */
 function taggedError(error: Error, within?: Room): PackedError {
@@ -220,6 +229,8 @@ function taggedError(error: Error, within?: Room): PackedError {
   const fields = taggedOwnFields(error, { ...room, depth: room.depth - 1 })
   const packed = [tagOf.error, tagged(name), tagged(message), sentStack, knownCode, taggedThrown(cause, room)]
   const known = errorClasses.find((each) => isInstance(error, each))
+  const note = errorNotes.get(error)
+  if (note !== undefined) return [...packed, fields, known?.name, note]
   if (known !== undefined && known.name !== name) return [...packed, fields, known.name]
   return fields.length > 1 ? [...packed, fields] : packed
 }
@@ -288,6 +299,7 @@ function untaggedError(items: readonly unknown[]): Error {
   if (typeof code === 'string' || typeof code === 'number') Object.assign(error, { code })
   for (const [key, value] of Object.entries(untaggedOwnFields(items[6])))
     if (!sentApart.has(key) && !(key in Object.prototype)) define(error, key, value, !hiddenFields.includes(key))
+  if (items[8] instanceof Uint8Array) errorNotes.set(error, items[8].slice())
   return error
 }
 

@@ -248,6 +248,7 @@ function execute(job: ThreadJob, module: ProgramModule, target: ProgramFunction,
     clock: hostClock,
     traceContext: span?.context,
     exportNameOf: (wanted) => module.functionNames((value) => typeof value === 'function' && value === wanted)[0],
+    exportNamed: (name) => module.find(name),
     send(message, isUrgent) {
       send(parcel(job.slot, fromWorker.runMessage, message))
       if (isUrgent) flush()

@@ -308,6 +308,7 @@ export class VirtualWorker implements JobWorker {
     job.replayer = new Replayer(args, {
       clock: this.#clock,
       exportNameOf: (target) => functionsOf(exports).find((name) => exports[name] === target),
+      exportNamed: (name) => exports[name],
       send: (message) => this.#send(() => this.#events.onRunMessage?.(job.id, message)),
       abortJob: () => job.running.cancel(),
       onEnd: (end) => this.#finish(job, okAnswer(end)),

@@ -6,7 +6,7 @@ import { CardumenError, type Executed } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { checked } from '../../../base/schema-check.ts'
 import { type SignalSource, signalSource, type Signal } from '../../../base/signal.ts'
-import { asError, messageOf } from '../../../base/thrown.ts'
+import { messageOf } from '../../../base/thrown.ts'
 import { afterAnyDelay, type Cancel, type Clock } from '../../../platform/clock.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
 import type { JournalWriter } from './journal-writer.ts'
@@ -20,6 +20,7 @@ import {
   type StepRequest,
   stepKey,
 } from './step-requests.ts'
+import type { StepErrors } from './step-errors.ts'
 import type { StepContext } from './step.ts'
 
 export interface PendingStep {
@@ -27,7 +28,7 @@ export interface PendingStep {
   readonly identity: StepIdentity
   readonly request: StepRequest
   resolve(value: unknown): void
-  reject(error: Error): void
+  reject(error: unknown): void
   /** Its body waits until this many entries are durable: those that decide its occurrence, and so its key. */
   needsLength: number
   /** Its latest entry, and whether an earlier execution wrote that. */
@@ -74,6 +75,7 @@ class BodyContext implements StepContext {
 export interface LiveContext {
   readonly clock: Clock
   readonly writer: JournalWriter
+  readonly errors: StepErrors
   readonly traceContext: TraceContext | undefined
   send(message: FromReplayer): void
   /** A running step has ended. */
@@ -204,7 +206,8 @@ export class LiveSteps {
     if (attempt >= request.attempts) return this.#fail(step, error, { attempt })
     const atMs = this.#context.clock.wallMs()
     const untilMs = Math.ceil(atMs + request.pauseMsAfter(attempt))
-    this.#record(step, { kind: 'attempt', ...step.identity, atMs, attempt, untilMs, value: encode(asError(error)) })
+    const value = encode(this.#context.errors.recordOf(error))
+    this.#record(step, { kind: 'attempt', ...step.identity, atMs, attempt, untilMs, value })
     this.waiting.add(step)
   }
 
@@ -306,7 +309,7 @@ export class LiveSteps {
   }
 
   #fail(step: PendingStep, error: unknown, details?: Details): void {
-    this.#end(step, 'failed', encode(asError(error)), details)
+    this.#end(step, 'failed', encode(this.#context.errors.recordOf(error)), details)
   }
 
   #end(step: PendingStep, kind: Outcome['kind'], value: Uint8Array, details?: Details): void {

@@ -11,7 +11,7 @@
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
-import { asError, fieldOf, isError, messageOf } from '../../../base/thrown.ts'
+import { messageOf } from '../../../base/thrown.ts'
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import { overtimeMs } from '../../../platform/running-job.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
@@ -33,6 +33,7 @@ import {
   historyOf,
   type ToReplayer,
 } from '../../../platform/execution-messages.ts'
+import { type KnownClasses, StepErrors } from './step-errors.ts'
 import { labelOf, type StepRequest, stepOver } from './step-requests.ts'
 import { sharedByCopies, type Step, stepScopeKey } from './step.ts'
 
@@ -41,9 +42,8 @@ const cheapReplayEntriesMax = 32
 const lingerMsMax = 1_000
 /** The wall clock may be set, so a run that stays on its thread reads it this often. */
 const wallClockReadMs = 60_000
-const causesMax = 8
 
-export interface ReplayThread {
+export interface ReplayThread extends KnownClasses {
   readonly clock: Clock
   /** The span of this execution. */
   readonly traceContext?: TraceContext | undefined
@@ -68,7 +68,7 @@ export class Replayer {
   /** The steps whose outcome the function has not got yet, in the order in which it asked. */
   readonly #pending = new Map<string, PendingStep>()
   readonly #occurrences = new Map<string, number>()
-  #stepOfError: WeakMap<object, StepIdentity> | undefined
+  readonly #errors: StepErrors
   /** The step of the latest outcome, if that was a failure. */
   #justFailed: StepIdentity | undefined
   #returned: Returned | undefined
@@ -92,10 +92,12 @@ export class Replayer {
     this.#isUnclaimed = history.isUnclaimed === true
     this.#backlog = new Backlog(history.journal, history.isCodeChanged)
     this.#writer = new JournalWriter(history.journal.length, send)
+    this.#errors = new StepErrors(thread)
     this.#live = new LiveSteps(history, {
       clock: thread.clock,
       traceContext: thread.traceContext,
       writer: this.#writer,
+      errors: this.#errors,
       send,
       onChange: () => this.#turnSoon(),
     })
@@ -162,7 +164,7 @@ export class Replayer {
     const identity = { type: request.type, name, occurrence }
     if (request.type === 'step' && request.once) (this.#onceSteps ??= new WeakSet()).add(identity)
     const result = new Promise((resolve, fail) => {
-      const reject = (error: Error): void => {
+      const reject = (error: unknown): void => {
         // The function may await the step later, or never. An unhandled rejection would end the thread with all its runs.
         result.catch(() => undefined)
         fail(error)
@@ -255,10 +257,7 @@ export class Replayer {
     const decoded = decode(value.slice())
     this.#justFailed = kind === 'failed' ? step.identity : undefined
     if (kind === 'done') return step.resolve(decoded)
-    const error = asError(decoded)
-    this.#stepOfError ??= new WeakMap()
-    this.#stepOfError.set(error, step.identity)
-    step.reject(error)
+    step.reject(this.#errors.revive(decoded, step.identity))
   }
 
   #cancelIfAsked(): boolean {
@@ -376,7 +375,7 @@ export class Replayer {
     const { journal } = this.#history
     const atMs = this.#thread.clock.wallMs()
     const isOnlyReplayed = this.#writer.length === journal.length
-    const cause = this.#stepThatCaused(error)
+    const cause = this.#errors.stepThatCaused(error)
     const step = cause ?? this.#justFailed
     if (step !== undefined) this.#writer.append({ kind: 'threw', ...step, atMs })
     if (isOnlyReplayed && cause !== undefined && isCoveredByRetry(journal, cause)) {
@@ -384,15 +383,12 @@ export class Replayer {
       return this.#suspend(0)
     }
     const message = `The run "${this.#history.key}" failed${step === undefined ? '' : ` at ${labelOf(step)}`}: ${messageOf(error)}`
-    const value = encode(new CardumenError('handler-failed', message, { executed: 'yes', cause: asError(error) }))
+    const value = encode(
+      new CardumenError('handler-failed', message, { executed: 'yes', cause: this.#errors.recordOf(error) }),
+    )
     // Repeating a call would retry its run, whatever step that failed at.
     const mayRepeat = step === undefined || (step.type !== 'call' && this.#onceSteps?.has(step) !== true)
     this.#end({ kind: 'failed', entries: this.#writer.takeUnsent(), value, mayRepeat })
-  }
-
-  #stepThatCaused(error: unknown, depth = 0): StepIdentity | undefined {
-    if (!isError(error) || depth === causesMax) return undefined
-    return this.#stepOfError?.get(error) ?? this.#stepThatCaused(fieldOf(error, 'cause'), depth + 1)
   }
 
   #diverge(unasked: StepIdentity): void {

@@ -1,0 +1,121 @@
+/**
+ * Records what a step or a run throws, and revives it for the function that catches it.
+ *
+ * The function gets the revived value also when its step has just run, so a replay takes the same branch. The record is
+ * an ordinary encoded Error, which every reader can decode. Its note says what the codec does not: which parts were
+ * instances of which classes, and the value itself if it was not an Error. A record without a note is revived as the
+ * codec decodes it, so a journal of an earlier version keeps its branches.
+ */
+import { decode, encode } from '../../../base/codec/codec.ts'
+import { errorNotes } from '../../../base/codec/tagged.ts'
+import { asError, attempt, fieldOf, isError } from '../../../base/thrown.ts'
+import type { StepIdentity } from '../../../platform/journal.ts'
+import { copyOfThrown, defineField, type Path } from './error-copy.ts'
+
+const causesMax = 8
+/** `fetch` throws it, and the codec does not know it. No export has this name. */
+const domExceptionName = 'globalThis.DOMException'
+// oxlint-disable-next-line no-restricted-globals -- only the prototype of this class is used
+const { DOMException: domException } = globalThis as { DOMException?: unknown }
+
+/** The classes that a function can recognise, by names that are the same in every execution. */
+export interface KnownClasses {
+  exportNameOf(target: unknown): string | undefined
+  exportNamed(name: string): unknown
+}
+
+/** Stored: fields may be added, never renamed. */
+interface Note {
+  /** Holds what was thrown, if that was not an Error. */
+  readonly thrown?: readonly [unknown]
+  readonly marks: readonly Mark[]
+}
+
+interface Mark {
+  readonly path: Path
+  /** The known classes of the object, the most specific first. */
+  readonly classes: readonly string[]
+  readonly hidden: readonly string[]
+  readonly isHeaders: boolean
+}
+
+export class StepErrors {
+  readonly #known: KnownClasses
+  #stepOfObject: WeakMap<object, StepIdentity> | undefined
+  #stepOfPrimitive: Map<unknown, StepIdentity> | undefined
+
+  constructor(known: KnownClasses) {
+    this.#known = known
+  }
+
+  /** Returns an Error to encode, alone or as the cause of another. */
+  recordOf(thrown: unknown): Error {
+    const { copy, originals } = copyOfThrown(thrown)
+    const names = new Map<unknown, string | undefined>([[domException, domExceptionName]])
+    for (const each of new Set(originals.flatMap(({ classes }) => classes)))
+      if (!names.has(each)) names.set(each, this.#known.exportNameOf(each))
+    const marks = originals
+      .map((original) => ({ ...original, classes: original.classes.flatMap((each) => names.get(each) ?? []) }))
+      .filter(({ classes, hidden, isHeaders }) => classes.length > 0 || hidden.length > 0 || isHeaders)
+    const record = isError(copy) ? copy : new Error(asError(thrown).message)
+    if (record === copy && marks.length === 0) return record
+    const note: Note = record === copy ? { marks } : { marks, thrown: [copy] }
+    errorNotes.set(record, encode(note))
+    return record
+  }
+
+  /** Returns what the step throws. A child's failure keeps its wrapper, and has the revived value as its cause. */
+  revive(record: unknown, step: StepIdentity): unknown {
+    const error = asError(record)
+    if (step.type === 'call' && isError(error.cause)) error.cause = this.#revived(error.cause)
+    const thrown = this.#revived(error)
+    if (isObject(thrown)) (this.#stepOfObject ??= new WeakMap()).set(thrown, step)
+    else (this.#stepOfPrimitive ??= new Map()).set(thrown, step)
+    return thrown
+  }
+
+  /** The step that threw this value, or one of its causes. */
+  stepThatCaused(thrown: unknown, depth = 0): StepIdentity | undefined {
+    if (!isObject(thrown)) return this.#stepOfPrimitive?.get(thrown)
+    const step = this.#stepOfObject?.get(thrown)
+    const cause = fieldOf(thrown, 'cause')
+    return step ?? (cause === undefined || depth + 1 === causesMax ? undefined : this.stepThatCaused(cause, depth + 1))
+  }
+
+  #revived(record: Error): unknown {
+    const bytes = errorNotes.get(record)
+    if (bytes === undefined) return record
+    errorNotes.delete(record)
+    const { thrown: [thrown] = [record], marks } = decode(bytes) as Note
+    for (const mark of marks) {
+      const part = mark.path.reduce(
+        (at, key) => (isObject(at) && Object.hasOwn(at, key) ? fieldOf(at, key) : 0),
+        thrown,
+      )
+      if (isObject(part)) this.#restore(part, mark)
+    }
+    return thrown
+  }
+
+  /** No constructor is called: its parameters are unknown, and it may have effects. */
+  #restore(part: object, { classes, hidden, isHeaders }: Mark): void {
+    for (const key of hidden) if (Object.hasOwn(part, key)) defineField(part, key, fieldOf(part, key), false)
+    if (isHeaders) addHeaderMethods(part)
+    const prototype = classes
+      .map((name) => (name === domExceptionName ? domException : attempt(() => this.#known.exportNamed(name))))
+      .map((each) => (typeof each === 'function' ? fieldOf(each, 'prototype') : undefined))
+      .find(isObject)
+    if (prototype !== undefined) Object.setPrototypeOf(part, prototype)
+  }
+}
+
+function addHeaderMethods(headers: object): void {
+  const get = (name: string): unknown =>
+    Object.entries(headers).find(([key]) => key.toLowerCase() === name.toLowerCase())?.[1] ?? null
+  defineField(headers, 'get', get, false)
+  defineField(headers, 'has', (name: string) => get(name) !== null, false)
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null
+}
