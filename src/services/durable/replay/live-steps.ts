@@ -42,6 +42,7 @@ interface Activity {
   /** Created on first use, since many bodies never ask for their signal. */
   source?: SignalSource
   cancelTimer?: Cancel
+  hasReturned?: boolean
 }
 
 /** Unlike a private field, this key can be read through a proxy of the context or an object that inherits from it. */
@@ -148,6 +149,15 @@ export class LiveSteps {
     for (const [step, activity] of this.running) this.#stop(step, activity, reason)
   }
 
+  /** Fails the attempt that has this context, unless it has failed before. Returns false if it has succeeded. */
+  failAttempt(context: StepContext, error: Error): boolean {
+    const activity = (context as BodyContext)[activityKey]
+    for (const step of this.running.keys())
+      if (step.request.type === 'step' && this.#stop(step, activity, error))
+        this.#onAttemptFailed(step, step.request, context.attempt, error)
+    return activity.hasReturned !== true
+  }
+
   /** @throws CardumenError `cannot-travel` or `too-large` */
   encode(value: unknown, subject: () => string, executed: Executed): Uint8Array {
     let bytes: Uint8Array
@@ -196,7 +206,8 @@ export class LiveSteps {
     }
     try {
       const result = await body(new BodyContext(stepKey(this.#key, step.identity), attempt, activity))
-      if (this.#stop(step, activity)) this.#succeed(step, result, { attempt })
+      activity.hasReturned = this.#stop(step, activity)
+      if (activity.hasReturned) this.#succeed(step, result, { attempt })
     } catch (error) {
       if (this.#stop(step, activity)) this.#onAttemptFailed(step, request, attempt, error)
     }

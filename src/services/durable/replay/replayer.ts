@@ -35,7 +35,7 @@ import {
 } from '../../../platform/execution-messages.ts'
 import { type KnownClasses, StepErrors } from './step-errors.ts'
 import { labelOf, type StepRequest, stepOver } from './step-requests.ts'
-import { sharedByCopies, type Step, stepScopeKey } from './step.ts'
+import { sharedByCopies, type Step, type StepContext, stepScopeKey } from './step.ts'
 
 /** A longer journal keeps a waiting run on its thread for 1 ms an entry, so that a loop is not replayed in each round. */
 const cheapReplayEntriesMax = 32
@@ -137,6 +137,16 @@ export class Replayer {
     this.#turnSoon()
   }
 
+  /**
+   * Call this for an error of the run's code that nothing caught. It fails the attempt that it came from, or else the
+   * run, as if the function had thrown it. A function that has returned or is being cancelled is left alone.
+   */
+  onStrayError(error: Error, attempt: StepContext | undefined): void {
+    if (attempt !== undefined && this.#live.failAttempt(attempt, error)) return
+    if (this.#cancelReason === undefined) this.#returned ??= { error }
+    this.#turnSoon()
+  }
+
   /** Stops without a message. The function's pending steps never settle, so none of its `finally` blocks runs. */
   close(): void {
     this.#isEnded = true
@@ -151,9 +161,10 @@ export class Replayer {
     const scope = sharedByCopies[stepScopeKey]
     try {
       if (isGeneratorFunction(target)) throw new TypeError('A generator cannot be a durable function.')
-      this.#returned = { result: await (scope === undefined ? call() : scope.run(this.step, call)) }
+      const result = await (scope === undefined ? call() : scope.run(this.step, call))
+      this.#returned ??= { result }
     } catch (error) {
-      this.#returned = { error }
+      this.#returned ??= { error }
     }
     this.#turnSoon()
   }
