@@ -15,7 +15,14 @@ export type { Cancel, Clock } from './platform/clock.ts'
 export type { Random } from './base/random.ts'
 export { jobSignal, reportProgress } from './os/workers/current-job.ts'
 export { step } from './node/jobs/step.ts'
-export type { ChildOptions, ReceiveOptions, Step, StepContext, StepOptions } from './services/durable/replay/step.ts'
+export type {
+  ChildOptions,
+  Received,
+  ReceiveOptions,
+  Step,
+  StepContext,
+  StepOptions,
+} from './services/durable/replay/step.ts'
 export type { GeneratorCall } from './base/generator-call.ts'
 export type {
   ChangeContext,

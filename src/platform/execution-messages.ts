@@ -33,6 +33,7 @@ export type FromReplayer =
   | { readonly kind: 'begun' | 'claim' | 'cancelling' }
   | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
   | Timing
+  | { readonly kind: 'trouble'; readonly trouble: string | undefined }
   | { readonly kind: 'timed'; readonly id: string }
 
 /** Every execution sends `begun`, and gets `recorded` for each step. These are a single byte, which is made once. */
@@ -49,17 +50,34 @@ export function decodeMessage(bytes: Uint8Array): unknown {
 
 /** By position, since the names of the fields would cost more than a short job. */
 export function argumentsOf(run: RunHistory, cancel: CancelReason | undefined): readonly unknown[] {
-  return [run.key, run.input, run.journal, run.inbox, run.isCodeChanged, run.valueBytesMax, run.isUnclaimed, cancel]
+  const { key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, isUntouched } = run
+  const usual = [key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, cancel, isUntouched]
+  usual.push(run.executionId, run.isAwaited, run.generation, run.resumes)
+  return usual
 }
 
 export function historyOf(args: readonly unknown[]): RunHistory {
-  const [key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, cancel] = args
-  return { key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, cancel } as RunHistory
+  const [key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, cancel, isUntouched] = args
+  return {
+    key,
+    input,
+    journal,
+    inbox,
+    isCodeChanged,
+    valueBytesMax,
+    isUnclaimed,
+    cancel,
+    isUntouched,
+    executionId: args[9],
+    isAwaited: args[10],
+    generation: args[11],
+    resumes: args[12],
+  } as RunHistory
 }
 
-export function cancellationOf(key: string, reason: CancelReason): CardumenError {
+export function cancellationOf(key: string, reason: CancelReason, remark?: string): CardumenError {
   const message = `The run "${key}" ${reason === 'cancelled' ? 'was cancelled' : 'has missed its deadline'}.`
-  return new CardumenError(reason, message, { executed: 'unknown' })
+  return new CardumenError(reason, remark === undefined ? message : `${message} ${remark}`, { executed: 'unknown' })
 }
 
 export function attemptTimedOut({ step, attempt, timeoutMs }: Timing): CardumenError {

@@ -75,7 +75,7 @@ export type Entry =
 /** An item of a run's inbox. Delivering an `id` twice to one execution is harmless. */
 export type Arrival = { readonly id: string; readonly value: Uint8Array } & (
   | { readonly kind: 'message'; readonly name: string; readonly atMs: number }
-  | { readonly kind: 'child'; readonly key: string; readonly isFailure: boolean }
+  | { readonly kind: 'child'; readonly key: string; readonly isFailure: boolean; readonly atMs?: number }
 )
 
 /** What a thread needs to know of a run. */
@@ -90,8 +90,18 @@ export interface RunHistory {
   readonly isCodeChanged: boolean
   /** Set if the run is to be cancelled, whether or not the journal says so yet. */
   readonly cancel?: CancelReason | undefined
-  /** A queued job that has no owner yet. No step begins before `Execution.claimed`. */
+  /** The engine does not say yet that this member runs steps of it. No step begins before `Execution.claimed`. */
   readonly isUnclaimed?: boolean | undefined
+  /** No earlier execution can have begun a step, so a cancellation leaves nothing to clean up. */
+  readonly isUntouched?: boolean | undefined
+  /** A parent awaits it, and may undo its work when it has ended. */
+  readonly isAwaited?: boolean | undefined
+  /** How often the run has continued as a new one. */
+  readonly generation?: number | undefined
+  /** The number under which a thread may keep the function when it only waits. */
+  readonly executionId?: number | undefined
+  /** The execution whose function a thread has kept. `journal` then has only the entries that came after it. */
+  readonly resumes?: number | undefined
   /** A larger result fails its step or run with `too-large`. */
   readonly valueBytesMax: number
 }
@@ -114,13 +124,26 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly value: Uint8Array
       /** The function threw, and another attempt would repeat no step that is marked `once`. */
       readonly mayRepeat?: boolean
+      /** The steps that the function has not awaited and that did not succeed, as a sentence. */
+      readonly unfinished?: string | undefined
     }
+  /** The run goes on with an empty journal; `value` is the list of arguments. */
+  | {
+      readonly kind: 'continued'
+      readonly functionName: string
+      readonly value: Uint8Array
+      readonly unfinished?: string | undefined
+    }
+  /** The thread does not have the function that `resumes` names. */
+  | { readonly kind: 'cold' }
   /** Execute it again at `wakeAtMs` (0: at once), or when the inbox has one of `messages` or the outcome of one of `children`. */
   | {
       readonly kind: 'suspended'
       readonly wakeAtMs: number | undefined
       readonly messages: readonly string[]
       readonly children: readonly string[]
+      /** The thread has kept the function under `executionId`. */
+      readonly isWarm?: boolean
     }
   /** Changed code does not fit the journal. */
   | { readonly kind: 'stopped'; readonly message: string }
@@ -138,6 +161,8 @@ export interface ExecutionEvents {
   onEntries(entries: readonly Entry[]): void
   /** An unclaimed run has reached its first step. */
   onClaimNeeded?(): void
+  /** The run stands still for this reason; undefined when it no longer does. */
+  onTrouble?(trouble: string | undefined): void
   /** The last event. */
   onEnd(end: ExecutionEnd): void
 }
@@ -150,7 +175,7 @@ export interface Execution {
   recorded(): void
   claimed(): void
   deliver(arrival: Arrival): void
-  /** Rejects the pending steps and lets the function clean up. */
+  /** Rejects the pending steps, and lets the function clean up when they have ended. */
   cancel(reason: CancelReason): void
   /** Lets the running steps finish and begins no others; the execution then ends as `suspended`. */
   drain(): void

@@ -18,7 +18,7 @@ async function execute(body: (context: StepContext) => unknown): Promise<unknown
   const ballast = Array.from({ length: 10_000 }, () => 'name')
   const { promise, resolve } = Promise.withResolvers<ReplayEnd>()
   const history = { key: 'k', input: encode([]), journal: [], inbox: [], isCodeChanged: false, valueBytesMax: 100 }
-  const replayer = new Replayer(argumentsOf(history, undefined), {
+  const replayer = Replayer.of(argumentsOf(history, undefined), {
     clock: hostClock,
     exportNameOf: () => ballast[0],
     exportNamed: () => undefined,

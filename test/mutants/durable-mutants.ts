@@ -91,8 +91,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-key-shared',
     breaks: 'Steps of one name get the same key.',
     file: 'src/services/durable/replay/live-steps.ts',
-    find: 'BodyContext(stepKey(this.#key, step.identity),',
-    replace: 'BodyContext(stepKey(this.#key, { ...step.identity, occurrence: 0 }),',
+    find: 'stepKey(this.#key, step.identity, this.#generation), attempt',
+    replace: 'stepKey(this.#key, { ...step.identity, occurrence: 0 }, this.#generation), attempt',
   },
   {
     name: 'durable-page-forgotten',
@@ -135,6 +135,41 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     file: 'src/services/durable/runs/owned-run.ts',
     find: "if (this.#record.isCancelAsked) execution.cancel('cancelled')",
     replace: '',
+  },
+  {
+    name: 'durable-loser-takes-message',
+    breaks: 'A receive that has lost a race takes the next message.',
+    file: 'src/services/durable/replay/replayer.ts',
+    find: '!hasLost(entrant) || this.#lineage.blindRaces > 0',
+    replace: 'true',
+  },
+  {
+    name: 'durable-unawaited-step-dropped',
+    breaks: 'A step that the function has not awaited never runs.',
+    file: 'src/services/durable/replay/replayer.ts',
+    find: 'if (isWork && !mayHaveLost(entrant)) return true',
+    replace: '',
+  },
+  {
+    name: 'durable-cleanup-overtakes-body',
+    breaks: 'A cleanup begins while a cancelled body still runs.',
+    file: 'src/services/durable/replay/replayer.ts',
+    find: 'if (code.length > 0) return true',
+    replace: '',
+  },
+  {
+    name: 'durable-cleanup-overtakes-child',
+    breaks: 'A cleanup begins while a cancelled child still runs.',
+    file: 'src/services/durable/replay/live-steps.ts',
+    find: 'this.#cancelledChildren = children',
+    replace: '',
+  },
+  {
+    name: 'durable-first-step-unmarked',
+    breaks: 'A run whose first step was cut off is cancelled without its cleanup.',
+    file: 'src/services/durable/runs/rows.ts',
+    find: 'row.hasSteps !== true && row.pages === 0',
+    replace: 'row.pages === 0',
   },
 ]
 

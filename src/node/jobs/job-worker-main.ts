@@ -34,6 +34,7 @@ import type { Parcel } from '../../base/parcels.ts'
 import { take } from '../../os/workers/claims.ts'
 import { hostClock } from '../../os/clock.ts'
 import { currentJob } from '../../os/workers/current-job.ts'
+import { WarmRuns } from '../../services/durable/replay/warm-runs.ts'
 import { RequestReader } from './job-requests.ts'
 import { type JobTerms, termsReader } from './job-terms.ts'
 import { LoadedCode } from '../../os/workers/loaded-code.ts'
@@ -60,6 +61,8 @@ interface ThreadJob {
   terms: JobTerms | undefined
   /** Set for a durable run, once its function has been called. */
   replayer: Replayer | undefined
+  /** A cancellation that came while the module was loading. */
+  earlyMessage?: Uint8Array
   /** The span of a durable run's execution. */
   span: Span | undefined
 }
@@ -73,6 +76,7 @@ const loading = new Map<string, Promise<ProgramModule>>()
 const code = new LoadedCode(sentModule === undefined)
 const termsOf = termsReader(new ProjectFiles(projectFolder, host), code)
 const requests = new RequestReader()
+const warmRuns = new WarmRuns<Replayer>()
 /** The jobs that have begun and have no answer yet, by slot. */
 const jobs: (ThreadJob | undefined)[] = []
 const answers: Parcel[] = []
@@ -109,7 +113,7 @@ function onMessage(message: ArrayBuffer): void {
   for (const one of unpackParcels(new Uint8Array(message))) {
     if (one.label === toWorker.cancel) onCancel(one.id)
     else if (one.label === toWorker.grant) jobs[one.id]?.running.grant()
-    else if (one.label === toWorker.runMessage) jobs[one.id]?.replayer?.onMessage(one.content)
+    else if (one.label === toWorker.runMessage) onRunMessage(jobs[one.id], one.content)
     else if (one.label === toWorker.flushSpans) void flushSpans()
     else arrived.push(one)
   }
@@ -118,6 +122,11 @@ function onMessage(message: ArrayBuffer): void {
   isReceiving = false
   if (answers.length >= parcelsWorthSending) flush()
   else if (answers.length > 0) flushSoon()
+}
+
+function onRunMessage(job: ThreadJob | undefined, message: Uint8Array): void {
+  if (job?.replayer !== undefined) job.replayer.onMessage(message)
+  else if (job !== undefined) job.earlyMessage = message
 }
 
 async function flushSpans(): Promise<void> {
@@ -187,6 +196,8 @@ async function loadThenCall(job: ThreadJob, request: JobRequest): Promise<void> 
     if (job.label === toWorker.run)
       replayerClass ??= (await import('../../services/durable/replay/replayer.ts')).Replayer
     const module = await load(job.terms?.url ?? request[0])
+    // The job may have been cancelled while the module kept the thread busy.
+    await new Promise((resolve) => setImmediate(() => setImmediate(resolve)))
     if (jobs[job.slot] !== job) return
     // The module may have been edited while it was loading.
     if (code.isOutdated()) giveBack(job)
@@ -244,7 +255,8 @@ function call(job: ThreadJob, module: ProgramModule, request: JobRequest): void 
 function execute(job: ThreadJob, module: ProgramModule, target: ProgramFunction, args: readonly unknown[]): void {
   assert(replayerClass !== undefined, 'the replayer is loaded before the module of a run')
   const { span } = job
-  const replayer = new replayerClass(args, {
+  const replayer = replayerClass.of(args, {
+    warmRuns,
     clock: hostClock,
     traceContext: span?.context,
     exportNameOf: (wanted) => module.functionNames((value) => typeof value === 'function' && value === wanted)[0],
@@ -260,6 +272,7 @@ function execute(job: ThreadJob, module: ProgramModule, target: ProgramFunction,
     },
   })
   job.replayer = replayer
+  if (job.earlyMessage !== undefined) replayer.onMessage(job.earlyMessage)
   currentJob.run(job.running, () =>
     span === undefined ? replayer.start(target) : span.run(() => replayer.start(target)),
   )

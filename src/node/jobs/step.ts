@@ -20,6 +20,8 @@ export const step: Step = (name, body, options) =>
   inRun(name, (own) => own(name, typeof body === 'function' ? bound(name, body) : body, options))
 step.sleep = (name, durationMs) => inRun(name, (own) => own.sleep(name, durationMs))
 step.receive = (name, schema, options) => inRun(name, (own) => own.receive(name, schema, options))
+step.receiveAny = (name, schemas, options) => inRun(name, (own) => own.receiveAny(name, schemas, options))
+step.continueAs = (target, ...args) => inRun('continueAs', (own) => own.continueAs(target, ...args))
 step.call = (name, target, ...args) => inRun(name, (own) => own.call(name, target, ...args))
 step.start = (name, target, ...args) => inRun(name, (own) => own.start(name, target, ...args))
 step.with = (options) => ({

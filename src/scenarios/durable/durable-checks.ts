@@ -13,7 +13,10 @@ export type BodySighting = Body & {
   /** False if the lease of the process may have ended. */
   readonly isMember: boolean
 }
-export type Sighting = BodySighting | { readonly moment: 'result'; readonly run: string; readonly known: Values }
+export type Sighting =
+  | BodySighting
+  /** A caller was told of the run's end. `owed` are the labels of steps that must have ended by then. */
+  | { readonly moment: 'result'; readonly run: string; readonly known: Values; readonly owed?: readonly string[] }
 
 /** Each gets the sightings of one run, and describes the first violation. */
 const claims: Readonly<Record<string, (sightings: readonly Sighting[]) => string | undefined>> = {
@@ -21,18 +24,48 @@ const claims: Readonly<Record<string, (sightings: readonly Sighting[]) => string
   'recorded-once': findRepetition,
   'one-owner': findSecondOwner,
   attempts: findWrongAttempt,
+  'accepted-done': findDroppedStep,
 }
 
 /** Returns one verdict for each claim. @param sightings - in the order in which they happened. */
 export function checkRuns(sightings: readonly Sighting[]): readonly CertainVerdict[] {
   const runs = Map.groupBy(sightings, ({ run }) => run)
-  return Object.entries(claims).map(([claim, find]) => {
-    for (const [run, ofRun] of runs) {
+  const families = Map.groupBy(sightings, ({ run }) => run.split('/', 1)[0] as string)
+  const judge = (claim: string, find: (typeof claims)[string], groups: typeof runs): CertainVerdict => {
+    for (const [run, ofRun] of groups) {
       const text = find(ofRun)
       if (text !== undefined) return violated(claim, `In the run ${run}, ${text}.`)
     }
     return held
-  })
+  }
+  return [
+    ...Object.entries(claims).map(([claim, find]) => judge(claim, find, runs)),
+    judge('cleanup-last', findEarlyCleanup, families),
+  ]
+}
+
+function findDroppedStep(sightings: readonly Sighting[]): string | undefined {
+  const ended = new Set<string>()
+  for (const sighting of sightings) {
+    if (sighting.moment === 'ended') ended.add(sighting.label)
+    const dropped = sighting.moment === 'result' ? sighting.owed?.find((label) => !ended.has(label)) : undefined
+    if (dropped !== undefined) return `"${dropped}" was dropped`
+  }
+  return undefined
+}
+
+/** Once a run cleans up, none of its other bodies may still run, and no body of its children. */
+function findEarlyCleanup(sightings: readonly Sighting[]): string | undefined {
+  const cleaning = new Set<string>()
+  for (const body of sightings) {
+    if (body.moment === 'result' || !body.isMember) continue
+    const isCleanup = body.label === 'undo' || body.label === 'undone'
+    if (isCleanup) cleaning.add(body.run)
+    const early = [...cleaning].find((run) => (run === body.run ? !isCleanup : body.run.startsWith(`${run}/`)))
+    if (early !== undefined)
+      return `"${body.label}" of ${body.run} ${body.moment} after the cleanup of ${early} had begun`
+  }
+  return undefined
 }
 
 function findSwap(sightings: readonly Sighting[]): string | undefined {

@@ -6,20 +6,36 @@
  */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
+import { messageOf } from '../../base/thrown.ts'
 import { text } from '../../kernel/schemas.ts'
 import { sleep } from '../../kernel/sleep.ts'
 import type { Clock } from '../../platform/clock.ts'
 import type { Step, StepOptions } from '../../services/durable/replay/step.ts'
 import { inlineBytesMax } from '../../services/contents/interface.ts'
 
-export const parts = ['plain', 'branches', 'race', 'once', 'retried', 'sleep', 'messages', 'child', 'large'] as const
-/** `endless` and `asleep` end only when the run is cancelled. */
-export type Part = (typeof parts)[number] | 'endless' | 'asleep'
+export const parts = [
+  'plain',
+  'branches',
+  'race',
+  'once',
+  'retried',
+  'sleep',
+  'messages',
+  'child',
+  'large',
+  'unawaited',
+  'continued',
+] as const
+/** These end only when the run is cancelled. `guardian` awaits a child that is `endless`. */
+export const endlessParts = ['endless', 'asleep', 'guardian'] as const
+export type Part = (typeof parts)[number] | (typeof endlessParts)[number]
 
 export interface Task {
   /** The key of the run. */
   readonly run: string
   readonly parts: readonly Part[]
+  /** What the run had got before it continued as a new one. */
+  readonly known?: Values
 }
 
 /** What the function has got, by label. A label names one step of a run; unlike the step's name, it is unique. */
@@ -54,6 +70,7 @@ export const attemptsNeeded = 3
 /** One result fills a page of the journal, and one needs a file. */
 const resultLengths: Readonly<Record<string, number>> = { plain: 3_000, large: inlineBytesMax + 1 }
 const bodyMsMax = 600
+const patienceMs = 500
 const dayMs = 86_400_000
 
 /** Draws two to four different parts. */
@@ -66,7 +83,7 @@ export function drawTask(run: string, random: Random): Task {
 export async function perform<Input extends Task>(task: Input, surroundings: Surroundings<Input>): Promise<Values> {
   const { step, work, clock, random, witness } = surroundings
   const { run } = task
-  const known: Record<string, string> = {}
+  const known: Record<string, string> = { ...task.known }
 
   const act = async (label: string, options: StepOptions = {}, name = label): Promise<string> => {
     const before = { ...known }
@@ -78,6 +95,11 @@ export async function perform<Input extends Task>(task: Input, surroundings: Sur
         witness('began', body)
         try {
           await sleep(clock, label === 'endless' ? dayMs : random.next() ** 3 * bodyMsMax, signal)
+        } catch (error) {
+          // Like a request that is under way, it takes a while to stop.
+          if (messageOf(signal.reason).endsWith('was cancelled.'))
+            await sleep(clock, random.below(bodyMsMax), undefined)
+          throw error
         } finally {
           witness(signal.aborted ? 'aborted' : 'ended', body)
         }
@@ -96,7 +118,9 @@ export async function perform<Input extends Task>(task: Input, surroundings: Sur
     await act(`${side} use`, {}, 'use')
   }
 
-  const ways: Record<Part, () => Promise<unknown>> = {
+  const childOf = (name: string, part: Part): Input => ({ ...task, run: `${run}/${name}`, parts: [part], known: {} })
+
+  const ways: Record<Part, (rest: readonly Part[]) => Promise<unknown>> = {
     plain: () => act('plain'),
     large: () => act('large'),
     endless: () => act('endless'),
@@ -115,14 +139,32 @@ export async function perform<Input extends Task>(task: Input, surroundings: Sur
         known['once'] = error.executed
       }),
     messages: async () => {
-      for (const note of notes) known[note] = await step.receive('note', text(100))
+      for (const note of notes)
+        while (known[note] === undefined) {
+          const got = await Promise.race([step.receive('note', text(100)), step.sleep('patience', patienceMs)])
+          if (got !== undefined) known[note] = got
+        }
     },
     child: async () => {
-      const values = await step.call('child', work, { ...task, run: `${run}/child`, parts: ['plain'] })
+      const values = await step.call('child', work, childOf('child', 'plain'))
       known['child'] = values['last'] ?? ''
     },
+    guardian: () => step.call('ward', work, childOf('ward', 'endless')),
+    // The function returns before this step has begun.
+    unawaited: async () => void afterwards.push('unawaited'),
+    continued: (rest) => step.continueAs(work, { ...task, parts: [...rest, ...afterwards], known }),
   }
-  for (const part of task.parts) await ways[part]()
-  await act('last')
-  return known
+  const afterwards: Part[] = []
+  try {
+    for (const [index, part] of task.parts.entries()) await ways[part](task.parts.slice(index + 1))
+    await act('last')
+  } catch (error) {
+    if (!isCardumenError(error, 'cancelled')) throw error
+    await act('undo')
+    await step.sleep('settle', 100)
+    await act('undone')
+    throw error
+  }
+  for (const label of afterwards) act(label).catch(() => undefined)
+  return { ...known }
 }

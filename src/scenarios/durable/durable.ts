@@ -12,7 +12,17 @@ import { Runners } from '../../services/durable/runs/client.ts'
 import type { System } from '../../services/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
 import { checkRuns, type Sighting } from './durable-checks.ts'
-import { type Body, drawTask, type Moment, notes, perform, type Task, type Values, type Work } from './durable-work.ts'
+import {
+  type Body,
+  drawTask,
+  endlessParts,
+  type Moment,
+  notes,
+  perform,
+  type Task,
+  type Values,
+  type Work,
+} from './durable-work.ts'
 import { scenarioFactory, persistently, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
 
 const workUrl = 'file:///simulated/work.ts'
@@ -36,7 +46,8 @@ export const losses = [
 
 export const durableScenario = scenarioFactory(() => DurableRun, {
   name: 'durable',
-  about: 'no started run is lost, no recorded step runs again, results never swap, and a run has one owner',
+  about:
+    'no started run is lost, no recorded step runs again, results never swap, a run has one owner, no step or message is dropped, and a cleanup comes last',
   members: 3,
   durationMs: 15_000,
 })
@@ -92,7 +103,7 @@ class DurableRun extends SystemRun {
 
   #drawTask(): Task {
     const { run, parts } = drawTask(`run-${++this.#runs}`, this.world.random)
-    return { run, parts: this.world.random.below(6) === 0 ? [...parts, this.pick(['endless', 'asleep'])] : parts }
+    return { run, parts: this.world.random.below(4) === 0 ? [...parts, this.pick(endlessParts)] : parts }
   }
 
   /** One client's dealings with one run. Some clients start it from two members at once, or again after its end. */
@@ -105,9 +116,9 @@ class DurableRun extends SystemRun {
       const send = ({ runs }: System) => runs.get(run).send('note', note, { key: note })
       for (let copies = note === notes[0] ? 2 : 1; copies > 0; copies--) await this.#insist(run, 'send', send)
     }
-    if (parts.includes('endless') || parts.includes('asleep')) {
+    if (endlessParts.some((part) => parts.includes(part))) {
       await world.sleep(world.random.below(3_000))
-      return await this.#cancel(run)
+      return await this.#cancel(run, !parts.includes('continued'))
     }
     if (world.random.below(10) === 0 && (await this.#endByForce(run))) return
     await this.#awaitResult(task)
@@ -124,13 +135,14 @@ class DurableRun extends SystemRun {
 
   async #awaitResult({ run, parts }: Task): Promise<void> {
     const known = (await this.#insist(run, 'result', ({ runs }) => runs.get(run).result())) as Values
-    this.#sightings.push({ moment: 'result', run, known })
+    this.#sightings.push({ moment: 'result', run, known, owed: parts.filter((part) => part === 'unawaited') })
     this.world.expect('last' in known, 'own-result', `${run} returned ${JSON.stringify(known)}`)
     for (const part of parts) this.count(part)
     if (known['once'] === 'unknown') this.count('once cut off')
   }
 
-  async #cancel(run: string): Promise<void> {
+  /** @param mustCleanUp - false if the run may just have continued as a new one, which has nothing to undo. */
+  async #cancel(run: string, mustCleanUp = true): Promise<void> {
     await this.#insist(run, 'cancel', ({ runs }) => runs.get(run).cancel())
     await this.#insist(run, 'result after cancel', async ({ runs }) => {
       const handle = runs.get(run)
@@ -141,6 +153,8 @@ class DurableRun extends SystemRun {
         },
       )
     })
+    const hasBegun = this.#sightings.some((each) => each.run === run)
+    this.#sightings.push({ moment: 'result', run, known: {}, owed: hasBegun && mustCleanUp ? ['undone'] : [] })
     this.count('cancelled')
   }
 

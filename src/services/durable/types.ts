@@ -113,7 +113,7 @@ export interface RunSummary {
   readonly priority?: number
   /** For a run with `attempts`, the attempt that is running, comes next or has ended it, counted from 1. */
   readonly attempt?: number
-  /** Why the run cannot continue, as text for people. */
+  /** Why the run cannot continue, as text for people. After its end, `describe` says here what it left unread or unfinished. */
   readonly problem?: string
 }
 
@@ -121,6 +121,8 @@ export interface RunSummary {
 export interface RunDescription extends RunSummary {
   /** The list of arguments. */
   readonly input: unknown
+  /** How often it has gone on with `step.continueAs`, and the latest such call. `steps` are those of that call. */
+  readonly continued?: { readonly count: number; readonly functionName: string; readonly input: unknown }
   readonly result?: unknown
   /** Before the run's end, the error of its last attempt. */
   readonly error?: unknown

@@ -28,6 +28,7 @@ import {
   thrownAnswer,
 } from '../../platform/job-replies.ts'
 import type { Step } from '../../services/durable/replay/step.ts'
+import { WarmRuns } from '../../services/durable/replay/warm-runs.ts'
 import { PartClock } from './part-clock.ts'
 import { listed, registeredUnder } from './registered.ts'
 
@@ -89,6 +90,7 @@ export class VirtualWorker implements JobWorker {
   #cancelled: ThreadJob[] = []
   readonly #told: (readonly [job: ThreadJob | undefined, message: Uint8Array])[] = []
   readonly #loaded = new Map<string, ModuleExports>()
+  readonly #warmRuns = new WarmRuns<Replayer>()
   #outgoing: (() => void)[] = []
   #current: ThreadJob | undefined
   /** The number of reasons why the thread cannot receive messages at the moment. */
@@ -289,6 +291,7 @@ export class VirtualWorker implements JobWorker {
     if (typeof target !== 'function') return this.#finish(job, refusedAnswer(functionUnknown(url, name)))
     if (job.isRun !== true && job.wanted !== 'items' && isGeneratorFunction(target))
       return this.#finish(job, generatorAnswer())
+    if (job.isRun === true && this.#cancelled.includes(job)) return this.#onCancel(job)
     this.#current = job
     try {
       if (job.isRun === true) this.#replayerFor(job, exports, args).start(target as () => unknown)
@@ -305,7 +308,8 @@ export class VirtualWorker implements JobWorker {
   }
 
   #replayerFor(job: ThreadJob, exports: ModuleExports, args: readonly unknown[]): Replayer {
-    job.replayer = new Replayer(args, {
+    job.replayer = Replayer.of(args, {
+      warmRuns: this.#warmRuns,
       clock: this.#clock,
       exportNameOf: (target) => functionsOf(exports).find((name) => exports[name] === target),
       exportNamed: (name) => exports[name],
@@ -313,6 +317,7 @@ export class VirtualWorker implements JobWorker {
       abortJob: () => job.running.cancel(),
       onEnd: (end) => this.#finish(job, okAnswer(end)),
     })
+    for (const [told, message] of this.#told) if (told === job) job.replayer.onMessage(message)
     return job.replayer
   }
 

@@ -111,7 +111,9 @@ describe('a step', () => {
     [() => step.receive('a', z.number(), 500 as never), /The last argument of step "a" is 500/],
     [() => step.sleep('a', NaN), /The duration of step "a" is NaN/],
     [() => step.receive('a', undefined as never), /a Standard Schema/],
+    [() => step.receiveAny('a', z.number() as never), /schemas by name/],
     [() => step.call('a', never), /not an export/],
+    [() => step.continueAs(never), /step.continueAs is not an export/],
     [() => step.call('a', exportedChild, never as never), /The arguments of step.call "a"/],
     [() => step('a', () => step('b', never)), /inside the body of step "a"/],
     [() => step('a', () => ({ never }), { attempts: Infinity }), /The result of step "a": \$.never/],
@@ -195,37 +197,82 @@ describe('a run that waits', () => {
 })
 
 describe('a cancelled run', () => {
-  it('aborts its step, names its children, and cleans up across a crash', async () => {
+  it('aborts its step, and cleans up across a crash when that and its children have ended', async () => {
     const seen: StepContext[] = []
+    const effects: string[] = []
     const run = new VirtualRun((work) =>
       Promise.all([
-        step('long', (context) => work(100, seen.push(context))),
+        step('long', (context) => work(100, seen.push(context)).then(() => effects.push('booked'))),
         step.call('part', exportedChild, 1),
-      ]).catch(() => step('undo', () => work(10, 0))),
+      ]).catch(async () => {
+        await step('undo', () => effects.push('unbooked'))
+        await step.sleep('settle', 10)
+        await step('tell', () => effects.push('told'))
+      }),
     )
     await run.executeFor(0)
     run.execution?.cancel('cancelled')
-    await run.pass(5)
+    assert.equal(await run.pass(99), undefined)
     assert.equal(codeOf(seen[0]?.signal.reason), 'cancelled')
+    assert.partialDeepStrictEqual(await run.pass(1), { kind: 'suspended', children: ['run/part'] })
+    assert.partialDeepStrictEqual(await run.finish(), { kind: 'suspended', children: ['run/part'] })
+    assert.deepEqual(effects, ['booked'])
+    run.inbox.push({ kind: 'child', id: 'a', key: 'run/part', isFailure: true, value: encode(new Error('cancelled')) })
     assert.equal((await run.finish())?.kind, 'cancelled')
     assert.partialDeepStrictEqual(run.journal, [{ children: ['run/part'] }, { kind: 'done', name: 'undo' }])
-    assert.equal(seen.length, 1)
+    assert.deepEqual(effects, ['booked', 'unbooked', 'told'])
   })
 
-  it('ends even if it catches every error, or awaits something that is not a step', async () => {
-    const stubborn: Main = async () => {
+  it('ends, and says why, if it catches every error and goes round again', async () => {
+    const run = new VirtualRun(async () => {
       for (;;) await step.sleep('tick', 10).catch(codeOf)
-    }
-    for (const main of [stubborn, never])
-      assert.equal((await new VirtualRun(main).finish({ cancel: 'cancelled' }))?.kind, 'cancelled')
+    })
+    const { message } = errorOf(await run.finish({ deadlineAtMs: 25 }))
+    assert.match(message, /missed its deadline. It was ended at step.sleep "tick" \(number 4\)/)
+  })
+
+  it('is not called if nothing of it has begun', async () => {
+    const run = new VirtualRun(() => assert.fail('called'))
+    assert.equal((await run.finish({ cancel: 'cancelled', isUntouched: true }))?.kind, 'cancelled')
+    const ending = run.execute({ isUntouched: true })
+    run.execution?.cancel('cancelled')
+    assert.equal((await ending).kind, 'cancelled')
   })
 
   it('fails at its deadline, inside a step or asleep', async () => {
-    for (const main of [() => step('long', never), () => step.sleep('long', 1_000)]) {
+    for (const main of [(work) => step('long', () => work(100, 0)), () => step.sleep('long', 1_000)] as Main[]) {
       const run = new VirtualRun(main)
       assert.equal(errorOf(await run.finish({ deadlineAtMs: 50 })).code, 'timed-out')
       assert.equal(run.journal.at(-1)?.atMs, 50)
     }
+  })
+
+  it('ends without code that ignores its signal, unless a cleanup or a parent depends on that', async () => {
+    const hang = () => step('long', never)
+    for (const main of [hang, never]) {
+      assert.match(errorOf(await new VirtualRun(main).executeFor(6_000, { deadlineAtMs: 50 })).message, /still running/)
+      assert.equal(await new VirtualRun(main).executeFor(9_000, { deadlineAtMs: 50, isAwaited: true }), undefined)
+    }
+    const run = new VirtualRun(() => hang().catch(() => step('undo', () => assert.fail('too early'))))
+    assert.equal(await run.executeFor(9_000, { deadlineAtMs: 50 }), undefined)
+  })
+})
+
+describe('a function that returns without awaiting', () => {
+  it('has its bodies carried out, with the steps that follow them, and its children started', async () => {
+    const ran: string[] = []
+    const run = new VirtualRun(() => {
+      for (const names of ['ab', 'cd']) void inOrder(names, ran)(null as never)
+      void step.call('part', exportedChild, 1)
+      void step.sleep('late', 1_000)
+      void step('bad', refuse)
+      return 'returned'
+    })
+    const unfinished =
+      'Its function returned without awaiting step "bad", which failed; step.call "part", which goes on by itself; step.sleep "late", which was cut short.'
+    for (const _ of [1, 2]) assert.partialDeepStrictEqual(await run.finish(), { kind: 'done', unfinished })
+    assert.deepEqual(ran.toSorted(), ['a', 'b', 'c', 'd'])
+    assert.partialDeepStrictEqual(run.journal, [{ kind: 'child', key: 'run/part' }])
   })
 })
 

@@ -22,6 +22,7 @@ import type {
 import {
   argumentsOf,
   attemptTimedOut,
+  cancellationOf,
   decodeMessage,
   encodeMessage,
   type FromReplayer,
@@ -35,6 +36,10 @@ const cancelledReplayMsMax = 30_000
 export interface RunJob {
   tell(message: Uint8Array): void
   abandon(): void
+  /** Returns true if no thread had taken the job, and then none will. */
+  withdraw(): boolean
+  /** The thread has kept the run's function. */
+  onWarm(): void
 }
 
 export type SubmitRun = (
@@ -48,6 +53,8 @@ export class JobExecution implements Execution {
   readonly #events: ExecutionEvents
   readonly #job: RunJob
   readonly #deadlineAtMs: number | undefined
+  /** Set if the run has nothing to clean up. */
+  readonly #untouchedKey: string | undefined
   /** By the id of a step, or `deadline` or `cancel`. */
   readonly #timers = new Map<string, Cancel>()
   /** Messages wait here until the job has begun. */
@@ -60,6 +67,7 @@ export class JobExecution implements Execution {
     this.#clock = clock
     this.#events = events
     this.#deadlineAtMs = deadlineAtMs
+    this.#untouchedKey = request.isUntouched === true ? request.key : undefined
     const leftMs = (deadlineAtMs ?? Infinity) - clock.wallMs()
     const cancel = request.cancel ?? (leftMs > 0 ? undefined : 'timed-out')
     const args = argumentsOf(request, cancel)
@@ -95,8 +103,20 @@ export class JobExecution implements Execution {
   cancel(reason: CancelReason): void {
     if (this.#isCancelled || this.#isEnded) return
     this.#isCancelled = true
+    if (!this.hasBegun && this.#job.withdraw()) return this.#endUnbegun(reason)
+    // A thread that is still loading the module must hear of it before it calls the function.
+    if (!this.hasBegun) this.#job.tell(encodeMessage({ kind: 'cancel', reason }))
     this.#tell({ kind: 'cancel', reason })
     this.#expect('cancel', overtimeMs, () => dueAtOnce([]))
+  }
+
+  #endUnbegun(reason: CancelReason): void {
+    const key = this.#untouchedKey
+    const kind = reason === 'cancelled' ? reason : 'failed'
+    this.#close()
+    this.#events.onEnd(
+      key === undefined ? dueAtOnce([]) : { kind, entries: [], value: encode(cancellationOf(key, reason)) },
+    )
   }
 
   drain(): void {
@@ -126,6 +146,8 @@ export class JobExecution implements Execution {
         return this.#events.onClaimNeeded?.()
       case 'entries':
         return this.#events.onEntries(message.entries)
+      case 'trouble':
+        return this.#events.onTrouble?.(message.trouble)
       case 'timing':
         return this.#after(message.id, message.timeoutMs, () =>
           this.#expect(message.id, overtimeMs, () => this.#timedOut(message)),
@@ -155,6 +177,7 @@ export class JobExecution implements Execution {
     if (reply[0] === 3) return { kind: 'differs', found: reply[2] }
     const end = reply[1] as ReplayEnd
     if (end.kind !== 'suspended') return end
+    if (end.isWarm === true) this.#job.onWarm()
     if (this.#timers.has('cancel')) return dueAtOnce(end.entries)
     if (this.#isCancelled || this.#deadlineAtMs === undefined) return end
     return { ...end, wakeAtMs: Math.min(end.wakeAtMs ?? Infinity, this.#deadlineAtMs) }
@@ -189,10 +212,7 @@ function dueAtOnce(entries: readonly Entry[]): ExecutionEnd {
 }
 
 const stuckInReplay: ExecutionEnd = {
-  kind: 'lost',
-  failure: {
-    code: 'worker-exited',
-    executed: 'unknown',
-    message: `The cancelled run did not reach its next step within ${cancelledReplayMsMax} ms: look for an endless loop outside of its steps.`,
-  },
+  kind: 'stopped',
+  entries: [],
+  message: `The cancelled run did not reach its next step within ${cancelledReplayMsMax} ms: look for an endless loop outside of its steps.`,
 }

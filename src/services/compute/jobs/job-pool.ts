@@ -7,6 +7,7 @@
  * memory or never returns from a job is replaced; jobs that it had not begun go to another thread, and only those it
  * had begun fail, as `unknown`. The pool does not know the callers and never repeats a job that has begun.
  */
+import { BoundedMap } from '../../../base/bounded-map.ts'
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import { JobExecution } from './execution.ts'
 import type { Execution, ExecutionEvents, ExecutionRequest } from '../../../platform/journal.ts'
@@ -26,6 +27,10 @@ export const replacementsKeptMax = 8
 
 /** Spent threads that even a small pool keeps beyond its limit: each edit under an open stream leaves one behind. */
 const spentAllowed = 8
+
+/** How long a thread without work stays for the waiting runs that it keeps warm, and how many of them the pool knows. */
+const warmMs = 300_000
+const warmRunsMax = 4_096
 
 const tickMs = 10
 /** Time without a result after which a thread gives jobs away, and gets none while another thread has room. */
@@ -55,6 +60,8 @@ export class JobPool {
   readonly #queue = new Set<PoolJob>()
   readonly #modules = new Set<string>()
   readonly #replacements: Replacement[] = []
+  /** By the key of a run. */
+  readonly #warmThreads = new BoundedMap<string, PoolThread>(warmRunsMax)
   #replacedCount = 0
   #givenCount = 0
   #threadCount = 0
@@ -81,12 +88,31 @@ export class JobPool {
     if (this.#isClosed || this.#executionCount >= executionsMax) return undefined
     return new JobExecution(run, events, this.#clock, (request, onMessage, onReply) => {
       this.#executionCount++
-      const job = this.#add(request, (_, reply) => onReply(reply), undefined, onMessage)
+      const { key } = run
+      const warm = run.resumes === undefined ? undefined : this.#warmThreads.get(key)
+      const job = this.#add(request, (_, reply) => onReply(reply), undefined, onMessage, warm)
       const tell = (message: Uint8Array): void => {
         if (job.thread?.has(job) === true) job.thread.worker.tell?.(job.id, message)
       }
-      return { tell, abandon: () => this.abandon(job) }
+      return {
+        tell,
+        abandon: () => this.abandon(job),
+        withdraw: () => this.#withdraw(job),
+        onWarm: () => job.thread && this.#onWarm(key, job.thread),
+      }
     })
+  }
+
+  #onWarm(key: string, thread: PoolThread): void {
+    thread.keptUntil = this.#clock.now() + warmMs
+    this.#warmThreads.delete(key)
+    this.#warmThreads.set(key, thread)
+  }
+
+  #withdraw(job: PoolJob): boolean {
+    if (!this.#queue.delete(job) && job.thread?.takeBack(job) !== true) return false
+    this.#countOut(job)
+    return true
   }
 
   #add(
@@ -94,6 +120,7 @@ export class JobPool {
     onReply: PoolJob['onReply'],
     reader: PoolJob['reader'],
     onRunMessage?: PoolJob['onRunMessage'],
+    preferred?: PoolThread,
   ): PoolJob {
     const job: PoolJob = {
       id: 0,
@@ -107,7 +134,9 @@ export class JobPool {
       isAbandoned: false,
     }
     this.#unfinished++
-    this.#dispatch(job)
+    if (preferred?.hasRoom === true && !preferred.isStalled && this.#threads.includes(preferred))
+      this.#give(preferred, job)
+    else this.#dispatch(job)
     return job
   }
 
@@ -119,10 +148,7 @@ export class JobPool {
     if (job.isAbandoned) return false
     job.isAbandoned = true
     const { thread } = job
-    if (this.#queue.delete(job) || thread?.takeBack(job) === true) {
-      this.#countOut(job)
-      return true
-    }
+    if (this.#withdraw(job)) return true
     if (thread?.has(job) === true) this.#cancelOn(thread, job)
     return false
   }
@@ -313,7 +339,8 @@ export class JobPool {
       thread.hasProgressed = false
       thread.isStalled = thread.owesAnswer && now - thread.progressAt > stalledMs
       if (thread.isStalled) this.#relieve(thread)
-      if (thread.jobCount === 0 && now - thread.progressAt > this.#options.idleMs) thread.end()
+      if (thread.jobCount === 0 && now > Math.max(thread.progressAt + this.#options.idleMs, thread.keptUntil))
+        thread.end()
     }
     if (this.#threads.length > 0) this.#tickAfter(this.#unfinished > 0 ? tickMs : this.#options.idleMs / 4)
   }

@@ -57,6 +57,8 @@ export class PoolThread {
   /** When the pool last saw progress. */
   progressAt: Instant = instant(0)
   isStalled = false
+  /** Until then it stays even without work. */
+  keptUntil = 0
   /** It has loaded modules that have changed since, or that failed to load, and takes no more jobs. */
   #isOutdated = false
   #isEnding = false

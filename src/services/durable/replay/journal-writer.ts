@@ -4,20 +4,30 @@
 import type { Entry } from '../../../platform/journal.ts'
 import type { FromReplayer } from '../../../platform/execution-messages.ts'
 
+const entryBytes = 200
+
 export class JournalWriter {
   /** The number of entries in the journal, and how many of them are durable. */
-  length: number
-  durableLength: number
+  length = 0
+  durableLength = 0
+  /** An estimate of the memory that the entries take. */
+  sizeBytes = 0
   readonly #send: (message: FromReplayer) => void
   readonly #unsent: Entry[] = []
 
-  constructor(length: number, send: (message: FromReplayer) => void) {
-    this.length = length
-    this.durableLength = length
+  constructor(send: (message: FromReplayer) => void) {
     this.#send = send
   }
 
+  /** Counts entries that earlier executions have written. All of this writer's own must be durable. */
+  inherit(entries: readonly Entry[]): void {
+    for (const entry of entries) this.sizeBytes += bytesOf(entry)
+    this.length += entries.length
+    this.durableLength = this.length
+  }
+
   append(entry: Entry): void {
+    this.sizeBytes += bytesOf(entry)
     this.#unsent.push(entry)
     this.length++
   }
@@ -38,4 +48,8 @@ export class JournalWriter {
   get #sentLength(): number {
     return this.length - this.#unsent.length
   }
+}
+
+function bytesOf(entry: Entry): number {
+  return entryBytes + ('value' in entry ? entry.value.length : 0)
 }

@@ -12,6 +12,7 @@ import type { TraceContext } from '../../../platform/tracer.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import type { Arrival, RunHistory, StepEntry, StepIdentity } from '../../../platform/journal.ts'
 import { attemptTimedOut, type FromReplayer, type Timing } from '../../../platform/execution-messages.ts'
+import type { Entrant } from './races.ts'
 import {
   type BodyRequest,
   type ChildRequest,
@@ -27,6 +28,7 @@ export interface PendingStep {
   readonly id: string
   readonly identity: StepIdentity
   readonly request: StepRequest
+  readonly entrant: Entrant
   resolve(value: unknown): void
   reject(error: unknown): void
   /** Its body waits until this many entries are durable: those that decide its occurrence, and so its key. */
@@ -36,6 +38,7 @@ export interface PendingStep {
   isInherited: boolean
 }
 
+type Message = Extract<Arrival, { kind: 'message' }>
 export type Outcome = Extract<StepEntry, { kind: 'done' | 'failed' }>
 
 interface Activity {
@@ -43,6 +46,8 @@ interface Activity {
   source?: SignalSource
   cancelTimer?: Cancel
   hasReturned?: boolean
+  /** Its outcome no longer counts, but the cleanup waits for it. */
+  isCancelled?: boolean
 }
 
 /** Unlike a private field, this key can be read through a proxy of the context or an object that inherits from it. */
@@ -77,7 +82,7 @@ export interface LiveContext {
   readonly clock: Clock
   readonly writer: JournalWriter
   readonly errors: StepErrors
-  readonly traceContext: TraceContext | undefined
+  traceContext(): TraceContext | undefined
   send(message: FromReplayer): void
   /** A running step has ended. */
   onChange(): void
@@ -92,20 +97,53 @@ export class LiveSteps {
   readonly #valueBytesMax: number
   readonly #context: LiveContext
   readonly #arrivedIds = new Set<string>()
-  readonly #messages: Extract<Arrival, { kind: 'message' }>[] = []
+  readonly #generation: number | undefined
+  /** A message stays here until the outcome of the step that has taken it is delivered. */
+  readonly #messages = new Map<string, { readonly message: Message; isTaken: boolean }>()
   readonly #children = new Map<string, Extract<Arrival, { kind: 'child' }>>()
+  /** The children that were awaited when the run was cancelled. Their outcomes stay in the inbox. */
+  #cancelledChildren: readonly string[] = []
 
-  constructor({ key, valueBytesMax, inbox }: RunHistory, context: LiveContext) {
+  constructor({ key, valueBytesMax, generation }: RunHistory, context: LiveContext) {
     this.#key = key
     this.#valueBytesMax = valueBytesMax
+    this.#generation = generation
     this.#context = context
+  }
+
+  /** The bodies that have not ended since they were cancelled. */
+  get stoppingBodies(): PendingStep[] {
+    return [...this.running].filter(([, { isCancelled }]) => isCancelled === true).map(([step]) => step)
+  }
+
+  /** The children that have not ended since they were cancelled. */
+  get stoppingChildren(): readonly string[] {
+    return (this.#cancelledChildren = this.#cancelledChildren.filter((key) => !this.#children.has(key)))
+  }
+
+  setInbox(inbox: readonly Arrival[]): void {
+    for (const known of [this.#arrivedIds, this.#messages, this.#children]) if (known.size > 0) known.clear()
     for (const arrival of inbox) this.onArrival(arrival)
+  }
+
+  /** The function gets this outcome now. */
+  onDelivered(step: PendingStep, { arrival }: Outcome): void {
+    this.ended.delete(step)
+    if (arrival !== undefined) this.#messages.delete(arrival)
+  }
+
+  /** Lets a `receive` wait again, and frees the message that it has taken. */
+  giveBack(step: PendingStep, { arrival = '' }: Outcome): void {
+    const kept = this.#messages.get(arrival)
+    if (kept !== undefined) kept.isTaken = false
+    this.ended.delete(step)
+    this.waiting.add(step)
   }
 
   onArrival(arrival: Arrival): void {
     if (this.#arrivedIds.has(arrival.id)) return
     this.#arrivedIds.add(arrival.id)
-    if (arrival.kind === 'message') this.#messages.push(arrival)
+    if (arrival.kind === 'message') this.#messages.set(arrival.id, { message: arrival, isTaken: false })
     else this.#children.set(arrival.key, arrival)
   }
 
@@ -118,14 +156,19 @@ export class LiveSteps {
   }
 
   #endMsOf(step: PendingStep): number {
-    const { type, name } = step.identity
-    if (type === 'sleep') return dueMsOf(step)
-    if (type !== 'receive') return -Infinity
-    return Math.min(dueMsOf(step), this.#messages.find((each) => each.name === name)?.atMs ?? Infinity)
+    const { request, latest } = step
+    if (request.type === 'sleep') return dueMsOf(step)
+    if (request.type === 'receive') return Math.min(dueMsOf(step), this.#messageFor(request)?.message.atMs ?? Infinity)
+    return (latest?.kind === 'child' ? this.#children.get(latest.key)?.atMs : undefined) ?? -Infinity
+  }
+
+  #messageFor({ schemas }: ReceiveRequest): { readonly message: Message; isTaken: boolean } | undefined {
+    for (const kept of this.#messages.values()) if (!kept.isTaken && schemas.has(kept.message.name)) return kept
+    return undefined
   }
 
   /** Does what a waiting step can do now. A spurious call is harmless. */
-  advance(step: PendingStep, nowMs: number): void {
+  advance(step: PendingStep, nowMs: number, takesMessages = true): void {
     const { request } = step
     switch (request.type) {
       case 'step':
@@ -135,10 +178,23 @@ export class LiveSteps {
         if (dueMsOf(step) <= nowMs) this.#end(step, 'done', encode(undefined))
         return
       case 'receive':
-        return this.#advanceReceive(step, request, nowMs)
+        return this.#advanceReceive(step, request, nowMs, takesMessages)
       case 'call':
       case 'start':
         return this.#advanceChild(step, request, nowMs)
+    }
+  }
+
+  /** Like `abort`, but the bodies stay in `running` until they have ended or their own time is up. */
+  cancel(reason: Error, children: readonly string[]): void {
+    this.#cancelledChildren = children
+    this.waiting.clear()
+    this.ended.clear()
+    for (const kept of this.#messages.values()) kept.isTaken = false
+    for (const [step, activity] of this.running) {
+      activity.isCancelled = true
+      if (activity.cancelTimer !== undefined) this.#context.send({ kind: 'timed', id: step.id })
+      ;(activity.source ??= signalSource()).abort(reason)
     }
   }
 
@@ -205,7 +261,7 @@ export class LiveSteps {
       })
     }
     try {
-      const result = await body(new BodyContext(stepKey(this.#key, step.identity), attempt, activity))
+      const result = await body(new BodyContext(stepKey(this.#key, step.identity, this.#generation), attempt, activity))
       activity.hasReturned = this.#stop(step, activity)
       if (activity.hasReturned) this.#succeed(step, result, { attempt })
     } catch (error) {
@@ -222,26 +278,26 @@ export class LiveSteps {
     this.waiting.add(step)
   }
 
-  #advanceReceive(step: PendingStep, request: ReceiveRequest, nowMs: number): void {
-    const { name } = step.identity
-    const index = this.#messages.findIndex((each) => each.name === name)
-    const message = this.#messages[index]
+  #advanceReceive(step: PendingStep, request: ReceiveRequest, nowMs: number, takesMessages: boolean): void {
+    const kept = takesMessages ? this.#messageFor(request) : undefined
     // A message that was sent in time counts, however late the run continues.
-    if (message !== undefined && Math.min(message.atMs, nowMs) <= dueMsOf(step)) {
-      this.#messages.splice(index, 1)
-      return void this.#accept(step, request, message)
+    if (kept !== undefined && Math.min(kept.message.atMs, nowMs) <= dueMsOf(step)) {
+      kept.isTaken = true
+      return void this.#accept(step, request, kept.message)
     }
     if (step.latest === undefined) this.#begin(step, nowMs, request.timeoutMs)
-    if (dueMsOf(step) <= nowMs)
-      this.#fail(step, new CardumenError('timed-out', `No message "${name}" came within ${request.timeoutMs} ms.`))
+    if (dueMsOf(step) > nowMs) return
+    const names = [...request.schemas.keys()].join('" or "')
+    this.#fail(step, new CardumenError('timed-out', `No message "${names}" came within ${request.timeoutMs} ms.`))
   }
 
-  async #accept(step: PendingStep, { schema }: ReceiveRequest, { id, value }: Arrival): Promise<void> {
+  async #accept(step: PendingStep, { schemas, isAny }: ReceiveRequest, { id, name, value }: Message): Promise<void> {
     const activity = this.#start(step)
-    const refusal = { code: 'input-refused', executed: 'no', subject: `send("${step.identity.name}")` } as const
+    const refusal = { code: 'input-refused', executed: 'no', subject: `send("${name}")` } as const
     try {
-      await checked(schema, decode(value), refusal, (accepted) => {
-        if (this.#stop(step, activity)) this.#succeed(step, accepted, { arrival: id })
+      await checked(schemas.get(name), decode(value), refusal, (accepted) => {
+        if (this.#stop(step, activity))
+          this.#succeed(step, isAny ? { name, value: accepted } : accepted, { arrival: id })
       })
     } catch (error) {
       if (this.#stop(step, activity)) this.#fail(step, error, { arrival: id })
@@ -249,9 +305,9 @@ export class LiveSteps {
   }
 
   #advanceChild(step: PendingStep, { type, functionName, value, settings }: ChildRequest, atMs: number): void {
-    const key = step.latest?.kind === 'child' ? step.latest.key : stepKey(this.#key, step.identity)
+    const key = step.latest?.kind === 'child' ? step.latest.key : stepKey(this.#key, step.identity, this.#generation)
     if (step.latest === undefined) {
-      const { traceContext } = this.#context
+      const traceContext = this.#context.traceContext()
       this.#record(step, {
         kind: 'child',
         ...step.identity,
@@ -292,7 +348,7 @@ export class LiveSteps {
     return activity
   }
 
-  /** Returns false if the activity had been stopped before, so that its outcome no longer counts. */
+  /** Returns false if the activity had been stopped or cancelled before, so that its outcome no longer counts. */
   #stop(step: PendingStep, activity: Activity, abortReason?: Error): boolean {
     if (this.running.get(step) !== activity) return false
     this.running.delete(step)
@@ -302,7 +358,7 @@ export class LiveSteps {
       this.#context.send({ kind: 'timed', id: step.id })
     }
     this.#context.onChange()
-    return true
+    return activity.isCancelled !== true
   }
 
   /** A result that cannot be recorded fails the step without another attempt, since the body has done its work. */

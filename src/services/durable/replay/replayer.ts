@@ -7,6 +7,9 @@
  *
  * The function may see an outcome before it is durable. That is safe, because it acts only through steps: a body waits
  * for the entries before it, and children and the result are committed with or after them.
+ *
+ * For the same reason a cancellation may reject the pending steps at once: no step of the cleanup begins until the bodies
+ * and children that were cancelled have ended.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
@@ -33,18 +36,24 @@ import {
   historyOf,
   type ToReplayer,
 } from '../../../platform/execution-messages.ts'
+import { hasLost, Lineage, mayHaveLost, unwatched } from './races.ts'
 import { type KnownClasses, StepErrors } from './step-errors.ts'
-import { labelOf, type StepRequest, stepOver } from './step-requests.ts'
+import { type Call, labelOf, stepOver, type StepRequest } from './step-requests.ts'
 import { sharedByCopies, type Step, type StepContext, stepScopeKey } from './step.ts'
+import type { WarmRuns } from './warm-runs.ts'
 
 /** A longer journal keeps a waiting run on its thread for 1 ms an entry, so that a loop is not replayed in each round. */
 const cheapReplayEntriesMax = 32
 const lingerMsMax = 1_000
 /** The wall clock may be set, so a run that stays on its thread reads it this often. */
 const wallClockReadMs = 60_000
+/** If cancelled code ignores its signal for this long, the run says so, or ends without it if nothing depends on it. */
+const stopMsMax = 5_000
+const labelsShownMax = 3
 
 export interface ReplayThread extends KnownClasses {
   readonly clock: Clock
+  readonly warmRuns?: WarmRuns<Replayer>
   /** The span of this execution. */
   readonly traceContext?: TraceContext | undefined
   /** The name under which the run's module exports a function. */
@@ -56,13 +65,28 @@ export interface ReplayThread extends KnownClasses {
   onEnd(end: ReplayEnd): void
 }
 
-type Returned = { readonly result: unknown } | { readonly error: unknown }
+type Returned = { readonly result: unknown } | { readonly error: unknown } | { readonly continuation: Call }
+
+interface Cleanup {
+  /** The names of the steps that were rejected, and the first of them that the function has asked for again. */
+  readonly names: ReadonlySet<string>
+  repeated?: StepIdentity
+  /** Set if the run ends although its function has not. */
+  isCutShort?: boolean
+  remark?: string
+  /** `overdue`: the cancelled code has had `stopMsMax`. `reported`: the owner knows. */
+  stopping: 'due' | 'overdue' | 'reported' | 'over'
+  readonly cancelTimer: Cancel
+}
 
 export class Replayer {
   readonly step: Step
-  readonly #history: RunHistory
-  readonly #thread: ReplayThread
-  readonly #backlog: Backlog
+  #history: RunHistory
+  #thread: ReplayThread
+  #backlog: Backlog
+  /** The length of the journal when this execution began. */
+  #inheritedLength = 0
+  readonly #lineage = new Lineage()
   readonly #writer: JournalWriter
   readonly #live: LiveSteps
   /** The steps whose outcome the function has not got yet, in the order in which it asked. */
@@ -73,29 +97,39 @@ export class Replayer {
   #justFailed: StepIdentity | undefined
   #returned: Returned | undefined
   #cancelReason: CancelReason | undefined
-  #isCleaningUp = false
+  /** Set once the function has been cancelled. */
+  #cleanup: Cleanup | undefined
+  /** The steps that failed after the function had returned. */
+  #failedLate: StepIdentity[] | undefined
   #cancelTimer: Cancel | undefined
   #onceSteps: WeakSet<StepIdentity> | undefined
-  #isUnclaimed: boolean
+  #isUnclaimed = false
   #isJobAborted = false
+  #isCalled = false
   #isDraining = false
   #isTurnDue = false
   #isEnded = false
 
-  /** @param args - those of the job. */
-  constructor(args: readonly unknown[], thread: ReplayThread) {
+  /** Returns the replayer that the thread has kept for the run, or a new one. @param args - those of the job. */
+  static of(args: readonly unknown[], thread: ReplayThread): Replayer {
     const history = historyOf(args)
+    const kept = thread.warmRuns?.take(history.key, history.resumes)
+    const isUsable = kept !== undefined && (history.journal.length === 0 || kept.#backlog.isEmpty)
+    const replayer = isUsable ? kept : new Replayer(history, thread)
+    replayer.#adopt(history, thread)
+    return replayer
+  }
+
+  private constructor(history: RunHistory, thread: ReplayThread) {
     const send = (message: FromReplayer): void => this.#send(message)
     this.#history = history
     this.#thread = thread
-    this.#cancelReason = history.cancel
-    this.#isUnclaimed = history.isUnclaimed === true
     this.#backlog = new Backlog(history.journal, history.isCodeChanged)
-    this.#writer = new JournalWriter(history.journal.length, send)
+    this.#writer = new JournalWriter(send)
     this.#errors = new StepErrors(thread)
     this.#live = new LiveSteps(history, {
       clock: thread.clock,
-      traceContext: thread.traceContext,
+      traceContext: () => this.#thread.traceContext,
       writer: this.#writer,
       errors: this.#errors,
       send,
@@ -103,16 +137,32 @@ export class Replayer {
     })
     this.step = stepOver({
       ask: (name, request) => this.#ask(name, request),
-      exportNameOf: (target) => thread.exportNameOf(target),
+      continueAs: (continuation) => this.#onReturned({ continuation }),
+      exportNameOf: (target) => this.#thread.exportNameOf(target),
       encode: (value, subject) => this.#live.encode(value, () => subject, 'no'),
     })
   }
 
-  /** Calls the function before it returns. */
+  #adopt(history: RunHistory, thread: ReplayThread): void {
+    // Another member has written these entries, with the same code.
+    if (this.#isCalled && history.journal.length > 0) this.#backlog = new Backlog(history.journal, false)
+    this.#history = history
+    this.#thread = thread
+    this.#cancelReason = history.cancel
+    this.#isUnclaimed = history.isUnclaimed === true
+    this.#isEnded = false
+    this.#writer.inherit(history.journal)
+    this.#inheritedLength = this.#writer.length
+    this.#live.setInbox(history.inbox)
+  }
+
+  /** Calls the function before it returns, unless an earlier execution has. */
   start(target: (...args: readonly unknown[]) => unknown): void {
+    if (this.#history.resumes !== undefined && !this.#isCalled) return this.#end({ kind: 'cold', entries: [] })
+    if (this.#cancelReason !== undefined && this.#history.isUntouched === true) return this.#endCancelled()
     this.#send({ kind: 'begun' })
     this.#turnSoon()
-    void this.#call(target)
+    if (!this.#isCalled) void this.#call(target)
   }
 
   onMessage(bytes: Uint8Array): void {
@@ -129,7 +179,7 @@ export class Replayer {
         break
       case 'cancel':
         this.#cancelReason ??= message.reason
-        if (this.#isCleaningUp) this.#send({ kind: 'cancelling' })
+        if (this.#cleanup !== undefined) this.#send({ kind: 'cancelling' })
         break
       case 'drain':
         this.#isDraining = true
@@ -151,6 +201,7 @@ export class Replayer {
   close(): void {
     this.#isEnded = true
     this.#cancelTimer?.()
+    this.#cleanup?.cancelTimer()
     if (this.#live.running.size === 0) return
     const message = `The run "${this.#history.key}" has ended, or continues elsewhere.`
     this.#live.abort(new CardumenError('cancelled', message, { executed: 'unknown' }))
@@ -159,13 +210,17 @@ export class Replayer {
   async #call(target: (...args: readonly unknown[]) => unknown): Promise<void> {
     const call = (): unknown => target(...(decode(this.#history.input) as unknown[]))
     const scope = sharedByCopies[stepScopeKey]
+    this.#isCalled = true
     try {
       if (isGeneratorFunction(target)) throw new TypeError('A generator cannot be a durable function.')
-      const result = await (scope === undefined ? call() : scope.run(this.step, call))
-      this.#returned ??= { result }
+      this.#onReturned({ result: await (scope === undefined ? call() : scope.run(this.step, call)) })
     } catch (error) {
-      this.#returned ??= { error }
+      this.#onReturned({ error })
     }
+  }
+
+  #onReturned(returned: Returned): void {
+    this.#returned ??= returned
     this.#turnSoon()
   }
 
@@ -174,27 +229,27 @@ export class Replayer {
     this.#occurrences.set(name, occurrence + 1)
     const identity = { type: request.type, name, occurrence }
     if (request.type === 'step' && request.once) (this.#onceSteps ??= new WeakSet()).add(identity)
-    const result = new Promise((resolve, fail) => {
-      const reject = (error: unknown): void => {
-        // The function may await the step later, or never. An unhandled rejection would end the thread with all its runs.
-        result.catch(() => undefined)
-        fail(error)
-      }
-      const step: PendingStep = {
-        id: idOf(identity),
-        identity,
-        request,
-        resolve,
-        reject,
-        needsLength: this.#writer.length,
-        latest: undefined,
-        isInherited: false,
-      }
-      this.#pending.set(step.id, step)
-      if (!this.#backlog.holdsBack(step.id)) this.#live.waiting.add(step)
-    })
+    if (this.#cleanup?.names.has(name) === true) this.#cleanup.repeated ??= identity
+    const { promise, resolve, reject } = Promise.withResolvers<unknown>()
+    const step: PendingStep = {
+      id: idOf(identity),
+      identity,
+      request,
+      entrant: this.#lineage.onAsked(promise),
+      resolve,
+      reject(error) {
+        // The function may await the step later, or never.
+        void unwatched(() => promise.catch(() => undefined))
+        reject(error)
+      },
+      needsLength: this.#writer.length,
+      latest: undefined,
+      isInherited: false,
+    }
+    this.#pending.set(step.id, step)
+    if (!this.#backlog.holdsBack(step.id)) this.#live.waiting.add(step)
     this.#turnSoon()
-    return result
+    return promise
   }
 
   #turnSoon(): void {
@@ -208,13 +263,40 @@ export class Replayer {
     this.#cancelTimer?.()
     if (this.#isEnded) return
     if (this.#replayNext()) return this.#turnSoon()
-    if (this.#returned !== undefined) return this.#conclude(this.#returned)
+    if (this.#isOver && !this.#hasUnawaitedWork()) return this.#conclude()
     if (this.#pending.size === 0) return this.#awaitFunction()
     if (this.#isUnclaimed) return this.#send({ kind: 'claim' })
     const unasked = this.#backlog.isStrict ? this.#backlog.unasked : undefined
     if (unasked !== undefined) return this.#diverge(unasked)
     if (this.#deliverNext() || this.#cancelIfAsked()) return this.#turnSoon()
     this.#advance()
+  }
+
+  /** Whether nothing more is expected of the function itself. */
+  get #isOver(): boolean {
+    return this.#returned !== undefined || this.#cleanup?.isCutShort === true
+  }
+
+  /** Bodies and starts that the function has not awaited are carried out, unless it has failed or they lost a race. */
+  #hasUnawaitedWork(): boolean {
+    if (this.#pending.size === 0 || this.#returned === undefined || this.#cleanup?.isCutShort === true) return false
+    if ('error' in this.#returned && this.#cleanup === undefined) return false
+    for (const { request, entrant, latest } of this.#pending.values()) {
+      const isWork =
+        request.type === 'call' ? latest === undefined : request.type === 'step' || request.type === 'start'
+      if (isWork && !mayHaveLost(entrant)) return true
+    }
+    return false
+  }
+
+  /** A `receive` that has lost a race takes no message, unless the function has nothing else to wait for. */
+  #listenerTest(): (step: PendingStep) => boolean {
+    if (this.#isOver) return () => false
+    let isAnyAwaited: boolean | undefined
+    return ({ entrant }) => {
+      if (!hasLost(entrant) || this.#lineage.blindRaces > 0) return true
+      return !(isAnyAwaited ??= [...this.#pending.values()].some((step) => !hasLost(step.entrant)))
+    }
   }
 
   /** Replays up to the next entry that the function notices. Returns false if there is none. */
@@ -242,7 +324,11 @@ export class Replayer {
   #deliverNext(): boolean {
     for (const [step, outcome] of this.#live.ended) {
       if (this.#wouldOvertake(step)) continue
-      this.#live.ended.delete(step)
+      if (step.request.type === 'receive' && outcome.arrival !== undefined && !this.#listenerTest()(step)) {
+        this.#live.giveBack(step, outcome)
+        continue
+      }
+      this.#live.onDelivered(step, outcome)
       this.#writer.append(outcome)
       this.#settle(step, outcome)
       return true
@@ -267,13 +353,15 @@ export class Replayer {
     // Decoded byte arrays are views, through which the function could change a record that has not been sent yet.
     const decoded = decode(value.slice())
     this.#justFailed = kind === 'failed' ? step.identity : undefined
+    this.#lineage.onOutcome(step.entrant)
     if (kind === 'done') return step.resolve(decoded)
+    if (this.#returned !== undefined && !mayHaveLost(step.entrant)) (this.#failedLate ??= []).push(step.identity)
     step.reject(this.#errors.revive(decoded, step.identity))
   }
 
   #cancelIfAsked(): boolean {
     const reason = this.#cancelReason
-    if (reason === undefined || this.#isCleaningUp) return false
+    if (reason === undefined || this.#cleanup !== undefined) return false
     this.#writer.append({
       kind: 'cancelled',
       atMs: this.#thread.clock.wallMs(),
@@ -286,31 +374,82 @@ export class Replayer {
 
   #rejectPending(reason: CancelReason): void {
     this.#cancelReason = reason
-    this.#isCleaningUp = true
-    const error = this.#cancellation()
+    const error = cancellationOf(this.#history.key, reason)
     const steps = [...this.#pending.values()]
+    this.#beginCleanup(steps.map(({ identity }) => identity.name))
     this.#pending.clear()
-    this.#live.abort(error)
+    this.#live.cancel(error, this.#awaitedChildren())
+    this.#lineage.onOutcome()
     for (const step of steps) step.reject(error)
+  }
+
+  #beginCleanup(names: readonly string[]): Cleanup {
+    this.#cleanup?.cancelTimer()
+    const cleanup: Cleanup = {
+      names: new Set(names),
+      stopping: 'due',
+      cancelTimer: this.#thread.clock.after(stopMsMax, () => {
+        if (cleanup.stopping === 'due') cleanup.stopping = 'overdue'
+        this.#turnSoon()
+      }),
+    }
     this.#send({ kind: 'cancelling' })
+    return (this.#cleanup = cleanup)
+  }
+
+  /** Ends the run as soon as the cancelled code has stopped, and takes no more steps. */
+  #cutShort(remark?: string): void {
+    const cleanup = this.#cleanup ?? this.#beginCleanup([])
+    cleanup.isCutShort = true
+    if (remark !== undefined) cleanup.remark = remark
+    this.#pending.clear()
+    this.#live.waiting.clear()
+    this.#turnSoon()
+  }
+
+  /** What has not ended since it was cancelled, other than children. */
+  #stoppingCode(): string[] {
+    if (this.#cleanup === undefined) return []
+    if (this.#isJobAborted && this.#returned === undefined && this.#occurrences.size === 0) return ['its function']
+    return this.#live.stoppingBodies.map(({ identity }) => labelOf(identity))
+  }
+
+  /** Whether cancelled code or children have yet to end. It tells the owner if code takes long. */
+  #isStopping(): boolean {
+    const cleanup = this.#cleanup
+    if (cleanup === undefined || cleanup.stopping === 'over') return false
+    const code = this.#stoppingCode()
+    if (code.length > 0 && cleanup.stopping === 'overdue') {
+      cleanup.stopping = 'reported'
+      const trouble = `It was cancelled, but ${listOf(code)} has not ended: pass the signal to what it awaits, or cancel the run with force.`
+      this.#send({ kind: 'trouble', trouble })
+    }
+    if (code.length > 0) return true
+    if (cleanup.stopping === 'reported') this.#send({ kind: 'trouble', trouble: undefined })
+    const hasChildren = this.#live.stoppingChildren.length > 0
+    cleanup.stopping = hasChildren ? 'due' : 'over'
+    return hasChildren
   }
 
   /** The function awaits something that is not a step. */
   #awaitFunction(): void {
     // A function without steps does its work here. It may finish like a step, and has only its job's signal.
     const hasSteps = this.#occurrences.size > 0
-    if (this.#isDraining && hasSteps) return this.#suspend(0)
+    if (this.#isDraining && hasSteps && !this.#isStopping()) return this.#suspend(0)
     this.#writer.flush()
     if (this.#cancelReason === undefined) return
-    this.#cancelTimer = this.#thread.clock.after(overtimeMs / 2, () => this.#isTurnDue || this.#endCancelled())
+    const remark = hasSteps ? 'Its function awaited something that is not a step, and was left there.' : undefined
+    const patienceMs = this.#cleanup === undefined ? overtimeMs / 2 : stopMsMax
+    this.#cancelTimer = this.#thread.clock.after(patienceMs, () => this.#isTurnDue || this.#cutShort(remark))
     if (hasSteps) return
     this.#isJobAborted = true
     this.#thread.abortJob()
   }
 
   #advance(): void {
+    if (this.#isStopping()) return this.#waitUntil(Infinity, 0, this.#stoppingCode().length > 0)
     if (this.#writer.length >= entriesMax) {
-      const message = `The run "${this.#history.key}" has reached ${entriesMax} records: let it continue as a new run with step.start.`
+      const message = `The run "${this.#history.key}" has reached ${entriesMax} records: let it go on with step.continueAs.`
       return this.#fail(new CardumenError('too-large', message, { executed: 'yes' }))
     }
     const live = this.#live
@@ -318,18 +457,24 @@ export class Replayer {
     const endedBefore = live.ended.size
     let wakeAtMs = Infinity
     let awaitsCommit = false
+    const isListening = this.#listenerTest()
     for (const step of live.waitingByTime()) {
       const { type } = step.request
-      // Otherwise a loop that catches every error could never be cancelled.
-      if (this.#isCleaningUp && (type === 'sleep' || type === 'receive')) return this.#endCancelled()
+      const repeated = this.#cleanup?.repeated
+      // Otherwise a loop that catches every error would never end.
+      if (repeated !== undefined && (type === 'sleep' || type === 'receive'))
+        return this.#cutShort(
+          `It was ended at ${labelOf(step.identity)}, because it had taken up ${labelOf(repeated)} again: throw the error on, and give the steps of a cleanup names of their own.`,
+        )
+      if (this.#returned !== undefined && mayHaveLost(step.entrant)) continue
       // The next owner could not run a `once` step that is recorded as begun.
       if (this.#isDraining && type === 'step' && step.latest?.kind !== 'began') continue
-      live.advance(step, nowMs)
+      live.advance(step, nowMs, isListening(step))
       if (!live.waiting.has(step)) continue
       if (dueMsOf(step) <= nowMs) awaitsCommit = true
       else wakeAtMs = Math.min(wakeAtMs, dueMsOf(step))
     }
-    if (live.ended.size > endedBefore) this.#turnSoon()
+    if (live.ended.size > endedBefore || (this.#isOver && !this.#hasUnawaitedWork())) this.#turnSoon()
     const isBusy = awaitsCommit || live.running.size > 0 || this.#isTurnDue
     if (!isBusy && this.#isDraining) return this.#suspend(0)
     this.#waitUntil(wakeAtMs, nowMs, isBusy || live.ended.size > 0)
@@ -349,14 +494,28 @@ export class Replayer {
   }
 
   #suspend(wakeAtMs: number): void {
-    const receives = [...this.#live.waiting].filter((step) => step.request.type === 'receive')
+    const messages = [...this.#live.waiting]
+      .filter(this.#listenerTest())
+      .flatMap(({ request }) => (request.type === 'receive' ? [...request.schemas.keys()] : []))
     this.#end({
       kind: 'suspended',
       entries: this.#writer.takeUnsent(),
       wakeAtMs: wakeAtMs === Infinity ? undefined : wakeAtMs,
-      messages: [...new Set(receives.map((step) => step.identity.name))],
-      children: this.#awaitedChildren(),
+      messages: [...new Set(messages)],
+      children: [...this.#awaitedChildren(), ...this.#live.stoppingChildren],
+      isWarm: wakeAtMs !== 0 && this.#keepWarm(),
     })
+  }
+
+  #keepWarm(): boolean {
+    const { key, executionId } = this.#history
+    const { length, sizeBytes } = this.#writer
+    if (length <= cheapReplayEntriesMax || executionId === undefined) return false
+    if (this.#cleanup !== undefined || this.#backlog.unasked !== undefined) return false
+    this.#history = { ...this.#history, journal: [], inbox: [] }
+    this.#live.setInbox([])
+    if (this.#backlog.isEmpty) this.#backlog = new Backlog([], false)
+    return this.#thread.warmRuns?.keep(key, { executionId, replayer: this, sizeBytes }) ?? false
   }
 
   #awaitedChildren(): string[] {
@@ -365,27 +524,54 @@ export class Replayer {
     )
   }
 
-  #conclude(returned: Returned): void {
+  #conclude(): void {
     const { unasked } = this.#backlog
     if (unasked !== undefined) return this.#diverge(unasked)
-    // A run that the function has started without awaiting its key starts all the same.
+    const cleanup = this.#cleanup
+    if (cleanup !== undefined) {
+      const code = this.#stoppingCode()
+      const isNeeded = this.#history.isAwaited === true || this.#live.stoppingChildren.length > 0
+      if (code.length > 0 && cleanup.stopping !== 'due' && !isNeeded)
+        return this.#endCancelled(`It ended while ${listOf(code)} was still running, which ignores its signal.`)
+      return this.#isStopping() ? this.#advance() : this.#endCancelled(cleanup.remark)
+    }
+    // A run that the function has started starts even if the function has failed.
     for (const step of this.#live.waiting)
       if (step.request.type === 'start') this.#live.advance(step, this.#thread.clock.wallMs())
-    if (this.#isCleaningUp) return this.#endCancelled()
+    const returned = this.#returned as Returned
     if ('error' in returned) return this.#isJobAborted ? this.#endCancelled() : this.#onThrown(returned.error)
+    const unfinished = this.#unfinished()
+    if ('continuation' in returned)
+      return this.#end({ kind: 'continued', entries: this.#writer.takeUnsent(), ...returned.continuation, unfinished })
     let value: Uint8Array
     try {
       value = this.#live.encode(returned.result, () => `The result of the run "${this.#history.key}"`, 'yes')
     } catch (error) {
       return this.#fail(error as CardumenError)
     }
-    this.#end({ kind: 'done', entries: this.#writer.takeUnsent(), value })
+    const entries = this.#writer.takeUnsent()
+    this.#end(
+      unfinished === undefined ? { kind: 'done', entries, value } : { kind: 'done', entries, value, unfinished },
+    )
+  }
+
+  /** A `receive` is left out: it drops nothing, since the messages that were not read are reported. */
+  #unfinished(): string | undefined {
+    if (this.#pending.size === 0 && this.#failedLate === undefined) return undefined
+    const fates = { step: 'was aborted', sleep: 'was cut short', call: 'goes on by itself' } as const
+    const labels = (this.#failedLate ?? []).map((identity) => `${labelOf(identity)}, which failed`)
+    for (const { identity, entrant } of this.#pending.values()) {
+      const { type } = identity
+      if (type === 'receive' || type === 'start' || (type === 'step' ? hasLost : mayHaveLost)(entrant)) continue
+      labels.push(`${labelOf(identity)}, which ${fates[type]}`)
+    }
+    return labels.length === 0 ? undefined : `Its function returned without awaiting ${listOf(labels, '; ')}.`
   }
 
   #onThrown(error: unknown): void {
     const { journal } = this.#history
     const atMs = this.#thread.clock.wallMs()
-    const isOnlyReplayed = this.#writer.length === journal.length
+    const isOnlyReplayed = this.#writer.length === this.#inheritedLength
     const cause = this.#errors.stepThatCaused(error)
     const step = cause ?? this.#justFailed
     if (step !== undefined) this.#writer.append({ kind: 'threw', ...step, atMs })
@@ -403,7 +589,8 @@ export class Replayer {
   }
 
   #diverge(unasked: StepIdentity): void {
-    if (this.#cancelReason !== undefined) return this.#endCancelled()
+    if (this.#cancelReason !== undefined)
+      return this.#endCancelled(`It could not clean up, because its function did not ask for ${labelOf(unasked)}.`)
     const fact = `The run "${this.#history.key}" has recorded ${labelOf(unasked)}, but its function ${this.#latestAct()}`
     if (this.#history.isCodeChanged)
       return this.#end({
@@ -422,12 +609,9 @@ export class Replayer {
     return `${'error' in returned ? `threw "${messageOf(returned.error)}"` : 'returned'} without asking for it`
   }
 
-  #cancellation(): CardumenError {
-    return cancellationOf(this.#history.key, this.#cancelReason ?? 'cancelled')
-  }
-
-  #endCancelled(): void {
-    this.#fail(this.#cancellation(), this.#cancelReason === 'cancelled' ? 'cancelled' : 'failed')
+  #endCancelled(remark?: string): void {
+    const reason = this.#cancelReason ?? 'cancelled'
+    this.#fail(cancellationOf(this.#history.key, reason, remark), reason === 'cancelled' ? reason : 'failed')
   }
 
   #fail(error: CardumenError, kind: 'failed' | 'cancelled' = 'failed'): void {
@@ -442,4 +626,9 @@ export class Replayer {
   #send(message: FromReplayer): void {
     if (!this.#isEnded) this.#thread.send(encodeMessage(message), message.kind === 'timing')
   }
+}
+
+function listOf(labels: readonly string[], separator = ', '): string {
+  const more = labels.length - labelsShownMax
+  return labels.slice(0, labelsShownMax).join(separator) + (more > 0 ? ` and ${more} more` : '')
 }

@@ -35,14 +35,21 @@ export interface BodyRequest {
 
 export interface ReceiveRequest {
   readonly type: 'receive'
-  readonly schema: StandardSchemaV1
+  /** By the names of the messages. */
+  readonly schemas: ReadonlyMap<string, StandardSchemaV1>
+  /** The result names the message. */
+  readonly isAny: boolean
   readonly timeoutMs: number | undefined
 }
 
-export interface ChildRequest {
-  readonly type: 'call' | 'start'
+export interface Call {
   readonly functionName: string
+  /** The encoded list of arguments. */
   readonly value: Uint8Array
+}
+
+export interface ChildRequest extends Call {
+  readonly type: 'call' | 'start'
   readonly settings?: JobSettings
 }
 
@@ -54,6 +61,7 @@ export type StepRequest =
 
 export interface StepTaker {
   ask(name: string, request: StepRequest): Promise<unknown>
+  continueAs(call: Call): void
   exportNameOf(target: unknown): string | undefined
   encode(value: unknown, subject: string): Uint8Array
 }
@@ -70,7 +78,11 @@ export function stepOver(taker: StepTaker): Step {
   const step: Step = (name, body, options) => ask(name, () => bodyRequest(name, body, options ?? {}))
   const sleep: Step['sleep'] = (name, durationMs) => ask(name, () => sleepRequest(name, durationMs))
   const receive: Step['receive'] = (name, schema, options) =>
-    ask(name, () => receiveRequest(name, schema, options ?? {}))
+    ask(name, () => receiveRequest(name, new Map([[name, schema]]), false, options ?? {}))
+  const receiveAny: Step['receiveAny'] = (name, schemas, options) =>
+    ask(name, () => receiveRequest(name, schemasByName(name, schemas), true, options ?? {}))
+  const continueAs: Step['continueAs'] = (target, ...args) =>
+    new Promise(() => taker.continueAs(callOf('step.continueAs', target, args, taker)))
   const call: Step['call'] = (name, target, ...args) => ask(name, () => childRequest('call', name, target, args, taker))
   const start: Step['start'] = (name, target, ...args) =>
     ask(name, () => childRequest('start', name, target, args, taker))
@@ -87,6 +99,8 @@ export function stepOver(taker: StepTaker): Step {
   // V8 takes a function literal that is assigned to a property for long-lived, and would keep each execution with it.
   step.sleep = sleep
   step.receive = receive
+  step.receiveAny = receiveAny
+  step.continueAs = continueAs
   step.call = call
   step.start = start
   step.with = withOptions
@@ -94,8 +108,8 @@ export function stepOver(taker: StepTaker): Step {
 }
 
 /** The key of a step, and of the run that it starts. Other systems store these keys, so the form must never change. */
-export function stepKey(runKey: string, { name, occurrence }: StepIdentity): string {
-  const key = `${encodeURI(runKey.toWellFormed())}/${encodeURIComponent(name)}${occurrence === 0 ? '' : `#${occurrence + 1}`}`
+export function stepKey(runKey: string, { name, occurrence }: StepIdentity, generation = 0): string {
+  const key = `${encodeURI(runKey.toWellFormed())}${generation === 0 ? '' : `/@${generation + 1}`}/${encodeURIComponent(name)}${occurrence === 0 ? '' : `#${occurrence + 1}`}`
   if (key.length <= keyLengthMax) return key
   const digest = bytesToHex(sha256(toUtf8(key)))
   return `${key.slice(0, keyLengthMax - digest.length - 1)}#${digest}`
@@ -133,11 +147,24 @@ function sleepRequest(name: string, durationMs: number): StepRequest {
   return { type: 'sleep', durationMs: Math.max(0, durationMs) }
 }
 
-function receiveRequest(name: string, schema: StandardSchemaV1 | undefined, options: ReceiveOptions): ReceiveRequest {
-  if (typeof schema?.['~standard']?.validate !== 'function')
-    throw refusalOf(name)('The schema', schema, 'a Standard Schema, such as one of zod')
-  checkOptions(options, ['timeoutMs'], refusalOf(name))
-  return { type: 'receive', schema, timeoutMs: timeoutOf(name, options.timeoutMs) }
+function schemasByName(name: string, schemas: object | undefined): ReceiveRequest['schemas'] {
+  const entries = Object.entries(schemas ?? {})
+  if (entries.length > 0 && !Array.isArray(schemas) && !('~standard' in Object(schemas))) return new Map(entries)
+  throw refusalOf(name)('The second argument', 'without names', 'schemas by name, such as { approved: z.string() }')
+}
+
+function receiveRequest(
+  name: string,
+  schemas: ReceiveRequest['schemas'],
+  isAny: boolean,
+  options: ReceiveOptions,
+): ReceiveRequest {
+  const invalid = refusalOf(name)
+  for (const schema of schemas.values() as Iterable<StandardSchemaV1 | undefined>)
+    if (typeof schema?.['~standard']?.validate !== 'function')
+      throw invalid('The schema', schema, 'a Standard Schema, such as one of zod')
+  checkOptions(options, ['timeoutMs'], invalid)
+  return { type: 'receive', schemas, isAny, timeoutMs: timeoutOf(name, options.timeoutMs) }
 }
 
 function childRequest(
@@ -147,13 +174,17 @@ function childRequest(
   args: readonly unknown[],
   taker: StepTaker,
 ): ChildRequest {
+  return { type, ...callOf(`step.${type} "${name}"`, target, args, taker) }
+}
+
+function callOf(subject: string, target: unknown, args: readonly unknown[], taker: StepTaker): Call {
   const functionName = taker.exportNameOf(target)
   if (functionName === undefined)
     throw new CardumenError(
       'function-unknown',
-      `The function of step.${type} "${name}" is not an export of the run's module: export or re-export it there.`,
+      `The function of ${subject} is not an export of the run's module: export or re-export it there.`,
     )
-  return { type, functionName, value: taker.encode(args, `The arguments of step.${type} "${name}"`) }
+  return { functionName, value: taker.encode(args, `The arguments of ${subject}`) }
 }
 
 function settingsOf(name: string, options: ChildOptions): JobSettings {

@@ -34,6 +34,11 @@ export interface ReceiveOptions {
   readonly timeoutMs?: number | undefined
 }
 
+/** What `step.receiveAny` returns: the name of the message that came first, and its value. */
+export type Received<Schemas extends Readonly<Record<string, StandardSchemaV1>>> = {
+  [Name in keyof Schemas]: { readonly name: Name; readonly value: StandardSchemaV1.InferOutput<Schemas[Name]> }
+}[keyof Schemas]
+
 /** The options of a run that another run starts. */
 export interface ChildOptions extends JobOptions {
   /** The path of the queue. */
@@ -48,6 +53,12 @@ export interface Step {
   sleep(name: string, durationMs: number): Promise<void>
   /** Takes the oldest message of this name. Throws `input-refused` if it does not match the schema. */
   receive<Value>(name: string, schema: StandardSchemaV1<unknown, Value>, options?: ReceiveOptions): Promise<Value>
+  /** Takes the oldest message that has one of the names of `schemas`, and leaves the others. */
+  receiveAny<Schemas extends Readonly<Record<string, StandardSchemaV1>>>(
+    name: string,
+    schemas: Schemas,
+    options?: ReceiveOptions,
+  ): Promise<Received<Schemas>>
   /** Starts a run of a function that this run's module exports, and returns its result. */
   call<Args extends readonly unknown[], Result>(
     name: string,
@@ -60,6 +71,11 @@ export interface Step {
     target: (...args: Args) => unknown,
     ...args: Args
   ): Promise<string>
+  /**
+   * Lets the run go on as a call of `target`, with no records. It keeps its key, its options, its unread messages and
+   * those who await it. The promise never resolves, so no `finally` block runs.
+   */
+  continueAs<Args extends readonly unknown[]>(target: (...args: Args) => unknown, ...args: Args): Promise<never>
   /** `call` and `start` for a job. It enters its queue in the commit that records the step. */
   with(options: ChildOptions): Pick<Step, 'call' | 'start'>
 }

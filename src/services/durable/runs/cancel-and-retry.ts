@@ -1,6 +1,7 @@
 /** Cancels and retries a run from outside, whether or not it has an owner. */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
+import type { Address } from '../../../base/identifiers.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import type { Contents } from '../../contents/client.ts'
@@ -8,6 +9,7 @@ import { deliveryOf, retryOf, together, updateOf } from './changes.ts'
 import type { Endings } from './endings.ts'
 import { awaitedChildren, reportToParent, withdrawalFromParent } from './children.ts'
 import type { WriteGuard } from '../../../store/request.ts'
+import { queuePrefixOf } from './queue-rows.ts'
 import {
   bellPrefixOf,
   cancelItem,
@@ -16,10 +18,13 @@ import {
   hasEnded,
   inboxPrefixOf,
   isJob,
-  isJobWithoutRecords,
+  isUntouched,
   type StoredRun,
   unknownRun,
 } from './rows.ts'
+
+const batchesReadMax = 1_000
+const bellsMax = 64
 
 interface Parts {
   readonly member: Member
@@ -36,7 +41,7 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, pr
     if (state.kind === 'cancelled')
       for await (const child of awaitedChildren(engine, run)) await cancelRun(parts, child.key, isForced, progress)
     if (hasEnded(state)) return state.kind === 'cancelled'
-    const hasNoCleanup = state.kind === 'stopped' || (state.kind !== 'running' && isJobWithoutRecords(run.row))
+    const hasNoCleanup = state.kind === 'stopped' || (state.kind !== 'running' && isUntouched(run.row))
     if (isForced || hasNoCleanup) await endAtOnce(parts, run, progress)
     else if ((await progress.transact(deliveryOf(run, cancelItem, clock.wallMs()))).succeeded) return true
   }
@@ -47,17 +52,26 @@ async function endAtOnce(
   run: StoredRun,
   progress: WriteGuard,
 ): Promise<void> {
-  const message = `The run ${JSON.stringify(run.key)} was cancelled without cleaning up.`
+  const message = `The run ${JSON.stringify(run.key)} was cancelled${isUntouched(run.row) ? '' : ' without cleaning up'}.`
   const value = encode(new CardumenError('cancelled', message, { executed: 'unknown' }))
   const state: EndedState = { kind: 'cancelled', atMs: clock.wallMs(), value }
   const report = await reportToParent({ engine, contents }, run.key, run.row, state)
   const { conditions, then } = together(updateOf(run, { state }), report)
-  if (run.row.state.kind !== 'running') return void (await progress.transact({ conditions, then }))
-  // The bell makes the owner check its fence and abort its steps. It can no longer clear the bell, so this member does.
-  const key = bellPrefixOf(run.row.state.owner) + run.key
-  const ring = { kind: 'put', key, value: new Uint8Array(0), lease: ownership.leaseId } as const
-  const { succeeded, revision } = await progress.transact({ conditions, then: [...then, ring] })
-  if (succeeded) ownership.removeLater({ kind: 'revision', key, equals: revision }, [key])
+  // A bell makes its member check the run and abort it. That member can no longer clear the bell, so this one does.
+  const keys = (await executorsOf(engine, run)).map((member) => bellPrefixOf(member) + run.key)
+  const rings = keys.map((key) => ({ kind: 'put', key, value: new Uint8Array(0), lease: ownership.leaseId }) as const)
+  const { succeeded, revision } = await progress.transact({ conditions, then: [...then, ...rings] })
+  if (succeeded) for (const key of keys) ownership.removeLater({ kind: 'revision', key, equals: revision }, [key])
+}
+
+/** The owner of a run, or the members that may be about to begin a queued job without having claimed it. */
+async function executorsOf(engine: Engine, { row: { state, job } }: StoredRun): Promise<Address[]> {
+  if (state.kind === 'running') return [state.owner]
+  if (state.kind !== 'ready' || job === undefined) return []
+  const prefix = queuePrefixOf(job.queue, 'batch')
+  const { entries } = await engine.list(prefix, { entriesMax: batchesReadMax })
+  const runners = new Set(entries.map(({ key }) => key.slice(prefix.length).split('/', 1)[0] as Address))
+  return [...runners].slice(0, bellsMax)
 }
 
 /** If the run has changed since it was read, it was continued or removed meanwhile. */
@@ -89,7 +103,7 @@ export async function retryRun(
   if ((await existingRun(engine, run.key)).row.isBeingRemoved === true) throw unknownRun()
 }
 
-/** A cancelled parent does not wait for its children, so they may still be cleaning up. */
+/** A parent that was ended without its code has not waited for its children, so they may still be cleaning up. */
 async function afterCleanup(
   engine: Engine,
   endings: Endings,

@@ -100,6 +100,7 @@ export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): Run
     deadlineAtMs: deadlineAtMs > atMs ? deadlineAtMs : undefined,
     losses: 0,
     failures: undefined,
+    unfinished: undefined,
   })
   return { conditions, then: [...then, { kind: 'delete', key: inboxPrefixOf(run.key) + cancelItem.id }] }
 }

@@ -7,6 +7,7 @@
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type { Signal } from '../../../base/signal.ts'
+import { cancellationOf } from '../../../platform/execution-messages.ts'
 import { idOf } from '../replay/backlog.ts'
 import type { Entry } from '../../../platform/journal.ts'
 import type { Engine } from '../../../platform/engine.ts'
@@ -19,6 +20,7 @@ import {
   retryOf,
   type RunChange,
   startOf,
+  together,
   unchanged,
   updateOf,
 } from './changes.ts'
@@ -27,11 +29,12 @@ import {
   type EndedState,
   hasEnded,
   inboxPrefixOf,
+  isUntouched,
   outcomeIdOf,
   readJournal,
   readRun,
-  type RunRow,
   runKeyOf,
+  type RunRow,
   type StoredRun,
 } from './rows.ts'
 import type { Starts } from './starts.ts'
@@ -112,16 +115,18 @@ export async function* awaitedChildren(
   }
 }
 
+/** A child that has nothing to clean up ends at once: its parent waits for it, and its queue may be paused. */
 export async function cancellationOfChild(
-  engine: Engine,
+  stores: RunStores,
   parent: string,
   key: string,
   nowMs: number,
 ): Promise<RunChange> {
-  const child = await readRun(engine, key)
-  return child?.row.parent?.key !== parent || hasEnded(child.row.state)
-    ? noChange
-    : deliveryOf(child, cancelItem, nowMs)
+  const child = await readRun(stores.engine, key)
+  if (child?.row.parent?.key !== parent || hasEnded(child.row.state)) return noChange
+  if (child.row.state.kind === 'running' || !isUntouched(child.row)) return deliveryOf(child, cancelItem, nowMs)
+  const state: EndedState = { kind: 'cancelled', atMs: nowMs, value: encode(cancellationOf(key, 'cancelled')) }
+  return together(updateOf(child, { state }), await reportToParent(stores, key, child.row, state))
 }
 
 async function outcomeFor(
@@ -130,10 +135,7 @@ async function outcomeFor(
   key: string,
   end: EndedState,
 ): Promise<RunChange> {
-  const value = await contents.store(await contents.load(end.value), runKeyOf(parent.key))
-  return deliveryOf(
-    parent,
-    { kind: 'child', id: outcomeIdOf(key), key, isFailure: end.kind !== 'done', value },
-    end.atMs,
-  )
+  const [id, { atMs }] = [outcomeIdOf(key), end]
+  const value = await contents.store(await contents.load(end.value), inboxPrefixOf(parent.key) + id)
+  return deliveryOf(parent, { kind: 'child', id, key, isFailure: end.kind !== 'done', value, atMs }, atMs)
 }

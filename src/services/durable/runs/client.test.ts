@@ -277,8 +277,9 @@ describe('cancel and retry', () => {
     await world.until(() => log.includes('aborted'), { withinMs: 5_000 })
   })
 
-  play('force aborts a cleanup that hangs, however slow the caller is', async ({ world, engine, shop, log }) => {
+  play('force aborts a cleanup that hangs, however slow the caller is', async ({ world, engine, shop, log, reach }) => {
     const run = await shop.hangInCleanup.start()
+    await reach(run, 'waiting')
     await run.cancel()
     await world.until(() => log.includes('began'), { withinMs: 5_000 })
     const transact = engine.transact.bind(engine)
@@ -331,11 +332,14 @@ describe('cancel and retry', () => {
       },
     )
 
-  play('the retry of a parent waits for a child that is still cleaning up', async ({ system, shop, reach }) => {
+  play('the retry of a parent waits for a child that is still cleaning up', async ({ system, engine, shop, reach }) => {
     const [run, child] = [await shop.parentOfSlow.with({ key: 'k' }).start(), system.runs.get('k/child')]
     for (const each of [run, child]) await reach(each, 'waiting')
+    // Without its code, it ends before its child.
+    await engine.transact(updateOf(await existingRun(engine, 'k'), { functionName: 'removed' }))
     await run.cancel()
-    await reach(run, 'cancelled')
+    await assert.rejects(run.result(), { message: /could not clean up/ })
+    await engine.transact(updateOf(await existingRun(engine, 'k'), { functionName: 'parentOfSlow' }))
     await assert.rejects(run.retry({ timeoutMs: 1_000 }), { code: 'timed-out', hint: /"k\/child" is still cleaning/ })
     assert.equal(await run.retry(), true)
     await child.send('number', 5)

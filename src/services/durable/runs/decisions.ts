@@ -33,7 +33,7 @@ const lossesForgiven = 2
 export const lossesMax = 10
 const lossDelayMs = 50
 
-export type Outcome = Extract<ReplayEnd, { value: Uint8Array }>
+export type Outcome = Extract<ReplayEnd, { kind: 'done' | 'failed' | 'cancelled' }>
 export type Suspension = Extract<ReplayEnd, { kind: 'suspended' }>
 
 /** Cuts entries into the parts that one transaction each can take. Returns at least one part. */
@@ -42,7 +42,9 @@ export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
   const parts = [part]
   let [sizeBytes, operations] = [0, 0]
   for (const entry of entries) {
-    if (sizeBytes >= commitBytesMax || operations >= commitOperationsMax) {
+    // A child must exist before it can be cancelled.
+    const followsChild = entry.kind === 'cancelled' && part.some(({ kind }) => kind === 'child')
+    if (sizeBytes >= commitBytesMax || operations >= commitOperationsMax || followsChild) {
       parts.push((part = []))
       sizeBytes = operations = 0
     }

@@ -6,11 +6,17 @@ export class EarlyExecution {
   readonly execution: Execution | undefined
   #end: ExecutionEnd | undefined
   #owner: ExecutionEvents | undefined
+  #hasReachedStep = false
 
   /** @param onEvent - called when the function reaches its first step, and with its end. */
   constructor(execute: Execute, request: ExecutionRequest, onEvent: (end?: ExecutionEnd) => void) {
     this.execution = execute(request, {
-      onClaimNeeded: onEvent,
+      onClaimNeeded: () => {
+        this.#hasReachedStep = true
+        if (this.#owner === undefined) onEvent()
+        else this.#owner.onClaimNeeded?.()
+      },
+      onTrouble: (trouble) => this.#owner?.onTrouble?.(trouble),
       onEntries: (entries) => this.#owner?.onEntries(entries),
       onEnd: (end) => {
         this.#end = end
@@ -30,6 +36,7 @@ export class EarlyExecution {
   handTo(owner: ExecutionEvents): Execution | undefined {
     this.#owner = owner
     if (this.#end !== undefined) owner.onEnd(this.#end)
+    else if (this.#hasReachedStep) owner.onClaimNeeded?.()
     return this.execution
   }
 }

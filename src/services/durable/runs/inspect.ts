@@ -6,6 +6,7 @@ import { type Engine, type Entry, keyBytesMax, type Listing } from '../../../pla
 import { type RowTable, valueOf } from '../../../store/rows.ts'
 import type { StoredValue } from '../../contents/interface.ts'
 import { modulePrefix } from './interface.ts'
+import { unreadOf } from './messages.ts'
 import { purgeRuns } from './retention.ts'
 import {
   existingRun,
@@ -39,7 +40,7 @@ export function matches({ state, functionName }: RunFilter, row: RunRow): boolea
 
 /** Why the run cannot continue, as far as its own row tells. */
 export function storedProblemOf({ state }: Pick<RunRow, 'state'>): string | undefined {
-  return state.kind === 'stopped' ? state.message : state.kind === 'waiting' ? state.trouble : undefined
+  return state.kind === 'stopped' ? state.message : 'trouble' in state ? state.trouble : undefined
 }
 
 /** @throws CardumenError `run-unknown`. */
@@ -135,7 +136,7 @@ export function indexedRunOf(entry: Entry, before?: IndexedRun): IndexedRun | un
 }
 
 function causeOf(state: RunRow['state']): string | undefined {
-  if (state.kind === 'running') return state.owner
+  if (state.kind === 'running') return state.trouble ?? state.owner
   if (state.kind === 'stopped') return state.message
   return state.kind === 'waiting' ? state.trouble : undefined
 }
@@ -216,11 +217,19 @@ function descriptionOf(
   journal: readonly StoredEntry[],
   inbox: readonly InboxItem[],
 ): RunDescription {
-  const { input, state, versions, failures } = run.row
+  const { input, state, versions, failures, continuation, unfinished } = run.row
+  const leftovers = hasEnded(state) ? [unfinished, unreadOf(inbox)].filter(Boolean).join(' ') : ''
   const lastOrder = journal.findLast(({ kind }) => kind === 'cancelled' || kind === 'retried')
   return {
-    ...summaryOf(run, problem),
+    ...summaryOf(run, problem ?? (leftovers || undefined)),
     input: shown(input),
+    ...(continuation !== undefined && {
+      continued: {
+        count: continuation.generation,
+        functionName: continuation.functionName,
+        input: shown(continuation.input),
+      },
+    }),
     ...(hasEnded(state) && { [state.kind === 'done' ? 'result' : 'error']: shown(state.value) }),
     ...(!hasEnded(state) && failures?.error !== undefined && { error: shown(failures.error) }),
     versions,

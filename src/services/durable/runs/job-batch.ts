@@ -42,6 +42,9 @@ export class JobBatch {
   #outcomes = { changes: [] as RunChange[], operations: 0, sizeBytes: 0 }
   #onEmpty: (() => void) | undefined
   #hasRefused = false
+  /** Set when the jobs begin; `#rung` has the keys whose bells rang before that. */
+  #code: Code | undefined
+  readonly #rung = new Set<string>()
 
   constructor(context: RunContext, table: RunTable) {
     this.#context = context
@@ -59,6 +62,7 @@ export class JobBatch {
     await member.ownership.whenHeld(closed)
     if (code === undefined) this.#hasRefused = true
     else {
+      this.#code = code
       for (const entry of entries) if (entry.revision < handedAt) this.#begin(entry, code)
       if (this.#unclaimed.size > 0) await this.#untilEmpty(code)
     }
@@ -72,11 +76,18 @@ export class JobBatch {
     for (const run of this.#unclaimed.keys()) this.#remove(run)?.execution?.abandon()
   }
 
+  /** The job may have been cancelled. Its claim fails if it was, and that aborts it. */
+  ring(key: string): void {
+    if (this.#code === undefined) return void this.#rung.add(key)
+    for (const run of this.#unclaimed.keys()) if (run.key === key) this.#claim(run, this.#code)
+  }
+
   #begin(entry: Entry, code: Code): void {
     const run = readableRunOf(entry)
     if (run?.row.state.kind !== 'ready' || !this.#table.hasRoom) return void (this.#hasRefused = true)
     const { input, functionName, deadlineAtMs, traceContext } = run.row
-    if (!(input instanceof Uint8Array) || this.#needsOwner(run.row)) return this.#claim(run, code)
+    if (!(input instanceof Uint8Array) || this.#needsOwner(run.row) || this.#rung.has(run.key))
+      return this.#claim(run, code)
     const request = {
       key: run.key,
       moduleUrl: code.url,
@@ -89,6 +100,7 @@ export class JobBatch {
       inbox: [],
       isCodeChanged: false,
       isUnclaimed: true,
+      isUntouched: true,
       valueBytesMax: contentBytesMax,
     }
     const early = new EarlyExecution(this.#context.execute, request, (end) => this.#onEvent(run, code, end))
@@ -210,6 +222,10 @@ export class JobBatches {
         else this.#seen.delete(change.key)
       },
     })
+  }
+
+  ring(key: string): void {
+    for (const batch of this.#open.keys()) batch.ring(key)
   }
 
   /** Resolves when the batches that have come so far are through. */

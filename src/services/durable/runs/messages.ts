@@ -5,14 +5,16 @@
  *     durable/sent/"KEY"/MESSAGE    the message with this key was stored, so that a repeated write adds no second one
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import type { Revision } from '../../../base/identifiers.ts'
+import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import type { Contents } from '../../contents/client.ts'
-import { contentBytesMax, inlineBytesMax, type StoredValue } from '../../contents/interface.ts'
+import { contentBytesMax, heldConditions, inlineBytesMax } from '../../contents/interface.ts'
 import { deliveryOf, together } from './changes.ts'
 import type { WriteGuard } from '../../../store/request.ts'
-import { existingRun, hasEnded, readInbox, runKeyOf, scoped, type StoredRun } from './rows.ts'
+import { existingRun, hasEnded, inboxPrefixOf, readInbox, scoped, type StoredRun } from './rows.ts'
 
 /** Every execution loads the whole inbox. */
 export const unreadMessagesMax = 1_000
@@ -28,6 +30,22 @@ export function sentPrefixOf(key: string): string {
   return scoped('durable/sent/', key)
 }
 
+/** The keys of the rows by which repeated messages are recognised, as far as they are older than the revision. */
+export async function receiptsBefore(engine: Engine, key: string, revision: Revision): Promise<string[]> {
+  const [prefix, keys] = [sentPrefixOf(key), [] as string[]]
+  for await (const { entries } of pagesOf(engine, prefix))
+    for (const entry of entries) if (entry.key !== prefix && entry.revision < revision) keys.push(entry.key)
+  return keys
+}
+
+/** Says which messages a run that has ended did not take, if there are any. */
+export function unreadOf(inbox: Iterable<{ readonly kind: string; readonly name?: string }>): string | undefined {
+  const names = [...inbox].flatMap(({ kind, name }) => (kind === 'message' ? [JSON.stringify(name)] : []))
+  if (names.length === 0) return undefined
+  const count = names.length === 1 ? '1 message' : `${names.length} messages`
+  return `It ended with ${count} that it had not received: ${[...new Set(names)].slice(0, 3).join(', ')}.`
+}
+
 export async function storeMessage(
   { member: { engine, clock }, contents }: { readonly member: Member; readonly contents: Contents },
   key: string,
@@ -36,7 +54,7 @@ export async function storeMessage(
 ): Promise<void> {
   const counterKey = sentPrefixOf(key)
   const receiptKey = counterKey + message.key
-  for (let value: StoredValue | undefined; ; ) {
+  for (;;) {
     const [run, counter] = await Promise.all([existingRun(engine, key), engine.get(counterKey)])
     const sent = counter === undefined ? 0 : (decodeRow(counter) as { readonly sent: number }).sent
     const refusal = await refusalOf(engine, run, sent, message)
@@ -45,10 +63,13 @@ export async function storeMessage(
       if ((await engine.get(receiptKey)) !== undefined) return
       throw refusal
     }
-    value ??= await contents.store(message.bytes, runKeyOf(key))
-    const [id, atMs] = [`m${String(sent).padStart(9, '0')}`, clock.wallMs()]
+    const id = `m${String(sent).padStart(9, '0')}`
+    const holder = inboxPrefixOf(key) + id
+    const value = await contents.store(message.bytes, holder)
+    const atMs = clock.wallMs()
     const change = together(deliveryOf(run, { kind: 'message', id, name: message.name, atMs, value }, atMs), {
       conditions: [
+        ...heldConditions(value, holder),
         { kind: 'absent', key: receiptKey },
         counter === undefined
           ? { kind: 'absent', key: counterKey }

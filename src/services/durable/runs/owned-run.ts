@@ -5,6 +5,7 @@
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type {
+  Arrival,
   CancelReason,
   Entry,
   Execute,
@@ -26,8 +27,10 @@ import {
   type Suspension,
 } from './decisions.ts'
 import type { EarlyExecution } from './early-execution.ts'
-import { hasEnded, isJobWithoutRecords, type EndedState, type StoredRun } from './rows.ts'
+import { unreadOf } from './messages.ts'
+import { hasEnded, isUntouched, type EndedState, type StoredRun } from './rows.ts'
 import { type Parting, type RecordContext, RunRecord } from './run-record.ts'
+import type { RunnerMemory } from './runner-memory.ts'
 import type { CurrentCode } from './versions.ts'
 
 /** When a run is tried again that could not be executed for a reason that may pass. */
@@ -39,8 +42,19 @@ export type Code = Extract<CurrentCode, { kind: 'here' }>
 
 export interface RunContext extends RecordContext {
   readonly execute: Execute
+  readonly memory: RunnerMemory
+  /** Warns only of the first event that has this subject. */
+  warn(subject: string, text: string): void
   /** Undefined if this member does not take runs of the module now. */
   codeOf(module: string): Promise<Code | undefined>
+}
+
+/** What the thread has reported, and the owner has yet to act on. */
+interface Reported {
+  entries: readonly Entry[] | undefined
+  end: ExecutionEnd | undefined
+  needsClaim: boolean
+  trouble: { readonly trouble: string | undefined } | undefined
 }
 
 export class OwnedRun {
@@ -55,8 +69,11 @@ export class OwnedRun {
   /** Whether the latest execution knew of a cancellation from its beginning. */
   #knewOfCancel = false
   #differences = 0
+  /** No step can have begun, although the row may have `hasSteps` already. */
+  #isUntouched: boolean
 
-  constructor(context: RunContext, run: StoredRun, early?: EarlyExecution) {
+  constructor(context: RunContext, run: StoredRun, wasUntouched: boolean, early?: EarlyExecution) {
+    this.#isUntouched = wasUntouched
     this.#early = early
     this.#context = context
     this.#key = run.key
@@ -104,20 +121,37 @@ export class OwnedRun {
   /** Executes the run once. If it is still running afterwards, it needs another execution. */
   async #advance(code: Code | undefined): Promise<void> {
     if (code === undefined) return await this.#handBack()
-    const { row, isCancelAsked } = this.#record
-    if (this.#early === undefined && isJobWithoutRecords(row)) {
-      if (isCancelAsked) return await this.#endWithoutCode([], 'cancelled')
-      if ((row.deadlineAtMs ?? Infinity) <= this.#nowMs) return await this.#endWithoutCode([], 'timed-out')
-    }
-    const end = await this.#execute(await this.#requestFor(code))
+    const record = this.#record
+    const reason = this.#cancelReason
+    this.#isUntouched ||= isUntouched(record.row)
+    if (reason !== undefined && this.#early === undefined && this.#isUntouched)
+      return await this.#endWithoutCode([], reason)
+    const { memory } = this.#context
+    const executionId = ++memory.executionCount
+    const end = await this.#execute(await this.#requestFor(code, executionId), code)
+    this.#isUntouched = false
     switch (end.kind) {
       case 'failed':
         return await this.#onFailed(end)
       case 'done':
+        await record.end(end.entries, end.kind, end.value, end.unfinished)
+        return this.#warnOfLeftovers(
+          end.unfinished,
+          record.inbox.size > 0 ? unreadOf(record.inbox.values()) : undefined,
+        )
       case 'cancelled':
-        return await this.#record.end(end.entries, end.kind, end.value)
+        return await record.end(end.entries, end.kind, end.value)
+      case 'continued':
+        await record.continueAs(end, (row) => memory.marked(row, code))
+        this.#isUntouched = true
+        // A function that continues at once, again and again, never hears the bell.
+        if (this.#isRung) await this.#answerBell()
+        return this.#warnOfLeftovers(end.unfinished, undefined)
+      case 'cold':
+        return
       case 'suspended':
-        return await this.#suspend(end)
+        await this.#suspend(end)
+        return end.isWarm === true ? memory.onWarm(this.#key, record.row, code, executionId) : undefined
       case 'stopped':
         return await this.#stop(end.entries, end.message)
       case 'lost':
@@ -135,10 +169,29 @@ export class OwnedRun {
     }
   }
 
-  async #requestFor(code: Code): Promise<ExecutionRequest> {
+  #warnOfLeftovers(unfinished: string | undefined, unread: string | undefined): void {
+    if (unfinished === undefined && unread === undefined) return
+    const { module, functionName } = this.#record.row
+    const advice = unread && `${unread} To pass messages on, end with step.continueAs.`
+    for (const [kind, text] of Object.entries({ unfinished, unread: advice }))
+      if (text !== undefined)
+        this.#context.warn(
+          `${kind} ${functionName} ${module}`,
+          `The run "${this.#key}" of ${functionName} has left something over. ${text} Further runs say this only in describe.`,
+        )
+  }
+
+  async #requestFor(code: Code, executionId: number): Promise<ExecutionRequest> {
     const record = this.#record
-    const { functionName, deadlineAtMs, versions, traceContext } = record.row
-    const { input, journal } = await record.history()
+    const { row } = record
+    const { deadlineAtMs, versions, traceContext, continuation } = row
+    const { functionName } = continuation ?? row
+    let warm = this.#context.memory.takePosition(this.#key, row, code)
+    let history = await record.history(warm)
+    // A retry changes what the earlier entries mean.
+    if (warm !== undefined && history.journal.some(({ kind }) => kind === 'retried'))
+      history = await record.history((warm = undefined))
+    const { input, journal } = history
     record.version = code.digest
     this.#knewOfCancel = record.isCancelAsked && this.#early === undefined
     return {
@@ -154,21 +207,35 @@ export class OwnedRun {
       isCodeChanged: versions.some((version) => version !== code.digest),
       cancel: record.isCancelAsked ? 'cancelled' : undefined,
       valueBytesMax: contentBytesMax,
+      isUnclaimed: isUntouched(row),
+      isUntouched: this.#isUntouched,
+      isAwaited: row.parent?.awaits,
+      generation: continuation?.generation,
+      executionId,
+      resumes: warm?.executionId,
     }
   }
 
   /** `refused`: there is no thread for it. `interrupted`: the ownership is lost or in doubt. */
-  async #execute(request: ExecutionRequest): Promise<ExecutionEnd | { readonly kind: 'refused' | 'interrupted' }> {
+  async #execute(
+    request: ExecutionRequest,
+    code: Code,
+  ): Promise<ExecutionEnd | { readonly kind: 'refused' | 'interrupted' }> {
     const record = this.#record
     const { member, closed } = this.#context
     await member.ownership.whenHeld(closed)
     const { signal } = record.owned
     if (signal.aborted || (this.#isDraining && this.#early === undefined)) return { kind: 'refused' }
-    const reported: { entries: readonly Entry[] | undefined; end: ExecutionEnd | undefined } = {
-      entries: undefined,
-      end: undefined,
-    }
+    const reported: Reported = { entries: undefined, end: undefined, needsClaim: false, trouble: undefined }
     const execution = this.#begin(request, {
+      onClaimNeeded: () => {
+        reported.needsClaim = true
+        this.#wake?.()
+      },
+      onTrouble: (trouble) => {
+        reported.trouble = { trouble }
+        this.#wake?.()
+      },
       onEntries: (entries) => {
         reported.entries = entries
         this.#wake?.()
@@ -197,7 +264,17 @@ export class OwnedRun {
         } else if (end !== undefined) return end
         else if (signal.aborted) return { kind: 'interrupted' }
         else if (this.#isRung) await this.#passOnInbox(execution)
-        else await new Promise<void>((resolve) => (this.#wake = resolve))
+        else if (reported.needsClaim) {
+          reported.needsClaim = false
+          this.#context.memory.onStepReached(record.row, code)
+          if (isUntouched(record.row)) await record.update({ hasSteps: true })
+          await member.ownership.whenHeld(closed)
+          execution.claimed()
+        } else if (reported.trouble !== undefined) {
+          const state = { kind: 'running', owner: member.address, ...reported.trouble } as const
+          reported.trouble = undefined
+          await record.update({ state })
+        } else await new Promise<void>((resolve) => (this.#wake = resolve))
       }
     } finally {
       signal.removeEventListener('abort', abandon)
@@ -212,7 +289,7 @@ export class OwnedRun {
     for (const arrival of request.inbox) execution.deliver(arrival)
     if (request.cancel !== undefined) execution.cancel(request.cancel)
     if (this.#isDraining) execution.drain()
-    execution.claimed()
+    if (request.isUnclaimed !== true) execution.claimed()
     return execution
   }
 
@@ -225,9 +302,13 @@ export class OwnedRun {
     for (; !record.isCancelAsked && !(await record.write(entries, parting)); entries = []) await record.answerBell()
   }
 
-  async #passOnInbox(execution: Execution): Promise<void> {
+  #answerBell(): Promise<readonly Arrival[]> {
     this.#isRung = false
-    for (const arrival of await this.#record.answerBell()) execution.deliver(arrival)
+    return this.#record.answerBell()
+  }
+
+  async #passOnInbox(execution: Execution): Promise<void> {
+    for (const arrival of await this.#answerBell()) execution.deliver(arrival)
     if (this.#record.isCancelAsked) execution.cancel('cancelled')
   }
 
@@ -257,18 +338,22 @@ export class OwnedRun {
     return this.#setAside(entries, { state: { kind: 'stopped', atMs: this.#nowMs, message } })
   }
 
-  /** Gives up a run whose function cannot continue. It cannot clean up either, so a cancellation ends it here. */
+  /** Gives up a run whose function cannot continue. If it is stopped, it cannot clean up either, so a cancellation ends it. */
   async #setAside(entries: readonly Entry[], parting: Parting): Promise<void> {
-    if (this.#record.isCancelAsked && parting.state.kind !== 'ready') await this.#endWithoutCode(entries, 'cancelled')
+    const [reason, { state }] = [this.#cancelReason, parting]
+    if (reason !== undefined && state.kind === 'stopped')
+      await this.#endWithoutCode(entries, reason, `It could not clean up. ${state.message}`)
     else if (!(await this.#record.write(entries, parting))) await this.#handBack()
   }
 
-  #endWithoutCode(entries: readonly Entry[], reason: CancelReason): Promise<void> {
-    return this.#record.end(
-      entries,
-      reason === 'cancelled' ? reason : 'failed',
-      encode(cancellationOf(this.#key, reason)),
-    )
+  #endWithoutCode(entries: readonly Entry[], reason: CancelReason, remark?: string): Promise<void> {
+    const value = encode(cancellationOf(this.#key, reason, remark))
+    return this.#record.end(entries, reason === 'cancelled' ? reason : 'failed', value)
+  }
+
+  get #cancelReason(): CancelReason | undefined {
+    const { isCancelAsked, row } = this.#record
+    return isCancelAsked ? 'cancelled' : (row.deadlineAtMs ?? Infinity) <= this.#nowMs ? 'timed-out' : undefined
   }
 
   async #handBack(): Promise<void> {

@@ -56,7 +56,7 @@ export interface EndedState {
 }
 
 export type StoredState =
-  | { readonly kind: 'running'; readonly owner: Address }
+  | { readonly kind: 'running'; readonly owner: Address; readonly trouble?: string | undefined }
   | { readonly kind: 'ready'; readonly sinceMs: number }
   | {
       readonly kind: 'waiting'
@@ -104,8 +104,23 @@ export interface RunRow extends RunSpec {
   readonly losses: number
   /** Attempts that have failed and were followed by another, with the error of the last if it is small. */
   readonly failures?: { readonly count: number; readonly error: Uint8Array | undefined } | undefined
+  /** Written before the first body begins, which has no record until it has ended. */
+  readonly hasSteps?: true | undefined
+  /** The call that `step.continueAs` has put in the place of the one in `RunSpec`. */
+  readonly continuation?: Continuation
+  /** What its function left unfinished when it returned, as a sentence. */
+  readonly unfinished?: string | undefined
   /** Its retention is over and its journal is gone, so it cannot be retried. */
   readonly isBeingRemoved?: true
+}
+
+export interface Continuation {
+  /** Counts from 1. */
+  readonly generation: number
+  readonly functionName: string
+  readonly input: StoredValue
+  /** The keys of messages from before this revision may be forgotten when the retention has passed since this time. */
+  readonly receipts: { readonly revision: Revision; readonly atMs: number }
 }
 
 export interface StoredRun {
@@ -123,9 +138,9 @@ export function isJob({ job, delayMs, retries }: JobSettings<unknown>): boolean 
   return (job ?? delayMs ?? retries) !== undefined
 }
 
-/** Such a job has nothing to clean up, and calling its function would do its work. So it is ended without its code. */
-export function isJobWithoutRecords(row: RunRow): boolean {
-  return isJob(row) && row.pages === 0 && row.tail.every(({ kind }) => kind === 'retried')
+/** Such a run has nothing to clean up, and calling its function might do its work. So it is ended without its code. */
+export function isUntouched(row: RunRow): boolean {
+  return row.hasSteps !== true && row.pages === 0 && row.tail.every(({ kind }) => kind === 'retried')
 }
 
 export function runKeyOf(key: string): string {
@@ -138,6 +153,11 @@ export function journalPrefixOf(key: string): string {
 
 export function pageKeyOf(key: string, page: number): string {
   return journalPrefixOf(key) + String(page).padStart(8, '0')
+}
+
+/** The row that holds the large values of a journal. Those of a run that has continued go with this empty last page. */
+export function holderKeyOf(key: string, generation = 0): string {
+  return generation === 0 ? runKeyOf(key) : `${journalPrefixOf(key)}generation-${generation}`
 }
 
 export function inboxPrefixOf(key: string): string {
@@ -264,20 +284,26 @@ export function readableRunOf(entry: Entry): StoredRun | undefined {
   }
 }
 
-/** The journal as it was when `row` was written. */
-export async function readJournal(engine: Engine, key: string, row: RunRow): Promise<readonly StoredEntry[]> {
-  if (row.pages === 0) return row.tail
-  const pages = (await readAll(engine, journalPrefixOf(key))) as StoredEntry[][]
-  return [...pages.slice(0, row.pages), row.tail].flat()
+/** The journal as it was when `row` was written, from a page on. */
+export async function readJournal(
+  engine: Engine,
+  key: string,
+  row: RunRow,
+  fromPage = 0,
+): Promise<readonly StoredEntry[]> {
+  if (row.pages === fromPage) return row.tail
+  const after = fromPage === 0 ? undefined : pageKeyOf(key, fromPage - 1)
+  const pages = (await readAll(engine, journalPrefixOf(key), after)) as StoredEntry[][]
+  return [...pages.slice(0, row.pages - fromPage), row.tail].flat()
 }
 
 export async function readInbox(engine: Engine, key: string): Promise<readonly InboxItem[]> {
   return (await readAll(engine, inboxPrefixOf(key))) as InboxItem[]
 }
 
-async function readAll(engine: Engine, prefix: string): Promise<object[]> {
+async function readAll(engine: Engine, prefix: string, after?: string): Promise<object[]> {
   const rows: object[] = []
-  for await (const page of pagesOf(engine, prefix)) rows.push(...page.entries.map(decodeRow))
+  for await (const page of pagesOf(engine, prefix, after)) rows.push(...page.entries.map(decodeRow))
   return rows
 }
 

@@ -8,27 +8,36 @@ import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Owned } from '../../../kernel/ownership.ts'
-import type { Arrival, Entry, RunHistory } from '../../../platform/journal.ts'
+import type { Arrival, Entry, ReplayEnd, RunHistory } from '../../../platform/journal.ts'
+import { encodeRow } from '../../../store/rows.ts'
 import { inlineBytesMax, type StoredValue } from '../../contents/interface.ts'
-import { type RunChange, together, writesOf } from './changes.ts'
+import { noChange, type RunChange, together, writesOf } from './changes.ts'
 import { appended, arrivalOf, commitsOf } from './decisions.ts'
 import { awaitedChildren, cancellationOfChild, reportToParent, type RunStores, startOfChild } from './children.ts'
 import { retryInBackground } from '../../../store/retry.ts'
+import { receiptsBefore } from './messages.ts'
 import {
   bellPrefixOf,
   type EndedState,
   hasEnded,
+  holderKeyOf,
+  inboxPrefixOf,
+  pageKeyOf,
   readInbox,
   readJournal,
-  type RunRow,
   runKeyOf,
+  type RunRow,
   type StoredEntry,
   type StoredRun,
 } from './rows.ts'
+import type { WarmPosition } from './runner-memory.ts'
 import { runnerKeyOf } from './runners.ts'
 import type { Starts } from './starts.ts'
 
 const cancellationsAtOnce = 64
+const deletionsAtOnce = 100
+/** However short a run's retention, a message that is sent again within this time counts once. */
+const receiptsKeptMsMin = 3_600_000
 
 export interface RecordContext extends RunStores {
   readonly member: Member
@@ -38,7 +47,7 @@ export interface RecordContext extends RunStores {
 }
 
 /** The fields with which the owner gives a run up. */
-export type Parting = Pick<RunRow, 'state'> & Partial<Pick<RunRow, 'losses' | 'failures'>>
+export type Parting = Pick<RunRow, 'state'> & Partial<Pick<RunRow, 'losses' | 'failures' | 'unfinished'>>
 
 export class RunRecord {
   readonly owned: Owned
@@ -62,16 +71,21 @@ export class RunRecord {
     return this.#row
   }
 
-  /** @throws CardumenError `content-missing`, `state-damaged`, `state-newer`. */
-  history(): Promise<Pick<RunHistory, 'input' | 'journal'>> {
+  /**
+   * @param after - leaves out the entries up to there, and the input.
+   * @throws CardumenError `content-missing`, `state-damaged`, `state-newer`.
+   */
+  history(after?: WarmPosition): Promise<Pick<RunHistory, 'input' | 'journal'>> {
     const { engine, contents } = this.#context
     return this.#retryInBackground(async () => {
       const journal: Entry[] = []
-      for (const entry of await readJournal(engine, this.#key, this.#row)) {
+      const stored = await readJournal(engine, this.#key, this.#row, after?.pages)
+      for (const entry of after === undefined ? stored : stored.slice(after.tailLength)) {
         const isInFile = 'value' in entry && !(entry.value instanceof Uint8Array)
         journal.push(isInFile ? { ...entry, value: await contents.load(entry.value) } : (entry as Entry))
       }
-      return { input: await contents.load(this.#row.input), journal }
+      const { input } = this.#row.continuation ?? this.#row
+      return { input: after === undefined ? await contents.load(input) : new Uint8Array(0), journal }
     })
   }
 
@@ -112,12 +126,64 @@ export class RunRecord {
     return false
   }
 
-  async end(entries: readonly Entry[], kind: EndedState['kind'], result: Uint8Array): Promise<void> {
+  /** Changes fields of the row while this member keeps the run. */
+  async update(fields: Partial<RunRow>, also: RunChange = noChange): Promise<void> {
+    const row = { ...this.#row, ...fields }
+    const change = together({ conditions: [], then: writesOf(this.#key, this.#row, row) }, also)
+    await this.#retryInBackground(() => this.#commit(change))
+    this.#row = row
+  }
+
+  /** Puts another call in the place of the run's own, with an empty journal. What a crash leaves over is harmless. */
+  async continueAs(
+    { entries, functionName, value, unfinished }: Extract<ReplayEnd, { kind: 'continued' }>,
+    marked: (row: RunRow) => RunRow,
+  ): Promise<void> {
+    if (entries.length > 0) await this.write(entries)
+    const [key, before] = [this.#key, this.#row]
+    const generation = (before.continuation?.generation ?? 0) + 1
+    const holder = holderKeyOf(key, generation)
+    const now = { revision: this.owned.revision, atMs: this.#context.member.clock.wallMs() }
+    const last = before.continuation?.receipts ?? now
+    const forgetsReceipts = now.atMs - last.atMs > Math.max(before.retentionMs, receiptsKeptMsMin)
+    const input = await this.#store(value, holder)
+    const row = marked({
+      ...before,
+      continuation: { generation, functionName, input, receipts: forgetsReceipts ? now : last },
+      versions: [this.version],
+      pages: 0,
+      tail: [],
+      losses: 0,
+      failures: undefined,
+      hasSteps: undefined,
+      unfinished: unfinished ?? before.unfinished,
+    })
+    await this.update(row, { conditions: [], then: [{ kind: 'put', key: holder, value: encodeRow([]) }] })
+    const unused = Array.from({ length: before.pages }, (_, page) => pageKeyOf(key, page))
+    if (generation > 1) unused.push(holderKeyOf(key, generation - 1))
+    for (const { kind, id } of this.inbox.values())
+      if (kind === 'child' && this.inbox.delete(id)) unused.push(inboxPrefixOf(key) + id)
+    const receipts = forgetsReceipts
+      ? await this.#retryInBackground(() => receiptsBefore(this.#context.engine, key, last.revision))
+      : []
+    for (const keys = unused.concat(receipts); keys.length > 0; ) {
+      const then = keys.splice(-deletionsAtOnce).map((each) => ({ kind: 'delete', key: each }) as const)
+      await this.#retryInBackground(() => this.#commit({ conditions: [], then }))
+    }
+  }
+
+  async end(
+    entries: readonly Entry[],
+    kind: EndedState['kind'],
+    result: Uint8Array,
+    unfinished?: string,
+  ): Promise<void> {
     // A function that is gone, or no longer fits its journal, has not cancelled its children.
     if (kind === 'cancelled' && !entries.some((entry) => entry.kind === 'cancelled'))
       await this.#retryInBackground(() => this.#cancelAwaited())
     const value = result.length > inlineBytesMax ? await this.#store(result) : result
-    await this.write(entries, { state: { kind, atMs: this.#context.member.clock.wallMs(), value } })
+    const state = { kind, atMs: this.#context.member.clock.wallMs(), value }
+    await this.write(entries, unfinished === undefined ? { state } : { state, unfinished })
   }
 
   async #writePart(entries: readonly Entry[], parting?: Parting): Promise<boolean> {
@@ -159,9 +225,9 @@ export class RunRecord {
   }
 
   async #cancelChild(child: string): Promise<void> {
-    const { engine, clock } = this.#context.member
+    const { clock } = this.#context.member
     const attempt = async (): Promise<boolean> =>
-      await this.#commit(await cancellationOfChild(engine, this.#key, child, clock.wallMs()))
+      await this.#commit(await cancellationOfChild(this.#context, this.#key, child, clock.wallMs()))
     for (let isDone = false; !isDone; ) isDone = await this.#retryInBackground(attempt)
   }
 
@@ -185,8 +251,8 @@ export class RunRecord {
     throw new CardumenError('lease-lost', `This member's lease has ended, so it no longer owns the run "${this.#key}".`)
   }
 
-  #store(value: Uint8Array): Promise<StoredValue> {
-    return this.#retryInBackground(() => this.#context.contents.store(value, this.owned.key, this.#context.closed))
+  #store(value: Uint8Array, holder = holderKeyOf(this.#key, this.#row.continuation?.generation)): Promise<StoredValue> {
+    return this.#retryInBackground(() => this.#context.contents.store(value, holder, this.#context.closed))
   }
 
   #retryInBackground<Result>(work: () => Promise<Result>): Promise<Result> {

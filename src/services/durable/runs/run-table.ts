@@ -14,12 +14,23 @@ import { afterLoss } from './decisions.ts'
 import type { EarlyExecution } from './early-execution.ts'
 import { type Code, OwnedRun, type RunContext } from './owned-run.ts'
 import { retryInBackground } from '../../../store/retry.ts'
-import { type EndedState, readRun, type RunRow, runKeyOf, runOf, type RunSpec, type StoredRun } from './rows.ts'
+import {
+  type EndedState,
+  isUntouched,
+  readRun,
+  runKeyOf,
+  runOf,
+  type RunRow,
+  type RunSpec,
+  type StoredRun,
+} from './rows.ts'
 import { runnerKeyOf } from './runners.ts'
 
 interface Claimed {
   readonly run: StoredRun
   readonly code: Code
+  /** Before the claim, which may have marked it as having steps. */
+  readonly wasUntouched: boolean
 }
 
 interface Slot {
@@ -52,14 +63,15 @@ export class RunTable {
   start(key: string, spec: RunSpec): Promise<boolean> {
     return this.#admit(key, true, async () => {
       const code = await this.#context.codeOf(spec.module)
-      const row = firstRow(spec, this.#context.member.address)
-      return code && (await this.#claim(key, row, startOf(key, row), code))
+      if (code === undefined) return undefined
+      const row = this.#context.memory.marked(firstRow(spec, this.#context.member.address), code)
+      return await this.#claim(key, row, startOf(key, row), code, true)
     })
   }
 
   /** Takes a run if it is due by this member's clock, or if its owner is gone. A job only goes back to its queue. */
   take(key: string): Promise<boolean> {
-    const { member, engine } = this.#context
+    const { member, engine, memory } = this.#context
     // If the run is here and is offered nevertheless, it may have been taken away from this member.
     this.#slots.get(key)?.run?.ring()
     return this.#admit(key, false, async () => {
@@ -70,14 +82,14 @@ export class RunTable {
         row.job === undefined && isDue(row, member.clock.wallMs()) ? await this.#context.codeOf(row.module) : undefined
       if (code === undefined)
         return row === run.row ? undefined : void (await engine.transact(together(guard, updateOf(run, row))))
-      const claimed: RunRow = { ...row, state: { kind: 'running', owner: member.address } }
-      return await this.#claim(key, claimed, together(guard, updateOf(run, claimed)), code)
+      const claimed = memory.marked({ ...row, state: { kind: 'running', owner: member.address } }, code)
+      return await this.#claim(key, claimed, together(guard, updateOf(run, claimed)), code, isUntouched(row))
     })
   }
 
   /** Claims a job that its queue has handed to this member, with its execution if that has begun. */
   async takeJob(run: StoredRun, code: Code, early: EarlyExecution | undefined): Promise<boolean> {
-    const { member, closed } = this.#context
+    const { member, closed, memory } = this.#context
     const { key, row } = run
     // The answer to the write with which this member last gave the job up may still be on its way.
     for (let slot = this.#slots.get(key); slot !== undefined; slot = this.#slots.get(key)) {
@@ -85,8 +97,9 @@ export class RunTable {
       await slot.outcome
     }
     const versions = row.versions.length > 0 ? row.versions : [code.digest]
-    const claimed: RunRow = { ...row, versions, state: { kind: 'running', owner: member.address } }
-    const claim = (): Promise<Claimed | undefined> => this.#claim(key, claimed, updateOf(run, claimed), code)
+    const claimed = memory.marked({ ...row, versions, state: { kind: 'running', owner: member.address } }, code)
+    const claim = (): Promise<Claimed | undefined> =>
+      this.#claim(key, claimed, updateOf(run, claimed), code, isUntouched(row))
     return await this.#admit(key, false, () => retryInBackground(member.clock, closed, claim), early)
   }
 
@@ -136,7 +149,7 @@ export class RunTable {
     try {
       const claimed = await claiming
       if (claimed === undefined) return undefined
-      slot.run = new OwnedRun(this.#context, claimed.run, slot.early)
+      slot.run = new OwnedRun(this.#context, claimed.run, claimed.wasUntouched, slot.early)
       if (slot.isRung) slot.run.ring()
       if (this.#isDraining) slot.run.drain()
       return await slot.run.execute(claimed.code, isNew)
@@ -151,7 +164,13 @@ export class RunTable {
   }
 
   /** A claim that surely failed is dropped. One in doubt must be settled: no other member would take that run. */
-  async #claim(key: string, row: RunRow, change: RunChange, code: Code): Promise<Claimed | undefined> {
+  async #claim(
+    key: string,
+    row: RunRow,
+    change: RunChange,
+    code: Code,
+    wasUntouched: boolean,
+  ): Promise<Claimed | undefined> {
     const { member, engine, closed } = this.#context
     const transaction: Transaction = {
       conditions: [{ kind: 'present', key: runnerKeyOf(member.address) }, ...change.conditions],
@@ -164,7 +183,9 @@ export class RunTable {
       )
     })
     const run = succeeded ? { key, row, revision } : reads[0] && runOf(reads[0])
-    return run?.row.state.kind === 'running' && run.row.state.owner === member.address ? { run, code } : undefined
+    return run?.row.state.kind === 'running' && run.row.state.owner === member.address
+      ? { run, code, wasUntouched }
+      : undefined
   }
 }
 

@@ -24,6 +24,7 @@ import type { Code, RunContext } from './owned-run.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import { bellPrefixOf, livePrefix } from './rows.ts'
 import { RunTable } from './run-table.ts'
+import { RunnerMemory } from './runner-memory.ts'
 import { runnerKeyOf, type RunnerRow, type Runners } from './runners.ts'
 import type { Starts } from './starts.ts'
 import type { StuckWarnings } from './stuck-warnings.ts'
@@ -82,6 +83,8 @@ export class DurableServer {
       closed: this.#closing.signal,
       execute: (request, events) => this.#threads?.execute(request, events),
       codeOf: (module) => this.#codeOf(module),
+      memory: new RunnerMemory(),
+      warn: (subject, text) => options.warnings?.warnOnce(subject, text),
     }
     this.#table = new RunTable(this.#context)
     this.#batches = new JobBatches(this.#context, this.#table)
@@ -180,7 +183,10 @@ export class DurableServer {
   async #serve(): Promise<Served> {
     const table = this.#table
     await this.#options.runners.start()
-    this.#bells ??= await this.#followKeys(bellPrefixOf(this.#member.address), (key) => table.ring(key))
+    this.#bells ??= await this.#followKeys(bellPrefixOf(this.#member.address), (key) => {
+      table.ring(key)
+      this.#batches.ring(key)
+    })
     await this.#batches.start()
     const served = await this.#member.serve(
       Runner,

@@ -46,6 +46,13 @@ export class StuckWarnings {
     this.#lookLater()
   }
 
+  /** Warns only of the first event that has this subject. */
+  warnOnce(subject: string, text: string): void {
+    if (this.#warned.has(subject)) return
+    this.#warned.set(subject, text)
+    this.#warn(text)
+  }
+
   #lookLater(): void {
     if (this.#isLookDue) return
     this.#isLookDue = true
