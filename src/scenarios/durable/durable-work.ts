@@ -70,7 +70,7 @@ export const attemptsNeeded = 3
 /** One result fills a page of the journal, and one needs a file. */
 const resultLengths: Readonly<Record<string, number>> = { plain: 3_000, large: inlineBytesMax + 1 }
 const bodyMsMax = 600
-const patienceMs = 500
+const timeoutMs = 500
 const dayMs = 86_400_000
 
 /** Draws two to four different parts. */
@@ -141,7 +141,7 @@ export async function perform<Input extends Task>(task: Input, surroundings: Sur
     messages: async () => {
       for (const note of notes)
         while (known[note] === undefined) {
-          const got = await Promise.race([step.receive('note', text(100)), step.sleep('patience', patienceMs)])
+          const got = await Promise.race([step.receive('note', text(100)), step.sleep('give up', timeoutMs)])
           if (got !== undefined) known[note] = got
         }
     },

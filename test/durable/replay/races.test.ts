@@ -66,7 +66,7 @@ const ways: Readonly<Record<string, Main>> = {
   },
   'and awaited later in a way that cannot be seen': async () => {
     const late = vote()
-    const all = Promise.all([late])
+    const all = Promise.all([late, 0])
     await Promise.race([late, nap()])
     return (await all)[0]
   },

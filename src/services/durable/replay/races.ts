@@ -21,7 +21,7 @@ interface Branch {
   isKept: boolean
 }
 
-interface Place {
+interface Position {
   readonly branch: Branch
   /** `input`: the step is the input itself. `inside`: it is part of the input. `near`: it may be. */
   readonly kind: 'input' | 'inside' | 'near'
@@ -30,11 +30,11 @@ interface Place {
 export interface Entrant {
   readonly lineage: Lineage
   readonly promise: Promise<unknown>
-  places: readonly Place[]
+  positions: readonly Position[]
 }
 
-const placesMax = 8
-const nowhere: readonly Place[] = []
+const positionsMax = 8
+const nowhere: readonly Position[] = []
 const entrantKey = Symbol('cardumen step')
 type Input = Promise<unknown> & { [entrantKey]?: Entrant }
 
@@ -46,7 +46,7 @@ let isWrapped = false
 
 /** The branches in which the function of one run is at the moment. */
 export class Lineage {
-  places = nowhere
+  positions = nowhere
   /** The open races that have a hidden input without a new step. Such an input may be made of any earlier loser. */
   blindRaces = 0
 
@@ -57,7 +57,7 @@ export class Lineage {
   }
 
   onAsked(promise: Input): Entrant {
-    const entrant = { lineage: this, promise, places: this.places }
+    const entrant = { lineage: this, promise, positions: this.positions }
     promise[entrantKey] = entrant
     if (recent.push(entrant) === 1) void Promise.resolve().then(forgetRecent)
     return entrant
@@ -65,23 +65,23 @@ export class Lineage {
 
   /** The function is about to get the outcome of this step, or its cancellation. */
   onOutcome(entrant?: Entrant): void {
-    const places = entrant?.places ?? nowhere
+    const positions = entrant?.positions ?? nowhere
     // Code that reacts to a loser may be the main branch, which has awaited it in a way that cannot be seen.
-    this.places =
-      places.length === 0
+    this.positions =
+      positions.length === 0
         ? nowhere
-        : places
+        : positions
             .filter(({ branch, kind }) => kind !== 'input' && !branch.isKept)
-            .map((place) => (isLost(place.branch) ? { ...place, kind: 'near' } : place))
+            .map((position) => (isLost(position.branch) ? { ...position, kind: 'near' } : position))
   }
 }
 
-export function hasLost({ places }: Entrant): boolean {
-  return places.some(({ branch, kind }) => kind !== 'near' && isLost(branch))
+export function hasLost({ positions }: Entrant): boolean {
+  return positions.some(({ branch, kind }) => kind !== 'near' && isLost(branch))
 }
 
-export function mayHaveLost({ places }: Entrant): boolean {
-  return places.some(({ branch }) => isLost(branch))
+export function mayHaveLost({ positions }: Entrant): boolean {
+  return positions.some(({ branch }) => isLost(branch))
 }
 
 function isLost({ races, isKept }: Branch): boolean {
@@ -99,7 +99,7 @@ const watched = Object.create(Promise.prototype, {
       if (isOwnUse) return Promise
       const [branch, entrant] = [branches.get(this), this[entrantKey]]
       if (branch !== undefined) branch.isKept = true
-      if (entrant !== undefined && hasLost(entrant)) entrant.places = nowhere
+      if (entrant !== undefined && hasLost(entrant)) entrant.positions = nowhere
       return Promise
     },
   },
@@ -148,20 +148,20 @@ function enter(inputs: readonly Input[], race: Promise<unknown>): void {
   const { fresh, inside, near, isBlind } = takeRecent(known, hidden.length)
   for (const entrant of known) {
     const branch = branches.get(entrant.promise) ?? branchOf([entrant.promise], entrant.lineage)
-    entrant.places = hasLost(entrant) ? nowhere : entrant.places.filter((place) => place.branch !== branch)
-    place([entrant], { branch, kind: 'input' })
+    entrant.positions = hasLost(entrant) ? nowhere : entrant.positions.filter((position) => position.branch !== branch)
+    put([entrant], { branch, kind: 'input' })
   }
   if (inside[0] !== undefined) {
     const branch = branchOf(hidden, inside[0].lineage)
-    place(inside, { branch, kind: 'inside' })
-    place(near, { branch, kind: 'near' })
+    put(inside, { branch, kind: 'inside' })
+    put(near, { branch, kind: 'near' })
     for (const { promise } of inside) watch(promise)
   }
   if (fresh.length + inside.length > 0) recent.push([...fresh, ...inside])
   const entered = [...new Set(inputs.flatMap((input) => branches.get(input) ?? []))]
   const lineage = entered[0]?.lineage
   if (lineage === undefined) return
-  const outside = lineage.places
+  const outside = lineage.positions
   const count = (change: number): void => {
     for (const branch of entered) branch.races += change
     if (isBlind) lineage.blindRaces += change
@@ -169,7 +169,7 @@ function enter(inputs: readonly Input[], race: Promise<unknown>): void {
   count(1)
   const onDecided = (): void => {
     count(-1)
-    lineage.places = outside
+    lineage.positions = outside
   }
   race.then(onDecided, onDecided)
 }
@@ -200,6 +200,6 @@ function branchOf(inputs: readonly Input[], lineage: Lineage): Branch {
   return branch
 }
 
-function place(entrants: readonly Entrant[], where: Place): void {
-  for (const entrant of entrants) entrant.places = [...entrant.places.slice(1 - placesMax), where]
+function put(entrants: readonly Entrant[], where: Position): void {
+  for (const entrant of entrants) entrant.positions = [...entrant.positions.slice(1 - positionsMax), where]
 }

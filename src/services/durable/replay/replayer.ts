@@ -439,8 +439,8 @@ export class Replayer {
     this.#writer.flush()
     if (this.#cancelReason === undefined) return
     const remark = hasSteps ? 'Its function awaited something that is not a step, and was left there.' : undefined
-    const patienceMs = this.#cleanup === undefined ? overtimeMs / 2 : stopMsMax
-    this.#cancelTimer = this.#thread.clock.after(patienceMs, () => this.#isTurnDue || this.#cutShort(remark))
+    const timeoutMs = this.#cleanup === undefined ? overtimeMs / 2 : stopMsMax
+    this.#cancelTimer = this.#thread.clock.after(timeoutMs, () => this.#isTurnDue || this.#cutShort(remark))
     if (hasSteps) return
     this.#isJobAborted = true
     this.#thread.abortJob()

@@ -31,7 +31,7 @@ async function workModule({ durableStep, clock }: ModuleSurroundings, log: strin
       await step
         .with({ queue })
         .call('child', work.book, 1_000)
-        .finally(() => step('refund', () => log.push('refunded')))
+        .catch(() => step('refund', () => log.push('refunded')))
     },
     async ledger(this: void, left: number, sum: number): Promise<number> {
       const step = durableStep()
