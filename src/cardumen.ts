@@ -159,6 +159,8 @@ export type {
 export type { DurableFunction, DurableModule, Startable } from './services/durable/types.ts'
 export type {
   CancelOptions,
+  DescribeOptions,
+  Replaceable,
   RetryOptions,
   RunCallOptions,
   RunDescription,
@@ -168,6 +170,7 @@ export type {
   RunState,
   RunSummary,
   SendOptions,
+  StartedRun,
   StartOptions,
   StepDescription,
 } from './services/durable/types.ts'

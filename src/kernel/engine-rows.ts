@@ -24,8 +24,8 @@ const claimLooks = 5
 const claimPollMs = 30
 
 /** Yields all entries under a prefix, page by page, in the order of their keys. */
-export async function* pagesOf(engine: Engine, prefix: string, firstAfter?: string): AsyncGenerator<Listing> {
-  for (let after = firstAfter; ; ) {
+export async function* pagesOf(engine: Engine, prefix: string): AsyncGenerator<Listing> {
+  for (let after: string | undefined; ; ) {
     const page = await engine.list(prefix, { entriesMax: entriesPerPage, ...(after !== undefined && { after }) })
     yield page
     after = page.entries.at(-1)?.key

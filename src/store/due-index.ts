@@ -37,6 +37,8 @@ export interface DueIndexOptions {
   readonly signal: Signal
   /** Resolves to the number of runs that members took. */
   offer(keys: readonly string[]): Promise<number>
+  /** Gets the rows of an offer of which none was taken. Resolves to the number that it has removed from the index. */
+  onRefused?(keys: readonly string[], indexKeys: readonly string[]): Promise<number>
 }
 
 export class DueIndex {
@@ -111,7 +113,9 @@ export class DueIndex {
     for (let due = first; ; ) {
       const after = due.at(-1)?.key
       if (after === undefined) return 0
-      const taken = await this.#options.offer(due.map(({ key }) => parseTimedKey(prefix, key).key))
+      const indexKeys = due.map(({ key }) => key)
+      const keys = indexKeys.map((key) => parseTimedKey(prefix, key).key)
+      const taken = (await this.#options.offer(keys)) || ((await this.#options.onRefused?.(keys, indexKeys)) ?? 0)
       if (taken > 0 || !skipsRefused || signal.aborted) return taken
       const { entries } = await engine.list(prefix, { after, entriesMax: Math.min(keysPerOfferMax, 2 * due.length) })
       due = entries.filter(({ key }) => this.#dueAtMs(key) <= clock.wallMs())

@@ -38,13 +38,22 @@ export interface RowTable<Row> {
   read(entry: Entry): Row
 }
 
-/** For rows whose key continues with the id of a resource, and whose content has its path. */
+/** The path in the row of a resource. For a listing, a row that cannot be read is named by its key. */
+export function pathOf(row: Row): string {
+  return attempt(() => (decodeRow(row) as { readonly path?: string }).path) ?? `(unreadable row ${row.key})`
+}
+
+/** For rows whose key continues with the id of a resource, and whose content has its path. One that cannot be read has no other fields. */
 export function tableById<Row extends { readonly path: string }>(
   prefix: string,
 ): RowTable<Row & { readonly id: string }> {
   return {
     prefix,
-    read: (entry) => ({ ...(decodeRow(entry) as Row), id: entry.key.slice(prefix.length).replace(/\/$/, '') }),
+    read: (entry) => ({
+      ...(attempt(() => decodeRow(entry)) as Row),
+      path: pathOf(entry),
+      id: entry.key.slice(prefix.length).replace(/\/$/, ''),
+    }),
   }
 }
 

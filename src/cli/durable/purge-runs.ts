@@ -24,7 +24,7 @@ const noteEveryMs = 10_000
 /** Failed runs can still be retried, so they stay unless the key or the state names them. */
 export async function purge(options: PurgeOptions, filter: RunFilter, key: string | undefined): Promise<number> {
   await using engine = await openExisting(options)
-  if (key !== undefined) await describeRun(engine, key)
+  if (key !== undefined) await describeRun(engine, key, { stepsLimit: 0 })
   const untilMs = options.olderThan === undefined ? Infinity : Date.now() - options.olderThan
   const failed = new Set<string>()
   const isChosen = (run: RunSummary): boolean => {

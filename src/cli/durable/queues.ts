@@ -10,7 +10,7 @@ import { ProgressBar } from '../shell/progress-bar.ts'
 import type { Column } from '../shell/table.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { unlessRemoved } from '../../admin/run-changes.ts'
-import { changeEach } from './run-changes.ts'
+import { changeEach, noteIfUnreadable } from './run-changes.ts'
 
 const actions = ['pause', 'resume', 'failed', 'retry', 'cancel'] as const
 const counted = ['ready', 'running', 'waiting', 'failed'] as const
@@ -68,6 +68,7 @@ function show(queue: QueueDescription, isJson: boolean): void {
   printFacts([
     ...columns.map((column) => [column.title.toLowerCase(), column.cell(queue)] as const),
     ['owner', queue.owner],
+    ['problem', queue.problem],
   ])
   if (queue.owner === undefined) note('No member runs durable functions now; start one with "cardumen up".')
 }
@@ -75,7 +76,10 @@ function show(queue: QueueDescription, isJson: boolean): void {
 async function listFailed(jobs: AsyncIterable<FailedJob>, isJson: boolean): Promise<void> {
   let isEmpty = true
   for await (const job of jobs) {
-    const run = await job.describe().catch(unlessRemoved)
+    const run = await job
+      .describe(isJson ? {} : { stepsLimit: 0 })
+      .catch(unlessRemoved)
+      .catch(noteIfUnreadable)
     if (run === undefined) continue
     isEmpty = false
     const cells = [timeText(job.failedAtMs), run.key, run.functionName, run.problem ?? valueText(run.error)]
@@ -89,7 +93,8 @@ const columns: readonly Column<QueueDescription>[] = [
   { title: 'PATH', isWhole: true, cell: ({ path }) => path },
   {
     title: 'STATE',
-    cell: ({ isPaused, owner }) => (isPaused ? 'paused' : owner === undefined ? 'no owner' : 'active'),
+    cell: ({ isPaused, owner, problem }) =>
+      problem !== undefined ? 'damaged' : isPaused ? 'paused' : owner === undefined ? 'no owner' : 'active',
   },
   ...counted.map(countColumn),
   {

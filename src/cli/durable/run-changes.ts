@@ -1,5 +1,6 @@
 /** Retries and cancels runs for the commands about runs and queues, with a line for each. */
 import { changeQuietly, type ChangeOptions, changesAtOnce, unlessRemoved } from '../../admin/run-changes.ts'
+import { isCardumenError } from '../../base/cardumen-error.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import type { Runs, RunSummary } from '../../services/durable/types.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
@@ -20,8 +21,14 @@ export async function changeEach(runs: Runs, found: AsyncIterable<Keyed>, option
 }
 
 export async function changeSome(runs: Runs, page: readonly Keyed[], options: Options): Promise<void> {
-  await Promise.all(page.map(({ key }) => change(runs, key, options).catch(unlessRemoved)))
+  await Promise.all(page.map(({ key }) => change(runs, key, options).catch(unlessRemoved).catch(noteIfUnreadable)))
   await outputDrained()
+}
+
+/** One such run must not keep a command from the others. */
+export function noteIfUnreadable(error: unknown): undefined {
+  if (!isCardumenError(error, 'state-damaged') && !isCardumenError(error, 'state-newer')) throw error
+  return void note(oneLine(error.message))
 }
 
 export async function change(runs: Runs, key: string, options: Options): Promise<boolean> {

@@ -2,6 +2,7 @@
 import { usageError } from '../../admin/errors.ts'
 import { shellWord } from '../../os/command-word.ts'
 import {
+  type DescribeOptions,
   type RunDescription,
   type RunFilter,
   type Runs,
@@ -30,11 +31,11 @@ const inputs = [
   option('--state <state>', 'only runs in this state').choices(runStates),
   option('--function <name>', 'only runs of this function'),
   option('--prefix <text>', 'only runs whose key begins with this'),
-  option('--stuck', 'only runs that are stopped, or that no live member can take'),
-  option('--after <key>', 'continue a list after this key'),
+  option('--stuck', 'only runs that are stopped or damaged, that no live member can take, or that await such a run'),
+  option('--after <key>', 'continue a list after this key, or the steps of one run after this cursor'),
   option(
     '-n, --limit <n>',
-    `at most this many runs (default: ${tableRowsDefault} in a table, else all)`,
+    `at most this many runs (default: ${tableRowsDefault} in a table, else all), or steps of one run`,
     wholeNumber(1, 1e9),
   ),
   option(
@@ -43,7 +44,7 @@ const inputs = [
   ).conflicts('cancel'),
   option('--skip-unasked', 'with --retry: the code may leave out steps that were recorded'),
   option('--cancel', 'cancel runs, and let them clean up'),
-  option('--force', 'with --cancel: end them at once, without their code'),
+  option('--force', 'with --cancel: end them at once, without their code; remove those that are damaged'),
   option('--purge', 'remove ended runs before their retention is over').conflicts([
     'retry',
     'cancel',
@@ -81,7 +82,7 @@ export const runsCommand = defineCommand({
     await using system = await joinUnlessFull(options)
     if (system === undefined) return await readWhileFull(options, key)
     if (key === undefined) return await list(system.runs, options)
-    show(await system.runs.get(key).describe(), options)
+    await show((range) => system.runs.get(key).describe(range), options)
   },
 })
 
@@ -89,7 +90,7 @@ async function readWhileFull(options: Options, key: string | undefined): Promise
   const { describeRun, listRuns } = await import('../../services/durable/runs/inspect.ts')
   await using engine = await openExisting(options)
   if (key === undefined) await list({ list: (filter = {}) => listRuns(engine, filter) }, options)
-  else show(await describeRun(engine, key), options)
+  else await show((range) => describeRun(engine, key, range), options)
   note('etcd is out of space, so no run can continue. "cardumen work runs --purge" makes room.')
 }
 
@@ -105,7 +106,9 @@ function checkUsage(options: Options, key: string | undefined): void {
     throw usageError('--older-than and --password-file need --purge.')
   if (options.purge && !['done', 'failed', 'cancelled'].includes(options.state ?? 'done'))
     throw usageError(`A run that is ${options.state} cannot be purged, since it has not ended.`, 'Cancel it first.')
-  if (key !== undefined && (hasFilter || (options.after ?? options.limit ?? options.olderThan) !== undefined))
+  const isChange = [options.retry, options.cancel, options.purge].some(Boolean)
+  const isPaged = (options.after ?? options.limit) !== undefined
+  if (key !== undefined && (hasFilter || (isPaged && isChange) || options.olderThan !== undefined))
     throw usageError('Give either a key or the options of a list, not both.')
   if (key === undefined && !hasFilter && (options.retry || options.cancel))
     throw usageError('Say which runs to change: give a key, or a filter such as --state.')
@@ -121,6 +124,8 @@ async function* pagesOf(
   let hasMore = false
   for await (const run of runs.list(filterOf(options))) {
     if (options.stuck && run.problem === undefined) continue
+    // A parent continues by itself once its child is retried or cancelled.
+    if (options.stuck && (options.retry ?? options.cancel) && run.stuckChild !== undefined) continue
     hasMore = count++ === options.limit
     if (hasMore) break
     last = run.key
@@ -152,7 +157,13 @@ async function changeAll(runs: Runs, options: Options): Promise<void> {
   for await (const page of pagesOf(runs, options, changesAtOnce)) await changeSome(runs, page, options)
 }
 
-function show(run: RunDescription, { json }: Options): void {
+/** Without a limit, a table has all steps, and is printed a page at a time. */
+async function show(
+  describe: (range: DescribeOptions) => Promise<RunDescription>,
+  { json, limit, after }: Options,
+): Promise<void> {
+  const stepsLimit = limit ?? (json === true ? undefined : rowsPerPage)
+  const run = await describe({ stepsLimit, stepsAfter: after })
   if (json === true) return print(JSON.stringify(plain(run, false, errorFacts)))
   const facts = Object.entries({
     key: run.key,
@@ -174,10 +185,21 @@ function show(run: RunDescription, { json }: Options): void {
   for (const { name, value } of run.messages) facts.push(['unread', `${name} ${valueText(value)}`])
   printFacts(facts)
   if (run.steps.length > 0) print(`\n${tableOf(stepColumns, run.steps)}`)
+  let stepsAfter = run.stepsCursor
+  if (limit !== undefined && stepsAfter !== undefined)
+    note(`There are more steps: raise --limit, or continue with --after ${shellWord(stepsAfter)}`)
+  while (limit === undefined && stepsAfter !== undefined) {
+    await outputDrained()
+    const { steps, stepsCursor } = await describe({ stepsLimit, stepsAfter })
+    print(tableOf(stepColumns, steps, { hasHeading: false }))
+    stepsAfter = stepsCursor
+  }
   if (run.problem !== undefined) note(adviceFor(run, shellWord(run.key)))
 }
 
-function adviceFor({ state }: RunSummary, key: string): string {
+function adviceFor({ state, stuckChild, functionName }: RunSummary, key: string): string {
+  if (stuckChild !== undefined) return '\nA run that waits for another continues by itself when that one does.'
+  if (functionName === '') return '\nTo see and remove rows that cannot be read: cardumen work damaged'
   const command = `cardumen work runs ${key}`
   const lines =
     state === 'stopped'
@@ -198,9 +220,13 @@ function adviceFor({ state }: RunSummary, key: string): string {
 
 const runColumns: readonly Column<RunSummary>[] = [
   { title: 'KEY', isWhole: true, cell: ({ key }) => key },
-  { title: 'FUNCTION', cell: ({ functionName }) => functionName },
+  { title: 'FUNCTION', cell: ({ functionName }) => functionName || '-' },
   { title: 'STATE', cell: ({ state }) => state },
-  { title: 'AGE', align: 'right', cell: ({ startedAtMs }) => duration(Date.now() - startedAtMs) },
+  {
+    title: 'AGE',
+    align: 'right',
+    cell: ({ startedAtMs }) => (startedAtMs === 0 ? '-' : duration(Date.now() - startedAtMs)),
+  },
   {
     title: 'DETAILS',
     isProse: true,

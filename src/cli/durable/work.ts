@@ -1,6 +1,7 @@
 /** `cardumen work`: the commands for work that outlives its process. */
 import type { CommandDefinition } from '../shell/command.ts'
 import { leadersCommand, locksCommand } from '../coordination/locks.ts'
+import { damagedCommand } from './damaged.ts'
 import { objectsCommand } from './objects.ts'
 import { queuesCommand } from './queues.ts'
 import { runsCommand } from './runs.ts'
@@ -17,5 +18,14 @@ export const workCommand: CommandDefinition = {
     ['cardumen work locks', 'who holds which lock'],
     ['cardumen work leaders', 'who leads what'],
   ],
-  parts: [runsCommand, objectsCommand, queuesCommand, schedulesCommand, topicsCommand, locksCommand, leadersCommand],
+  parts: [
+    runsCommand,
+    objectsCommand,
+    queuesCommand,
+    schedulesCommand,
+    topicsCommand,
+    locksCommand,
+    leadersCommand,
+    damagedCommand,
+  ],
 }

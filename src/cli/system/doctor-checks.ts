@@ -17,6 +17,7 @@ import { canRunMembers, isSqliteSound, nodeNeeded } from '../../os/node-version.
 import { hostOf, openEngine } from '../../node/join.ts'
 import { openSocketFolder } from '../../os/socket-folder.ts'
 import { isEnrolled, networkFileSystem, stateFolderOf } from '../../node/state-folder.ts'
+import { unreadableRows } from '../../services/durable/runs/inspect.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import type { NodeLooks } from './doctor-host-checks.ts'
 import { nextStepOf } from '../shell/failure.ts'
@@ -60,6 +61,7 @@ export async function* findings(options: StandardOptions): AsyncGenerator<Findin
     if (hasEngine && host !== undefined) yield* checked('hosts', () => host.hosts(folder))
     if (hasEngine) yield* checked('members', () => members(options))
     if (hasEngine) yield* checked('large values', () => largeValues(options))
+    if (hasEngine) yield* checked('durable work', () => durableRows(options))
     yield* checked('logs', () => logs(folder))
   } finally {
     if (made !== undefined) rmSync(made, { recursive: true, force: true })
@@ -178,6 +180,16 @@ async function largeValues(options: StandardOptions): Promise<Result> {
     return { result: 'fail', detail: `missing or damaged for ${someOf([...incomplete])}`, next }
   }
   return ok(total.count === 0 ? 'none' : `${counted(total.count, 'value')}, ${size(total.bytes)}`)
+}
+
+async function durableRows(options: StandardOptions): Promise<Result> {
+  await using system = await joinExisting(options)
+  const rows = await Array.fromAsync(unreadableRows(system.internals.member))
+  const damaged = rows.filter(({ code }) => code === 'state-damaged').map(({ row }) => row)
+  const next = 'Restore a backup, or list and remove them with "cardumen work damaged".'
+  if (damaged.length > 0) return { result: 'fail', detail: `damaged rows: ${someOf(damaged)}`, next }
+  if (rows.length === 0) return ok('all rows can be read')
+  return warn(`a newer version wrote ${someOf(rows.map(({ row }) => row))}`, 'Upgrade cardumen on every host.')
 }
 
 function logs(folder: string): Result {

@@ -16,7 +16,7 @@ export const doctorCommand = defineCommand({
   name: 'doctor',
   summary: 'check this machine and the state folder',
   description:
-    'Checks Node, the state folder and its disk, sockets, members, large values, logs, the clock, memory and cores.\nOn an enrolled host, also its certificates, address and agent, the version, space and certificate of each node of etcd,\nand the way to the other hosts and their clocks.\nExits with 1 if a check fails; warnings do not count as failures.',
+    'Checks Node, the state folder and its disk, sockets, members, large values, the rows of durable work, logs, the clock, memory and cores.\nOn an enrolled host, also its certificates, address and agent, the version, space and certificate of each node of etcd,\nand the way to the other hosts and their clocks.\nExits with 1 if a check fails; warnings do not count as failures.',
   inputs: [jsonOption],
   examples: [
     ['cardumen doctor', 'one line per check'],

@@ -107,7 +107,6 @@ export class RunIndex {
   #put(entry: Entry): void {
     this.#revision = Math.max(this.#revision, entry.revision)
     const run = indexedRunOf(entry, this.#remove(keyOfRun(entry)))
-    if (run === undefined) return
     const { key, state } = run.summary
     const runs = this.#runs.get(state)?.set(key, run)
     if (runs === undefined || runs.size <= this.#runsMax) return

@@ -4,10 +4,10 @@ import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { changeQuietly, unlessRemoved } from '../../admin/run-changes.ts'
 import { objectOf, oneOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
 import type { Engine } from '../../platform/engine.ts'
-import { errorsOfRuns, type IndexedRun, runTable } from '../../services/durable/runs/inspect.ts'
-import { type RunDescription, runStates, type RunSummary } from '../../services/durable/types.ts'
+import { errorsOfRuns, holdupBy, type IndexedRun, inspectRun, runTable } from '../../services/durable/runs/inspect.ts'
+import { runStates, type RunSummary } from '../../services/durable/types.ts'
 import { change, type ConsoleContext, query } from '../operation.ts'
-import { CostlyAnswer, pageOf, scan } from './listing.ts'
+import { CostlyAnswer, pageOf, rowsPerPage, scan } from './listing.ts'
 import { changeMany } from './many-changes.ts'
 import { idText } from './resources.ts'
 import { RunIndex } from './run-index.ts'
@@ -33,12 +33,16 @@ export type RunFilter = NonNullable<(typeof filterSchema)['~standard']['types']>
 
 interface Match extends IndexedRun {
   readonly problem: string | undefined
+  /** The problem is that of a child, so changes of all stuck runs leave this one alone. */
+  readonly isHeldUp?: boolean
 }
+
+type Inspected = Awaited<ReturnType<typeof inspectRun>>
 
 export function runOperations(context: ConsoleContext) {
   const { system } = context
   const finder = new RunFinder(context)
-  const descriptions = new CostlyAnswer<RunDescription>()
+  const descriptions = new CostlyAnswer<Inspected>()
   return {
     workRuns: query(objectOf({ filter: filterSchema, page: optional(wholeNumber()) }), async ({ filter, page }) => {
       const index = await finder.index(firstAnswerMs)
@@ -64,7 +68,10 @@ export function runOperations(context: ConsoleContext) {
         })),
         counts,
         cutStates,
-        changeable: { retry: wanted.filter(canRetry).length, cancel: wanted.filter(canCancel).length },
+        changeable: {
+          retry: wanted.filter(canRetry).length,
+          cancel: wanted.filter((run) => canCancel(run, filter)).length,
+        },
         progress,
         revision,
         nowMs: Date.now(),
@@ -72,10 +79,12 @@ export function runOperations(context: ConsoleContext) {
     }),
 
     /** Without `page`, the last steps. Null if there is no such run. */
-    workRun: query(objectOf({ key: idText, page: optional(wholeNumber()) }), async ({ key, page }, signal) => {
-      const read = (): Promise<RunDescription> => system.runs.get(key).describe({ signal })
-      const run = await descriptions.to(key, read, ({ steps }) => steps.length).catch(unlessUnknown)
-      return run === undefined ? null : detailsOf(run, page)
+    workRun: query(objectOf({ key: idText, page: optional(wholeNumber()) }), async ({ key, page = Infinity }) => {
+      const { member, runs } = system.internals
+      const range = { stepsLimit: rowsPerPage, stepsPage: page }
+      const read = (): Promise<Inspected> => inspectRun(member.engine, key, range, (row) => runs.problemOf(row))
+      const run = await descriptions.to(`${page} ${key}`, read, ({ page: { count } }) => count).catch(unlessUnknown)
+      return run === undefined ? null : detailsOf(run)
     }),
 
     workChangeRun: change(
@@ -106,7 +115,7 @@ export function runOperations(context: ConsoleContext) {
         const { runs } = await finder.find(await finder.index(Infinity), filter)
         const wanted = runs.filter((run) => isInState(run, filter) && run.since <= revision)
         return await changeMany(
-          wanted.filter(retry ? canRetry : canCancel).slice(0, count),
+          wanted.filter((run) => (retry ? canRetry(run) : canCancel(run, filter))).slice(0, count),
           ({ summary }) => changeQuietly(system.runs, summary.key, { retry }).catch(unlessRemoved),
           signal,
         )
@@ -154,17 +163,23 @@ class RunFinder {
       prefix !== '' && isIncomplete
         ? await scan(system.internals.member.engine, runTable(prefix), runsOfPrefixMax)
         : undefined
-    const older = stored?.rows.filter((run) => run !== undefined).filter(({ summary }) => !index.get(summary.key))
+    const older = stored?.rows.filter(({ summary }) => !index.get(summary.key))
     const problems = new Map<string, string | undefined>()
-    const runs: Match[] = []
+    const all = new Map<string, Match>()
     for (const run of index.all().concat(older ?? [])) {
       const { summary, situation } = run
-      if (!summary.key.startsWith(prefix) || summary.functionName !== (functionName ?? summary.functionName)) continue
-      if (run.queue !== (queue ?? run.queue) || (member !== undefined && !run.members.includes(member))) continue
       if (situation !== undefined && !problems.has(situation.id))
         problems.set(situation.id, await system.internals.runs.problemOf(situation))
-      runs.push({ problem: situation && problems.get(situation.id), ...run })
+      all.set(summary.key, { problem: situation && problems.get(situation.id), ...run })
     }
+    markHeldUp(all)
+    const runs = [...all.values()].filter(
+      (run) =>
+        run.summary.key.startsWith(prefix) &&
+        run.summary.functionName === (functionName ?? run.summary.functionName) &&
+        run.queue === (queue ?? run.queue) &&
+        (member === undefined || run.members.includes(member)),
+    )
     return { runs, cutStates: stored?.isCut === false ? [] : index.cutStates }
   }
 
@@ -175,15 +190,41 @@ class RunFinder {
   }
 }
 
+/** Passes problems up to the runs that await them. Unlike `describe`, this reads no journal. */
+function markHeldUp(runs: Map<string, Match>): void {
+  for (const stuck of [...runs.values()]) {
+    const { summary, problem } = stuck
+    if (problem === undefined) continue
+    // A run that cannot be read has no function, and only its key tells of its parent.
+    let key =
+      summary.functionName === '' ? summary.key.slice(0, Math.max(0, summary.key.lastIndexOf('/'))) : stuck.awaiter
+    while (key !== undefined) {
+      const parent = runs.get(key)
+      const state = parent?.situation?.state
+      if (parent === undefined || parent.problem !== undefined || state?.kind !== 'waiting' || state.children === 0)
+        break
+      runs.set(key, { ...parent, problem: holdupBy(summary.key, problem).problem, isHeldUp: true })
+      key = parent.awaiter
+    }
+  }
+}
+
 /** By key. The index keeps no values, so those of a page are read when it is shown. */
 async function errorsOf(engine: Engine, runs: readonly Match[]): Promise<Map<string, string | undefined>> {
   const keys = runs.flatMap(({ summary }) => (summary.state === 'failed' ? [summary.key] : []))
   return new Map(Array.from(await errorsOfRuns(engine, keys), ([key, error]) => [key, shortText(error)]))
 }
 
-function detailsOf({ input, result, error, steps, messages, problem, ...run }: RunDescription, page = Infinity) {
-  const { rows, ...position } = pageOf({ rows: steps, isCut: false }, page)
-  let lastMember = steps.findLast(({ member }, at) => at < position.start && member !== undefined)?.member
+function detailsOf({ description, page: { start, count, memberBefore } }: Inspected) {
+  const { input, result, error, steps: rows, messages, problem, ...run } = description
+  const position = {
+    number: start / rowsPerPage + 1,
+    pages: Math.ceil(count / rowsPerPage),
+    start,
+    total: count,
+    isCut: false,
+  }
+  let lastMember = memberBefore
   return {
     ...run,
     problem: problemText(problem),
@@ -212,12 +253,12 @@ function isEnd(state: RunSummary['state']): boolean {
   return state === 'done' || state === 'failed' || state === 'cancelled'
 }
 
-function canRetry({ summary: { state }, problem }: Match): boolean {
-  return state === 'failed' || state === 'cancelled' || problem !== undefined
+function canRetry({ summary: { state }, problem, isHeldUp }: Match): boolean {
+  return state === 'failed' || state === 'cancelled' || (problem !== undefined && isHeldUp !== true)
 }
 
-function canCancel({ summary }: Match): boolean {
-  return !isEnd(summary.state)
+function canCancel({ summary, isHeldUp }: Match, filter: RunFilter): boolean {
+  return !isEnd(summary.state) && !(isHeldUp === true && filter.state === 'stuck')
 }
 
 function byUrgency(left: Match, right: Match): number {

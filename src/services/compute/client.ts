@@ -336,7 +336,7 @@ export class RunClient implements CallSites {
 
 /** Calls the functions of one module with the options of its import or of one `with`. */
 const callOptionNames = ['signal', 'timeoutMs', 'idempotent', 'on', 'allocation', 'sendCode', 'onProgress'] as const
-const withOptionNames = [...callOptionNames, 'key', 'deadlineMs', 'retentionMs', ...jobOptionNames]
+const withOptionNames = [...callOptionNames, 'key', 'replace', 'deadlineMs', 'retentionMs', ...jobOptionNames]
 
 class ModuleCaller implements FunctionCaller {
   readonly #client: RunClient

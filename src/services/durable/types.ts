@@ -21,10 +21,27 @@ export interface StartOptions extends JobOptions {
   readonly queue?: QueueTarget | undefined
   /** Names the run in the whole system: 1 to 200 characters, without "/". Default: a new key. */
   readonly key?: string | undefined
+  /**
+   * Takes the `key` from a run that is in this state, or in one of these, instead of returning that run. A run that has
+   * begun and not ended is never replaced. Default: only a run whose retention is over.
+   */
+  readonly replace?: Replaceable | readonly Replaceable[] | undefined
   /** The run is cancelled, and fails with `timed-out`, this long after its start. Default Infinity. */
   readonly deadlineMs?: number | undefined
   /** How long the run and its key are kept after its end. Default seven days; may be Infinity. */
   readonly retentionMs?: number | undefined
+}
+
+/** `pending`: it has not begun, and its callers get `cancelled`. `failed`: also if it was cancelled. `ended`: in any way. */
+export type Replaceable = (typeof replaceables)[number]
+export const replaceables = ['pending', 'failed', 'ended'] as const
+
+/** The options of `RunHandle.describe`. */
+export interface DescribeOptions extends RunCallOptions {
+  /** At most this many steps; `stepsCursor` then leads to the next. Default: all. */
+  readonly stepsLimit?: number | undefined
+  /** The `stepsCursor` of an earlier description of this run, to continue after its steps. */
+  readonly stepsAfter?: string | undefined
 }
 
 /** The options of `RunHandle.send`. */
@@ -35,7 +52,7 @@ export interface SendOptions extends RunCallOptions {
 
 /** The options of `RunHandle.cancel`. */
 export interface CancelOptions extends RunCallOptions {
-  /** Ends the run at once, without its code, so it cannot clean up. */
+  /** Ends the run at once, without its code, so it cannot clean up. Removes a run whose row is damaged. */
   readonly force?: boolean | undefined
 }
 
@@ -68,7 +85,14 @@ export interface RunHandle<Result = unknown> {
    * makes this host's copy of the module the current version.
    */
   retry(options?: RetryOptions): Promise<boolean>
-  describe(options?: RunCallOptions): Promise<RunDescription>
+  /** @throws CardumenError `state-damaged` or `state-newer` if the run's own row cannot be read. */
+  describe(options?: DescribeOptions): Promise<RunDescription>
+}
+
+/** The handle that `start` returns. */
+export interface StartedRun<Result = unknown> extends RunHandle<Result> {
+  /** True if this start has created the run; false if it has found one with its key. */
+  readonly isNew: boolean
 }
 
 /** Finds durable runs, whichever member has started them. */
@@ -115,6 +139,8 @@ export interface RunSummary {
   readonly attempt?: number
   /** Why the run cannot continue, as text for people. After its end, `describe` says here what it left unread or unfinished. */
   readonly problem?: string
+  /** Set if the problem is that of a run which this one awaits, directly or through others: the key of that run. */
+  readonly stuckChild?: string
 }
 
 /** In place of a value over 64 KiB there is a text with its size and digest. */
@@ -130,6 +156,8 @@ export interface RunDescription extends RunSummary {
   readonly versions: readonly string[]
   /** In the order of their first records. A plain step has none until its first attempt has ended. */
   readonly steps: readonly StepDescription[]
+  /** Set if `stepsLimit` has left steps out. Pass it as `stepsAfter`. */
+  readonly stepsCursor?: string
   /** The messages that it has not received, oldest first. */
   readonly messages: readonly { readonly name: string; readonly value: unknown; readonly sentAtMs: number }[]
   /** Whether a request to cancel is stored, and the run has not ended yet. */
@@ -181,6 +209,8 @@ export interface QueueDescription extends QueueOptions, QueueCounts {
   readonly isPaused: boolean
   /** The member that hands out its jobs. There is none while no member runs durable functions. */
   readonly owner?: string
+  /** Why it starts no jobs although it is not paused, as text for people. */
+  readonly problem?: string
 }
 
 /** A job of a queue that has failed or stopped. */
@@ -221,10 +251,10 @@ export type DurableFunction<Function extends Callable> = Startable<Function> & R
 export interface Startable<Function extends Callable> {
   /**
    * Starts a run that outlives this process and the one that executes it. It is on disk when this resolves. If a run of
-   * this function with these arguments has the key already, that run is returned.
+   * this function with these arguments has the key already, that run is returned, and `isNew` is false.
    * @throws CardumenError `run-exists` if another run has the key; `name-invalid`, `cannot-travel`, `module-failed`.
    */
-  start(...args: Parameters<Function>): Promise<RunHandle<Awaited<ReturnType<Function>>>>
+  start(...args: Parameters<Function>): Promise<StartedRun<Awaited<ReturnType<Function>>>>
   /** For a start, `signal` and `timeoutMs` only limit the wait until the run is stored. */
   with(options: RemoteCallOptions & StartOptions): DurableFunction<Function>
 }

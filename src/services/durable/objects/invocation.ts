@@ -87,12 +87,14 @@ export class Invocation implements ChangeContext<unknown> {
   get start(): ChangeContext<unknown>['start'] {
     return (fn, ...args) => {
       this.#checkMayChange('start')
-      if (this.#plans.length >= startsPerCallMax)
+      const plan = this.#parts.starts.plan(fn, args)
+      // A start that may replace a waiting run writes up to five times as many rows.
+      const weights = [...this.#plans, plan].map(({ replace }) => (replace?.includes('pending') === true ? 5 : 1))
+      if (weights.reduce((sum, weight) => sum + weight, 0) > startsPerCallMax)
         throw new CardumenError(
           'transaction-too-large',
           `One call can start at most ${startsPerCallMax} runs; start one that starts the others.`,
         )
-      const plan = this.#parts.starts.plan(fn, args)
       this.#plans.push(plan)
       return plan.key
     }

@@ -375,8 +375,12 @@ export function mustReopen(path: string): CardumenError {
 }
 
 function oneForEachKey(plans: readonly PlannedStart[]): PlannedStart[] {
-  return plans.filter((plan) => {
-    const first = plans.find(({ key }) => key === plan.key) ?? plan
+  const kept = plans.filter(
+    (plan, at) =>
+      !plans.some(({ key, replace }, later) => later > at && key === plan.key && replace?.includes('pending') === true),
+  )
+  return kept.filter((plan) => {
+    const first = kept.find(({ key }) => key === plan.key) ?? plan
     if (first === plan) return true
     if (first.url === plan.url && first.functionName === plan.functionName && equalBytes(first.input, plan.input))
       return false

@@ -1,6 +1,6 @@
 /** Declares, steers and describes queues. It works on the engine alone, so it needs no live owner. */
 import { equalBytes } from '../../../base/bytes.ts'
-import { CardumenError, ignoreCardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, ignoreCardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
 import { checkCount, checkDuration, checkOptionNames } from '../../../base/options.ts'
 import { fromUtf8 } from '../../../base/text.ts'
@@ -10,8 +10,8 @@ import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Engine, Listing, Operation } from '../../../platform/engine.ts'
 import { parseTimedKey } from '../../../store/due-index.ts'
 import { request, warnOfRequestOptions, type WriteGuard } from '../../../store/request.ts'
-import { decodeRow, encodeRow } from '../../../store/rows.ts'
-import type { RunCallOptions, Runs } from '../runs/client.ts'
+import { decodeRow, encodeRow, pathOf } from '../../../store/rows.ts'
+import { flawOf, type RunCallOptions, type Runs } from '../runs/client.ts'
 import { checkTarget, type Resources, type ResourceTarget, type ResourceUse } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
 import { queuePrefixOf } from '../runs/queue-rows.ts'
@@ -77,7 +77,7 @@ export class Queues {
   async all(): Promise<readonly Queue[]> {
     const queues: ListedQueue[] = []
     for await (const entry of entriesOf(this.#parts.member.engine, registryPrefix))
-      queues.push({ id: entry.key.slice(registryPrefix.length), path: (decodeRow(entry) as ListedQueue).path })
+      queues.push({ id: entry.key.slice(registryPrefix.length), path: pathOf(entry) })
     return queues
       .toSorted((left, right) => (left.path < right.path ? -1 : 1))
       .map((queue) => new QueueClient(this.#parts, () => Promise.resolve(queue)))
@@ -122,7 +122,8 @@ export class Queues {
     if (this.#entered.has(resource)) return resource
     const key = registryPrefix + resource.id
     await ask(member, resource, options, async () => {
-      if ((await member.engine.get(key)) !== undefined) return
+      const entry = await member.engine.get(key)
+      if (entry !== undefined && flawOf(() => decodeRow(entry))?.code !== 'state-damaged') return
       await member.engine.transact({
         then: [{ kind: 'put', key, value: encodeRow({ path: resource.path }) }, inUseMark(queuesFeature)],
       })
@@ -249,13 +250,16 @@ export async function describeQueue(
   const handedOut = Math.min(counts.ready, jobsInBatches)
   const keys = [settingKeyOf(id, 'limits'), settingKeyOf(id, 'paused'), ownerKeyOf(id)]
   const [limits, paused, owner] = await Promise.all(keys.map((key) => engine.get(key)))
+  const flaw = limits && flawOf(() => decodeRow(limits))
   return {
     path,
     isPaused: paused !== undefined,
     ...counts,
     ready: counts.ready - handedOut,
     running: counts.running + handedOut,
-    ...(limits && decodeRow(limits)),
+    ...(flaw === undefined
+      ? limits && decodeRow(limits)
+      : { problem: `It starts no jobs until its limits are declared again. ${flaw.message}` }),
     ...(owner && { owner: memberOf(fromUtf8(owner.value) as Address) }),
   }
 }
@@ -269,10 +273,7 @@ function ask<Answer>(
   return request(member, { subject: `queue ${path}`, signal, timeoutMs }, attempt)
 }
 
-function unlessRemoved(error: unknown): false {
-  if (!isCardumenError(error, 'run-unknown')) throw error
-  return false
-}
+const unlessRemoved = recoverWith(false, 'run-unknown', 'state-damaged', 'state-newer')
 
 /** Leaves out what is unlimited. */
 function checkedLimits(options: QueueOptions): QueueOptions {

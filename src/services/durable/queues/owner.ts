@@ -8,6 +8,7 @@
 import { CardumenError, ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { type Address, memberOf, revision } from '../../../base/identifiers.ts'
 import type { Signal } from '../../../base/signal.ts'
+import { attempt } from '../../../base/thrown.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Owned } from '../../../kernel/ownership.ts'
 import { timerMsMax } from '../../../kernel/sleep.ts'
@@ -20,7 +21,16 @@ import { type Batch, endOfBatch, jobKeyOf, queuePrefixOf } from '../runs/queue-r
 import type { Read } from './job-window.ts'
 import { QueueState } from './queue-state.ts'
 import { nextStartAtMs, onOtherClock, type Starts, startsLeft, withStarts } from './rate.ts'
-import { beyond, entriesOf, parseBatchMark, readBatch, type ReadyJob, runOfJobKey, settingKeyOf } from './rows.ts'
+import {
+  beyond,
+  entriesOf,
+  parseBatchMark,
+  readBatch,
+  type ReadyJob,
+  repairJobRows,
+  runOfJobKey,
+  settingKeyOf,
+} from './rows.ts'
 
 /** Each job is a condition, and etcd by default takes only about a hundred. The outcomes of these fill two commits. */
 const batchJobsMax = 84
@@ -79,7 +89,8 @@ export async function ownQueue(parts: OwnerParts): Promise<void> {
     if (first === undefined) break
     after = beyond(state.windowOf(first.key).prefix)
   }
-  const stored = starts === undefined ? [] : (decodeRow(starts) as Starts)
+  // A row that cannot be read is written again with the next start.
+  const stored = (starts && attempt(() => decodeRow(starts) as Starts)) ?? []
   await new Owner(parts, state, onOtherClock(stored, clock.wallMs(), clock.now())).run()
 }
 
@@ -106,7 +117,8 @@ class Owner {
     const { member, runners, id, signal } = this.#parts
     const offer = async (keys: readonly string[]): Promise<number> =>
       (await Promise.all(keys.map((key) => makeReady(member, key).catch(ignoreCardumenError)))).filter(Boolean).length
-    new DueIndex(member, { prefix: queuePrefixOf(id, 'waiting'), isTimed: true, signal, offer }).start()
+    const onRefused = (_: unknown, jobKeys: readonly string[]): Promise<number> => repairJobRows(member.engine, jobKeys)
+    new DueIndex(member, { prefix: queuePrefixOf(id, 'waiting'), isTimed: true, signal, offer, onRefused }).start()
     const stopListening = runners.changed.add(this.#onNews)
     signal.addEventListener('abort', this.#onNews)
     try {
@@ -136,6 +148,8 @@ class Owner {
     while (!this.#parts.signal.aborted) {
       this.#hasNews = false
       this.#applyBacklog()
+      const refused = this.#state.refusedJobs.splice(0)
+      if (refused.length > 0) await repairJobRows(this.#parts.member.engine, refused)
       await this.#takeBackLost()
       const nowMs = this.#parts.member.clock.now()
       const batches = await this.#plan(nowMs)

@@ -29,6 +29,8 @@ export class QueueState {
   limits: QueueOptions = {}
   /** By the key of a batch's mark, the jobs that are still in it, by their keys. */
   readonly batches = new Map<string, Map<string, ReadyJob>>()
+  /** The index keys of the jobs that runners have given back. The owner empties this. */
+  readonly refusedJobs: string[] = []
   readonly #id: string
   readonly #readyPrefix: string
   readonly #runningPrefix: string
@@ -63,6 +65,7 @@ export class QueueState {
       else this.onChange(change)
     }
     const givenBack = ended.filter((mark) => this.batches.get(mark)?.size !== 0)
+    for (const mark of givenBack) this.refusedJobs.push(...(this.batches.get(mark)?.keys() ?? []))
     for (const mark of ended) this.endBatch(mark)
     return givenBack
   }

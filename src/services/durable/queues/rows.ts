@@ -7,14 +7,14 @@
  *     queue/ID/paused     empty; present while it is paused
  *     queue/ID/starts     the recent starts, if it has a rate
  */
-import { isCardumenError } from '../../../base/cardumen-error.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import { sortableDigits } from '../../../base/sortable-number.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Engine, Entry } from '../../../platform/engine.ts'
-import { decodeRow } from '../../../store/rows.ts'
-import { type Batch, batchPrefixOf, queuePrefixOf } from '../runs/queue-rows.ts'
-import { readRun, type StoredRun } from '../runs/client.ts'
+import { batchKeyOf, batchOf, queuePrefixOf, runOfJobKey } from '../runs/queue-rows.ts'
+import { readRun, repairIndexRows, type StoredRun, unlessUnreadable } from '../runs/client.ts'
+
+export { quotedAt, runOfJobKey } from '../runs/queue-rows.ts'
 
 /** Members look for queues once this is marked as in use (`inUseMark`). */
 export const queuesFeature = 'queues'
@@ -31,22 +31,6 @@ export function settingKeyOf(id: string, name: 'limits' | 'paused' | 'starts'): 
   return queuePrefixOf(id) + name
 }
 
-/** The JSON string that begins at `start`, with its quotes. */
-export function quotedAt(key: string, start: number): string {
-  let end = start + 1
-  while (end < key.length && key[end] !== '"') end += key[end] === '\\' ? 2 : 1
-  return key.slice(start, end + 1)
-}
-
-/** The inverse of `jobKeyOf`. */
-export function runOfJobKey(jobKey: string): string {
-  const [, id = '', state = ''] = jobKey.split('/', 3)
-  let start = `${queuePrefixOf(id)}${state}/`.length
-  for (let fields = state === 'ready' ? 4 : 1; fields > 0; fields--)
-    start = jobKey.indexOf('/', start + (jobKey[start] === '"' ? quotedAt(jobKey, start).length : 0)) + 1
-  return jobKey.slice(start)
-}
-
 /** Since when the job of a ready index row has waited to start. */
 export function readySinceMs(jobKey: string): number {
   const start = jobKey.lastIndexOf('/', jobKey.length - runOfJobKey(jobKey).length - 2) + 1
@@ -59,9 +43,7 @@ export function beyond(prefix: string): string {
 }
 
 export function parseBatchMark(mark: string): { readonly runner: Address; readonly batchKey: string } {
-  const [, id, , address, name] = mark.split('/')
-  const runner = address as Address
-  return { runner, batchKey: `${batchPrefixOf(runner)}${id}/${name}` }
+  return { runner: mark.split('/', 4)[3] as Address, batchKey: batchKeyOf(mark) }
 }
 
 /** The jobs that are still in a batch. */
@@ -69,15 +51,14 @@ export async function readBatch(engine: Engine, mark: string): Promise<readonly 
   const entry = await engine.get(parseBatchMark(mark).batchKey)
   if (entry === undefined) return []
   const runs = await Promise.all(
-    (decodeRow(entry) as Batch).keys.map((key) => readRun(engine, key).catch(unlessUnreadable)),
+    (batchOf(entry)?.keys ?? []).map((key) => readRun(engine, key).catch(unlessUnreadable)),
   )
   return runs.filter((run): run is StoredRun => run?.row.state.kind === 'ready' && run.revision < entry.revision)
 }
 
-/** One such row must not hold up its queue. */
-function unlessUnreadable(error: unknown): undefined {
-  if (!isCardumenError(error, 'state-damaged') && !isCardumenError(error, 'state-newer')) throw error
-  return undefined
+/** Takes those of a queue's index rows out that lead to no job. A spurious call is harmless. */
+export function repairJobRows(engine: Engine, jobKeys: readonly string[]): Promise<number> {
+  return repairIndexRows(engine, jobKeys.map(runOfJobKey), jobKeys)
 }
 
 /** The queues that have jobs or settings, with one read for each. */

@@ -7,14 +7,17 @@ import { linkedSignal, type Signal, type SignalSource, signalSource } from '../.
 import { follow } from '../../../kernel/follow.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { sleep } from '../../../kernel/sleep.ts'
+import type { Engine } from '../../../platform/engine.ts'
 import { offerDuty, type Duty } from '../../../store/duty.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import { dispatcherAmong, type Runners } from '../runs/client.ts'
+import { queuePrefixOf } from '../runs/queue-rows.ts'
 import { ownQueue } from './owner.ts'
-import { idsWithRows, ownerKeyOf, queuesFeature, registryPrefix } from './rows.ts'
+import { idsWithRows, ownerKeyOf, queuesFeature, registryPrefix, repairJobRows } from './rows.ts'
 
 /** Jobs hold the id of their queue, so they can reach one that was destroyed. It has an owner until they are gone. */
 const strayPollMs = 10_000
+const runningCheckedMax = 64
 
 export class QueueServer {
   readonly #member: Member
@@ -80,6 +83,7 @@ export class QueueServer {
         await sleep(clock, strayPollMs, signal, { background: true })
         const ids = await retryInBackground(clock, signal, () => idsWithRows(engine))
         ownOnly(new Set([...registered, ...ids.map((id) => registryPrefix + id)]))
+        for (const id of ids) await freeLostSlots(engine, id).catch(ignoreCardumenError)
       }
     } finally {
       await following.close()
@@ -95,4 +99,11 @@ export class QueueServer {
       await ownQueue({ member, runners: this.#runners, id, owned, signal: term.signal })
     })
   }
+}
+
+/** A running job that has gone, or cannot be read, never gives up its slot. Only a queue with few slots is held up by that. */
+async function freeLostSlots(engine: Engine, id: string): Promise<void> {
+  const { entries } = await engine.list(queuePrefixOf(id, 'running'), { entriesMax: runningCheckedMax })
+  const jobKeys = entries.map(({ key }) => key)
+  await repairJobRows(engine, jobKeys)
 }

@@ -11,7 +11,9 @@ import { jobKeyOf } from './queue-rows.ts'
 import {
   bellPrefixOf,
   cancelItem,
+  deadlineKeyOf,
   encodeRun,
+  hasEnded,
   type InboxItem,
   inboxPrefixOf,
   indexKeyOf,
@@ -77,6 +79,9 @@ export function writesOf(key: string, before: RunRow | undefined, after: RunRow)
   const [left, entered] = [before && jobKeyOf(key, before), jobKeyOf(key, after)]
   if (left !== undefined && left !== entered) writes.push({ kind: 'delete', key: left })
   if (entered !== undefined) writes.push({ kind: 'put', key: entered, value: empty })
+  const [was, due] = [before && deadlineKeyOf(key, before), deadlineKeyOf(key, after)]
+  if (was !== undefined && was !== due) writes.push({ kind: 'delete', key: was })
+  if (due !== undefined && was !== due) writes.push({ kind: 'put', key: due, value: empty })
   const [from, to] = [before && indexKeyOf(key, before), indexKeyOf(key, after)]
   if (from === to) return writes
   if (from !== undefined) writes.push({ kind: 'delete', key: from })
@@ -91,9 +96,22 @@ export function updateOf(run: StoredRun, fields: Partial<RunRow>): RunChange {
   return { conditions: [unchanged(run)], then: writesOf(run.key, run.row, { ...run.row, ...fields }) }
 }
 
+/**
+ * The fields with which a job leaves its queue to clean up. It is then dispatched like any other run, whatever the queue's
+ * limits. The delay keeps it a job for members that know nothing of `formerJob`.
+ */
+export function outOfQueue({ job, delayMs = 0 }: RunRow): Partial<RunRow> {
+  return job === undefined ? {} : { job: undefined, formerJob: job, delayMs }
+}
+
+/** Makes a run without an owner ready to clean up. */
+export function readyToCleanUp(run: StoredRun, nowMs: number): RunChange {
+  return updateOf(run, { ...outOfQueue(run.row), state: { kind: 'ready', sinceMs: nowMs } })
+}
+
 /** Continues a run that has failed, was cancelled or is stopped. A deadline that has passed no longer applies. */
 export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): RunChange {
-  const { tail, deadlineAtMs = 0 } = run.row
+  const { tail, deadlineAtMs = 0, formerJob } = run.row
   const { conditions, then } = updateOf(run, {
     state: { kind: 'ready', sinceMs: atMs },
     tail: [...tail, { kind: 'retried', atMs, skipsUnasked }],
@@ -101,6 +119,7 @@ export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): Run
     losses: 0,
     failures: undefined,
     unfinished: undefined,
+    ...(formerJob && { job: formerJob, formerJob: undefined }),
   })
   return { conditions, then: [...then, { kind: 'delete', key: inboxPrefixOf(run.key) + cancelItem.id }] }
 }
@@ -117,14 +136,13 @@ export function deliveryOf(run: StoredRun, item: InboxItem, nowMs: number): RunC
       conditions: [{ kind: 'present', key: livePrefixOf(state.owner) + run.key }],
       then: [put, { kind: 'put', key: bellPrefixOf(state.owner) + run.key, value: empty }],
     }
-  const wakes =
-    state.kind === 'waiting'
-      ? item.kind !== 'message' || (state.messages?.includes(item.name) ?? true)
-      : state.kind === 'stopped' && item.kind === 'cancel'
+  if (item.kind === 'cancel' && (state.kind === 'stopped' || (run.row.job !== undefined && !hasEnded(state))))
+    return together({ conditions: [], then: [put] }, readyToCleanUp(run, nowMs))
+  const wakes = state.kind === 'waiting' && (item.kind !== 'message' || (state.messages?.includes(item.name) ?? true))
   const waking = wakes ? updateOf(run, { state: { kind: 'ready', sinceMs: nowMs } }).then : []
   return { conditions: [unchanged(run)], then: [put, ...waking] }
 }
 
-export function unchanged({ key, revision }: StoredRun): Condition {
+export function unchanged({ key, revision }: Pick<StoredRun, 'key' | 'revision'>): Condition {
   return { kind: 'revision', key: runKeyOf(key), equals: revision }
 }

@@ -11,6 +11,7 @@ import { cancellationOf } from '../../../platform/execution-messages.ts'
 import { idOf } from '../replay/backlog.ts'
 import type { Entry } from '../../../platform/journal.ts'
 import type { Engine } from '../../../platform/engine.ts'
+import { encodeRow } from '../../../store/rows.ts'
 import type { Contents } from '../../contents/client.ts'
 import {
   deliveryOf,
@@ -28,15 +29,21 @@ import {
   cancelItem,
   type EndedState,
   hasEnded,
+  type InboxItem,
   inboxPrefixOf,
   isUntouched,
   outcomeIdOf,
+  readableRunOf,
   readJournal,
   readRun,
+  runIdOf,
   runKeyOf,
   type RunRow,
   type StoredRun,
+  unlessUnreadable,
 } from './rows.ts'
+import { asideMarkOf } from './index-repair.ts'
+import { isOver, vacate } from './key-reuse.ts'
 import type { Starts } from './starts.ts'
 
 export interface RunStores {
@@ -64,14 +71,16 @@ export async function startOfChild(
 ): Promise<RunChange> {
   const { module, retentionMs } = parent.row
   const input = await stores.contents.store(value, runKeyOf(key))
-  const link = { key: parent.key, awaits: type === 'call' }
+  const link = { key: parent.key, awaits: type === 'call', id: runIdOf(parent.row) }
   const resolved = settings && (await stores.starts.resolve(settings, stores.closed))
   const template = { module, functionName, input: value, deadlineMs: Infinity, retentionMs, traceContext, ...resolved }
   const spec = { ...stores.starts.specOf(template, input, atMs), parent: link }
   const child = await readRun(stores.engine, key)
   if (child === undefined) return startOf(key, firstRow(spec))
-  if (child.row.isBeingRemoved === true)
-    throw new CardumenError('try-again', `An earlier run with the key "${key}" is being removed.`)
+  if (isOver(child.row, atMs, isOfEarlierParent(child.row, parent) ? ['ended'] : [])) {
+    await vacate(stores, child, atMs)
+    return startOf(key, firstRow(spec))
+  }
   if (!isSameCall(child.row, spec) || (child.row.parent ?? link).key !== parent.key) {
     const message = `The run "${parent.key}" cannot start "${key}": a run with another function, input or parent has that key. Give the step another name.`
     const error = new CardumenError('option-invalid', message)
@@ -87,10 +96,29 @@ export async function startOfChild(
   return updateOf(child, { parent: link, state: { kind: 'ready', sinceMs: atMs } })
 }
 
+/** Whether the child was started by an earlier run with the key of `parent`. Earlier releases stored no `id`. */
+function isOfEarlierParent({ parent: link, startedAtMs }: RunRow, { key, row }: StoredRun): boolean {
+  return (
+    link?.key === key &&
+    (link.id === undefined ? row.startId !== undefined && startedAtMs < row.startedAtMs : link.id !== runIdOf(row))
+  )
+}
+
 /** The change that goes with the end of a run. */
 export async function reportToParent(stores: RunStores, key: string, row: RunRow, end: EndedState): Promise<RunChange> {
-  const parent = row.parent?.awaits === true ? await readRun(stores.engine, row.parent.key) : undefined
-  return parent === undefined ? noChange : await outcomeFor(stores, parent, key, end)
+  const entry = row.parent?.awaits === true ? await stores.engine.get(runKeyOf(row.parent.key)) : undefined
+  if (entry === undefined || row.parent === undefined) return noChange
+  const parent = readableRunOf(entry)
+  if (parent !== undefined) return await outcomeFor(stores, parent, key, end)
+  // The parent finds the outcome if it can be read again.
+  const item = await outcomeItemOf(stores, row.parent.key, key, end)
+  return {
+    conditions: [unchanged({ key: row.parent.key, revision: entry.revision })],
+    then: [
+      { kind: 'put', key: inboxPrefixOf(row.parent.key) + item.id, value: encodeRow(item) },
+      asideMarkOf(row.parent.key),
+    ],
+  }
 }
 
 /** The change that goes with the retry of a run: a parent that has not read its outcome yet waits for the new one. */
@@ -99,18 +127,18 @@ export function withdrawalFromParent({ key, row: { parent } }: StoredRun): RunCh
   return { conditions: [], then: [{ kind: 'delete', key: inboxPrefixOf(parent.key) + outcomeIdOf(key) }] }
 }
 
-/** The children whose outcome the run has not recorded. */
+/** The children whose outcome the run has not recorded, as far as their rows and the journal can be read. */
 export async function* awaitedChildren(
   engine: Engine,
   parent: Pick<StoredRun, 'key' | 'row'>,
 ): AsyncGenerator<StoredRun> {
   const keys = new Map<string, string>()
-  for (const entry of await readJournal(engine, parent.key, parent.row)) {
+  for (const entry of (await readJournal(engine, parent.key, parent.row).catch(unlessUnreadable)) ?? parent.row.tail) {
     if (entry.kind === 'child' && entry.type === 'call') keys.set(idOf(entry), entry.key)
     else if (entry.kind === 'done' || entry.kind === 'failed') keys.delete(idOf(entry))
   }
   for (const key of keys.values()) {
-    const child = await readRun(engine, key)
+    const child = await readRun(engine, key).catch(unlessUnreadable)
     if (child?.row.parent?.key === parent.key) yield child
   }
 }
@@ -122,20 +150,29 @@ export async function cancellationOfChild(
   key: string,
   nowMs: number,
 ): Promise<RunChange> {
-  const child = await readRun(stores.engine, key)
+  const child = await readRun(stores.engine, key).catch(unlessUnreadable)
   if (child?.row.parent?.key !== parent || hasEnded(child.row.state)) return noChange
   if (child.row.state.kind === 'running' || !isUntouched(child.row)) return deliveryOf(child, cancelItem, nowMs)
   const state: EndedState = { kind: 'cancelled', atMs: nowMs, value: encode(cancellationOf(key, 'cancelled')) }
   return together(updateOf(child, { state }), await reportToParent(stores, key, child.row, state))
 }
 
-async function outcomeFor(
-  { contents }: RunStores,
+export async function outcomeFor(
+  stores: RunStores,
   parent: StoredRun,
   key: string,
   end: EndedState,
 ): Promise<RunChange> {
-  const [id, { atMs }] = [outcomeIdOf(key), end]
-  const value = await contents.store(await contents.load(end.value), inboxPrefixOf(parent.key) + id)
-  return deliveryOf(parent, { kind: 'child', id, key, isFailure: end.kind !== 'done', value, atMs }, atMs)
+  return deliveryOf(parent, await outcomeItemOf(stores, parent.key, key, end), end.atMs)
+}
+
+async function outcomeItemOf(
+  { contents }: RunStores,
+  parent: string,
+  key: string,
+  end: EndedState,
+): Promise<InboxItem> {
+  const id = outcomeIdOf(key)
+  const value = await contents.store(await contents.load(end.value), inboxPrefixOf(parent) + id)
+  return { kind: 'child', id, key, isFailure: end.kind !== 'done', value, atMs: end.atMs }
 }

@@ -5,30 +5,51 @@
  * through a member that can execute the run, which saves a commit and two watches. Its errors are ignored, because
  * the engine has the answer.
  */
-import { CardumenError, ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, ignoreCardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { showCallSite } from '../../../base/call-site.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import { checkOneOf, warnOfUnknownOptions } from '../../../base/options.ts'
 import { runSpan, type Span, within } from '../../../platform/tracer.ts'
 import type { RemoteTarget } from '../../compute/client.ts'
 import { firstRow, startOf } from './changes.ts'
+import { removeDamagedRun } from './damaged-rows.ts'
 import { Endings, type FinalState } from './endings.ts'
 import { Enqueuer } from './enqueuer.ts'
 import { storeMessage } from './messages.ts'
 import { checkText, encodeAs, type Request, request, warnOfRequestOptions } from '../../../store/request.ts'
-import { existingRun, hasEnded, isJob, runKeyOf, runOf, runPrefix, type RunRow, type StoredRun } from './rows.ts'
+import {
+  existingRun,
+  hasEnded,
+  isJob,
+  isUnreadable,
+  runKeyOf,
+  runOf,
+  runPrefix,
+  type RunRow,
+  type StoredRun,
+} from './rows.ts'
 import type { FirstOwner, Runners } from './runners.ts'
-import { checkSameCall, type PlannedStart, type StartParts, Starts } from './starts.ts'
+import { type PlannedStart, type Started, type StartParts, Starts } from './starts.ts'
 import { cancelRun, retryRun } from './cancel-and-retry.ts'
-import { describeRun, matches, storedProblemOf, summaryOf } from './inspect.ts'
+import { describeRun, storedProblemOf, summariesOf } from './inspect.ts'
 import type { StuckWarnings } from './stuck-warnings.ts'
-import type { RetryOptions, RunCallOptions, RunFilter, RunHandle, Runs, RunSummary, SendOptions } from '../types.ts'
+import type {
+  RetryOptions,
+  RunCallOptions,
+  RunFilter,
+  RunHandle,
+  Runs,
+  RunSummary,
+  SendOptions,
+  StartedRun,
+} from '../types.ts'
 import { runStates } from '../types.ts'
 
 export { noChange, type RunChange, together, updateOf } from './changes.ts'
 export { afterLoss } from './decisions.ts'
+export { repairIndexRows } from './index-repair.ts'
 export { dispatcherAmong } from './dispatcher.ts'
-export { readRun, scoped, type StoredRun } from './rows.ts'
+export { flawOf, readRun, scoped, type StoredRun, unlessUnreadable } from './rows.ts'
 export { runnerKeyOf, Runners } from './runners.ts'
 export type { Destination, PlannedStart, RunTemplate, Starts } from './starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
@@ -42,6 +63,10 @@ const runsPerPage = 200
 export interface DurableParts extends StartParts {
   readonly runners: Runners
   readonly warnings: StuckWarnings | undefined
+}
+
+interface StartedOn extends Started {
+  readonly firstOwner?: FirstOwner
 }
 
 export class DurableClient implements Runs {
@@ -60,37 +85,43 @@ export class DurableClient implements Runs {
     this.#endings = new Endings(parts.member)
   }
 
-  start(target: RemoteTarget, args: readonly unknown[]): Promise<RunHandle> {
+  start(target: RemoteTarget, args: readonly unknown[]): Promise<StartedRun> {
     const span = this.#parts.member.tracer?.start(runSpan('producer', target.url, target.functionName))
     return span === undefined ? this.#start(target, args) : within(span, () => this.#start(target, args, span))
   }
 
-  async #start(target: RemoteTarget, args: readonly unknown[], span?: Span): Promise<RunHandle> {
+  async #start(target: RemoteTarget, args: readonly unknown[], span?: Span): Promise<StartedRun> {
     const plan = this.starts.planOf(target, args)
     span?.set('cardumen.run.key', plan.key)
-    if (!isJob(plan.settings)) return this.#handleOf(plan.key, await this.#startNow(plan))
-    const clash = (await this.#enqueuer.add(plan)).get(plan.key)
-    if (clash !== undefined) checkSameCall(clash.existing, clash.wanted, `The key ${JSON.stringify(plan.key)}`)
-    return this.#handleOf(plan.key, undefined)
+    const { isNew, runId, firstOwner } = isJob(plan.settings) ? await this.#enqueue(plan) : await this.#startNow(plan)
+    return Object.assign(this.#handleOf(plan.key, firstOwner, runId), { isNew })
   }
 
-  #startNow(plan: PlannedStart): Promise<FirstOwner | undefined> {
+  async #enqueue(plan: PlannedStart): Promise<StartedOn> {
+    const clash = (await this.#enqueuer.add(plan)).get(plan.key)
+    if (clash instanceof CardumenError) throw clash
+    return clash ?? { isNew: true, runId: plan.startId }
+  }
+
+  #startNow(plan: PlannedStart): Promise<StartedOn> {
     const { member, contents, runners } = this.#parts
-    const { key } = plan
+    const { key, startId } = plan
     const startedAtMs = member.clock.wallMs()
     return request(member, about('start', key, plan), async (progress) => {
       const [template] = await Promise.all([this.starts.templateOf(plan), runners.start()])
       for (;;) {
-        const spec = this.starts.specOf(template, await contents.store(plan.input, runKeyOf(key)), startedAtMs)
+        const spec = this.starts.specOf(template, await contents.store(plan.input, runKeyOf(key)), startedAtMs, startId)
         const runner = runners.choose(spec.module)
         if (runner !== undefined && (await progress.write(() => runner.start(key, spec)).catch(ignoreCardumenError)))
-          return runner
+          return { isNew: true, runId: startId, firstOwner: runner }
         const { succeeded, reads } = await progress.transact({
           ...startOf(key, firstRow(spec)),
           otherwise: [{ kind: 'get', key: runKeyOf(key) }],
         })
-        if (reads[0] !== undefined) checkSameCall(runOf(reads[0]).row, spec)
-        if (succeeded || reads[0] !== undefined) return undefined
+        const next = reads[0] && (await this.starts.meet(runOf(reads[0]), spec, plan))
+        if (next !== undefined && 'isNew' in next) return next
+        if (succeeded || (next !== undefined && (await progress.transact(next.change)).succeeded))
+          return { isNew: true, runId: startId }
       }
     })
   }
@@ -109,8 +140,7 @@ export class DurableClient implements Runs {
       const range: { after: string; entriesMax: number } = { after, entriesMax: runsPerPage }
       const page = await request(member, { ...filter, subject: 'list of runs' }, async () => {
         const { entries, more } = await member.engine.list(runPrefix + prefix, range)
-        const runs = entries.map(runOf).filter(({ row }) => matches(filter, row))
-        const summaries = await Promise.all(runs.map(async (run) => summaryOf(run, await this.problemOf(run.row))))
+        const summaries = await summariesOf(member.engine, entries, filter, (row) => this.problemOf(row))
         return { summaries, last: more ? entries.at(-1)?.key : undefined }
       })
       yield* page.summaries
@@ -118,37 +148,46 @@ export class DurableClient implements Runs {
     }
   }
 
-  #handleOf(key: string, firstOwner: FirstOwner | undefined): RunHandle {
+  #handleOf(key: string, firstOwner: FirstOwner | undefined, runId?: string): RunHandle {
     const parts = this.#parts
     return {
       key,
-      result: (options = {}) => this.#result(key, firstOwner, options),
+      result: (options = {}) => this.#result(key, firstOwner, runId, options),
       send: (name, value, options = {}) => this.#send(key, name, value, options),
       cancel: (options = {}) => {
         warnOfUnknownOptions('cancel', options, ['force', 'signal', 'timeoutMs'])
         return request(parts.member, about('cancel', key, options), (progress) =>
-          cancelRun(parts, key, options.force === true, progress),
+          cancelRun(parts, key, options.force === true, progress).catch(async (error: unknown) => {
+            if (options.force !== true || !isCardumenError(error, 'state-damaged')) throw error
+            if (await removeDamagedRun(parts, key, progress)) return true
+            throw error
+          }),
         )
       },
       retry: (options = {}) => this.#retry(key, options),
       describe: (options = {}) => {
-        warnOfRequestOptions('describe', options)
+        warnOfUnknownOptions('describe', options, ['stepsLimit', 'stepsAfter', 'signal', 'timeoutMs'])
         return request(parts.member, about('describe', key, options), () =>
-          describeRun(parts.member.engine, key, (row) => this.problemOf(row)),
+          describeRun(parts.member.engine, key, options, (row) => this.problemOf(row)),
         )
       },
     }
   }
 
-  async #result(key: string, firstOwner: FirstOwner | undefined, options: RunCallOptions): Promise<unknown> {
+  async #result(
+    key: string,
+    firstOwner: FirstOwner | undefined,
+    runId: string | undefined,
+    options: RunCallOptions,
+  ): Promise<unknown> {
     warnOfRequestOptions('result', options)
     const { member, contents } = this.#parts
     const { signal, timeoutMs = Number.POSITIVE_INFINITY } = options
     const asked = { ...about('result of', key, { signal, timeoutMs }), executedIfGivenUp: 'unknown' } as const
     const { kind, bytes } = await request(member, asked, async (progress) => {
-      const told = await this.#askOutcome(key, firstOwner)
-      if (told === undefined) this.#parts.warnings?.onAwaited(key)
-      const end = told ?? (await this.#endings.wait(key, progress.signal))
+      const told = await this.#askOutcome(key, firstOwner, runId)
+      const onGivenUp = told === undefined ? this.#parts.warnings?.onAwaited(key) : undefined
+      const end = told ?? (await this.#endings.wait(key, progress.signal, runId).finally(onGivenUp))
       if (end.kind !== 'stopped') return { kind: end.kind, bytes: await contents.load(end.value) }
       throw new CardumenError('run-stopped', end.message, {
         executed: 'unknown',
@@ -159,11 +198,17 @@ export class DurableClient implements Runs {
     throw showCallSite(decode(bytes))
   }
 
-  async #askOutcome(key: string, owner: FirstOwner | undefined): Promise<FinalState | undefined> {
+  async #askOutcome(
+    key: string,
+    owner: FirstOwner | undefined,
+    runId: string | undefined,
+  ): Promise<FinalState | undefined> {
     if (owner === undefined || this.#outcomeCalls >= outcomeCallsMax) return undefined
     this.#outcomeCalls++
     try {
-      return await owner.outcome(key)?.catch(ignoreCardumenError)
+      const told = await owner.outcome(key)?.catch(ignoreCardumenError)
+      // The member may be executing a later run with this key.
+      return told?.startId === undefined || told.startId === runId ? told : undefined
     } finally {
       this.#outcomeCalls--
     }
@@ -223,7 +268,10 @@ export class DurableClient implements Runs {
     const hasRunner = runners.of(module).length > 0
     if (hasRunner && member.engine.isRemote === true) return undefined
     // Members notice an edited file only when they next need it, but on one machine they read the same disk as this one.
-    const code = await versions.current(module)
+    const code = await versions.current(module).catch((error: unknown) => {
+      if (isUnreadable(error)) return { kind: 'missing', reason: error.message } as const
+      throw error
+    })
     if (code.kind === 'missing') return `No live member can take it. ${code.reason}`
     return hasRunner ? undefined : `No live member can take it: none runs the functions of ${module}.`
   }

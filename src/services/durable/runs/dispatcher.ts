@@ -2,20 +2,32 @@
  * Finds the runs that need a member, and spreads them over the runners: those that are ready, those whose time has come,
  * and those whose owner's lease has ended.
  *
- * One runner does this for the system (`dispatcherAmong`). It writes nothing and only makes offers, so it needs no fence:
+ * One runner does this for the system (`dispatcherAmong`). It makes offers and conditional writes, so it needs no fence:
  * two dispatchers for a moment cost some failed claims.
  */
 import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { type Address, incarnationOf } from '../../../base/identifiers.ts'
 import { type Signal, signalSource } from '../../../base/signal.ts'
 import { fromUtf8 } from '../../../base/text.ts'
+import { entriesAt } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
 import { DueIndex } from '../../../store/due-index.ts'
+import { enforceDeadline } from './deadlines.ts'
+import { repairIndexRows, restoreSetAside } from './index-repair.ts'
 import { runsPerOfferMax } from './interface.ts'
 import { retryInBackground, pause } from '../../../store/retry.ts'
 import { removeExpiredRuns } from './retention.ts'
-import { livePrefix, livePrefixOf, readyPrefix, scoped, timerPrefix } from './rows.ts'
+import {
+  deadlinePrefix,
+  livePrefix,
+  livePrefixOf,
+  readableRunOf,
+  readyPrefix,
+  runKeyOf,
+  scoped,
+  timerPrefix,
+} from './rows.ts'
 import { type KnownRunner, runnerKeyOf, type Runners } from './runners.ts'
 
 /** A runner that takes longer to answer gets no further offers until it has. */
@@ -42,7 +54,16 @@ export class Dispatcher {
   constructor(member: Member, runners: Runners) {
     this.#member = member
     this.#runners = runners
-    void removeExpiredRuns(member, this.#closing.signal)
+    void removeExpiredRuns(member, this.closed, async () => {
+      if ((await restoreSetAside(member.engine)) && !this.closed.aborted) this.onRunnersChanged()
+    })
+    new DueIndex(member, {
+      prefix: deadlinePrefix,
+      isTimed: true,
+      signal: this.closed,
+      offer: (keys) => this.#enforceDeadlines(keys),
+      onRefused: this.#repair,
+    }).start()
   }
 
   get closed(): Signal {
@@ -75,7 +96,17 @@ export class Dispatcher {
         isTimed: prefix === timerPrefix,
         signal: stopper.signal,
         offer: (keys) => this.#spread(keys, this.#runners.of(module)),
+        onRefused: this.#repair,
       }).start()
+  }
+
+  readonly #repair = (keys: readonly string[], indexKeys: readonly string[]): Promise<number> =>
+    repairIndexRows(this.#member.engine, keys, indexKeys)
+
+  async #enforceDeadlines(keys: readonly string[]): Promise<number> {
+    const { engine, clock } = this.#member
+    const runs = (await entriesAt(engine, keys.map(runKeyOf))).flatMap((entry) => readableRunOf(entry) ?? [])
+    return (await Promise.all(runs.map((run) => enforceDeadline(engine, run, clock.wallMs())))).filter(Boolean).length
   }
 
   async #searchOrphans(): Promise<void> {
@@ -104,7 +135,9 @@ export class Dispatcher {
         const keys = rows.map(({ key }) => key.slice(prefix.length))
         const able = this.#runners.of(module)
         // A runner without the code makes them ready.
-        counts.taken += await this.#spread(keys, able.length > 0 ? able : this.#runners.all())
+        const taken = await this.#spread(keys, able.length > 0 ? able : this.#runners.all())
+        const indexKeys = rows.map(({ key }) => key)
+        counts.taken += taken || (await this.#repair(keys, indexKeys))
       }
     }
     return counts

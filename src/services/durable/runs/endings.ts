@@ -7,12 +7,27 @@ import { type Signal, signalSource, type SignalSource } from '../../../base/sign
 import { watchFromNow } from '../../../kernel/follow.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { sleep, timerMsMax } from '../../../kernel/sleep.ts'
-import { parseTimedKey } from '../../../store/due-index.ts'
-import { endedPrefix, existingRun, hasEnded, type StoredState } from './rows.ts'
+import type { Cancel } from '../../../platform/clock.ts'
+import { decodeRow } from '../../../store/rows.ts'
+import { enforceDeadline } from './deadlines.ts'
+import type { ReplacedRow } from './retention.ts'
+import {
+  deadlineKeyOf,
+  endedPrefix,
+  hasEnded,
+  readRun,
+  replacedKeyOf,
+  runIdOf,
+  type StoredRun,
+  type StoredState,
+  unknownRun,
+} from './rows.ts'
 
 export type FinalState = Extract<StoredState, { readonly kind: 'done' | 'failed' | 'cancelled' | 'stopped' }>
 
 const retryDelayMs = 200
+/** The dispatcher gets this long to act on a deadline. */
+const deadlineGraceMs = 1_000
 
 export class Endings {
   readonly #member: Member
@@ -24,8 +39,13 @@ export class Endings {
     this.#member = member
   }
 
-  /** @throws CardumenError `run-unknown`, the member's `endError`, and what the engine throws; the signal's reason. */
-  async wait(key: string, signal: Signal): Promise<FinalState> {
+  /**
+   * @param runId - which run with this key is meant. Default: the one that has the key now.
+   * @throws CardumenError `run-unknown`, the member's `endError`, and what the engine throws; the signal's reason.
+   */
+  async wait(key: string, signal: Signal, runId?: string): Promise<FinalState> {
+    const { engine } = this.#member
+    let cancelTimer: Cancel | undefined
     let onWake = (): void => {}
     const wake = (): void => onWake()
     const waiters = this.#waiters.get(key) ?? new Set()
@@ -36,12 +56,22 @@ export class Endings {
         const woken = new Promise<void>((resolve) => (onWake = resolve))
         if (signal.aborted) throw signal.reason
         if (this.#member.endError !== undefined) throw this.#member.endError
-        const { state } = (await existingRun(this.#member.engine, key)).row
+        const run = await readRun(engine, key)
+        if (runId !== undefined && runId !== (run && runIdOf(run.row))) {
+          const replaced = await engine.get(replacedKeyOf(key, runId))
+          if (replaced !== undefined) return (decodeRow(replaced) as ReplacedRow).state
+        }
+        if (run === undefined) throw unknownRun()
+        runId = runIdOf(run.row)
+        const { state } = run.row
         if (hasEnded(state) || state.kind === 'stopped') return state
         if (this.#watch === undefined) void this.#follow((this.#watch = signalSource()).signal)
+        cancelTimer?.()
+        cancelTimer = this.#afterDeadline(run, wake)
         await woken
       }
     } finally {
+      cancelTimer?.()
       signal.removeEventListener('abort', wake)
       waiters.delete(wake)
       if (waiters.size === 0) this.#waiters.delete(key)
@@ -52,6 +82,16 @@ export class Endings {
     }
   }
 
+  #afterDeadline(run: StoredRun, wake: () => void): Cancel | undefined {
+    const { engine, clock } = this.#member
+    const { deadlineAtMs } = run.row
+    if (deadlineAtMs === undefined || deadlineKeyOf(run.key, run.row) === undefined) return undefined
+    const leftMs = Math.max(0, Math.ceil(deadlineAtMs - clock.wallMs()))
+    return clock.after(Math.min(timerMsMax, leftMs + deadlineGraceMs), () => {
+      void enforceDeadline(engine, run, clock.wallMs()).catch(ignoreCardumenError).then(wake)
+    })
+  }
+
   async #follow(signal: Signal): Promise<void> {
     const { engine, clock } = this.#member
     // A watch alone may not keep the process alive.
@@ -60,7 +100,7 @@ export class Endings {
     while (!signal.aborted) {
       await watchFromNow(engine, endedPrefix, signal, {
         onListing: () => this.#wakeAll(),
-        onChange: ({ key }) => this.#wake(parseTimedKey(endedPrefix, key).key),
+        onChange: ({ key }) => this.#wake(key.slice(key.indexOf('/', endedPrefix.length) + 1)),
       }).catch(ignoreCardumenError)
       // The callers' own reads tell them if the engine has closed or failed.
       this.#wakeAll()

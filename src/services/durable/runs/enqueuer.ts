@@ -2,25 +2,32 @@
  * Stores the jobs that are started together, with one check of module and queue, one timer and one transaction for each
  * batch. A key that is in use fails only its own start.
  */
-import { operationsPerTransactionMax } from '../../../platform/engine.ts'
+import { type CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { type Entry, operationsPerTransactionMax } from '../../../platform/engine.ts'
 import { inlineBytesMax } from '../../contents/interface.ts'
-import { firstRow, startOf, together } from './changes.ts'
+import { firstRow, type RunChange, startOf, together } from './changes.ts'
 import { commitBytesMax } from './decisions.ts'
 import { type WriteGuard, request } from '../../../store/request.ts'
-import { readRunEntries, runKeyOf, runOf, type RunSpec } from './rows.ts'
-import { type Destination, type PlannedStart, type StartParts, type Starts, templateFor } from './starts.ts'
+import { operationsPerReplacementMax } from './key-reuse.ts'
+import { isUnreadable, readRunEntries, runKeyOf, runOf, runPrefix, type RunSpec } from './rows.ts'
+import {
+  type Destination,
+  type PlannedStart,
+  type Started,
+  type StartParts,
+  type Starts,
+  templateFor,
+} from './starts.ts'
 
-/** A job has its own row and one in the index. */
-const jobsPerCommitMax = operationsPerTransactionMax / 2
-
-/** By key, the runs that were in the way. */
-type Clashes = Map<string, { readonly existing: RunSpec; readonly wanted: RunSpec }>
+/** By key, the runs that were in the way, or why the start is refused. */
+type Clashes = Map<string, Started | CardumenError>
 
 interface Gathered {
   readonly first: PlannedStart
   readonly plans: Map<string, PlannedStart>
   readonly stored: Promise<Clashes>
   sizeBytes: number
+  operations: number
 }
 
 export class Enqueuer {
@@ -39,6 +46,7 @@ export class Enqueuer {
     const batch = this.#open !== undefined && fits(this.#open, plan) ? this.#open : this.#gather(plan)
     batch.plans.set(plan.key, plan)
     batch.sizeBytes += plan.input.length
+    batch.operations += operationsOf(plan)
     return batch.stored
   }
 
@@ -61,7 +69,7 @@ export class Enqueuer {
         if (this.#sent.get(queue) === sent) this.#sent.delete(queue)
       }
     })
-    const batch: Gathered = { first, plans: new Map(), stored, sizeBytes: 0 }
+    const batch: Gathered = { first, plans: new Map(), stored, sizeBytes: 0, operations: 0 }
     return (this.#open = batch)
   }
 
@@ -76,28 +84,57 @@ export class Enqueuer {
     const clashes: Clashes = new Map()
     const specs = new Map<string, RunSpec>()
     for (const [key, plan] of plans)
-      specs.set(key, this.#starts.specOf(templateFor(plan, destination), plan.input, nowMs))
+      specs.set(key, this.#starts.specOf(templateFor(plan, destination), plan.input, nowMs, plan.startId))
+    const replacements = new Map<string, RunChange>()
+    // Of several starts that replace each other, the last must win.
+    const mayBeOvertaken = [...plans.values()].every(({ replace }) => replace === undefined)
     while (specs.size > 0) {
       for (const [key, spec] of specs) {
         const { input } = plans.get(key) as PlannedStart
         if (input.length > inlineBytesMax)
           specs.set(key, { ...spec, input: await contents.store(input, runKeyOf(key)) })
       }
-      const committed = progress.transact(together(...Array.from(specs, ([key, spec]) => startOf(key, firstRow(spec)))))
-      onSent()
+      const changes = Array.from(specs, ([key, spec]) => replacements.get(key) ?? startOf(key, firstRow(spec)))
+      const committed = progress.transact(together(...changes))
+      if (mayBeOvertaken) onSent()
       if ((await committed).succeeded) break
-      for (const { key, row } of (await readRunEntries(member.engine, [...specs.keys()])).map(runOf)) {
-        clashes.set(key, { existing: row, wanted: specs.get(key) as RunSpec })
+      replacements.clear()
+      const meet = async (entry: Entry): Promise<void> => {
+        const key = entry.key.slice(runPrefix.length)
+        const next = await this.#meet(entry, specs.get(key) as RunSpec, plans.get(key) as PlannedStart)
+        if (next === undefined) return
+        if ('change' in next) return void replacements.set(key, next.change)
+        clashes.set(key, next)
         specs.delete(key)
       }
+      await Promise.all((await readRunEntries(member.engine, [...specs.keys()])).map(meet))
     }
     return clashes
   }
+
+  async #meet(
+    entry: Entry,
+    spec: RunSpec,
+    plan: PlannedStart,
+  ): Promise<Awaited<ReturnType<Starts['meet']>> | CardumenError> {
+    try {
+      return await this.#starts.meet(runOf(entry), spec, plan)
+    } catch (error) {
+      if (isCardumenError(error, 'run-exists') || isUnreadable(error)) return error
+      throw error
+    }
+  }
 }
 
-function fits({ first, plans, sizeBytes }: Gathered, plan: PlannedStart): boolean {
+/** A job has its own row, one in the index, and one for its deadline. */
+function operationsOf({ replace, deadlineMs }: PlannedStart): number {
+  if (replace?.includes('pending') === true) return operationsPerReplacementMax
+  return deadlineMs === Infinity ? 2 : 3
+}
+
+function fits({ first, plans, sizeBytes, operations }: Gathered, plan: PlannedStart): boolean {
   return (
-    plans.size < jobsPerCommitMax &&
+    operations + operationsOf(plan) <= operationsPerTransactionMax &&
     sizeBytes + plan.input.length <= commitBytesMax &&
     plan.url === first.url &&
     plan.functionName === first.functionName &&

@@ -1,21 +1,22 @@
 /** What tools may read of runs, and their purge. It needs only the engine, so it also works when that is too full to join. */
-import { decode } from '../../../base/codec/codec.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
+import { pagesOf } from '../../../kernel/engine-rows.ts'
 import { objectOf, optional, text } from '../../../kernel/schemas.ts'
 import { type Engine, type Entry, keyBytesMax, type Listing } from '../../../platform/engine.ts'
 import { type RowTable, valueOf } from '../../../store/rows.ts'
-import type { StoredValue } from '../../contents/interface.ts'
 import { modulePrefix } from './interface.ts'
 import { unreadOf } from './messages.ts'
 import { purgeRuns } from './retention.ts'
 import {
   existingRun,
+  flawOf,
   hasEnded,
   type InboxItem,
+  inboxItemOf,
+  inboxPrefixOf,
+  journalParts,
   livePrefix,
   readableRunOf,
-  readInbox,
-  readJournal,
   readRun,
   readRunEntries,
   runKeyOf,
@@ -24,17 +25,23 @@ import {
   type RunRow,
   type StoredEntry,
   type StoredRun,
+  unlessUnreadable,
 } from './rows.ts'
-import type { RunDescription, RunFilter, RunSummary, StepDescription } from '../types.ts'
+import { readSteps, shown, type StepPage, type StepRange } from './step-pages.ts'
+import { type Holdup, holdupOf, type ProblemOf } from './stuck-children.ts'
+import type { RunDescription, RunFilter, RunSummary } from '../types.ts'
 
 export { readRunEntries }
+export { removeDamagedRow, type UnreadableRow, unreadableRows } from './damaged-rows.ts'
+export { holdupBy } from './stuck-children.ts'
 
 const runsPerPage = 128
 const purgeAttempts = 3
 
-type ProblemOf = (row: RunRow) => string | undefined | Promise<string | undefined>
-
-export function matches({ state, functionName }: RunFilter, row: RunRow): boolean {
+function matches(
+  { state, functionName }: RunFilter,
+  row: { readonly state: Pick<RunRow['state'], 'kind'>; readonly functionName: string },
+): boolean {
   return (state ?? row.state.kind) === row.state.kind && (functionName ?? row.functionName) === row.functionName
 }
 
@@ -43,24 +50,97 @@ export function storedProblemOf({ state }: Pick<RunRow, 'state'>): string | unde
   return state.kind === 'stopped' ? state.message : 'trouble' in state ? state.trouble : undefined
 }
 
-/** @throws CardumenError `run-unknown`. */
+/** @throws CardumenError `run-unknown`, `option-invalid`; `state-damaged` or `state-newer` for the run's own row. */
 export async function describeRun(
   engine: Engine,
   key: string,
+  range: StepRange = {},
   problemOf: ProblemOf = storedProblemOf,
 ): Promise<RunDescription> {
+  return (await inspectRun(engine, key, range, problemOf)).description
+}
+
+/** The description, and where its steps are among all. */
+export async function inspectRun(
+  engine: Engine,
+  key: string,
+  range: StepRange,
+  problemOf: ProblemOf,
+): Promise<{ readonly description: RunDescription; readonly page: StepPage }> {
   const run = await existingRun(engine, key)
-  const [problem, journal, inbox] = await Promise.all([
-    problemOf(run.row),
-    readJournal(engine, key, run.row),
-    readInbox(engine, key),
+  const [trouble, page, inbox] = await Promise.all([
+    troubleOf(engine, run, problemOf),
+    readSteps(engine, run, range),
+    readableInbox(engine, key),
   ])
-  return descriptionOf(run, problem, journal, inbox)
+  const problem = trouble.problem ?? page.problem ?? inbox.problem
+  const isAsked = inbox.items.some(({ kind }) => kind === 'cancel')
+  const isCancelling = !hasEnded(run.row.state) && (isAsked || (await hasTimedOut(engine, run)))
+  const description = {
+    ...descriptionOf(run, problem, inbox.items),
+    ...trouble,
+    steps: page.steps,
+    ...(page.cursor !== undefined && { stepsCursor: page.cursor }),
+    isCancelling,
+  }
+  return { description, page }
+}
+
+/** A request to cancel stays in the inbox, but only the journal tells of a cancellation by the deadline. */
+async function hasTimedOut(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
+  if (row.deadlineAtMs === undefined) return false
+  let lastOrder: StoredEntry | undefined
+  try {
+    for await (const entries of journalParts(engine, key, row))
+      lastOrder = entries.findLast(({ kind }) => kind === 'cancelled' || kind === 'retried') ?? lastOrder
+  } catch (error) {
+    unlessUnreadable(error)
+  }
+  return lastOrder?.kind === 'cancelled'
+}
+
+async function troubleOf(engine: Engine, run: StoredRun, problemOf: ProblemOf): Promise<Partial<Holdup>> {
+  const problem = await problemOf(run.row)
+  return problem === undefined ? ((await holdupOf(engine, run, problemOf)) ?? {}) : { problem }
+}
+
+async function readableInbox(engine: Engine, key: string): Promise<{ items: InboxItem[]; problem?: string }> {
+  const inbox: { items: InboxItem[]; problem?: string } = { items: [] }
+  for await (const { entries } of pagesOf(engine, inboxPrefixOf(key)))
+    for (const entry of entries) {
+      const flaw = flawOf(() => inbox.items.push(inboxItemOf(entry)))
+      if (flaw !== undefined) inbox.problem ??= flaw.message
+    }
+  return inbox
+}
+
+/** A run that cannot be read counts as stopped, and has no function. */
+export async function summariesOf(
+  engine: Engine,
+  entries: readonly Entry[],
+  filter: RunFilter,
+  problemOf: ProblemOf,
+): Promise<RunSummary[]> {
+  const runs = entries.map((entry) => ({ entry, run: readableRunOf(entry) }))
+  return await Promise.all(
+    runs
+      .filter(({ run }) => matches(filter, run?.row ?? { state: { kind: 'stopped' }, functionName: '' }))
+      .map(async ({ entry, run }) =>
+        run === undefined
+          ? summaryOfUnreadable(entry)
+          : { ...summaryOf(run, undefined), ...(await troubleOf(engine, run, problemOf)) },
+      ),
+  )
+}
+
+function summaryOfUnreadable(entry: Entry): RunSummary & { readonly problem: string } {
+  const problem = flawOf(() => runOf(entry))?.message ?? ''
+  return { key: keyOfRun(entry), module: '', functionName: '', state: 'stopped', startedAtMs: 0, problem }
 }
 
 export async function* listRuns(engine: Engine, filter: RunFilter): AsyncGenerator<RunSummary> {
-  for await (const runs of pagesOfRuns(engine, filter))
-    yield* runs.map((run) => summaryOf(run, storedProblemOf(run.row)))
+  for await (const entries of pagesOfRuns(engine, filter))
+    yield* await summariesOf(engine, entries, filter, storedProblemOf)
 }
 
 /** Removes the ended runs that match and that `isChosen` accepts, and yields their number page by page. */
@@ -72,7 +152,7 @@ export async function* purgeMatching(
   const isPurged = (run: StoredRun): boolean =>
     hasEnded(run.row.state) && matches(filter, run.row) && isChosen(summaryOf(run, undefined))
   for await (const page of pagesOfRuns(engine, filter)) {
-    let runs = page.filter(isPurged)
+    let runs = page.flatMap((entry) => readableRunOf(entry) ?? []).filter(isPurged)
     // Runs are removed in groups, and one that has changed holds back its group.
     for (let attempt = 0; runs.length > 0 && attempt < purgeAttempts; attempt++) {
       const count = await purgeRuns(engine, runs)
@@ -87,14 +167,13 @@ export async function* purgeMatching(
   }
 }
 
-/** Leaves out rows that cannot be read. */
-async function* pagesOfRuns(engine: Engine, filter: RunFilter): AsyncGenerator<readonly StoredRun[]> {
+async function* pagesOfRuns(engine: Engine, filter: RunFilter): AsyncGenerator<readonly Entry[]> {
   for (let after: string | undefined = runKeyOf(filter.after ?? ''); after !== undefined; ) {
     const { entries, more }: Listing = await engine.list(runPrefix + (filter.prefix ?? ''), {
       after,
       entriesMax: runsPerPage,
     })
-    yield entries.flatMap((entry) => readableRunOf(entry) ?? []).filter(({ row }) => matches(filter, row))
+    yield entries
     after = more ? entries.at(-1)?.key : undefined
   }
 }
@@ -109,17 +188,31 @@ export interface IndexedRun {
   readonly since: number
   /** The id of its queue. */
   readonly queue: string | undefined
+  /** The key of the run that has started it, if that wants its outcome. */
+  readonly awaiter: string | undefined
   /** The last members that were seen to work on it, in order. */
   readonly members: readonly string[]
   /** What decides whether it is stuck; undefined once it has ended. Runs with the same `id` get the same answer. */
   readonly situation: (Pick<RunRow, 'state' | 'module'> & { readonly id: string }) | undefined
 }
 
-/** Undefined for a row that this version cannot read. */
-export function indexedRunOf(entry: Entry, before?: IndexedRun): IndexedRun | undefined {
+export function indexedRunOf(entry: Entry, before?: IndexedRun): IndexedRun {
   const run = readableRunOf(entry)
-  if (run === undefined) return undefined
-  const { state, module, tail, job, startedAtMs } = run.row
+  if (run === undefined) {
+    const summary = summaryOfUnreadable(entry)
+    const state = { kind: 'stopped', atMs: 0, message: summary.problem } as const
+    const situation = { state, module: '', id: entry.key }
+    return {
+      summary,
+      atMs: 0,
+      since: entry.createdRevision,
+      queue: undefined,
+      members: [],
+      awaiter: undefined,
+      situation,
+    }
+  }
+  const { state, module, tail, job, formerJob, parent, startedAtMs } = run.row
   const isEnded = hasEnded(state)
   const recorders = before?.members.length ? [...before.members, tail.at(-1)?.member] : tail.map(({ member }) => member)
   const members = [...recorders, state.kind === 'running' ? memberOf(state.owner) : undefined].filter(
@@ -129,7 +222,8 @@ export function indexedRunOf(entry: Entry, before?: IndexedRun): IndexedRun | un
     summary: summaryOf(run, undefined),
     atMs: isEnded ? state.atMs : startedAtMs,
     since: isEnded ? entry.revision : before?.situation === undefined ? entry.createdRevision : before.since,
-    queue: job?.queue,
+    queue: (job ?? formerJob)?.queue,
+    awaiter: parent?.awaits === true ? parent.key : undefined,
     members: members.filter((member, at) => members.indexOf(member, at + 1) < 0).slice(-membersPerRunMax),
     situation: isEnded ? undefined : { state, module, id: `${state.kind} ${module} ${causeOf(state)}` },
   }
@@ -141,8 +235,8 @@ function causeOf(state: RunRow['state']): string | undefined {
   return state.kind === 'waiting' ? state.trouble : undefined
 }
 
-/** The runs whose keys begin with the text. A row that this version cannot read is undefined. */
-export function runTable(keyPrefix = ''): RowTable<IndexedRun | undefined> {
+/** The runs whose keys begin with the text. */
+export function runTable(keyPrefix = ''): RowTable<IndexedRun> {
   return { prefix: runKeyOf(keyPrefix), read: (entry) => indexedRunOf(entry) }
 }
 
@@ -160,8 +254,9 @@ export const runningTable: RowTable<{ readonly key: string; readonly owner: Addr
 
 /** By key. */
 export async function errorsOfRuns(engine: Engine, keys: readonly string[]): Promise<Map<string, unknown>> {
-  const stored = keys.length === 0 ? [] : (await readRunEntries(engine, keys)).map(runOf)
-  return new Map(stored.map((run) => [run.key, descriptionOf(run, undefined, [], []).error]))
+  const stored =
+    keys.length === 0 ? [] : (await readRunEntries(engine, keys)).flatMap((entry) => readableRunOf(entry) ?? [])
+  return new Map(stored.map((run) => [run.key, descriptionOf(run, undefined, []).error]))
 }
 
 /** Undefined if there is no such run. `recorder` is the member that recorded its last step. */
@@ -171,7 +266,7 @@ export async function progressOf(
 ): Promise<
   { readonly owner: Address | undefined; readonly recorder: string | undefined; readonly isEnded: boolean } | undefined
 > {
-  const row = (await readRun(engine, key))?.row
+  const row = (await readRun(engine, key).catch(unlessUnreadable))?.row
   if (row === undefined) return undefined
   const { state, tail } = row
   return {
@@ -192,8 +287,9 @@ export const moduleTable = {
   },
 }
 
-export function summaryOf({ key, row }: StoredRun, problem: string | undefined): RunSummary {
-  const { module, functionName, state, startedAtMs, deadlineAtMs, parent, job, retries, failures } = row
+function summaryOf({ key, row }: StoredRun, problem: string | undefined): RunSummary {
+  const { module, functionName, state, startedAtMs, deadlineAtMs, parent, retries, failures } = row
+  const job = row.job ?? row.formerJob
   return {
     key,
     module,
@@ -214,12 +310,10 @@ export function summaryOf({ key, row }: StoredRun, problem: string | undefined):
 function descriptionOf(
   run: StoredRun,
   problem: string | undefined,
-  journal: readonly StoredEntry[],
   inbox: readonly InboxItem[],
-): RunDescription {
+): Omit<RunDescription, 'steps' | 'isCancelling'> {
   const { input, state, versions, failures, continuation, unfinished } = run.row
   const leftovers = hasEnded(state) ? [unfinished, unreadOf(inbox)].filter(Boolean).join(' ') : ''
-  const lastOrder = journal.findLast(({ kind }) => kind === 'cancelled' || kind === 'retried')
   return {
     ...summaryOf(run, problem ?? (leftovers || undefined)),
     input: shown(input),
@@ -233,45 +327,8 @@ function descriptionOf(
     ...(hasEnded(state) && { [state.kind === 'done' ? 'result' : 'error']: shown(state.value) }),
     ...(!hasEnded(state) && failures?.error !== undefined && { error: shown(failures.error) }),
     versions,
-    steps: stepsOf(journal),
     messages: inbox
       .filter((item) => item.kind === 'message')
       .map(({ name, value, atMs }) => ({ name, value: shown(value), sentAtMs: atMs })),
-    isCancelling: !hasEnded(state) && (lastOrder?.kind === 'cancelled' || inbox.some(({ kind }) => kind === 'cancel')),
   }
-}
-
-function stepsOf(journal: readonly StoredEntry[]): StepDescription[] {
-  const steps = new Map<string, StepDescription>()
-  const restate = (from: StepDescription['state'], state: StepDescription['state']): void => {
-    for (const [id, step] of steps) if (step.state === from) steps.set(id, { ...step, state })
-  }
-  for (const entry of journal) {
-    if (entry.kind === 'cancelled') restate('pending', 'cancelled')
-    else if (entry.kind === 'retried') restate('cancelled', 'pending')
-    else if (entry.kind !== 'threw') {
-      const { kind, name, type, atMs, member } = entry
-      const id = `${entry.occurrence} ${name}`
-      const before = steps.get(id)
-      steps.set(id, {
-        name,
-        type,
-        state: kind === 'done' || kind === 'failed' ? kind : 'pending',
-        attempt: 'attempt' in entry ? entry.attempt : (before?.attempt ?? 0),
-        atMs,
-        ...(member !== undefined && { member }),
-        ...('untilMs' in entry && entry.untilMs !== undefined && { untilMs: entry.untilMs }),
-        ...(before?.child !== undefined && { child: before.child, input: before.input }),
-        ...(kind === 'child' && { child: entry.key, input: shown(entry.value) }),
-        ...(kind === 'done' && { result: shown(entry.value) }),
-        ...((kind === 'failed' || kind === 'attempt') && { error: shown(entry.value) }),
-      })
-    }
-  }
-  return [...steps.values()]
-}
-
-/** Files are not read: those of one run may not fit into memory together. */
-function shown(value: StoredValue): unknown {
-  return value instanceof Uint8Array ? decode(value) : `[${value.sizeBytes} bytes, SHA-256 ${value.digest}]`
 }

@@ -29,6 +29,7 @@ const spec = objectOf({
   startedAtMs: finiteNumber(),
   deadlineAtMs: optional(finiteNumber()),
   retentionMs: checked('a duration', (value): value is number => typeof value === 'number' && value >= 0),
+  startId: optional(name),
   traceContext: optional(text(traceContextCharactersMax)),
 })
 
@@ -43,7 +44,12 @@ export const Runner = defineService('runner', {
     right: 'read',
     input: name,
     output: optional(
-      objectOf({ kind: oneOf('done', 'failed', 'cancelled'), atMs: finiteNumber(), value: storedValue }),
+      objectOf({
+        kind: oneOf('done', 'failed', 'cancelled'),
+        atMs: finiteNumber(),
+        value: storedValue,
+        startId: optional(name),
+      }),
     ),
   },
   /** Offers runs that are due or whose owner is gone. Returns how many this member took. */

@@ -13,9 +13,8 @@ import { follow, type Following } from '../../../kernel/follow.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { ExecutionEnd } from '../../../platform/journal.ts'
 import { type Entry, operationsPerTransactionMax } from '../../../platform/engine.ts'
-import { decodeRow } from '../../../store/rows.ts'
 import { contentBytesMax, inlineBytesMax } from '../../contents/interface.ts'
-import { type Batch, batchPrefixOf, endOfBatch } from './queue-rows.ts'
+import { type Batch, batchOf, batchPrefixOf, endOfBatch } from './queue-rows.ts'
 import { type RunChange, together, updateOf } from './changes.ts'
 import { afterFailure, commitBytesMax } from './decisions.ts'
 import { EarlyExecution } from './early-execution.ts'
@@ -269,10 +268,10 @@ export class JobBatches {
 
   async #execute(batch: JobBatch, row: BatchRow): Promise<void> {
     const { member, engine, closed } = this.#context
-    const jobs = decodeRow(row) as Batch
-    const turn = this.#turnFor(jobs)
+    const jobs = batchOf(row)
+    const turn = jobs && this.#turnFor(jobs)
     if (turn !== undefined) await turn
-    await batch.execute(jobs, row.revision)
+    if (jobs !== undefined) await batch.execute(jobs, row.revision)
     await retryInBackground(member.clock, closed, () => engine.transact({ then: endOfBatch(row.key) }))
   }
 }

@@ -12,7 +12,7 @@ import type { Engine } from '../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import type { Contents } from '../../contents/client.ts'
 import { contentBytesMax, heldConditions, inlineBytesMax } from '../../contents/interface.ts'
-import { deliveryOf, together } from './changes.ts'
+import { deliveryOf, type RunChange, together } from './changes.ts'
 import type { WriteGuard } from '../../../store/request.ts'
 import { existingRun, hasEnded, inboxPrefixOf, readInbox, scoped, type StoredRun } from './rows.ts'
 
@@ -44,6 +44,18 @@ export function unreadOf(inbox: Iterable<{ readonly kind: string; readonly name?
   if (names.length === 0) return undefined
   const count = names.length === 1 ? '1 message' : `${names.length} messages`
   return `It ended with ${count} that it had not received: ${[...new Set(names)].slice(0, 3).join(', ')}.`
+}
+
+/** Writes the count of messages again, so that the next one sorts after all that are unread. */
+export async function recountOf(engine: Engine, { key, row }: StoredRun): Promise<RunChange> {
+  const prefix = `${inboxPrefixOf(key)}m`
+  let [sent, least] = [row.received, 0]
+  for await (const { entries } of pagesOf(engine, prefix)) {
+    sent += entries.length
+    least = Number(entries.at(-1)?.key.slice(prefix.length) ?? -1) + 1
+  }
+  const value = encodeRow({ sent: Math.max(sent, least) })
+  return { conditions: [], then: [{ kind: 'put', key: sentPrefixOf(key), value }] }
 }
 
 export async function storeMessage(

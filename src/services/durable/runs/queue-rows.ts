@@ -18,8 +18,10 @@
  */
 import type { Address } from '../../../base/identifiers.ts'
 import { sortableNumber } from '../../../base/sortable-number.ts'
+import { attempt } from '../../../base/thrown.ts'
 import type { Priority } from '../../../kernel/service.ts'
 import type { Operation } from '../../../platform/engine.ts'
+import { decodeRow, type Row } from '../../../store/rows.ts'
 
 export const noGroup = ''
 
@@ -37,6 +39,7 @@ export interface JobPlacement {
 export interface IndexedRun {
   readonly module: string
   readonly job?: JobPlacement | undefined
+  readonly formerJob?: JobPlacement | undefined
   readonly state:
     | { readonly kind: 'ready'; readonly sinceMs: number }
     | { readonly kind: 'waiting'; readonly wakeAtMs: number | undefined }
@@ -55,7 +58,9 @@ export function queuePrefixOf(id: string, part?: 'ready' | 'waiting' | 'running'
 }
 
 /** The key of a run's index row in its queue, if it has one. */
-export function jobKeyOf(key: string, { job, module, state }: IndexedRun): string | undefined {
+export function jobKeyOf(key: string, run: IndexedRun): string | undefined {
+  const { module, state } = run
+  const job = run.job ?? (state.kind === 'failed' || state.kind === 'stopped' ? run.formerJob : undefined)
   if (job === undefined || state.kind === 'done' || state.kind === 'cancelled') return undefined
   const prefix = queuePrefixOf(job.queue, state.kind === 'stopped' ? 'failed' : state.kind)
   const group = JSON.stringify(job.group)
@@ -63,6 +68,22 @@ export function jobKeyOf(key: string, { job, module, state }: IndexedRun): strin
   if (state.kind === 'ready')
     return `${prefix}${JSON.stringify(module)}/${job.priority}/${group}/${sortableNumber(state.sinceMs)}.${ordinal(job.order)}/${key}`
   return `${prefix}${sortableNumber(state.kind === 'waiting' ? (state.wakeAtMs ?? Infinity) : state.atMs)}/${key}`
+}
+
+/** The JSON string that begins at `start`, with its quotes. */
+export function quotedAt(key: string, start: number): string {
+  let end = start + 1
+  while (end < key.length && key[end] !== '"') end += key[end] === '\\' ? 2 : 1
+  return key.slice(start, end + 1)
+}
+
+/** The inverse of `jobKeyOf`. */
+export function runOfJobKey(jobKey: string): string {
+  const [, id = '', state = ''] = jobKey.split('/', 3)
+  let start = `${queuePrefixOf(id)}${state}/`.length
+  for (let fields = state === 'ready' ? 4 : 1; fields > 0; fields--)
+    start = jobKey.indexOf('/', start + (jobKey[start] === '"' ? quotedAt(jobKey, start).length : 0)) + 1
+  return jobKey.slice(start)
 }
 
 export function batchPrefixOf(runner: Address): string {
@@ -73,6 +94,18 @@ export function batchPrefixOf(runner: Address): string {
 export function batchMarkOf(batchKey: string): string {
   const [runner, id = '', name] = batchKey.split('/').slice(2)
   return `${queuePrefixOf(id, 'batch')}${runner}/${name}`
+}
+
+/** The inverse of `batchMarkOf`. */
+export function batchKeyOf(mark: string): string {
+  const [, id, , runner, name] = mark.split('/')
+  return `${batchPrefixOf(runner as Address)}${id}/${name}`
+}
+
+/** Undefined if the row cannot be read. Such a batch has no jobs: it is ended, and the queue hands them out again. */
+export function batchOf(row: Row): Batch | undefined {
+  const batch = attempt(() => decodeRow(row) as Partial<Batch>)
+  return typeof batch?.module === 'string' && Array.isArray(batch.keys) ? (batch as Batch) : undefined
 }
 
 /** Ends a batch. Those of its jobs that are still ready are handed out again. */

@@ -2,31 +2,42 @@
 import { ignoreCardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { compareCodePoints } from '../../../base/text.ts'
+import { attempt } from '../../../base/thrown.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import { type Engine, type Operation, operationsPerTransactionMax } from '../../../platform/engine.ts'
 import { parseTimedKey } from '../../../store/due-index.ts'
-import { jobKeyOf } from './queue-rows.ts'
+import { decodeRow } from '../../../store/rows.ts'
 import { unchanged, updateOf } from './changes.ts'
+import { repairIndexRows } from './index-repair.ts'
 import { sentPrefixOf } from './messages.ts'
 import {
+  type EndedState,
   endedPrefix,
   inboxPrefixOf,
   indexKeyOf,
+  indexKeysOf,
   journalPrefixOf,
   readableRunOf,
   readRunEntries,
+  replacedPrefix,
   runKeyOf,
   type StoredRun,
 } from './rows.ts'
 
 /** A run also stays this long beyond its retention, so that waiting callers can read its result. */
 export const sweepEveryMs = 10_000
+const replacedKeptMs = 60_000
 const runsAtOnce = 128
 const deletionsAtOnce = operationsPerTransactionMax / 2
 const plainRunsAtOnce = Math.floor(operationsPerTransactionMax / 3)
 const partPrefixesOf = [journalPrefixOf, inboxPrefixOf, sentPrefixOf]
+
+export interface ReplacedRow {
+  readonly state: EndedState
+  readonly replacedAtMs: number
+}
 
 interface Removal {
   readonly run: StoredRun
@@ -38,9 +49,12 @@ interface Removal {
 export async function removeExpiredRuns(
   { engine, clock }: Pick<Member, 'engine' | 'clock'>,
   signal: Signal,
+  afterSweep: () => Promise<void>,
 ): Promise<void> {
   while (!signal.aborted) {
     await sweep(engine, clock.wallMs() - sweepEveryMs, signal).catch(ignoreCardumenError)
+    await sweepReplaced(engine, clock.wallMs() - replacedKeptMs).catch(ignoreCardumenError)
+    await afterSweep().catch(ignoreCardumenError)
     await sleep(clock, sweepEveryMs, signal, { background: true }).catch(() => undefined)
   }
 }
@@ -54,12 +68,28 @@ async function sweep(engine: Engine, untilMs: number, signal: Signal): Promise<v
   }
 }
 
+async function sweepReplaced(engine: Engine, untilMs: number): Promise<void> {
+  for await (const { entries } of pagesOf(engine, replacedPrefix)) {
+    const due = entries.filter(
+      (entry) => !((attempt(() => decodeRow(entry) as ReplacedRow)?.replacedAtMs ?? 0) > untilMs),
+    )
+    while (due.length > 0)
+      await engine.transact({ then: due.splice(-deletionsAtOnce).map(({ key }) => deletionOf(key)) })
+  }
+}
+
 async function removeIndexed(engine: Engine, indexKeys: readonly string[]): Promise<void> {
   const due = new Set<string | undefined>(indexKeys)
   const keys = indexKeys.map((indexKey) => parseTimedKey(endedPrefix, indexKey).key)
   const read = (await readRunEntries(engine, keys)).flatMap((entry) => readableRunOf(entry) ?? [])
   const runs = read.filter(({ key, row }) => due.has(indexKeyOf(key, row)))
   await removeAll(engine, runs, (_, error) => ignoreCardumenError(error) ?? 0)
+  if (runs.length < indexKeys.length) await repairIndexRows(engine, keys, indexKeys)
+}
+
+/** Removes an ended run, unless it has changed since it was read. `last` is written with the deletion of its own row. */
+export async function removeRun(engine: Engine, run: StoredRun, last: readonly Operation[]): Promise<void> {
+  await remove(engine, { run, keys: [...ownKeysOf(run), ...(await partKeysOf(engine, run.key))] }, last)
 }
 
 /**
@@ -91,7 +121,7 @@ async function removeAll(
   const found = await Promise.all(partPrefixesOf.map((prefixOf) => thoseWithRows(engine, runs, prefixOf)))
   const withParts = new Set(found.flat())
   const counts = [...withParts].map(async (run) => {
-    const removal = { run, keys: [...ownKeysOf(run), ...(await partKeysOf(engine, run))] }
+    const removal = { run, keys: [...ownKeysOf(run), ...(await partKeysOf(engine, run.key))] }
     return await remove(engine, removal).then(Number, (error: unknown) => onFailed([removal], error))
   })
   for (const plain = runs.filter((run) => !withParts.has(run)); plain.length > 0; ) {
@@ -128,22 +158,22 @@ async function thoseWithRows(
 }
 
 function ownKeysOf({ key, row }: StoredRun): string[] {
-  return [runKeyOf(key), indexKeyOf(key, row), jobKeyOf(key, row)].filter((each) => each !== undefined)
+  return [runKeyOf(key), ...indexKeysOf(key, row)]
 }
 
 function deletionOf(key: string): Operation {
   return { kind: 'delete', key }
 }
 
-async function partKeysOf(engine: Engine, run: StoredRun): Promise<string[]> {
+export async function partKeysOf(engine: Engine, key: string): Promise<string[]> {
   const keys: string[] = []
-  for (const prefix of partPrefixesOf.map((prefixOf) => prefixOf(run.key)))
+  for (const prefix of partPrefixesOf.map((prefixOf) => prefixOf(key)))
     for await (const { entries } of pagesOf(engine, prefix)) keys.push(...entries.map((entry) => entry.key))
   return keys
 }
 
 /** The run's own row goes last, so that a new run with its key finds nothing of the old one. False if it has changed. */
-async function remove(engine: Engine, removal: Removal): Promise<boolean> {
+async function remove(engine: Engine, removal: Removal, last: readonly Operation[] = []): Promise<boolean> {
   let { run } = removal
   const keys = [...removal.keys]
   if (keys.length > deletionsAtOnce) {
@@ -153,7 +183,7 @@ async function remove(engine: Engine, removal: Removal): Promise<boolean> {
   }
   while (keys.length > 0) {
     const batch = keys.splice(-(keys.length % deletionsAtOnce || deletionsAtOnce))
-    const then = batch.map(deletionOf)
+    const then = [...batch.map(deletionOf), ...(keys.length === 0 ? last : [])]
     if (!(await engine.transact({ conditions: [unchanged(run)], then })).succeeded) return false
   }
   return true

@@ -15,10 +15,16 @@
  *
  * A queued job also has a row in its queue (`queue-rows.ts`); while it is ready or waiting, it has only that.
  *
+ *     durable/deadline/TIME/KEY         a second index row, for a run that may wait beyond its deadline (`deadlines.ts`)
+ *     durable/ended/~aside/KEY          takes the place of the index rows of a run that cannot be read (`index-repair.ts`)
+ *     durable/ended/~replaced.ID/KEY    the outcome of a run whose key another has taken (`key-reuse.ts`)
+ *
+ * The last two are below `ended` because callers that wait for a run watch that prefix.
+ *
  * Quoted parts are JSON strings, so that none is a prefix of another. Values begin with the number of their format.
  * Within a format, fields may be added but never renamed.
  */
-import { CardumenError, ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, ignoreCardumenError, isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import type { Address, Revision } from '../../../base/identifiers.ts'
 import { malformed, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { JobSettings, Retries } from '../../../platform/job-options.ts'
@@ -28,13 +34,19 @@ import type { TraceContext } from '../../../platform/tracer.ts'
 import { timedKey } from '../../../store/due-index.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import type { StoredValue } from '../../contents/interface.ts'
-import type { JobPlacement } from './queue-rows.ts'
+import { jobKeyOf, type JobPlacement } from './queue-rows.ts'
+import { runStates } from '../types.ts'
+
+const pagesPerRead = 128
 
 export const runPrefix = 'durable/run/'
 export const livePrefix = 'durable/live/'
 export const readyPrefix = 'durable/ready/'
 export const timerPrefix = 'durable/timer/'
 export const endedPrefix = 'durable/ended/'
+export const deadlinePrefix = 'durable/deadline/'
+export const asidePrefix = `${endedPrefix}~aside/`
+export const replacedPrefix = `${endedPrefix}~replaced.`
 
 /** The same shape, with a large `value` replaced by a reference. */
 export type Stored<Of> = Of extends { readonly value: Uint8Array }
@@ -83,7 +95,9 @@ export interface RunSpec {
   /** How long the run is kept after its end. May be Infinity. */
   readonly retentionMs: number
   /** The key of the run that started this one, and whether it gets the outcome. */
-  readonly parent?: { readonly key: string; readonly awaits: boolean } | undefined
+  readonly parent?: { readonly key: string; readonly awaits: boolean; readonly id?: string } | undefined
+  /** Tells this start from others with the same key. A run whose key was drawn needs none. */
+  readonly startId?: string | undefined
   readonly job?: JobPlacement | undefined
   readonly delayMs?: number
   readonly retries?: Retries
@@ -110,6 +124,8 @@ export interface RunRow extends RunSpec {
   readonly continuation?: Continuation
   /** What its function left unfinished when it returned, as a sentence. */
   readonly unfinished?: string | undefined
+  /** Takes the place of `job` while the run cleans up, for which it does not wait in its queue. */
+  readonly formerJob?: JobPlacement | undefined
   /** Its retention is over and its journal is gone, so it cannot be retried. */
   readonly isBeingRemoved?: true
 }
@@ -141,6 +157,15 @@ export function isJob({ job, delayMs, retries }: JobSettings<unknown>): boolean 
 /** Such a run has nothing to clean up, and calling its function might do its work. So it is ended without its code. */
 export function isUntouched(row: RunRow): boolean {
   return row.hasSteps !== true && row.pages === 0 && row.tail.every(({ kind }) => kind === 'retried')
+}
+
+/** Tells a run from earlier and later ones with its key. */
+export function runIdOf({ startId, startedAtMs }: RunSpec): string {
+  return startId ?? String(startedAtMs)
+}
+
+export function replacedKeyOf(key: string, runId: string): string {
+  return `${replacedPrefix}${runId}/${key}`
 }
 
 export function runKeyOf(key: string): string {
@@ -187,6 +212,17 @@ export function indexKeyOf(key: string, { state, module, retentionMs, job }: Run
   if (state.kind === 'ready') return timedKey(scoped(readyPrefix, module), state.sinceMs, key)
   if (state.kind === 'waiting') return timedKey(scoped(timerPrefix, module), state.wakeAtMs, key)
   return timedKey(endedPrefix, state.kind === 'stopped' ? Number.POSITIVE_INFINITY : state.atMs + retentionMs, key)
+}
+
+/** A run with records that is not in a queue has no such row: it is ready, or wakes by its deadline. */
+export function deadlineKeyOf(key: string, row: RunRow): string | undefined {
+  const { deadlineAtMs, state, job } = row
+  if (deadlineAtMs === undefined || (state.kind !== 'ready' && state.kind !== 'waiting')) return undefined
+  return job === undefined && !isUntouched(row) ? undefined : timedKey(deadlinePrefix, deadlineAtMs, key)
+}
+
+export function indexKeysOf(key: string, row: RunRow): string[] {
+  return [indexKeyOf(key, row), jobKeyOf(key, row), deadlineKeyOf(key, row)].filter((each) => each !== undefined)
 }
 
 /** The fields that every run or job has are stored by position, which halves its row. Others keep their names. */
@@ -242,8 +278,8 @@ export function encodeRun(row: RunRow): Uint8Array {
 
 export function runOf(entry: Pick<Entry, 'key' | 'value' | 'revision'>): StoredRun {
   const content = decodeRow(entry)
-  if (!Array.isArray(content)) throw malformed(entry.key)
-  const packed = content as unknown as PackedRun
+  if (!isPackedRun(content)) throw malformed(entry.key)
+  const packed = content
   const placement = packed[11]
   const row = {
     module: packed[0],
@@ -261,6 +297,50 @@ export function runOf(entry: Pick<Entry, 'key' | 'value' | 'revision'>): StoredR
     ...packed[12],
   }
   return { key: entry.key.slice(runPrefix.length), row, revision: entry.revision }
+}
+
+/** Checks what readers rely on without asking. */
+function isPackedRun(content: object): content is PackedRun {
+  if (!Array.isArray(content) || typeof content[0] !== 'string' || typeof content[7] !== 'number') return false
+  const kind = (content[5] as Partial<StoredState> | undefined)?.kind
+  return kind !== undefined && runStates.includes(kind) && Array.isArray(content[6]) && isJournalPart(content[8])
+}
+
+function isJournalPart(content: unknown): content is StoredEntry[] {
+  return Array.isArray(content) && content.every(hasKind)
+}
+
+function hasKind(content: unknown): boolean {
+  return typeof (content as { readonly kind?: unknown } | undefined)?.kind === 'string'
+}
+
+export function journalPageOf(entry: Pick<Entry, 'key' | 'value'>): readonly StoredEntry[] {
+  const content = decodeRow(entry)
+  if (isJournalPart(content)) return content
+  throw malformed(entry.key)
+}
+
+export function inboxItemOf(entry: Pick<Entry, 'key' | 'value'>): InboxItem {
+  const content = decodeRow(entry)
+  if (hasKind(content)) return content as InboxItem
+  throw malformed(entry.key)
+}
+
+/** Whether the error is about one row, which is damaged or in a later format. */
+export function isUnreadable(error: unknown): error is CardumenError {
+  return isCardumenError(error, 'state-damaged') || isCardumenError(error, 'state-newer')
+}
+
+export const unlessUnreadable = recoverWith(undefined, 'state-damaged', 'state-newer')
+
+/** The error with which `read` refuses a row, if it does. */
+export function flawOf(read: () => unknown): CardumenError | undefined {
+  try {
+    return void read()
+  } catch (error) {
+    if (isUnreadable(error)) return error
+    throw error
+  }
 }
 
 export async function readRun(engine: Engine, key: string): Promise<StoredRun | undefined> {
@@ -292,19 +372,40 @@ export async function readJournal(
   fromPage = 0,
 ): Promise<readonly StoredEntry[]> {
   if (row.pages === fromPage) return row.tail
-  const after = fromPage === 0 ? undefined : pageKeyOf(key, fromPage - 1)
-  const pages = (await readAll(engine, journalPrefixOf(key), after)) as StoredEntry[][]
-  return [...pages.slice(0, row.pages - fromPage), row.tail].flat()
+  const parts: (readonly StoredEntry[])[] = []
+  for await (const part of journalParts(engine, key, row, fromPage)) parts.push(part)
+  return parts.flat()
+}
+
+/** The pages from the number `from`, and then the tail. @throws CardumenError `state-damaged`, `state-newer`. */
+export async function* journalParts(
+  engine: Engine,
+  key: string,
+  row: RunRow,
+  from = 0,
+): AsyncGenerator<readonly StoredEntry[]> {
+  const prefix = journalPrefixOf(key)
+  for (let page = from; page < row.pages; ) {
+    const after = page === 0 ? prefix : pageKeyOf(key, page - 1)
+    const { entries } = await engine.list(prefix, { after, entriesMax: Math.min(pagesPerRead, row.pages - page) })
+    for (const entry of entries.length > 0 ? entries : [undefined]) {
+      const wanted = pageKeyOf(key, page++)
+      // A replay would repeat the steps of a page that is missing.
+      if (entry?.key !== wanted) throw missingRow(wanted)
+      yield journalPageOf(entry)
+    }
+  }
+  yield row.tail
+}
+
+export function missingRow(key: string): CardumenError {
+  return new CardumenError('state-damaged', `The row ${key} is missing; restore the state from a backup.`)
 }
 
 export async function readInbox(engine: Engine, key: string): Promise<readonly InboxItem[]> {
-  return (await readAll(engine, inboxPrefixOf(key))) as InboxItem[]
-}
-
-async function readAll(engine: Engine, prefix: string, after?: string): Promise<object[]> {
-  const rows: object[] = []
-  for await (const page of pagesOf(engine, prefix, after)) rows.push(...page.entries.map(decodeRow))
-  return rows
+  const items: InboxItem[] = []
+  for await (const page of pagesOf(engine, inboxPrefixOf(key))) items.push(...page.entries.map(inboxItemOf))
+  return items
 }
 
 export async function existingRun(engine: Engine, key: string): Promise<StoredRun> {

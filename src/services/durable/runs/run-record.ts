@@ -11,7 +11,7 @@ import type { Owned } from '../../../kernel/ownership.ts'
 import type { Arrival, Entry, ReplayEnd, RunHistory } from '../../../platform/journal.ts'
 import { encodeRow } from '../../../store/rows.ts'
 import { inlineBytesMax, type StoredValue } from '../../contents/interface.ts'
-import { noChange, type RunChange, together, writesOf } from './changes.ts'
+import { noChange, outOfQueue, type RunChange, together, writesOf } from './changes.ts'
 import { appended, arrivalOf, commitsOf } from './decisions.ts'
 import { awaitedChildren, cancellationOfChild, reportToParent, type RunStores, startOfChild } from './children.ts'
 import { retryInBackground } from '../../../store/retry.ts'
@@ -193,7 +193,7 @@ export class RunRecord {
       stored.push({ member, ...(isStoredAsItIs(entry) ? entry : await this.#prepare(entry)) })
     const isProgress = entries.length > 0 || parting?.state.kind === 'done'
     const grown = isProgress ? appended(this.#key, this.#row, stored, this.version) : { row: this.#row, writes: [] }
-    const row = parting === undefined ? grown.row : { ...grown.row, ...parting }
+    const row = parting === undefined ? grown.row : { ...grown.row, ...parting, ...this.#placeAfter(parting) }
     const needsQuiet = row.state.kind === 'waiting' || row.state.kind === 'stopped'
     const own: RunChange = {
       conditions: needsQuiet ? [{ kind: 'absent', key: this.#bellKey }] : [],
@@ -207,6 +207,11 @@ export class RunRecord {
     this.#row = row
     for (const entry of entries) this.inbox.delete(arrivalOf(entry) ?? '')
     return true
+  }
+
+  /** A job that is given up in the middle of its cleanup does not wait in its queue again. */
+  #placeAfter({ state }: Parting): Partial<RunRow> {
+    return this.isCancelAsked && !hasEnded(state) ? outOfQueue(this.#row) : {}
   }
 
   /** Does what must be durable before the entry is, and returns its stored form. */

@@ -9,22 +9,23 @@ import { memberOf } from '../../../base/identifiers.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Transaction } from '../../../platform/engine.ts'
 import { executionsMax } from '../../../platform/workers.ts'
-import { firstRow, noChange, type RunChange, startOf, together, updateOf } from './changes.ts'
+import { firstRow, noChange, outOfQueue, type RunChange, startOf, together, updateOf } from './changes.ts'
 import { afterLoss } from './decisions.ts'
 import type { EarlyExecution } from './early-execution.ts'
 import { type Code, OwnedRun, type RunContext } from './owned-run.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import {
-  type EndedState,
+  cancelItem,
+  inboxPrefixOf,
   isUntouched,
   readRun,
+  type RunRow,
   runKeyOf,
   runOf,
-  type RunRow,
   type RunSpec,
   type StoredRun,
 } from './rows.ts'
-import { runnerKeyOf } from './runners.ts'
+import { runnerKeyOf, type ToldOutcome } from './runners.ts'
 
 interface Claimed {
   readonly run: StoredRun
@@ -38,7 +39,7 @@ interface Slot {
   run: OwnedRun | undefined
   /** The bell can ring before the answer to the claim arrives. */
   isRung: boolean
-  outcome: Promise<EndedState | undefined> | undefined
+  outcome: Promise<ToldOutcome | undefined> | undefined
 }
 
 export class RunTable {
@@ -77,7 +78,13 @@ export class RunTable {
     return this.#admit(key, false, async () => {
       const run = await readRun(engine, key)
       if (run === undefined) return undefined
-      const { row, guard } = withoutOwner(member, run)
+      const orphan = withoutOwner(member, run)
+      const { guard } = orphan
+      const isCleaningUp =
+        orphan.row !== run.row &&
+        run.row.job !== undefined &&
+        (await engine.get(inboxPrefixOf(key) + cancelItem.id)) !== undefined
+      const row = isCleaningUp ? { ...orphan.row, ...outOfQueue(run.row) } : orphan.row
       const code =
         row.job === undefined && isDue(row, member.clock.wallMs()) ? await this.#context.codeOf(row.module) : undefined
       if (code === undefined)
@@ -103,7 +110,7 @@ export class RunTable {
     return await this.#admit(key, false, () => retryInBackground(member.clock, closed, claim), early)
   }
 
-  outcome(key: string): Promise<EndedState | undefined> | undefined {
+  outcome(key: string): Promise<ToldOutcome | undefined> | undefined {
     return this.#slots.get(key)?.outcome
   }
 
@@ -145,14 +152,16 @@ export class RunTable {
     slot: Slot,
     claiming: Promise<Claimed | undefined>,
     isNew: boolean,
-  ): Promise<EndedState | undefined> {
+  ): Promise<ToldOutcome | undefined> {
     try {
       const claimed = await claiming
       if (claimed === undefined) return undefined
       slot.run = new OwnedRun(this.#context, claimed.run, claimed.wasUntouched, slot.early)
       if (slot.isRung) slot.run.ring()
       if (this.#isDraining) slot.run.drain()
-      return await slot.run.execute(claimed.code, isNew)
+      const { startId } = claimed.run.row
+      const end = await slot.run.execute(claimed.code, isNew)
+      return startId === undefined ? end : end && { ...end, startId }
     } catch (error) {
       return ignoreCardumenError(error)
     } finally {

@@ -23,10 +23,12 @@ const shortCut = { timeoutMs: 1_000 }
 const loadAskedMs = 50
 const loadTrustedMs = 1_000
 
+export type ToldOutcome = EndedState & Pick<RunSpec, 'startId'>
+
 /** The member that a new run goes to. See `Runner`. */
 export interface FirstOwner {
   start(key: string, spec: RunSpec): Promise<boolean>
-  outcome(key: string): Promise<EndedState | undefined> | undefined
+  outcome(key: string): Promise<ToldOutcome | undefined> | undefined
 }
 
 export interface RunnerRow {

@@ -191,9 +191,9 @@ export class DurableServer {
     const served = await this.#member.serve(
       Runner,
       {
-        start: async ({ key, spec: { traceContext, ...untraced } }) => {
+        start: async ({ key, spec: { traceContext, startId, ...rest } }) => {
           // An undefined field would be stored with its name.
-          const spec = traceContext === undefined ? untraced : { ...untraced, traceContext }
+          const spec = { ...rest, ...(traceContext && { traceContext }), ...(startId && { startId }) }
           return (await table.start(key, spec)) ? table.size : undefined
         },
         outcome: (key) => table.outcome(key),

@@ -17,14 +17,15 @@ import type { Contents } from '../../contents/client.ts'
 import type { StoredValue } from '../../contents/interface.ts'
 import { firstRow, isSameCall, noChange, type RunChange, startOf } from './changes.ts'
 import { checkText, encodeAs } from '../../../store/request.ts'
-import { readRun, runKeyOf, type RunSpec } from './rows.ts'
-import type { QueueTarget, RunCallOptions, StartOptions } from '../types.ts'
+import { isOver, isPending, replaceablesOf, replacementOf, vacate } from './key-reuse.ts'
+import { deadlinePrefix, readRun, runIdOf, runKeyOf, type RunSpec, type StoredRun } from './rows.ts'
+import type { QueueTarget, Replaceable, RunCallOptions, StartOptions } from '../types.ts'
 import type { Versions } from './versions.ts'
 
 const keyCharactersMax = 200
 const retentionDaysDefault = 7
 const retentionMsDefault = retentionDaysDefault * 86_400_000
-const optionNames = ['key', 'deadlineMs', 'retentionMs', ...jobOptionNames, 'timeoutMs', 'signal']
+const optionNames = ['key', 'replace', 'deadlineMs', 'retentionMs', ...jobOptionNames, 'timeoutMs', 'signal']
 const optionsOfWith = new Set([...optionNames, 'idempotent', 'on', 'allocation', 'onProgress'])
 
 interface Call {
@@ -42,8 +43,21 @@ export interface PlannedStart extends Call, RunCallOptions {
   readonly url: string
   readonly key: string
   readonly isKeyDrawn: boolean
+  /** Undefined if the key is drawn. */
+  readonly startId: string | undefined
+  readonly replace: readonly Replaceable[] | undefined
   readonly settings: JobSettings<QueueTarget>
 }
+
+/** The run that a start has created or found. */
+export interface Started {
+  readonly isNew: boolean
+  /** Undefined if the key was drawn. */
+  readonly runId: string | undefined
+}
+
+/** What a start needs to know about a run that has its key. */
+type Claim = Pick<PlannedStart, 'key'> & Partial<Pick<PlannedStart, 'isKeyDrawn' | 'startId' | 'replace'>>
 
 /** Templates are stored: fields may be added, never renamed. */
 export interface RunTemplate extends Call, JobSettings {
@@ -68,6 +82,7 @@ export class Starts {
   readonly #parts: StartParts
   #keysDrawn = 0
   #jobsAdded = 0
+  #startsWithKey = 0
 
   constructor(parts: StartParts) {
     this.#parts = parts
@@ -101,6 +116,8 @@ export class Starts {
       input,
       key,
       isKeyDrawn,
+      startId: isKeyDrawn ? undefined : this.#drawStartId(),
+      replace: replaceablesOf(options),
       deadlineMs,
       retentionMs,
       settings,
@@ -123,23 +140,61 @@ export class Starts {
     return templateFor(plan, await this.destinationOf(plan))
   }
 
-  /** See `changeFrom`. Reads nothing if the key was drawn. */
+  /**
+   * See `changeFrom`. Reads nothing if the key was drawn. Unless it replaces a run that has not begun, the change has at
+   * most two operations: the index row of a deadline is written beforehand, since it does no harm without its run.
+   */
   async changeOf(plan: PlannedStart, destination: Destination): Promise<RunChange> {
-    return await this.changeFrom(templateFor(plan, destination), plan.key, plan.isKeyDrawn)
+    const change = await this.#changeFor(templateFor(plan, destination), plan, plan.isKeyDrawn)
+    const early = change.then.find(({ kind, key }) => kind === 'put' && key.startsWith(deadlinePrefix))
+    if (early === undefined) return change
+    await this.#parts.member.engine.transact({ then: [early] })
+    return { ...change, then: change.then.filter((write) => write !== early) }
   }
 
   /**
-   * At most two conditions and two operations; none if the key has a run of the same call. If a condition fails, call
+   * At most two conditions and three operations; none if the key has a run of the same call. If a condition fails, call
    * this again. One transaction must not have two changes for one key.
+   * @param startId - lets a repeated attempt recognise its own run, even if the retention of that is over.
    * @throws CardumenError `run-exists`, and what the engine throws.
    */
-  async changeFrom(template: RunTemplate, key: string, isKeyNew = false): Promise<RunChange> {
+  changeFrom(template: RunTemplate, key: string, startId?: string): Promise<RunChange> {
+    return this.#changeFor(template, { key, startId }, false)
+  }
+
+  async #changeFor(template: RunTemplate, claim: Claim, isKeyNew: boolean): Promise<RunChange> {
     const { member, contents } = this.#parts
-    const spec = this.specOf(template, await contents.store(template.input, runKeyOf(key)))
-    const existing = isKeyNew ? undefined : await readRun(member.engine, key)
-    if (existing === undefined) return startOf(key, firstRow(spec))
-    checkSameCall(existing.row, spec, `The key ${JSON.stringify(key)}`)
-    return noChange
+    const { key, startId } = claim
+    for (;;) {
+      const spec = this.specOf(template, await contents.store(template.input, runKeyOf(key)), undefined, startId)
+      const existing = isKeyNew ? undefined : await readRun(member.engine, key)
+      if (existing === undefined) return startOf(key, firstRow(spec))
+      const next = await this.meet(existing, spec, claim)
+      if (next !== undefined) return 'isNew' in next ? noChange : next.change
+    }
+  }
+
+  /**
+   * Decides about the run that has the key of a start. Resolves to that run if it stays, to the change that replaces it, or
+   * to undefined if the start should try again.
+   * @throws CardumenError `run-exists`, and what the engine throws.
+   */
+  async meet(
+    existing: StoredRun,
+    spec: RunSpec,
+    { key, isKeyDrawn, startId, replace }: Claim,
+  ): Promise<Started | { readonly change: RunChange } | undefined> {
+    const { member, contents } = this.#parts
+    const { engine, clock } = member
+    const { row } = existing
+    // An earlier attempt of this very start has succeeded without its knowledge.
+    if (isKeyDrawn === true || (startId !== undefined && startId === row.startId))
+      return { isNew: true, runId: startId }
+    if (isOver(row, clock.wallMs(), replace)) return void (await vacate({ engine, contents }, existing, clock.wallMs()))
+    if (replace?.includes('pending') === true && (await isPending(engine, existing)))
+      return { change: replacementOf(existing, spec, clock.wallMs()) }
+    checkSameCall(row, spec, key)
+    return { isNew: false, runId: runIdOf(row) }
   }
 
   /** Finds the queue that a step has named by its path. */
@@ -155,7 +210,12 @@ export class Starts {
     }
   }
 
-  specOf(template: RunTemplate, input: StoredValue, startedAtMs: number = this.#parts.member.clock.wallMs()): RunSpec {
+  specOf(
+    template: RunTemplate,
+    input: StoredValue,
+    startedAtMs: number = this.#parts.member.clock.wallMs(),
+    startId?: string,
+  ): RunSpec {
     const { module, functionName, deadlineMs, retentionMs, job, delayMs, retries } = template
     const spec: { -readonly [Field in keyof RunSpec]: RunSpec[Field] } = {
       module,
@@ -164,6 +224,7 @@ export class Starts {
       startedAtMs,
       retentionMs,
     }
+    if (startId !== undefined) spec.startId = startId
     if (deadlineMs !== Infinity) spec.deadlineAtMs = startedAtMs + deadlineMs
     if (job !== undefined)
       spec.job = { queue: job.queue, group: job.group, priority: job.priority, order: this.#jobsAdded++ }
@@ -179,6 +240,10 @@ export class Starts {
     const span = this.#parts.member.tracer?.startUnder(undefined, runSpan('producer', module, functionName))
     span?.end()
     return span?.context
+  }
+
+  #drawStartId(): string {
+    return `${digits(incarnationOf(this.#parts.member.address), 1)}-${digits(this.#startsWithKey++, 1)}`
   }
 
   /**
@@ -200,12 +265,12 @@ export function templateFor(plan: PlannedStart, { module, queueId }: Destination
   return traceContext === undefined ? template : { ...template, traceContext }
 }
 
-export function checkSameCall(existing: RunSpec, wanted: RunSpec, subject = 'The key'): void {
+function checkSameCall(existing: RunSpec, wanted: RunSpec, key: string): void {
   if (isSameCall(existing, wanted)) return
   const isSameFunction = existing.module === wanted.module && existing.functionName === wanted.functionName
   const other = isSameFunction ? 'with other arguments' : `of ${existing.functionName} in ${existing.module}`
-  throw new CardumenError('run-exists', `${subject} belongs to a run ${other}.`, {
-    hint: 'Choose another key, or reach that run with system.runs.get(key).',
+  throw new CardumenError('run-exists', `The key ${JSON.stringify(key)} belongs to a run ${other}.`, {
+    hint: 'Choose another key, or reach that run with system.runs.get(key). The option "replace" takes the key of a run that has ended or not begun.',
   })
 }
 

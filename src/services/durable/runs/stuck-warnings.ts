@@ -1,17 +1,22 @@
 /**
- * Warns of runs that no member can take. They wait without an error, so a program that was edited and restarted would
+ * Warns of runs that no member can take, and of awaited runs that a child holds up. They wait without an error, so a program that was edited and restarted would
  * otherwise hang in silence. The warnings are a courtesy: a look that fails is not repeated.
  */
 import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { fromUtf8 } from '../../../base/text.ts'
 import type { Member } from '../../../kernel/member.ts'
-import { hasEnded, livePrefix, readRun, readyPrefix, scoped, timerPrefix } from './rows.ts'
+import type { Cancel } from '../../../platform/clock.ts'
+import { storedProblemOf } from './inspect.ts'
+import { hasEnded, livePrefix, readRun, readyPrefix, scoped, timerPrefix, unlessUnreadable } from './rows.ts'
 import type { Runners } from './runners.ts'
+import { holdupOf } from './stuck-children.ts'
 import type { Versions } from './versions.ts'
 
 /** Members that are just starting get this long to take a module. */
 const graceMs = 3_000
 const runsPerLookMax = 16
+/** An awaited run is looked at again for as long as the wait lasts, at intervals that double up to this. */
+const lookAgainMsMax = 60_000
 
 interface Parts {
   readonly member: Member
@@ -28,16 +33,45 @@ export class StuckWarnings {
   /** The last warning about each module. */
   readonly #warned = new Map<string, string>()
   #isLookDue = false
+  #followedCount = 0
 
   constructor(parts: Parts, warn: (text: string) => void) {
     this.#parts = parts
     this.#warn = warn
   }
 
-  /** A caller waits for the result of this run. */
-  onAwaited(key: string): void {
+  /** A caller waits for the result of this run, until it calls the function that this returns. */
+  onAwaited(key: string): (() => void) | undefined {
     if (this.#keys.size < runsPerLookMax) this.#keys.add(key)
     this.#lookLater()
+    return this.#followedCount < runsPerLookMax ? this.#followChildren(key) : undefined
+  }
+
+  #followChildren(key: string): () => void {
+    const { engine, clock } = this.#parts.member
+    let cancel: Cancel | undefined
+    let named: string | undefined
+    const look = async (): Promise<void> => {
+      const run = await readRun(engine, key)
+      const holdup = run && (await holdupOf(engine, run, storedProblemOf))
+      if (holdup !== undefined && holdup.stuckChild !== named && cancel !== undefined)
+        this.#warn(`The run ${JSON.stringify(key)} stands still. ${holdup.problem} See: cardumen work runs --stuck`)
+      named = holdup?.stuckChild
+    }
+    const lookAfter = (ms: number): void => {
+      const onDue = (): void => {
+        look().catch(ignoreCardumenError)
+        lookAfter(Math.min(lookAgainMsMax, 2 * ms))
+      }
+      cancel = clock.after(ms, onDue, { background: true })
+    }
+    this.#followedCount++
+    lookAfter(graceMs)
+    return () => {
+      this.#followedCount--
+      cancel?.()
+      cancel = undefined
+    }
   }
 
   /** This member would take the module's runs, but lacks its current version. */
@@ -69,7 +103,7 @@ export class StuckWarnings {
     await runners.start()
     const isUntaken = (module: string): boolean => runners.of(module).length === 0
     for (const key of keys) {
-      const row = (await readRun(member.engine, key))?.row
+      const row = (await readRun(member.engine, key).catch(unlessUnreadable))?.row
       if (row !== undefined && !hasEnded(row.state) && isUntaken(row.module)) await this.#warnOf(row.module)
     }
     for (const module of modules) if (isUntaken(module) && (await this.#hasRuns(module))) await this.#warnOf(module)

@@ -8,6 +8,7 @@
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
+import { attempt } from '../../../base/thrown.ts'
 import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { noDigest, type Project } from '../../../platform/project.ts'
@@ -133,8 +134,10 @@ export class Versions {
       Promise.resolve().then(async () => {
         this.#reads.delete(id)
         const entry = await this.#engine.get(modulePrefix + id)
-        const row = entry && (decode(entry.value) as ModuleRow)
-        if (row === undefined || row.format === format) return row
+        const row = entry && attempt(() => decode(entry.value) as ModuleRow | undefined)
+        // The next start or retry writes a damaged row again.
+        if (typeof row?.format !== 'number') return undefined
+        if (row.format === format) return row
         throw new CardumenError('state-newer', `The runs of ${id} were started by a newer version of cardumen.`)
       })
     this.#reads.set(id, read)

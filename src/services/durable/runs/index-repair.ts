@@ -1,0 +1,85 @@
+/**
+ * Takes rows out of an index that lead to no run, so that they hold up none behind them. Whatever follows an index calls
+ * this for the rows that it could not get rid of.
+ *
+ * A run whose own row cannot be read is set aside: a mark takes the place of its index row, and the run's row stays as it
+ * is. Once it can be read again, because it was restored or this program was upgraded, it gets its index rows back.
+ */
+import { toUtf8 } from '../../../base/text.ts'
+import { entriesAt, pagesOf } from '../../../kernel/engine-rows.ts'
+import type { Condition, Engine, Entry, Operation } from '../../../platform/engine.ts'
+import { unchanged, updateOf } from './changes.ts'
+import { asidePrefix, indexKeysOf, livePrefix, readableRunOf, runKeyOf, type StoredRun } from './rows.ts'
+
+const empty = new Uint8Array(0)
+
+/**
+ * A spurious call is harmless. Resolves to the number of rows that it took out.
+ * @param keys - of the runs, in the order of `indexKeys`.
+ */
+export async function repairIndexRows(
+  engine: Engine,
+  keys: readonly string[],
+  indexKeys: readonly string[],
+): Promise<number> {
+  const entries = await entriesOfRuns(engine, keys)
+  const repairs = keys.map(async (key, at) => {
+    const indexKey = indexKeys[at] as string
+    const entry = entries.get(runKeyOf(key))
+    const run = entry && readableRunOf(entry)
+    if (run !== undefined && indexKeysOf(key, run.row).includes(indexKey)) return false
+    const instead = run === undefined ? (entry === undefined ? [] : [asideMarkOf(key)]) : await lackingRows(engine, run)
+    const { succeeded } = await engine.transact({
+      conditions: [asRead(key, entry), { kind: 'present', key: indexKey }],
+      then: [{ kind: 'delete', key: indexKey }, ...instead],
+    })
+    return succeeded
+  })
+  return (await Promise.all(repairs)).filter(Boolean).length
+}
+
+export function asideMarkOf(key: string): Operation {
+  return { kind: 'put', key: asidePrefix + key, value: empty }
+}
+
+/** Gives the runs that can be read again their index rows. Resolves to whether there were any. */
+export async function restoreSetAside(engine: Engine): Promise<boolean> {
+  let isAnyRestored = false
+  for await (const page of pagesOf(engine, asidePrefix)) {
+    const keys = page.entries.map(({ key }) => key.slice(asidePrefix.length))
+    const entries = await entriesOfRuns(engine, keys)
+    for (const key of keys) {
+      const entry = entries.get(runKeyOf(key))
+      const run = entry && readableRunOf(entry)
+      if (entry !== undefined && run === undefined) continue
+      const writes = run === undefined ? [] : await restorationOf(engine, run)
+      const then = [{ kind: 'delete', key: asidePrefix + key } as const, ...writes]
+      await engine.transact({ conditions: [asRead(key, entry)], then })
+      isAnyRestored = true
+    }
+  }
+  return isAnyRestored
+}
+
+/** A child that has ended meanwhile could not wake its parent. */
+async function restorationOf(engine: Engine, run: StoredRun): Promise<readonly Operation[]> {
+  const { state, startedAtMs } = run.row
+  if (state.kind !== 'waiting' || state.children === 0) return await lackingRows(engine, run)
+  return updateOf(run, { state: { kind: 'ready', sinceMs: startedAtMs } }).then
+}
+
+async function lackingRows(engine: Engine, { key, row }: StoredRun): Promise<Operation[]> {
+  const keys = indexKeysOf(key, row)
+  const present = new Set((await entriesAt(engine, keys)).map((entry) => entry.key))
+  return keys
+    .filter((each) => !present.has(each))
+    .map((each) => ({ kind: 'put', key: each, value: each.startsWith(livePrefix) ? toUtf8(row.module) : empty }))
+}
+
+async function entriesOfRuns(engine: Engine, keys: readonly string[]): Promise<Map<string, Entry>> {
+  return new Map((await entriesAt(engine, keys.map(runKeyOf))).map((entry) => [entry.key, entry]))
+}
+
+function asRead(key: string, entry: Entry | undefined): Condition {
+  return entry === undefined ? { kind: 'absent', key: runKeyOf(key) } : unchanged({ key, revision: entry.revision })
+}
