@@ -1,6 +1,7 @@
 /** A member with one job thread, which also starts runs. */
 import { join } from '../../src/cardumen.ts'
 import { answer, childArgument } from '../harness/answer.ts'
+import { median } from '../harness/statistics.ts'
 import { type ContenderMethods, contenderMethods } from './contender.ts'
 
 export type MemberMethods = ContenderMethods & {
@@ -9,9 +10,11 @@ export type MemberMethods = ContenderMethods & {
   /** Resolves to the keys when all runs are inside a step that never ends here. */
   startStuck(count: number): Promise<string[]>
   startSleepers(count: number): Promise<void>
+  cpuMsPerWake(records: number): Promise<number>
 }
 
 const STARTS_IN_FLIGHT = 50
+const WAKES = 11
 
 const system = await join({ home: childArgument<string>() })
 await system.offerRun({ threads: 1 })
@@ -30,6 +33,17 @@ const methods: MemberMethods = {
     const runs = await Promise.all(Array.from({ length: count }, () => work.stuckIn.start(process.pid)))
     await stuck.promise
     return runs.map(({ key }) => key)
+  },
+  async cpuMsPerWake(records) {
+    const cpuMs: number[] = []
+    const channel = new BroadcastChannel('wakes')
+    channel.addEventListener('message', () => {
+      const { user, system: kernel } = process.cpuUsage()
+      cpuMs.push((user + kernel) / 1_000)
+    })
+    await (await work.poll.start(records, WAKES + 1)).result()
+    channel.close()
+    return median(cpuMs.slice(1).map((ms, index) => ms - (cpuMs[index] ?? NaN)))
   },
   async startSleepers(count) {
     let left = count

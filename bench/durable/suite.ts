@@ -5,6 +5,7 @@ import { measureFunctions } from './functions.ts'
 import { measureJobs, measureWaitingJobs } from './jobs.ts'
 import { measureLocks } from './locks.ts'
 import { measureObjects } from './objects.ts'
+import { measureRounds } from './rounds.ts'
 import { measureReplicas, measureTransactions } from './shared-objects.ts'
 import { measureSleepers } from './sleepers.ts'
 import { measureStopped } from './stopped.ts'
@@ -24,6 +25,7 @@ export const durableSuite: Suite = inParts(
     transactions: measureTransactions,
     locks: measureLocks,
     topics: measureTopics,
+    rounds: measureRounds,
     sleepers: measureSleepers,
     stopped: measureStopped,
     etcd: measureOnEtcd,

@@ -259,7 +259,7 @@ describe('a cancelled run', () => {
 })
 
 describe('a function that returns without awaiting', () => {
-  it('has its bodies carried out, with the steps that follow them, and its children started', async () => {
+  it('has its bodies executed, with the steps that follow them, and its children started', async () => {
     const ran: string[] = []
     const run = new VirtualRun(() => {
       for (const names of ['ab', 'cd']) void inOrder(names, ran)(null as never)

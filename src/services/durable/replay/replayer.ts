@@ -145,7 +145,8 @@ export class Replayer {
 
   #adopt(history: RunHistory, thread: ReplayThread): void {
     // Another member has written these entries, with the same code.
-    if (this.#isCalled && history.journal.length > 0) this.#backlog = new Backlog(history.journal, false)
+    if (this.#isCalled && history.journal.length > 0)
+      this.#backlog = new Backlog(history.journal, history.isCodeChanged)
     this.#history = history
     this.#thread = thread
     this.#cancelReason = history.cancel
@@ -277,7 +278,7 @@ export class Replayer {
     return this.#returned !== undefined || this.#cleanup?.isCutShort === true
   }
 
-  /** Bodies and starts that the function has not awaited are carried out, unless it has failed or they lost a race. */
+  /** Bodies and starts that the function has not awaited are executed, unless it has failed or they lost a race. */
   #hasUnawaitedWork(): boolean {
     if (this.#pending.size === 0 || this.#returned === undefined || this.#cleanup?.isCutShort === true) return false
     if ('error' in this.#returned && this.#cleanup === undefined) return false

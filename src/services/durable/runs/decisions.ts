@@ -19,6 +19,8 @@ import {
 
 /** The tail is written again at every step, so beyond this size it becomes a page. */
 const tailBytesMax = 2_048
+/** SQLite reads a row whole to compare its key, so a large page slows down the reads of its neighbours. */
+const pageBytesMax = 16_384
 const entryOverheadBytes = 96
 /** These keep a transaction within the limits of every engine. A child takes up to six operations. */
 export const commitBytesMax = 262_144
@@ -44,7 +46,7 @@ export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
   for (const entry of entries) {
     // A child must exist before it can be cancelled.
     const followsChild = entry.kind === 'cancelled' && part.some(({ kind }) => kind === 'child')
-    if (sizeBytes >= commitBytesMax || operations >= commitOperationsMax || followsChild) {
+    if (sizeBytes >= commitBytesMax || operations + sizeBytes / pageBytesMax >= commitOperationsMax || followsChild) {
       parts.push((part = []))
       sizeBytes = operations = 0
     }
@@ -75,10 +77,24 @@ export function appended(
     if ('type' in entry && entry.type === 'receive') received++
   }
   if (tail.reduce((sum, entry) => sum + bytesOf(entry), 0) > tailBytesMax) {
-    writes.push({ kind: 'put', key: pageKeyOf(key, pages++), value: encodeRow(tail) })
+    for (const page of pagesOf(tail)) writes.push({ kind: 'put', key: pageKeyOf(key, pages++), value: encodeRow(page) })
     tail = []
   }
   return { row: { ...before, versions, pages, tail, received, losses: 0 }, writes }
+}
+
+function pagesOf(entries: readonly StoredEntry[]): StoredEntry[][] {
+  const pages: StoredEntry[][] = []
+  let sizeBytes = Infinity
+  for (const entry of entries) {
+    if (sizeBytes >= pageBytesMax) {
+      pages.push([])
+      sizeBytes = 0
+    }
+    pages.at(-1)?.push(entry)
+    sizeBytes += bytesOf(entry)
+  }
+  return pages
 }
 
 /** The id of the inbox item that the entry consumes. Starting a child discards any outcome that it had before. */
