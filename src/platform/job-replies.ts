@@ -55,6 +55,11 @@ export function refusedAnswer({ code, message, cause }: CardumenError): Answer {
   return failed({ code, executed: 'no', message, ...(cause === undefined ? {} : { error: cause }) })
 }
 
+/** The job's code has thrown or exited outside of its call. */
+export function faultAnswer({ code, executed, message, cause }: CardumenError): Answer {
+  return failed({ code, executed, message, ...(cause === undefined ? {} : { error: cause }) })
+}
+
 function failed(failure: JobFailure, found?: FoundCode): Answer {
   return { status: 'failed', reply: encodeFailure(failure, found) }
 }

@@ -114,6 +114,8 @@ export interface ExecutionRequest extends RunHistory {
   readonly traceContext?: TraceContext | undefined
   /** The run is cancelled as `timed-out` at this time. A suspended run wakes no later. */
   readonly deadlineAtMs?: number | undefined
+  /** How many threads the run has lost in a row. It is then kept away from other jobs. */
+  readonly threadLosses?: number | undefined
 }
 
 /** How the function's thread ended an execution. `entries` follow those of all earlier batches. */

@@ -77,6 +77,9 @@ export interface JobFailure {
   readonly error?: unknown
 }
 
+/** The job whose code is running. `no-job`: code of a module's top level, or of a job that has ended. */
+export type Blocker<Id = number> = Id | 'no-job' | 'unknown'
+
 /** The `id` of each method must be that of an unfinished job, since a later job may get the same. */
 export interface JobWorker {
   /** Jobs that are submitted together share a message. The bytes are copied. At most `jobsPerWorkerMax` may be unfinished. */
@@ -95,6 +98,10 @@ export interface JobWorker {
   grant(id: number): void
   /** Sends a message to a run that has begun. It shares a message like a job. */
   tell?(id: number, message: Uint8Array): void
+  /** Whether the thread's event loop has turned since the previous call. A thread that is starting counts as turning. */
+  hasTurned?(): boolean
+  /** Asks a thread that does not turn what it is doing. The answer may come at once. */
+  findBlocker?(onFound: (blocker: Blocker) => void): void
   /** Ends the thread, even in the middle of a loop; `onExit` follows. */
   terminate(): void
 }
@@ -117,6 +124,8 @@ export interface WorkerEvents {
   onRunMessage?(id: number, message: Uint8Array): void
   /** The worker has loaded a module. */
   onModule(url: string): void
+  /** Code has thrown or exited outside of any call. The thread continues, but its modules may be in a bad state. */
+  onStrayFault?(detail: string): void
   /** The last event. For every job that is still unanswered, `withdraw` then tells whether it had begun. */
   onExit(reason: WorkerExit, detail: string): void
 }

@@ -19,6 +19,7 @@ const worker = workerThreads.start(JSON.parse(process.argv[2] ?? '') as WorkerOp
   },
   onOutput: (id, output, value) => send({ kind: 'output', id, output, value }),
   onModule: () => undefined,
+  onStrayFault: (detail) => send({ kind: 'fault', detail }),
   onExit(reason, detail) {
     send({ kind: 'end', reason, detail, notBegun: [...unanswered].filter((id) => worker.withdraw(id)) })
   },

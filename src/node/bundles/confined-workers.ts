@@ -39,6 +39,7 @@ export type ToConfined =
 export type FromConfined =
   | { readonly kind: 'result'; readonly id: number; readonly status: JobStatus; readonly reply: Uint8Array }
   | { readonly kind: 'output'; readonly id: number; readonly output: OutputKind; readonly value: Uint8Array }
+  | { readonly kind: 'fault'; readonly detail: string }
   | ConfinedEnd
 
 interface ConfinedEnd {
@@ -113,6 +114,7 @@ class ConfinedWorker implements JobWorker {
   #onMessage(message: FromConfined): void {
     if (message.kind === 'result') this.#events.onResult(message.id, message.status, message.reply)
     else if (message.kind === 'output') this.#events.onOutput(message.id, message.output, message.value)
+    else if (message.kind === 'fault') this.#events.onStrayFault?.(message.detail)
     else this.#end = message
   }
 

@@ -6,14 +6,17 @@
  *
  * A module that was edited or failed to load cannot be loaded again in the same thread. Jobs that need it are given
  * back, and the owner replaces the thread.
+ *
+ * An error that nothing catches, or a call of `process.exit`, fails only the job whose code it came from.
  */
 import * as nodeModule from 'node:module'
 import { parentPort, setEnvironmentData, workerData } from 'node:worker_threads'
 import type { ReplayEnd } from '../../platform/journal.ts'
 import type { Replayer } from '../../services/durable/replay/replayer.ts'
-import { sharedByCopies, stepTracerKey } from '../../services/durable/replay/step.ts'
+import { sharedByCopies, stepScopeKey, stepTracerKey } from '../../services/durable/replay/step.ts'
 import {
   type Answer,
+  faultAnswer,
   generatorAnswer,
   malformedAnswer,
   okAnswer,
@@ -35,11 +38,13 @@ import { take } from '../../os/workers/claims.ts'
 import { hostClock } from '../../os/clock.ts'
 import { currentJob } from '../../os/workers/current-job.ts'
 import { WarmRuns } from '../../services/durable/replay/warm-runs.ts'
+import { revealBlocker } from './blocker.ts'
 import { RequestReader } from './job-requests.ts'
 import { type JobTerms, termsReader } from './job-terms.ts'
 import { LoadedCode } from '../../os/workers/loaded-code.ts'
 import { type ProgramFunction, ProgramModule } from '../../os/workers/program-module.ts'
 import { ProjectFiles } from './project-files.ts'
+import { catchStrayFaults } from './stray-faults.ts'
 import { registeredTracer } from '../telemetry/registered-tracer.ts'
 import { settle, workLoop } from '../../os/workers/work-loop.ts'
 import { arenaKey, fromWorker, parcelsWorthSending, postParcels, toWorker } from '../../os/workers/worker-messages.ts'
@@ -69,7 +74,7 @@ interface ThreadJob {
 
 assert(parentPort !== null, 'this module is the main module of a worker thread')
 const owner = parentPort
-const { claims, projectFolder, host, member, sentModule, variables } = workerData as WorkerStart
+const { claims, waitingSlot, projectFolder, host, member, sentModule, variables } = workerData as WorkerStart
 Object.assign(process.env, variables)
 const loaded = new Map<string, ProgramModule>()
 const loading = new Map<string, Promise<ProgramModule>>()
@@ -77,6 +82,8 @@ const code = new LoadedCode(sentModule === undefined)
 const termsOf = termsReader(new ProjectFiles(projectFolder, host), code)
 const requests = new RequestReader()
 const warmRuns = new WarmRuns<Replayer>()
+/** A function that is kept warm continues in a later job, but in the asynchronous context of its first. */
+const warmReplayers = new WeakMap<RunningJob, Replayer>()
 /** The jobs that have begun and have no answer yet, by slot. */
 const jobs: (ThreadJob | undefined)[] = []
 const answers: Parcel[] = []
@@ -86,6 +93,7 @@ let replayerClass: typeof Replayer | undefined
 /** Set once a preloaded module, or the module of a job, has registered a provider. */
 let tracer: Tracer | undefined
 let isFlushDue = false
+let isFlushing = false
 /** While this is set, `onMessage` sees to it that the answers are sent. */
 let isReceiving = false
 /** Whether `isCodeOutdated` was determined in this turn. */
@@ -108,6 +116,13 @@ const work = workLoop({
 setEnvironmentData(arenaKey, undefined)
 owner.on('message', onMessage)
 process.once('exit', flush)
+catchStrayFaults({ onError: onStrayError, onExit, hasNeighbours })
+revealBlocker(waitingSlot, () => {
+  // The answers of other jobs must not wait for the end of this one.
+  if (!isFlushing) flush()
+  return runningJob()?.slot
+})
+postParcels(owner, [parcel(0, fromWorker.pong)])
 
 function onMessage(message: ArrayBuffer): void {
   for (const one of unpackParcels(new Uint8Array(message))) {
@@ -115,6 +130,7 @@ function onMessage(message: ArrayBuffer): void {
     else if (one.label === toWorker.grant) jobs[one.id]?.running.grant()
     else if (one.label === toWorker.runMessage) onRunMessage(jobs[one.id], one.content)
     else if (one.label === toWorker.flushSpans) void flushSpans()
+    else if (one.label === toWorker.ping) answers.push(parcel(0, fromWorker.pong))
     else arrived.push(one)
   }
   isReceiving = true
@@ -156,6 +172,48 @@ function onCancel(slot: number): void {
   // Leaving a loop early is normal, so a generator gets time to close before it counts against its thread.
   if (job.label === toWorker.items) setTimeout(end, overtimeMs / 2, job, fromWorker.abandoned)
   else end(job, fromWorker.abandoned)
+}
+
+/** The unanswered job whose code is running. */
+function runningJob(): ThreadJob | undefined {
+  const running = currentJob.current()
+  if (running === undefined) return undefined
+  const warm = warmReplayers.get(running)
+  return jobs.find((job) => (warm === undefined ? job?.running === running : job?.replayer === warm))
+}
+
+function hasNeighbours(): boolean {
+  const own = runningJob()
+  return arrived.length > 0 || jobs.some((job) => job !== undefined && job !== own)
+}
+
+function onStrayError(error: CardumenError): void {
+  const job = runningJob()
+  const scope = sharedByCopies[stepScopeKey]?.getStore()
+  const hasFailed = job?.replayer?.onStrayError(error, typeof scope === 'object' ? scope.context : undefined)
+  reportFault(error, hasFailed ?? job !== undefined)
+  if (job !== undefined && job.replayer === undefined) giveUp(job, error)
+}
+
+function onExit(error: CardumenError): void {
+  const job = runningJob()
+  reportFault(error, job !== undefined)
+  if (job !== undefined) giveUp(job, error)
+  // The code may catch the error and never return.
+  flush()
+}
+
+function reportFault(error: CardumenError, hasFailedJob: boolean): void {
+  const { stack } = error.cause instanceof Error ? error.cause : error
+  const label = hasFailedJob ? fromWorker.strayFault : fromWorker.unownedFault
+  send(parcel(0, label, toUtf8(`${error.message}\n${String(stack)}`)))
+}
+
+function giveUp(job: ThreadJob, error: CardumenError): void {
+  job.span?.fail(error)
+  answer(job, faultAnswer(error))
+  job.running.cancel()
+  job.replayer?.close()
 }
 
 function onJob({ id: slot, label, content }: Parcel): void {
@@ -255,7 +313,7 @@ function call(job: ThreadJob, module: ProgramModule, request: JobRequest): void 
 function execute(job: ThreadJob, module: ProgramModule, target: ProgramFunction, args: readonly unknown[]): void {
   assert(replayerClass !== undefined, 'the replayer is loaded before the module of a run')
   const { span } = job
-  const replayer = replayerClass.of(args, {
+  const replayer: Replayer = replayerClass.of(args, {
     warmRuns,
     clock: hostClock,
     traceContext: span?.context,
@@ -267,6 +325,7 @@ function execute(job: ThreadJob, module: ProgramModule, target: ProgramFunction,
     },
     abortJob: () => job.running.cancel(),
     onEnd(ending) {
+      if (ending.kind === 'suspended' && ending.isWarm === true) warmReplayers.set(job.running, replayer)
       if (span !== undefined) endExecution(span, ending)
       answer(job, okAnswer(ending))
     },
@@ -341,5 +400,7 @@ function flush(): void {
   isFlushDue = false
   if (answers.length === 0) return
   isInBurst = answers.length >= parcelsWorthSending
+  isFlushing = true
   postParcels(owner, answers)
+  isFlushing = false
 }

@@ -5,6 +5,7 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { textOf } from '../../base/thrown.ts'
 import {
+  BodyScope,
   sharedByCopies,
   type Step,
   type StepContext,
@@ -13,7 +14,7 @@ import {
 } from '../../services/durable/replay/step.ts'
 import { within } from '../../platform/tracer.ts'
 
-const scope = (sharedByCopies[stepScopeKey] ??= new AsyncLocalStorage<Step | string>())
+const scope = (sharedByCopies[stepScopeKey] ??= new AsyncLocalStorage<Step | BodyScope>())
 
 /** Names a step of a durable function, whose outcome is recorded. Outside of a run it rejects with `not-durable`. */
 export const step: Step = (name, body, options) =>
@@ -35,14 +36,15 @@ function inRun<Result>(name: string, ask: (own: Step) => Promise<Result>): Promi
   const problem =
     current === undefined
       ? 'outside of a durable run: call the function with start, as in module.function.start(…)'
-      : `inside the body of step "${current}": steps cannot be nested, so move it out`
+      : `inside the body of step "${current.toString()}": steps cannot be nested, so move it out`
   return Promise.reject(new CardumenError('not-durable', `The step "${textOf(name)}" was reached ${problem}.`))
 }
 
 /** The body begins in a later turn, but sees the asynchronous context of the code that asked for it. */
 function bound<Result>(name: string, body: (context: StepContext) => Result): (context: StepContext) => Result {
   const asker = new AsyncResource('cardumen step')
-  return (context) => asker.runInAsyncScope(() => scope.run(name, () => attempt(name, body, context)))
+  return (context) =>
+    asker.runInAsyncScope(() => scope.run(new BodyScope(name, context), () => attempt(name, body, context)))
 }
 
 /** Each attempt has a span. A step that is replayed has none, because its body does not run. */

@@ -8,7 +8,15 @@
 import { safeText } from '../../base/safe-text.ts'
 import type { OutputKind } from '../../platform/running-job.ts'
 import { jobsPerWorkerMax } from '../../platform/workers.ts'
-import type { Job, JobStatus, JobWorker, WorkerEvents, WorkerOptions, Workers } from '../../platform/workers.ts'
+import type {
+  Blocker,
+  Job,
+  JobStatus,
+  JobWorker,
+  WorkerEvents,
+  WorkerOptions,
+  Workers,
+} from '../../platform/workers.ts'
 import { assert } from '../../base/assert.ts'
 import { fromUtf8 } from '../../base/text.ts'
 import { parcel, unpackParcels } from '../../base/parcels.ts'
@@ -18,6 +26,7 @@ import { outsideRequests } from '../../os/async-scope.ts'
 import { ProcessTree } from '../../os/process-tree.ts'
 import { ProgramWorker, type WorkerEnd } from '../../os/workers/program-worker.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
+import { findBlocker, newWaitingSlot } from './blocker.ts'
 import { flushMsMax, threadFlushes } from '../telemetry/span-flushes.ts'
 import { fromWorker, parcelsWorthSending, postParcels, toWorker } from '../../os/workers/worker-messages.ts'
 import type { WorkerStart } from '../../os/workers/worker-messages.ts'
@@ -28,9 +37,12 @@ export const workerThreads: Workers = {
 
 const statuses: readonly JobStatus[] = ['ok', 'failed', 'abandoned', 'withdrawn', 'outdated']
 const outputs: readonly OutputKind[] = ['item', 'progress', 'found']
+/** A timer that keeps throwing must not fill the log. */
+const faultsPrintedMax = 16
 
 class WorkerThread implements JobWorker {
   readonly #claims = newClaims(jobsPerWorkerMax)
+  readonly #waitingSlot = newWaitingSlot()
   readonly #outgoing: Parcel[] = []
   readonly #events: WorkerEvents
   readonly #worker: ProgramWorker
@@ -38,6 +50,8 @@ class WorkerThread implements JobWorker {
   /** The processes that its jobs start. */
   readonly #tree = new ProcessTree()
   #unfinished = 0
+  #faultsPrinted = 0
+  #ping: 'starting' | 'sent' | 'answered' = 'starting'
   #isTracing = false
   #onFlushed: (() => void) | undefined
 
@@ -46,6 +60,7 @@ class WorkerThread implements JobWorker {
     const { name, member, memoryMegabytesMax, project, sentModule } = options
     const workerData: WorkerStart = {
       claims: this.#claims,
+      waitingSlot: this.#waitingSlot,
       projectFolder: project?.folder ?? '/',
       host: project?.host,
       member,
@@ -79,6 +94,17 @@ class WorkerThread implements JobWorker {
 
   tell(id: number, message: Uint8Array): void {
     this.#send(parcel(id, toWorker.runMessage, message))
+  }
+
+  hasTurned(): boolean {
+    if (this.#ping !== 'answered') return this.#ping === 'starting'
+    this.#ping = 'sent'
+    this.#send(parcel(0, toWorker.ping))
+    return true
+  }
+
+  findBlocker(onFound: (blocker: Blocker) => void): void {
+    void findBlocker(this.#worker.worker.threadId, this.#waitingSlot).then(onFound)
   }
 
   /** A thread with unfinished jobs may be stuck, and they must not run on, so its spans are given up. */
@@ -119,6 +145,8 @@ class WorkerThread implements JobWorker {
     if (label === fromWorker.runMessage) return this.#events.onRunMessage?.(id, content)
     if (label === fromWorker.tracing) return void (this.#isTracing = true)
     if (label === fromWorker.spansFlushed) return this.#onFlushed?.()
+    if (label === fromWorker.pong) return void (this.#ping = 'answered')
+    if (label >= fromWorker.strayFault) return this.#onStrayFault(label, fromUtf8(content) ?? '')
     if (label >= fromWorker.item)
       return this.#events.onOutput(id, outputs[label - fromWorker.item] as OutputKind, content)
     const status = statuses[label]
@@ -127,8 +155,14 @@ class WorkerThread implements JobWorker {
     this.#events.onResult(id, status, content)
   }
 
+  #onStrayFault(label: number, detail: string): void {
+    if (label === fromWorker.unownedFault && this.#faultsPrinted++ < faultsPrintedMax)
+      process.stderr.write(`cardumen: thread "${this.#name}" had an error outside of its jobs:\n${safeText(detail)}\n`)
+    this.#events.onStrayFault?.(detail)
+  }
+
   #onEnd({ reason, detail }: WorkerEnd): void {
-    // The job that caused the error may already have been answered, in which case no caller would hear of it.
+    // The thread may have had no job, in which case no caller would hear of it.
     if (reason === 'failed')
       process.stderr.write(`cardumen: thread "${this.#name}" ended with an error:\n${safeText(detail)}\n`)
     this.#onFlushed?.()

@@ -15,6 +15,7 @@ export const toWorker = {
   run: 5,
   runMessage: 6,
   flushSpans: 7,
+  ping: 8,
 } as const
 
 /** Worker to owner. Each job gets exactly one of the first five as its answer. `module` carries a URL in UTF-8. */
@@ -32,6 +33,11 @@ export const fromWorker = {
   /** The thread has a tracer, so it should get `flushSpans` before it is ended. */
   tracing: 10,
   spansFlushed: 11,
+  /** Answers `ping`, and says that the thread has started. */
+  pong: 12,
+  /** These two carry a description in UTF-8. The first has failed a job, and the second had none to fail. */
+  strayFault: 13,
+  unownedFault: 14,
 } as const
 
 /** This many parcels are worth a message, so they leave at once. Fewer wait for others until the end of the turn. */
@@ -55,6 +61,8 @@ export const arenaKey = 'cardumen.threads.arena'
 
 export interface WorkerStart {
   readonly claims: Claims
+  /** Says which job waits for a child process. */
+  readonly waitingSlot: Int32Array<SharedArrayBuffer>
   readonly projectFolder: string
   readonly host: string | undefined
   readonly member: string | undefined

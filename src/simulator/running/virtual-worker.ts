@@ -9,7 +9,15 @@
 import type { Random } from '../../base/random.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { Clock } from '../../platform/clock.ts'
-import type { Job, JobRequest, JobStatus, JobWorker, WorkerEvents, WorkerExit } from '../../platform/workers.ts'
+import type {
+  Blocker,
+  Job,
+  JobRequest,
+  JobStatus,
+  JobWorker,
+  WorkerEvents,
+  WorkerExit,
+} from '../../platform/workers.ts'
 import { jobsPerWorkerMax } from '../../platform/workers.ts'
 import { Replayer } from '../../services/durable/replay/replayer.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -54,6 +62,11 @@ export interface ModuleSurroundings {
   readonly progressReporter?: () => (progress: unknown) => void
   /** Returns the `step` of the current run, for modules that cannot import it; call it before the first `await`. */
   readonly durableStep?: () => Step
+  /**
+   * Returns a function that blocks the thread like a computation of this length, which may be Infinity; call it before
+   * the job's first `await`.
+   */
+  readonly computer?: () => (durationMs: number) => Promise<void>
   /** Ends the thread, like `process.exit` in a real one. */
   readonly exit: (code: number) => void
 }
@@ -95,6 +108,7 @@ export class VirtualWorker implements JobWorker {
   #current: ThreadJob | undefined
   /** The number of reasons why the thread cannot receive messages at the moment. */
   #computing = 0
+  #blocker: Blocker | undefined
   #isReady = false
   #isTurnDue = false
   #isEnded = false
@@ -119,6 +133,10 @@ export class VirtualWorker implements JobWorker {
           'not-durable',
           'durableStep() needs a run: call the function with start, and ask before its first await.',
         )
+      },
+      computer: () => {
+        const job = this.#current
+        return (durationMs) => this.#block(job, durationMs)
       },
       exit: (code) => this.end('exited', `it exited with code ${code}`),
     }
@@ -160,6 +178,14 @@ export class VirtualWorker implements JobWorker {
   tell(id: number, message: Uint8Array): void {
     this.#told.push([this.#jobs.get(id), message])
     this.#turnSoon()
+  }
+
+  hasTurned(): boolean {
+    return this.#blocker === undefined
+  }
+
+  findBlocker(onFound: (blocker: Blocker) => void): void {
+    onFound(this.#blocker ?? 'unknown')
   }
 
   terminate(): void {
@@ -228,6 +254,23 @@ export class VirtualWorker implements JobWorker {
     this.#clock.after(durationMs, () => {
       then()
       this.#hearAgain()
+    })
+  }
+
+  /** Unlike `#compute`, this also holds the timers of the other jobs. */
+  #block(job: ThreadJob | undefined, durationMs: number): Promise<void> {
+    this.#blocker = this.#ifUnanswered(job)?.id ?? 'no-job'
+    this.#computing++
+    this.#clock.suspend()
+    return new Promise((resolve) => {
+      if (durationMs === Infinity) return
+      this.#options.clock.after(durationMs, () => {
+        if (this.#isEnded) return
+        this.#blocker = undefined
+        this.#clock.resume()
+        resolve()
+        this.#hearAgain()
+      })
     })
   }
 

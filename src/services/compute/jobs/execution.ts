@@ -2,7 +2,8 @@
  * The member's side of one execution of a run: a job that exchanges messages with its thread (`messages.ts`).
  *
  * If the thread misses a step's time limit or a cancellation, the job is abandoned, which ends a thread that is stuck.
- * The run is then suspended and due at once, and its next execution deals with the timeout or the cancellation.
+ * The run is then suspended and due at once, and its next execution deals with the timeout or the cancellation. If
+ * another job blocks the thread, the run is lost instead, so that its step keeps the attempt.
  */
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { afterAnyDelay, type Cancel, type Clock } from '../../../platform/clock.ts'
@@ -40,15 +41,26 @@ export interface RunJob {
   withdraw(): boolean
   /** The thread has kept the run's function. */
   onWarm(): void
+  /** The thread has missed a time limit. Unless another job is to blame, which ends this one, `onOwnFault` follows. */
+  onStuck(onOwnFault: () => void): void
+}
+
+/** What the pool needs to know of a job that executes a run. */
+export interface PoolRun {
+  readonly request: Pick<ExecutionRequest, 'moduleUrl' | 'functionName'>
+  /** Whether it could begin again on another thread without cutting off a `once` step. */
+  readonly isRepeatable: boolean
 }
 
 export type SubmitRun = (
   request: Uint8Array,
   onMessage: (message: Uint8Array) => void,
   onReply: (reply: Uint8Array) => void,
+  run: PoolRun,
 ) => RunJob
 
-export class JobExecution implements Execution {
+export class JobExecution implements Execution, PoolRun {
+  readonly request: PoolRun['request']
   readonly #clock: Clock
   readonly #events: ExecutionEvents
   readonly #job: RunJob
@@ -59,11 +71,14 @@ export class JobExecution implements Execution {
   readonly #timers = new Map<string, Cancel>()
   /** Messages wait here until the job has begun. */
   #held: ToReplayer[] | undefined = []
+  /** The `once` steps that have begun in this execution and have no outcome yet. */
+  #onceSteps: Set<string> | undefined
   #isCancelled = false
   #isEnded = false
 
   constructor(request: ExecutionRequest, events: ExecutionEvents, clock: Clock, submit: SubmitRun) {
     const { moduleUrl, functionName, terms, traceContext, deadlineAtMs } = request
+    this.request = { moduleUrl, functionName }
     this.#clock = clock
     this.#events = events
     this.#deadlineAtMs = deadlineAtMs
@@ -77,6 +92,7 @@ export class JobExecution implements Execution {
       encode(traceContext === undefined ? job : [moduleUrl, functionName, args, terms, traceContext]),
       (message) => this.#onMessage(decodeMessage(message) as FromReplayer),
       (reply) => this.#onReply(decode(reply) as JobReply),
+      this,
     )
     if (cancel !== undefined) {
       this.#isCancelled = true
@@ -86,6 +102,10 @@ export class JobExecution implements Execution {
 
   get hasBegun(): boolean {
     return this.#held === undefined
+  }
+
+  get isRepeatable(): boolean {
+    return (this.#onceSteps?.size ?? 0) === 0
   }
 
   recorded(): void {
@@ -145,6 +165,7 @@ export class JobExecution implements Execution {
       case 'claim':
         return this.#events.onClaimNeeded?.()
       case 'entries':
+        for (const entry of message.entries) this.#noteOnceStep(entry)
         return this.#events.onEntries(message.entries)
       case 'trouble':
         return this.#events.onTrouble?.(message.trouble)
@@ -159,6 +180,12 @@ export class JobExecution implements Execution {
     }
   }
 
+  #noteOnceStep(entry: Entry): void {
+    if (!('type' in entry) || entry.type !== 'step') return
+    if (entry.kind === 'began') (this.#onceSteps ??= new Set()).add(`${entry.occurrence} ${entry.name}`)
+    else this.#onceSteps?.delete(`${entry.occurrence} ${entry.name}`)
+  }
+
   #timedOut(timing: Timing): ExecutionEnd {
     const { step, attempt, pauseMs } = timing
     const atMs = this.#clock.wallMs()
@@ -167,6 +194,7 @@ export class JobExecution implements Execution {
   }
 
   #onReply(reply: JobReply): void {
+    if (this.#isEnded) return
     const end = this.#endOf(reply)
     this.#close()
     this.#events.onEnd(end)
@@ -185,10 +213,13 @@ export class JobExecution implements Execution {
 
   /** Gives the job up unless the thread clears the timer in time. */
   #expect(timer: string, withinMs: number, otherwise: () => ExecutionEnd): void {
-    const timeout = new SteppedTimeout(this.#clock, withinMs, () => {
-      this.abandon()
-      this.#events.onEnd(otherwise())
-    })
+    const timeout = new SteppedTimeout(this.#clock, withinMs, () =>
+      this.#job.onStuck(() => {
+        if (this.#isEnded || !this.#timers.has(timer)) return
+        this.abandon()
+        this.#events.onEnd(otherwise())
+      }),
+    )
     this.#timers.set(timer, () => timeout.cancel())
   }
 

@@ -6,17 +6,29 @@
  * this is bad: jobs stuck behind a long one are withdrawn and given to a free thread. A thread that exits, runs out of
  * memory or never returns from a job is replaced; jobs that it had not begun go to another thread, and only those it
  * had begun fail, as `unknown`. The pool does not know the callers and never repeats a job that has begun.
+ *
+ * Jobs that may have cost a thread get threads of their own (`suspects.ts`), and a thread that stays blocked is left to
+ * the job that blocks it (`blocked-thread.ts`).
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import type { Cancel, Clock } from '../../../platform/clock.ts'
-import { JobExecution } from './execution.ts'
+import { decode } from '../../../base/codec/codec.ts'
+import { BlockWatch, checkMs, nameOf, type Relief } from './blocked-thread.ts'
+import { JobExecution, type RunJob } from './execution.ts'
 import type { Execution, ExecutionEvents, ExecutionRequest } from '../../../platform/journal.ts'
 import type { Project } from '../../../platform/project.ts'
 import { overtimeMs } from '../../../platform/running-job.ts'
-import { executionsMax, type JobStatus, type WorkerExit, type Workers } from '../../../platform/workers.ts'
+import {
+  executionsMax,
+  type JobReply,
+  type JobStatus,
+  type WorkerExit,
+  type Workers,
+} from '../../../platform/workers.ts'
 import { encodeFailure } from '../../../platform/job-replies.ts'
 import { modulesListedMax } from '../interface.ts'
 import { type PoolJob, PoolThread } from './pool-thread.ts'
+import { type Lane, Suspects } from './suspects.ts'
 
 /** Jobs that no thread has yet. Beyond this number, jobs are refused. */
 export const jobsQueuedMax = 16_384
@@ -31,6 +43,10 @@ const spentAllowed = 8
 /** How long a thread without work stays for the waiting runs that it keeps warm, and how many of them the pool knows. */
 const warmMs = 300_000
 const warmRunsMax = 4_096
+/** Threads beyond the limit, for each of the lanes `spread` and `alone`. */
+const threadsPerLaneMax = 8
+/** A module that causes a stray fault whenever it is loaded must not cost a thread for each job. */
+const retirementsApartMs = 1_000
 
 const tickMs = 10
 /** Time without a result after which a thread gives jobs away, and gets none while another thread has room. */
@@ -57,7 +73,11 @@ export class JobPool {
   readonly #clock: Clock
   readonly #options: PoolOptions
   readonly #threads: PoolThread[] = []
+  readonly #watches = new Map<PoolThread, BlockWatch>()
   readonly #queue = new Set<PoolJob>()
+  /** Jobs that wait for a thread of their own. */
+  readonly #queueAlone = new Set<PoolJob>()
+  readonly #suspects: Suspects
   readonly #modules = new Set<string>()
   readonly #replacements: Replacement[] = []
   /** By the key of a run. */
@@ -67,6 +87,8 @@ export class JobPool {
   #threadCount = 0
   #unfinished = 0
   #executionCount = 0
+  #checkedAtMs = -Infinity
+  #retiredAtMs = -Infinity
   #cancelTick: Cancel | undefined
   #isTickSoon = false
   #isClosed = false
@@ -75,22 +97,43 @@ export class JobPool {
     this.#workers = workers
     this.#clock = clock
     this.#options = options
+    this.#suspects = new Suspects(clock)
   }
 
   /** Returns undefined if there is no room; the job will then not run. */
   submit(request: Uint8Array, onReply: PoolJob['onReply'], reader?: PoolJob['reader']): PoolJob | undefined {
-    if (this.#isClosed || this.#queue.size >= jobsQueuedMax) return undefined
-    return this.#add(request, onReply, reader)
+    if (this.#isClosed || this.#queue.size + this.#queueAlone.size >= jobsQueuedMax) return undefined
+    return this.#add(request, this.#suspects.laneOfCall(request), onReply, reader)
   }
 
   /** Executes a durable run until it ends or only waits. Returns undefined if there is no room. */
   execute(run: ExecutionRequest, events: ExecutionEvents): Execution | undefined {
     if (this.#isClosed || this.#executionCount >= executionsMax) return undefined
-    return new JobExecution(run, events, this.#clock, (request, onMessage, onReply) => {
+    const lane = this.#suspects.admit(run)
+    const { key, moduleUrl, terms } = run
+    const code = { moduleUrl, terms }
+    const warm = run.resumes === undefined || lane !== 'shared' ? undefined : this.#warmThreads.get(key)
+    return new JobExecution(run, events, this.#clock, (request, onMessage, onReply, execution): RunJob => {
+      if (typeof lane !== 'string') {
+        this.#clock.soon(() => onReply(lane))
+        return withoutThread
+      }
+      const onAnswer: PoolJob['onReply'] = (status, reply) => {
+        if (status === 'failed' && isLoadFailure(reply)) this.#suspects.onLoadFailed(code, reply)
+        onReply(reply)
+      }
+      let hasWaited = false
+      const onMessageOfSuspect = (message: Uint8Array): void => {
+        this.#suspects.onLoaded(code)
+        if (hasWaited) events.onTrouble?.(undefined)
+        hasWaited = false
+        onMessage(message)
+      }
       this.#executionCount++
-      const { key } = run
-      const warm = run.resumes === undefined ? undefined : this.#warmThreads.get(key)
-      const job = this.#add(request, (_, reply) => onReply(reply), undefined, onMessage, warm)
+      const onRunMessage = lane === 'shared' ? onMessage : onMessageOfSuspect
+      const job = this.#add(request, lane, onAnswer, undefined, onRunMessage, execution, warm)
+      hasWaited = this.#queueAlone.has(job)
+      if (hasWaited) this.#clock.soon(() => hasWaited && events.onTrouble?.(waitsToRunAlone))
       const tell = (message: Uint8Array): void => {
         if (job.thread?.has(job) === true) job.thread.worker.tell?.(job.id, message)
       }
@@ -99,6 +142,7 @@ export class JobPool {
         abandon: () => this.abandon(job),
         withdraw: () => this.#withdraw(job),
         onWarm: () => job.thread && this.#onWarm(key, job.thread),
+        onStuck: (onOwnFault) => this.#onStuck(job, onOwnFault),
       }
     })
   }
@@ -110,16 +154,18 @@ export class JobPool {
   }
 
   #withdraw(job: PoolJob): boolean {
-    if (!this.#queue.delete(job) && job.thread?.takeBack(job) !== true) return false
+    if (!this.#queue.delete(job) && !this.#queueAlone.delete(job) && job.thread?.takeBack(job) !== true) return false
     this.#countOut(job)
     return true
   }
 
   #add(
     request: Uint8Array,
+    lane: Lane,
     onReply: PoolJob['onReply'],
     reader: PoolJob['reader'],
     onRunMessage?: PoolJob['onRunMessage'],
+    run?: PoolJob['run'],
     preferred?: PoolThread,
   ): PoolJob {
     const job: PoolJob = {
@@ -129,6 +175,8 @@ export class JobPool {
       onReply,
       reader,
       onRunMessage,
+      run,
+      lane,
       thread: undefined,
       threadsTried: 0,
       isAbandoned: false,
@@ -184,8 +232,9 @@ export class JobPool {
     for (const thread of this.#threads) for (const job of thread.jobs()) if (thread.takeBack(job)) this.#queue.add(job)
     const message = 'The member is leaving and did not run the job.'
     const failure = encodeFailure({ code: 'address-unknown', executed: 'no', message })
-    for (const job of this.#queue) this.#end(job, 'failed', failure)
+    for (const job of [...this.#queue, ...this.#queueAlone]) this.#end(job, 'failed', failure)
     this.#queue.clear()
+    this.#queueAlone.clear()
   }
 
   close(): void {
@@ -196,9 +245,17 @@ export class JobPool {
   }
 
   #dispatch(job: PoolJob): void {
-    const thread = this.#roomiest()
-    if (thread === undefined) this.#queue.add(job)
-    else this.#give(thread, job)
+    const thread = job.lane === 'shared' ? this.#roomiest() : this.#threadForSuspect(job.lane)
+    if (thread !== undefined) this.#give(thread, job)
+    else if (job.lane === 'alone') this.#queueAlone.add(job)
+    else this.#queue.add(job)
+  }
+
+  #threadForSuspect(lane: Lane): PoolThread | undefined {
+    const threads = this.#threads.filter((thread) => thread.lane === lane)
+    const [best] = threads.filter(({ hasRoom }) => hasRoom).toSorted((left, right) => left.jobCount - right.jobCount)
+    if (best?.jobCount !== 0 && threads.length < threadsPerLaneMax) return this.#startThread(lane)
+    return lane === 'alone' ? undefined : (best ?? this.#roomiest())
   }
 
   #give(thread: PoolThread, job: PoolJob): void {
@@ -214,40 +271,55 @@ export class JobPool {
    * itself, or `spentAllowed`.
    */
   get #threadsMax(): number {
+    return this.#options.threadsMax + Math.min(this.#spentCount, this.#spentMax)
+  }
+
+  get #spentCount(): number {
     let spent = 0
-    for (const thread of this.#threads) if (thread.isSpent) spent++
-    return this.#options.threadsMax + Math.min(spent, Math.max(spentAllowed, this.#options.threadsMax))
+    for (const thread of this.#threads) if (thread.isSpent && thread.lane === 'shared') spent++
+    return spent
+  }
+
+  get #spentMax(): number {
+    return Math.max(spentAllowed, this.#options.threadsMax)
   }
 
   /** Returns the thread with the fewest jobs, or a new one if all are busy and the pool may grow. */
   #roomiest(): PoolThread | undefined {
     let best: PoolThread | undefined
+    let count = 0
     for (const thread of this.#threads) {
+      if (thread.lane !== 'shared') continue
+      count++
       if (thread.hasRoom && (best === undefined || thread.burden < best.burden)) best = thread
     }
-    const mayGrow = this.#threads.length < this.#threadsMax
-    return mayGrow && (best === undefined || best.burden > 0) ? this.#startThread() : best
+    const mayGrow = count < this.#threadsMax
+    return mayGrow && (best === undefined || best.burden > 0) ? this.#startThread('shared') : best
   }
 
-  #startThread(): PoolThread {
+  #startThread(lane: Lane): PoolThread {
     const name = `${this.#options.name} ${++this.#threadCount}`
     const { member, memoryMegabytesMax, project } = this.#options
     const thread: PoolThread = new PoolThread(
+      lane,
       (events) => this.#workers.start({ name, member, memoryMegabytesMax, project }, events),
       {
         onResult: (job, status, reply) => this.#onResult(thread, job, status, reply),
         onRoom: () => this.#fill(thread),
         onModule: (url) => this.#onModule(url),
+        onStrayFault: (detail) => this.#onStrayFault(thread, detail),
         onExit: (reason, detail) => this.#onExit(thread, reason, detail),
       },
     )
     this.#threads.push(thread)
+    this.#watches.set(thread, new BlockWatch(thread))
     return thread
   }
 
   #onResult(thread: PoolThread, job: PoolJob, status: JobStatus, reply: Uint8Array): void {
     thread.hasProgressed = true
     thread.isStalled = false
+    if (job.lane !== 'shared' && job.run === undefined) this.#suspects.onCallAnswered(job.request)
     if (status === 'outdated' && !job.isAbandoned) this.#dispatchAgain(job)
     else this.#end(job, status === 'ok' ? 'ok' : 'failed', reply)
     this.#fill(thread)
@@ -265,7 +337,7 @@ export class JobPool {
   }
 
   #fill(thread: PoolThread): void {
-    while (thread.hasRoom && this.#queue.size > 0) this.#giveNext(thread)
+    while (this.#queue.size > 0 && thread.hasRoom && thread.lane === 'shared') this.#giveNext(thread)
   }
 
   #giveNext(thread: PoolThread): void {
@@ -290,12 +362,34 @@ export class JobPool {
     if (this.#modules.size < modulesListedMax) this.#modules.add(url)
   }
 
+  /** The thread's jobs finish there, and a new thread loads the modules again for later ones. */
+  #onStrayFault(thread: PoolThread, detail: string): void {
+    const nowMs = this.#clock.now()
+    if (thread.isSpent || nowMs - this.#retiredAtMs < retirementsApartMs || this.#spentCount >= this.#spentMax) return
+    this.#retiredAtMs = nowMs
+    this.#noteReplacement('failed', detail)
+    thread.isRetired = true
+    if (thread.jobCount === 0) thread.end()
+    this.#giveQueued()
+  }
+
   #onExit(thread: PoolThread, reason: WorkerExit, detail: string): void {
+    this.#watches.delete(thread)
     this.#threads.splice(this.#threads.indexOf(thread), 1)
     const jobs = thread.takeAll()
     if (jobs.length > 0 || reason !== 'terminated') this.#noteReplacement(reason, detail)
     if (this.#threads.length === 0) this.#modules.clear()
     for (const job of jobs) this.#onJobLost(thread, job, reason, detail)
+    this.#giveQueued()
+  }
+
+  #giveQueued(): void {
+    for (const job of this.#queueAlone) {
+      const next = this.#threadForSuspect('alone')
+      if (next === undefined) break
+      this.#queueAlone.delete(job)
+      this.#give(next, job)
+    }
     while (this.#queue.size > 0) {
       const next = this.#roomiest()
       if (next === undefined) return
@@ -307,9 +401,11 @@ export class JobPool {
     const hadBegun = !thread.worker.withdraw(job.id)
     if (!hadBegun && !this.#isClosed && !job.isAbandoned && job.threadsTried < threadsPerJobMax) {
       job.thread = undefined
-      this.#queue.add(job)
+      if (job.lane === 'shared') this.#queue.add(job)
+      else this.#dispatch(job)
       return
     }
+    if (hadBegun && job.run === undefined && !job.isAbandoned) this.#suspects.onCallLost(job.request)
     const message = `The worker thread that ${hadBegun ? 'ran' : 'was to run'} the job ${exitText(reason, this.#options)} and was replaced. ${detail}`
     this.#end(job, 'failed', encodeFailure({ code: 'worker-exited', executed: hadBegun ? 'unknown' : 'no', message }))
   }
@@ -325,22 +421,60 @@ export class JobPool {
     this.#clock.after(
       overtimeMs,
       () => {
-        if (thread.has(job)) thread.end()
+        if (!thread.has(job)) return
+        if (thread.jobCount === 1) return thread.end()
+        thread.findBlocker((blocker) => {
+          const isHeldUp = typeof blocker === 'object' && !blocker.isAbandoned
+          if (thread.has(job) && !isHeldUp) thread.end()
+        })
       },
       { background: true },
     )
   }
 
+  #onStuck(job: PoolJob, onOwnFault: () => void): void {
+    const { thread, run } = job
+    if (thread?.has(job) !== true) return onOwnFault()
+    thread.findBlocker((blocker) => {
+      if (!thread.has(job)) return onOwnFault()
+      if (typeof blocker === 'object' && blocker !== job)
+        return this.#onBlocked(thread, { culprit: blocker, waiting: [job], overdue: [job] })
+      if (run !== undefined) this.#suspects.onBlocked(run.request)
+      onOwnFault()
+    })
+  }
+
+  #onBlocked(thread: PoolThread, { culprit, waiting, overdue }: Relief): void {
+    if (waiting.length > 0) thread.isRetired = true
+    if (waiting.length > 0 && culprit?.run !== undefined) this.#suspects.onBlocked(culprit.run.request)
+    for (const job of waiting) if (thread.takeBack(job)) this.#dispatch(job)
+    const cause = culprit === undefined ? 'code that could not be identified' : nameOf(culprit)
+    const message = `The job was given up because its worker thread was blocked by ${cause}.`
+    for (const job of overdue) {
+      if (!thread.has(job) || job.isAbandoned) continue
+      job.isAbandoned = true
+      thread.worker.cancel(job.id)
+      if (job.run === undefined) this.#suspects.onCallLost(job.request)
+      job.onReply('failed', encodeFailure({ code: 'worker-exited', executed: 'unknown', message }))
+    }
+    if (thread.jobs().every(({ isAbandoned }) => isAbandoned)) thread.end()
+    this.#giveQueued()
+  }
+
   #onTick(): void {
     this.#isTickSoon = false
     const now = this.#clock.now()
+    const isCheckDue = now - this.#checkedAtMs >= checkMs
+    if (isCheckDue) this.#checkedAtMs = now
     for (const thread of [...this.#threads]) {
+      if (isCheckDue && thread.jobCount > 0)
+        this.#watches.get(thread)?.check((relief) => this.#onBlocked(thread, relief))
       if (thread.hasProgressed) thread.progressAt = now
       thread.hasProgressed = false
       thread.isStalled = thread.owesAnswer && now - thread.progressAt > stalledMs
-      if (thread.isStalled) this.#relieve(thread)
-      if (thread.jobCount === 0 && now > Math.max(thread.progressAt + this.#options.idleMs, thread.keptUntil))
-        thread.end()
+      if (thread.isStalled && thread.lane === 'shared') this.#relieve(thread)
+      const isIdle = now > Math.max(thread.progressAt + this.#options.idleMs, thread.keptUntil)
+      if (thread.jobCount === 0 && (isIdle || thread.isSpent)) thread.end()
     }
     if (this.#threads.length > 0) this.#tickAfter(this.#unfinished > 0 ? tickMs : this.#options.idleMs / 4)
   }
@@ -357,6 +491,21 @@ export class JobPool {
     if (free === undefined || free.owesAnswer) return
     for (const job of stalled.surplus) if (stalled.takeBack(job)) this.#give(free, job)
   }
+}
+
+const waitsToRunAlone = `The run has lost its thread more than once, and waits for one of the ${threadsPerLaneMax} threads that run such jobs alone.`
+
+const withoutThread: RunJob = {
+  tell: () => undefined,
+  abandon: () => undefined,
+  withdraw: () => true,
+  onWarm: () => undefined,
+  onStuck: (onOwnFault) => onOwnFault(),
+}
+
+function isLoadFailure(bytes: Uint8Array): boolean {
+  const reply = decode(bytes) as JobReply
+  return reply[0] === 1 && reply[1].code === 'module-failed'
 }
 
 function exitText(reason: WorkerExit, options: PoolOptions): string {

@@ -6,8 +6,10 @@
 import { type Instant, instant } from '../../../base/identifiers.ts'
 import type { OutputKind } from '../../../platform/running-job.ts'
 import { executionsMax, jobsPerWorkerMax, type WantedOutput } from '../../../platform/workers.ts'
-import type { JobStatus, JobWorker, WorkerEvents, WorkerExit } from '../../../platform/workers.ts'
+import type { Blocker, JobStatus, JobWorker, WorkerEvents, WorkerExit } from '../../../platform/workers.ts'
 import { assert } from '../../../base/assert.ts'
+import type { PoolRun } from './execution.ts'
+import type { Lane } from './suspects.ts'
 
 /** A job in the pool. Its owner needs it to call `abandon`. */
 export interface PoolJob {
@@ -21,6 +23,8 @@ export interface PoolJob {
   readonly reader: { readonly wanted: WantedOutput; onOutput(kind: OutputKind, value: Uint8Array): void } | undefined
   /** Set if the job executes a durable run. */
   readonly onRunMessage: ((message: Uint8Array) => void) | undefined
+  readonly run: PoolRun | undefined
+  readonly lane: Lane
   thread: PoolThread | undefined
   threadsTried: number
   isAbandoned: boolean
@@ -43,11 +47,15 @@ export interface PoolThreadEvents {
   /** A job has become a stream, which makes room for another. */
   onRoom(): void
   onModule(url: string): void
+  onStrayFault(detail: string): void
   onExit(reason: WorkerExit, detail: string): void
 }
 
 export class PoolThread {
   readonly worker: JobWorker
+  readonly lane: Lane
+  /** How many jobs it has ever been given. */
+  givenCount = 0
   /** The jobs by their id. A withdrawn job leaves at once, but its id is free only when the thread has answered. */
   readonly #slots: (PoolJob | undefined)[] = []
   readonly #freeIds: number[] = []
@@ -59,8 +67,8 @@ export class PoolThread {
   isStalled = false
   /** Until then it stays even without work. */
   keptUntil = 0
-  /** It has loaded modules that have changed since, or that failed to load, and takes no more jobs. */
-  #isOutdated = false
+  /** It takes no more jobs: its modules have changed or failed to load, or a job has harmed it. */
+  isRetired = false
   #isEnding = false
   /** Jobs that have yielded an item. */
   readonly #streams = new Set<number>()
@@ -71,7 +79,8 @@ export class PoolThread {
   #takenBack = 0
   #abandoned = 0
 
-  constructor(start: (events: WorkerEvents) => JobWorker, events: PoolThreadEvents) {
+  constructor(lane: Lane, start: (events: WorkerEvents) => JobWorker, events: PoolThreadEvents) {
+    this.lane = lane
     this.worker = start({
       onModule: (url) => events.onModule(url),
       onOutput: (id, kind, value) => {
@@ -87,6 +96,7 @@ export class PoolThread {
         const job = this.#slots[id]
         if (job?.isAbandoned === false) job.onRunMessage?.(message)
       },
+      onStrayFault: (detail) => events.onStrayFault(detail),
       onExit: (reason, detail) => events.onExit(reason, detail),
       onResult: (id, status, reply) => {
         this.#freeIds.push(id)
@@ -110,11 +120,11 @@ export class PoolThread {
   }
 
   /**
-   * Whether the thread is outdated or has too many cancelled jobs still running. It then takes no more jobs and ends
+   * Whether the thread is retired or has too many cancelled jobs still running. It then takes no more jobs and ends
    * after its last one.
    */
   get isSpent(): boolean {
-    return this.#isOutdated || this.#abandoned >= abandonedMax
+    return this.isRetired || this.#abandoned >= abandonedMax
   }
 
   get hasRoom(): boolean {
@@ -151,7 +161,19 @@ export class PoolThread {
     job.id = this.#freeIds.pop() ?? this.#slots.length
     this.#slots[job.id] = job
     this.#jobCount++
+    this.givenCount++
+    if (this.lane === 'alone') this.isRetired = true
     this.worker.submit({ id: job.id, request: job.request, wanted: job.reader?.wanted, isRun })
+  }
+
+  /** The answer may come at once. None comes if the thread is ending. */
+  findBlocker(onFound: (blocker: Blocker<PoolJob>) => void): void {
+    if (this.worker.findBlocker === undefined) return onFound('unknown')
+    // The job may be answered, and its id given to another, before the answer is here.
+    const slots = [...this.#slots]
+    this.worker.findBlocker((blocker) => {
+      if (!this.#isEnding) onFound(typeof blocker === 'number' ? (slots[blocker] ?? 'no-job') : blocker)
+    })
   }
 
   /** Ends the thread. It takes no more jobs, but may need a while to exit. */
@@ -172,6 +194,7 @@ export class PoolThread {
 
   /** Removes and returns the jobs of a thread that has exited. */
   takeAll(): readonly PoolJob[] {
+    this.#isEnding = true
     const jobs = this.jobs()
     for (const job of jobs) this.#remove(job)
     return jobs
@@ -192,7 +215,7 @@ export class PoolThread {
       this.#begunRuns.delete(id)
     }
     if (status === 'abandoned') this.#abandoned++
-    if (status === 'outdated') this.#isOutdated = true
+    if (status === 'outdated') this.isRetired = true
     return job
   }
 }

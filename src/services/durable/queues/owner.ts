@@ -16,7 +16,7 @@ import { type Operation, type WatchBatch } from '../../../platform/engine.ts'
 import { DueIndex } from '../../../store/due-index.ts'
 import { pause } from '../../../store/retry.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
-import { afterLoss, readRun, runnerKeyOf, type Runners, updateOf } from '../runs/client.ts'
+import { afterMemberLoss, readRun, runnerKeyOf, type Runners, updateOf } from '../runs/client.ts'
 import { type Batch, endOfBatch, jobKeyOf, queuePrefixOf } from '../runs/queue-rows.ts'
 import type { Read } from './job-window.ts'
 import { QueueState } from './queue-state.ts'
@@ -309,15 +309,15 @@ async function makeReady({ engine, clock }: Member, key: string): Promise<boolea
 }
 
 /** Ends a batch if its runner's lease has ended. One of its jobs may be the cause, so each counts a loss. */
-async function takeBack({ engine, clock, random }: Member, mark: string): Promise<void> {
+async function takeBack({ engine, clock }: Member, mark: string): Promise<void> {
   const { runner, batchKey } = parseBatchMark(mark)
   if ((await engine.get(runnerKeyOf(runner))) !== undefined) return
   const runs = await readBatch(engine, mark)
   await Promise.all(
     runs.map((run) => {
-      const { losses, state } = afterLoss(run.row, `the member ${memberOf(runner)} ended.`, clock.wallMs(), random)
-      // A job that stays ready keeps its position in its group.
-      return engine.transact(updateOf(run, state.kind === 'ready' ? { losses } : { losses, state }))
+      const { losses, memberLosses } = afterMemberLoss(run.row, memberOf(runner), clock.wallMs())
+      // The job stays ready, and so keeps its position in its group.
+      return engine.transact(updateOf(run, { losses, memberLosses }))
     }),
   )
   await engine.transact({ then: endOfBatch(batchKey) })

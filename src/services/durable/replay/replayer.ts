@@ -191,11 +191,15 @@ export class Replayer {
   /**
    * Call this for an error of the run's code that nothing caught. It fails the attempt that it came from, or else the
    * run, as if the function had thrown it. A function that has returned or is being cancelled is left alone.
+   * @returns whether the error has become an outcome
    */
-  onStrayError(error: Error, attempt: StepContext | undefined): void {
-    if (attempt !== undefined && this.#live.failAttempt(attempt, error)) return
-    if (this.#cancelReason === undefined) this.#returned ??= { error }
+  onStrayError(error: Error, attempt: StepContext | undefined): boolean {
+    const runningBefore = this.#live.running.size
+    if (attempt !== undefined && this.#live.failAttempt(attempt, error)) return this.#live.running.size < runningBefore
+    if (this.#cancelReason !== undefined || this.#returned !== undefined) return false
+    this.#returned = { error }
     this.#turnSoon()
+    return true
   }
 
   /** Stops without a message. The function's pending steps never settle, so none of its `finally` blocks runs. */

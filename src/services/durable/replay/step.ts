@@ -80,10 +80,25 @@ export interface Step {
   with(options: ChildOptions): Pick<Step, 'call' | 'start'>
 }
 
-/** An AsyncLocalStorage. It holds the steps of the current run or, within a step's body, the name of that step. */
+/** The scope of a step's body. As text it is the step's name, which is all that earlier releases store there. */
+export class BodyScope {
+  readonly name: string
+  readonly context: StepContext
+
+  constructor(name: string, context: StepContext) {
+    this.name = name
+    this.context = context
+  }
+
+  toString(): string {
+    return this.name
+  }
+}
+
+/** An AsyncLocalStorage. It holds the steps of the current run or, within a step's body, that attempt. */
 export interface StepScope {
-  run<Result>(value: Step | string, work: () => Result): Result
-  getStore(): Step | string | undefined
+  run<Result>(value: Step | BodyScope, work: () => Result): Result
+  getStore(): Step | BodyScope | string | undefined
 }
 
 export const stepScopeKey: unique symbol = Symbol.for('cardumen.step')

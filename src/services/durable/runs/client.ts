@@ -46,7 +46,7 @@ import type {
 import { runStates } from '../types.ts'
 
 export { noChange, type RunChange, together, updateOf } from './changes.ts'
-export { afterLoss } from './decisions.ts'
+export { afterMemberLoss } from './decisions.ts'
 export { repairIndexRows } from './index-repair.ts'
 export { dispatcherAmong } from './dispatcher.ts'
 export { flawOf, readRun, scoped, type StoredRun, unlessUnreadable } from './rows.ts'

@@ -1,9 +1,11 @@
 /** What an owner decides about a run, as plain functions of its row. */
 import { backoffMs } from '../../../base/backoff.ts'
 import type { Random } from '../../../base/random.ts'
+import { isError } from '../../../base/thrown.ts'
 import { pauseMsAfter } from '../../../platform/job-options.ts'
 import type { Entry, ReplayEnd } from '../../../platform/journal.ts'
 import type { Operation } from '../../../platform/engine.ts'
+import type { JobFailure } from '../../../platform/workers.ts'
 import { encodeRow } from '../../../store/rows.ts'
 import { inlineBytesMax } from '../../contents/interface.ts'
 import { delayedState } from './changes.ts'
@@ -16,6 +18,7 @@ import {
   type StoredEntry,
   type StoredState,
 } from './rows.ts'
+import { memberLossesOf, memberLossesUnsuspected } from './trials.ts'
 
 /** The tail is written again at every step, so beyond this size it becomes a page. */
 const tailBytesMax = 2_048
@@ -34,6 +37,14 @@ const repeatedVersionsMax = 32
 const lossesForgiven = 2
 export const lossesMax = 10
 const lossDelayMs = 50
+
+const loadPauseMsMin = 1_000
+const loadPauseMsMax = 15_000
+/** A failure to load that comes this long after the previous one starts a new series. */
+const loadSeriesGapMs = 600_000
+/** Loads before a run without further attempts is stopped: 7 s of pauses, or a minute if it has recorded steps. */
+const loadsOfNewRunMax = 4
+const loadsOfBegunRunMax = 8
 
 export type Outcome = Extract<ReplayEnd, { kind: 'done' | 'failed' | 'cancelled' }>
 export type Suspension = Extract<ReplayEnd, { kind: 'suspended' }>
@@ -130,23 +141,57 @@ export function postponedState(wakeAtMs: number, trouble: string): StoredState {
 }
 
 /**
- * What follows when a run's thread or member has ended under it. The run may be the cause, so it cannot go on for good.
- * It may also be one of many beside the cause; random delays separate them, and only the culprit is hit every time.
+ * What follows when a run's thread has ended under it. The first two losses may be the fault of a neighbour. After them
+ * the run has a thread to itself (`suspects.ts` of the job pool), so it is stopped only for its own.
  */
-export function afterLoss(
-  row: RunRow,
-  reason: string,
-  nowMs: number,
-  random: Random,
-): Pick<RunRow, 'state' | 'losses'> {
+export function afterThreadLoss(row: RunRow, reason: string, nowMs: number, random: Random): AfterLoss {
   const losses = row.losses + 1
-  if (losses <= lossesForgiven) return { losses, state: { kind: 'ready', sinceMs: nowMs } }
-  const message = `The run lost its thread or member ${losses} times in a row without finishing a step. The last time: ${reason}`
-  if (losses >= lossesMax) return { losses, state: { kind: 'stopped', atMs: nowMs, message } }
-  return {
-    losses,
-    state: postponedState(nowMs + random.below(backoffMs(losses - lossesForgiven, lossDelayMs, Infinity)), message),
-  }
+  const counts = { losses, memberLosses: undefined }
+  if (losses <= lossesForgiven) return { ...counts, state: { kind: 'ready', sinceMs: nowMs } }
+  const message = lossMessage(losses, reason)
+  if (losses >= lossesMax) return { ...counts, state: { kind: 'stopped', atMs: nowMs, message } }
+  const delayMs = random.below(backoffMs(losses - lossesForgiven, lossDelayMs, Infinity))
+  return { ...counts, state: postponedState(nowMs + delayMs, message) }
+}
+
+/** What follows when a run's member has ended. Only a run on trial comes closer to being stopped (`trials.ts`). */
+export function afterMemberLoss(row: RunRow, member: string, nowMs: number): AfterLoss {
+  const isCharged = row.state.kind === 'running' && row.state.isOnTrial === true
+  const losses = isCharged || row.losses < memberLossesUnsuspected ? row.losses + 1 : row.losses
+  const state: StoredState =
+    losses < lossesMax
+      ? { kind: 'ready', sinceMs: nowMs }
+      : { kind: 'stopped', atMs: nowMs, message: lossMessage(losses, `the member ${member} ended.`) }
+  return { losses, memberLosses: memberLossesOf(row) + 1, state }
+}
+
+type AfterLoss = Pick<RunRow, 'state' | 'losses' | 'memberLosses'>
+
+function lossMessage(losses: number, reason: string): string {
+  return `The run lost its thread or member ${losses} times in a row without finishing a step. The last time: ${reason}`
+}
+
+/**
+ * What follows when a run's module has failed to load. The function was not called, so no attempt is used up, and a run
+ * that has further attempts waits for as long as it takes. Any other is stopped before long, so that its caller is told.
+ * @param isEnding - the run is cancelled or has missed its deadline.
+ */
+export function afterLoadFailure(
+  row: RunRow,
+  { message, error }: JobFailure,
+  isEnding: boolean,
+  nowMs: number,
+): Pick<RunRow, 'state' | 'loadFailures'> {
+  const before = row.loadFailures
+  const count = before !== undefined && nowMs - before.atMs < loadSeriesGapMs ? before.count + 1 : 1
+  const hasRecords = row.pages > 0 || row.tail.some(({ kind }) => kind !== 'retried')
+  const isPatient = !isEnding && (row.retries?.attempts ?? 1) > 1
+  const isBroken = isError(error) && error.name === 'SyntaxError'
+  if (!isPatient && (isBroken || count >= (hasRecords ? loadsOfBegunRunMax : loadsOfNewRunMax)))
+    return { loadFailures: undefined, state: { kind: 'stopped', atMs: nowMs, message } }
+  const dueMs = nowMs + backoffMs(count - 1, loadPauseMsMin, loadPauseMsMax)
+  const wakeAtMs = isEnding ? dueMs : Math.min(dueMs, row.deadlineAtMs ?? Infinity)
+  return { loadFailures: { count, atMs: nowMs }, state: postponedState(Math.ceil(wakeAtMs), message) }
 }
 
 /** The wait for the run's next attempt, if it gets one. */

@@ -108,10 +108,10 @@ export class JobBatch {
     this.#table.unclaimed++
   }
 
-  /** A job that has had an owner may have a journal or a request to cancel. */
-  #needsOwner({ versions, parent, deadlineAtMs }: RunRow): boolean {
+  /** A job that has had an owner may have a journal or a request to cancel. One that was lost may need a trial. */
+  #needsOwner({ versions, losses, parent, deadlineAtMs }: RunRow): boolean {
     const isLate = deadlineAtMs !== undefined && deadlineAtMs <= this.#context.member.clock.wallMs()
-    return versions.length > 0 || parent?.awaits === true || isLate
+    return versions.length > 0 || losses > 0 || parent?.awaits === true || isLate
   }
 
   async #untilEmpty(code: Code): Promise<void> {

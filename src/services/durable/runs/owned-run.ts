@@ -4,6 +4,8 @@
  */
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
+import { sleep } from '../../../kernel/sleep.ts'
+import type { Cancel } from '../../../platform/clock.ts'
 import type {
   Arrival,
   CancelReason,
@@ -19,7 +21,8 @@ import type { JobFailure } from '../../../platform/workers.ts'
 import { contentBytesMax } from '../../contents/interface.ts'
 import {
   afterFailure,
-  afterLoss,
+  afterLoadFailure,
+  afterThreadLoss,
   awaitsAny,
   type Outcome,
   postponedState,
@@ -31,6 +34,7 @@ import { unreadOf } from './messages.ts'
 import { hasEnded, isUntouched, type EndedState, type StoredRun } from './rows.ts'
 import { type Parting, type RecordContext, RunRecord } from './run-record.ts'
 import type { RunnerMemory } from './runner-memory.ts'
+import { memberLossesOf, memberLossesUnsuspected, trialLeadMs, trialMsOf, type Trials } from './trials.ts'
 import type { CurrentCode } from './versions.ts'
 
 /** When a run is tried again that could not be executed for a reason that may pass. */
@@ -43,6 +47,7 @@ export type Code = Extract<CurrentCode, { kind: 'here' }>
 export interface RunContext extends RecordContext {
   readonly execute: Execute
   readonly memory: RunnerMemory
+  readonly trials: Trials
   /** Warns only of the first event that has this subject. */
   warn(subject: string, text: string): void
   /** Undefined if this member does not take runs of the module now. */
@@ -69,6 +74,8 @@ export class OwnedRun {
   /** Whether the latest execution knew of a cancellation from its beginning. */
   #knewOfCancel = false
   #differences = 0
+  #cancelTrial: Cancel | undefined
+  #isTrialOver = false
   /** No step can have begun, although the row may have `hasSteps` already. */
   #isUntouched: boolean
 
@@ -97,6 +104,7 @@ export class OwnedRun {
       else await this.#setAside([], { state: postponedState(this.#nowMs + postponeMs, error.message) })
     } finally {
       record.owned.forget()
+      this.#leaveTrial()
     }
     return hasEnded(record.row.state) ? record.row.state : undefined
   }
@@ -126,10 +134,12 @@ export class OwnedRun {
     this.#isUntouched ||= isUntouched(record.row)
     if (reason !== undefined && this.#early === undefined && this.#isUntouched)
       return await this.#endWithoutCode([], reason)
+    if (record.row.losses > 0 && !(await this.#beginTrialIfDue())) return
     const { memory } = this.#context
     const executionId = ++memory.executionCount
     const end = await this.#execute(await this.#requestFor(code, executionId), code)
     this.#isUntouched = false
+    if (end.kind !== 'lost' && record.row.loadFailures !== undefined) await record.update({ loadFailures: undefined })
     switch (end.kind) {
       case 'failed':
         return await this.#onFailed(end)
@@ -167,6 +177,41 @@ export class OwnedRun {
         await this.#setAside([], { state: postponedState(this.#nowMs + postponeMs, `${file} keeps changing.`) })
       }
     }
+  }
+
+  /** Returns false if the run was postponed, because another is on trial here. */
+  async #beginTrialIfDue(): Promise<boolean> {
+    const { member, trials, closed } = this.#context
+    const { row } = this.#record
+    const trialMs = trialMsOf(row)
+    if (trialMs === undefined || this.#cancelTrial !== undefined) return true
+    if (row.losses <= memberLossesUnsuspected) await sleep(member.clock, trialLeadMs, closed)
+    if (trials.current !== undefined) {
+      const trouble = `The run has lost its member ${memberLossesOf(row)} times in a row. Such runs begin one at a time, and it waits for "${trials.current}".`
+      await this.#setAside([], { state: postponedState(this.#nowMs + postponeMs, trouble) })
+      return false
+    }
+    trials.current = this.#key
+    await this.#record.update({ state: { kind: 'running', owner: member.address, isOnTrial: true } })
+    this.#cancelTrial = member.clock.after(trialMs, () => {
+      this.#isTrialOver = true
+      this.#wake?.()
+    })
+    return true
+  }
+
+  async #passTrial(): Promise<void> {
+    this.#isTrialOver = false
+    const { state } = this.#record.row
+    if (state.kind === 'running' && state.isOnTrial === true)
+      await this.#record.update({ state: { kind: 'running', owner: state.owner } })
+    this.#leaveTrial()
+  }
+
+  #leaveTrial(): void {
+    const { trials } = this.#context
+    this.#cancelTrial?.()
+    if (trials.current === this.#key) trials.current = undefined
   }
 
   #warnOfLeftovers(unfinished: string | undefined, unread: string | undefined): void {
@@ -211,6 +256,7 @@ export class OwnedRun {
       isUntouched: this.#isUntouched,
       isAwaited: row.parent?.awaits,
       generation: continuation?.generation,
+      threadLosses: memberLossesOf(row) > 0 ? 0 : row.losses,
       executionId,
       resumes: warm?.executionId,
     }
@@ -264,6 +310,7 @@ export class OwnedRun {
         } else if (end !== undefined) return end
         else if (signal.aborted) return { kind: 'interrupted' }
         else if (this.#isRung) await this.#passOnInbox(execution)
+        else if (this.#isTrialOver) await this.#passTrial()
         else if (reported.needsClaim) {
           reported.needsClaim = false
           this.#context.memory.onStepReached(record.row, code)
@@ -328,10 +375,15 @@ export class OwnedRun {
     }
   }
 
-  async #onLost({ code, message }: JobFailure): Promise<void> {
+  async #onLost(failure: JobFailure): Promise<void> {
+    const { code, message } = failure
+    const { row } = this.#record
     if (code === 'address-unknown' || code === 'closed') await this.#handBack()
-    else if (code !== 'worker-exited') await this.#stop([], message)
-    else await this.#setAside([], afterLoss(this.#record.row, message, this.#nowMs, this.#context.member.random))
+    else if (code === 'worker-exited')
+      await this.#setAside([], afterThreadLoss(row, message, this.#nowMs, this.#context.member.random))
+    else if (code === 'module-failed')
+      await this.#setAside([], afterLoadFailure(row, failure, this.#cancelReason !== undefined, this.#nowMs))
+    else await this.#stop([], message)
   }
 
   #stop(entries: readonly Entry[], message: string): Promise<void> {

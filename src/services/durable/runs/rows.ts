@@ -68,7 +68,13 @@ export interface EndedState {
 }
 
 export type StoredState =
-  | { readonly kind: 'running'; readonly owner: Address; readonly trouble?: string | undefined }
+  | {
+      readonly kind: 'running'
+      readonly owner: Address
+      readonly trouble?: string | undefined
+      /** If the owner ends now, that counts as this run's fault (`trials.ts`). */
+      readonly isOnTrial?: true
+    }
   | { readonly kind: 'ready'; readonly sinceMs: number }
   | {
       readonly kind: 'waiting'
@@ -116,6 +122,10 @@ export interface RunRow extends RunSpec {
   readonly received: number
   /** Executions that ended with their thread or member since the journal last grew. */
   readonly losses: number
+  /** How many members it has lost in a row, if the latest of `losses` was one. */
+  readonly memberLosses?: number | undefined
+  /** How often its module has failed to load in a row, and when last. */
+  readonly loadFailures?: { readonly count: number; readonly atMs: number } | undefined
   /** Attempts that have failed and were followed by another, with the error of the last if it is small. */
   readonly failures?: { readonly count: number; readonly error: Uint8Array | undefined } | undefined
   /** Written before the first body begins, which has no record until it has ended. */

@@ -47,7 +47,8 @@ export interface RecordContext extends RunStores {
 }
 
 /** The fields with which the owner gives a run up. */
-export type Parting = Pick<RunRow, 'state'> & Partial<Pick<RunRow, 'losses' | 'failures' | 'unfinished'>>
+export type Parting = Pick<RunRow, 'state'> &
+  Partial<Pick<RunRow, 'losses' | 'memberLosses' | 'loadFailures' | 'failures' | 'unfinished'>>
 
 export class RunRecord {
   readonly owned: Owned

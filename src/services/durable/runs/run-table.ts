@@ -10,7 +10,7 @@ import type { Member } from '../../../kernel/member.ts'
 import type { Transaction } from '../../../platform/engine.ts'
 import { executionsMax } from '../../../platform/workers.ts'
 import { firstRow, noChange, outOfQueue, type RunChange, startOf, together, updateOf } from './changes.ts'
-import { afterLoss } from './decisions.ts'
+import { afterMemberLoss } from './decisions.ts'
 import type { EarlyExecution } from './early-execution.ts'
 import { type Code, OwnedRun, type RunContext } from './owned-run.ts'
 import { retryInBackground } from '../../../store/retry.ts'
@@ -199,14 +199,11 @@ export class RunTable {
 }
 
 /** The row of a running run after the loss of its owner, and the condition that the owner's lease has ended. */
-function withoutOwner(
-  { clock, random }: Member,
-  { row }: StoredRun,
-): { readonly row: RunRow; readonly guard: RunChange } {
+function withoutOwner({ clock }: Member, { row }: StoredRun): { readonly row: RunRow; readonly guard: RunChange } {
   if (row.state.kind !== 'running') return { row, guard: noChange }
   const { owner } = row.state
   return {
-    row: { ...row, ...afterLoss(row, `the member ${memberOf(owner)} ended.`, clock.wallMs(), random) },
+    row: { ...row, ...afterMemberLoss(row, memberOf(owner), clock.wallMs()) },
     guard: { conditions: [{ kind: 'absent', key: runnerKeyOf(owner) }], then: [] },
   }
 }

@@ -81,6 +81,7 @@ export class DurableServer {
       contents: options.contents,
       starts: options.starts,
       closed: this.#closing.signal,
+      trials: { current: undefined },
       execute: (request, events) => this.#threads?.execute(request, events),
       codeOf: (module) => this.#codeOf(module),
       memory: new RunnerMemory(),
