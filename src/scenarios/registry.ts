@@ -26,6 +26,7 @@ import { registerScenario } from './kernel/register.ts'
 import { revokingScenario } from './kernel/revoking.ts'
 import { runScenario } from './compute/run.ts'
 import { schedulesScenario } from './durable/schedules.ts'
+import { standstillScenario } from './durable/standstill.ts'
 import { schedulingScenario } from './protocols/scheduling.ts'
 import { topicsScenario } from './coordination/topics.ts'
 
@@ -54,6 +55,7 @@ export const productScenarios: readonly Scenario[] = [
   durableScenario(),
   queuesScenario(),
   schedulesScenario(),
+  standstillScenario(),
   topicsScenario(),
   groupsScenario(),
   filesScenario(),

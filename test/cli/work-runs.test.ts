@@ -168,3 +168,24 @@ it('purges ended runs with all of their rows, and failed ones only on request', 
     [],
   )
 })
+
+it('pages steps, and names and removes a damaged run', slow, async () => {
+  await using box = new Sandbox()
+  const system = await box.member('m1')
+  const shop = system.import<Shop>(writeShop(box))
+  for (const key of ['a', 'b', 'c']) await untilWaiting(await shop.order.with({ key }).start(0))
+  const [, cursor = ''] = /^charge .*\nThere are more steps.*--after '(.*)'$/m.exec(await workRuns(box, 'a -n 1')) ?? []
+  assert.match(await workRuns(box, `a --after ${cursor}`), /DETAILS\ngo +receive +pending/)
+
+  await system.internals.member.engine.put('durable/run/b', Uint8Array.of(0xc1))
+  assert.match(
+    await workRuns(box, '--stuck'),
+    /^KEY.*\nb +- +stopped +- +The row durable\/run\/b is malformed[^]*work damaged/,
+  )
+  assert.match((await box.run(['doctor'])).stdout, /fail +durable work: damaged rows: "durable\/run\/b"/)
+  assert.match((await box.run(['work', 'damaged'])).stdout, /^durable\/run\/b +a run +damaged$/m)
+  assert.match(await workRuns(box, '--prefix b --retry'), /is malformed/)
+  const remove = async (row: string) => (await box.run(['work', 'damaged', row, '--remove'])).code
+  assert.deepEqual([await remove('durable/run/a'), await remove('durable/run/b')], [1, 0])
+  assert.match(await workRuns(box, ''), /^KEY.*\na .*\nc .*\n$/)
+})

@@ -67,6 +67,27 @@ describe('the operations of the view Work', slow, () => {
     await runsOf({ member: 'm2' }, {})
   })
 
+  it('lists a damaged run and the parent that awaits it as stuck, and leaves the parent out of their changes', async () => {
+    const family = join(sandbox.folder, 'family.mjs')
+    writeFileSync(
+      family,
+      `import { step } from '${new URL('../../src/cardumen.ts', import.meta.url).href}'
+      export const child = () => step.sleep('nap', 86_400_000)
+      export const parent = () => step.call('child', child)`,
+    )
+    const run = await system.import<{ parent(): void }>(family).parent.with({ key: 'family' }).start()
+    await runsOf({ prefix: 'family' }, { waiting: 2 })
+    await system.internals.member.engine.put(runKeyOf('family/child'), Uint8Array.of(0xc1))
+    const { rows, changeable } = await runsOf(
+      { prefix: 'family', state: 'stuck' },
+      { stuck: 2, waiting: 1, stopped: 1 },
+    )
+    assert.match(rows[0]?.problem ?? '', /waits for the run "family\/child"/)
+    assert.equal(changeable.cancel, 1)
+    await ask('workChangeRun', { key: 'family/child', action: 'cancel', force: true })
+    await assert.rejects(run.result(), { message: /was damaged/ })
+  })
+
   it('changes only the runs that were confirmed, and none without a filter', async () => {
     const repaired = join(sandbox.folder, 'repaired')
     const fail = async (key: string) => assert.rejects((await shop().fail.with({ key }).start('no', repaired)).result())

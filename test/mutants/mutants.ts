@@ -14,6 +14,7 @@ import type { Mutant } from './mutant.ts'
 import { objectMutants } from './object-mutants.ts'
 import { protocolMutants } from './protocol-mutants.ts'
 import { queueMutants } from './queue-mutants.ts'
+import { standstillMutants } from './standstill-mutants.ts'
 import { scheduleMutants } from './schedule-mutants.ts'
 import { serverMutants } from './server-mutants.ts'
 import { topicMutants } from './topic-mutants.ts'
@@ -26,6 +27,7 @@ export const mutants: readonly Mutant[] = [
   ...directoryMutants,
   ...durableMutants,
   ...queueMutants,
+  ...standstillMutants,
   ...scheduleMutants,
   ...leaderMutants,
   ...lockMutants,

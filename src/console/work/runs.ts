@@ -82,7 +82,9 @@ export function runOperations(context: ConsoleContext) {
     workRun: query(objectOf({ key: idText, page: optional(wholeNumber()) }), async ({ key, page = Infinity }) => {
       const { member, runs } = system.internals
       const range = { stepsLimit: rowsPerPage, stepsPage: page }
-      const read = (): Promise<Inspected> => inspectRun(member.engine, key, range, (row) => runs.problemOf(row))
+      // The handle checks the key.
+      const read = (): Promise<Inspected> =>
+        inspectRun(member.engine, runs.get(key).key, range, (row) => runs.problemOf(row))
       const run = await descriptions.to(`${page} ${key}`, read, ({ page: { count } }) => count).catch(unlessUnknown)
       return run === undefined ? null : detailsOf(run)
     }),

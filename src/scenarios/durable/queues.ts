@@ -9,14 +9,13 @@ import { sleep } from '../../kernel/sleep.ts'
 import type { StartOptions } from '../../services/durable/runs/client.ts'
 import type { System } from '../../services/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
-import { scenarioFactory, persistently, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
+import { scenarioFactory, persistently, SystemRun } from '../../simulator/runs/system-run.ts'
 
 const queues = {
   '/queues/limited': { concurrency: 3, perGroup: 1 },
   '/queues/rated': { rate: { calls: 2, perMs: 20_000 } },
 } as const
 const shapes = ['plain', 'steps', 'failing once'] as const
-const retryDelayMs = 300
 const settleMs = 15_000
 const finishMsMax = 120_000
 /** Between a hand-out and the beginning of its job, when nothing fails. */
@@ -105,11 +104,11 @@ class QueuesRun extends SystemRun {
   async #use(job: Job, options: StartOptions = {}): Promise<void> {
     const { key, group, path } = job
     this.#open.add(key)
-    await this.#insist((system) => {
+    await this.insist((system) => {
       const { work } = system.import<{ work: Work }>('file:///simulated/jobs.ts')
       return work.with({ queue: system.queue(path, queues[path]), key, group, attempts: 2, ...options }).start(job)
     })
-    const execution = this.#executions[await this.#insist(({ runs }) => runs.get<number>(key).result())]
+    const execution = this.#executions[await this.insist(({ runs }) => runs.get<number>(key).result())]
     this.world.expect(execution?.key === key, 'own-result', `${key} got the result of ${execution?.key}`)
     if (execution !== undefined) this.#decisive.push(execution)
     this.#open.delete(key)
@@ -123,21 +122,7 @@ class QueuesRun extends SystemRun {
   }
 
   #steer(how: 'pause' | 'resume'): Promise<void> {
-    return this.#insist((system) => system.queue('/queues/limited')[how]())
-  }
-
-  /** Repeats an operation on one member after another. `#expectEnd` sets the limit. */
-  async #insist<Result>(operate: (system: System) => Promise<Result>): Promise<Result> {
-    const { world } = this
-    for (;;) {
-      const name = this.pick(world.names)
-      try {
-        if (world.isUp(name)) return await world.on(name, operate)
-      } catch (error) {
-        tolerate(error)
-      }
-      await world.sleep(retryDelayMs)
-    }
+    return this.insist((system) => system.queue('/queues/limited')[how]())
   }
 
   async #expectEnd(clients: readonly Promise<void>[]): Promise<boolean> {
@@ -170,7 +155,7 @@ class QueuesRun extends SystemRun {
     await world.sleep(latencyMsMax)
     const begun = (path: Job['path']): Execution[] => this.#executions.slice(first).filter((each) => each.path === path)
     world.expect(begun('/queues/limited').length === 0, 'paused', 'a job began while its queue was paused')
-    const { owner = 'm1' } = await this.#insist((system) => system.queue('/queues/limited').describe())
+    const { owner = 'm1' } = await this.insist((system) => system.queue('/queues/limited').describe())
     await this.#steer('resume')
     await world.sleep(world.random.below(300))
     const loss = this.pick(['process', 'machine', 'close'])

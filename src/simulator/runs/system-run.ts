@@ -25,6 +25,7 @@ export interface Client {
 type Pace = { readonly perMember: number; readonly gapMsMax: number }
 
 const retryDelayMs = 100
+const nextMemberDelayMs = 300
 
 /**
  * Returns the function that makes a scenario. Tests give it a variant with a planted fault, or a map for the counts.
@@ -145,6 +146,20 @@ export abstract class SystemRun<Variant = 'right'> {
         }
         await world.sleep(retryDelayMs)
       }
+    }
+  }
+
+  /** Repeats an operation on one member after another until it succeeds. The caller sets the limit. */
+  protected async insist<Result>(operate: (system: System) => Promise<Result>): Promise<Result> {
+    const { world } = this
+    for (;;) {
+      const name = this.pick(world.names)
+      try {
+        if (world.isUp(name)) return await world.on(name, operate)
+      } catch (error) {
+        tolerate(error)
+      }
+      await world.sleep(nextMemberDelayMs)
     }
   }
 

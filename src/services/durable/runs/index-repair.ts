@@ -61,10 +61,11 @@ export async function restoreSetAside(engine: Engine): Promise<boolean> {
   return isAnyRestored
 }
 
-/** A child that has ended meanwhile could not wake its parent. */
+/** A child that has ended meanwhile could not wake its parent, and an owner may have dropped the run. */
 async function restorationOf(engine: Engine, run: StoredRun): Promise<readonly Operation[]> {
   const { state, startedAtMs } = run.row
-  if (state.kind !== 'waiting' || state.children === 0) return await lackingRows(engine, run)
+  const mayBeDue = state.kind === 'running' || (state.kind === 'waiting' && state.children > 0)
+  if (!mayBeDue) return await lackingRows(engine, run)
   return updateOf(run, { state: { kind: 'ready', sinceMs: startedAtMs } }).then
 }
 

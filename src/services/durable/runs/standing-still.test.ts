@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { encode } from '../../../base/codec/codec.ts'
-import { wholeNumber } from '../../../kernel/schemas.ts'
+import { objectOf, wholeNumber } from '../../../kernel/schemas.ts'
+import { defineService } from '../../../kernel/service.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
@@ -19,6 +20,7 @@ import { deadlinePrefix, existingRun, inboxPrefixOf, pageKeyOf, runKeyOf } from 
 
 const queue = '/queues/q'
 const routes: Record<string, StartOptions> = { 'a plain start': {}, 'a queued job': { queue } }
+const Starter = defineService('starter', { last: { input: wholeNumber() }, late: {} }, { state: objectOf({}) })
 const garbage = Uint8Array.of(0xc1)
 const laterRow = encode([2, {}])
 
@@ -152,6 +154,28 @@ describe('a start that replaces', () => {
       await assert.rejects(start('echo', 0, { key: 'k', replace: true as never }), {
         message: /pending, failed, ended/,
       })
+    }))
+
+  it('works from an object, which can also start as many jobs with deadlines as without', () =>
+    play(async ({ world, system, calls }) => {
+      const { echo } = system.import<{ echo(input: number): number }>('file:///work.ts')
+      await system.serve(Starter, {
+        last(n, { start }) {
+          for (const input of [0, n]) start(echo.with({ key: 'k', delayMs: 500, replace: ['pending', 'ended'] }), input)
+        },
+        late(_, { start }) {
+          for (let n = 0; n < 50; n++) start(echo.with({ queue, deadlineMs: 500 }), n)
+        },
+      })
+      const starter = system.open(Starter, '/starter')
+      for (const burst of [[1, 2], [3]]) {
+        for (const n of burst) await starter.last(n)
+        await system.runs.get('k').result()
+      }
+      await system.queue(queue).pause()
+      await starter.late()
+      await world.sleep(1_000)
+      assert.deepEqual([calls, (await system.queue(queue).describe()).failed], [[2, 3], 50])
     }))
 
   it('gets no steps, messages or children of the run before', () =>

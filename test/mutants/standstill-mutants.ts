@@ -1,0 +1,42 @@
+/** Planted bugs of runs that stand still; `mutant.ts` explains the fields. */
+import type { Mutant } from './mutant.ts'
+
+const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
+  {
+    name: 'standstill-grandchild-unnamed',
+    breaks: 'A parent has no problem although its grandchild is stopped.',
+    file: 'src/services/durable/runs/stuck-children.ts',
+    find: 'await holdupOf(engine, child, problemOf)',
+    replace: 'undefined',
+  },
+  {
+    name: 'standstill-damaged-job-stays-first',
+    breaks: 'A damaged job returns to the head of its queue.',
+    file: 'src/services/durable/queues/owner.ts',
+    find: 'refused.length > 0',
+    replace: 'false',
+  },
+  {
+    name: 'standstill-restored-run-forgotten',
+    breaks: 'A run that was set aside does not continue when its row can be read again.',
+    file: 'src/services/durable/runs/index-repair.ts',
+    find: '[asideMarkOf(key)]',
+    replace: '[]',
+  },
+  {
+    name: 'standstill-deadline-not-indexed',
+    breaks: 'A job in a paused queue outlives its deadline.',
+    file: 'src/services/durable/runs/changes.ts',
+    find: 'due !== undefined && was !== due',
+    replace: 'false',
+  },
+  {
+    name: 'standstill-cleanup-waits-in-queue',
+    breaks: 'A cancelled job waits for a slot to clean up.',
+    file: 'src/services/durable/runs/changes.ts',
+    find: '...outOfQueue(run.row), ',
+    replace: '',
+  },
+]
+
+export const standstillMutants: readonly Mutant[] = bugs.map((bug) => ({ ...bug, scenarios: ['standstill'] }))
