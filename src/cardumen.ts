@@ -111,10 +111,13 @@ export {
   defineTopic,
   type FailedMessage,
   type PublishOptions,
+  type ReadTopicOptions,
+  type SubscribedMessages,
   type SubscribeOptions,
   type Subscription,
   type SubscriptionDescription,
   type Topic,
+  type TopicMessage,
   type TopicOptions,
 } from './services/coordination/topics/interface.ts'
 export {

@@ -131,6 +131,8 @@ export class Member implements AsyncDisposable {
   readonly refused: Listeners<string>
   /** Reports, as a sentence for the log, a row that keeps background work from going on. */
   readonly unreadable: Listeners<string>
+  /** Told of work that was dropped, was set aside or stands still. */
+  readonly notices: Listeners<string>
   /** Resolves when this member is no longer part of the system, with the reason. */
   readonly ended: Promise<Ending>
   readonly #lease: Lease
@@ -199,6 +201,7 @@ export class Member implements AsyncDisposable {
     this.refused = new Listeners(clock)
     this.late = new Listeners(clock)
     this.unreadable = new Listeners(clock)
+    this.notices = new Listeners(clock)
     this.#refusals = new Refusals({ clock, onSummary: (text) => this.refused.tell(text) })
     this.ended = this.#ending.promise
     const lamport = new LamportClock()

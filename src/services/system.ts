@@ -61,7 +61,15 @@ import type { ImportOptions } from './compute/jobs/remote-module.ts'
 import type { ExecOptions, ProgramOptions, RemoteProgram } from './compute/programs/remote-program.ts'
 import type { OfferOptions, RunServer } from './compute/server.ts'
 import type { OptionsFor, Schedule, ScheduledFunction, Schedules } from './durable/schedules/interface.ts'
-import type { PublishOptions, SubscribeOptions, Subscription, Topic } from './coordination/topics/interface.ts'
+import type {
+  PublishOptions,
+  ReadTopicOptions,
+  SubscribedMessages,
+  SubscribeOptions,
+  Subscription,
+  Topic,
+  TopicMessage,
+} from './coordination/topics/interface.ts'
 
 /** Reads what was done to names and capabilities. */
 export interface AuditReader {
@@ -132,6 +140,8 @@ export class System implements AsyncDisposable {
     void member.ended.then(() => this.close().catch(() => undefined))
     member.late.add((operations) => machine.warn(lateText(operations)))
     member.unreadable.add((text) => machine.warn(text))
+    // A simulation has no project. It counts a warning as a violation, and these are not faults of the program.
+    if (machine.project !== undefined) member.notices.add((text) => machine.warn(text))
   }
 
   /** @internal The kernel and the services, for Cardumen's own tools. A getter, so that logging a system omits it. */
@@ -500,11 +510,24 @@ export class System implements AsyncDisposable {
 
   /**
    * Yields the messages of a durable subscription, each at least once, until the signal aborts or the system closes. The
-   * next turn of the loop acknowledges a message; after `break` or a throw it is delivered again.
-   * @throws CardumenError `output-refused`, `right-missing`, `subscription-unknown`, `lease-lost`.
+   * next turn of the loop acknowledges a message; after `break` or a throw it is delivered again. A message that
+   * the schema refuses is set aside as failed.
+   * @throws CardumenError `right-missing`, `subscription-unknown`, `lease-lost`.
    */
-  subscribe<Output>(topic: Topic<unknown, Output>, options: SubscribeOptions): AsyncGenerator<Output, void> {
+  subscribe<Output>(topic: Topic<unknown, Output>, options: SubscribeOptions): SubscribedMessages<Output> {
     return this.#wiring.topics.subscribe(topic, options)
+  }
+
+  /**
+   * Yields a topic's messages in order, from now or after a number, until the signal aborts or the system closes. It
+   * leaves no subscription behind.
+   * @throws CardumenError `right-missing`, `object-unknown`, `option-invalid`, `lease-lost`.
+   */
+  readTopic<Output>(
+    topic: Topic<unknown, Output>,
+    options?: ReadTopicOptions,
+  ): AsyncGenerator<TopicMessage<Output>, void> {
+    return this.#wiring.topics.read(topic, options)
   }
 
   /** Inspects and steers the subscription that consumers name with `as`. */

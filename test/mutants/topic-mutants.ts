@@ -61,6 +61,41 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     find: 'else takeBack(cursor, hold, nowMs)',
     replace: '',
   },
+  {
+    name: 'topics-expiry-untold',
+    breaks: 'Retention removes unacknowledged messages, and their consumer is not told.',
+    file: 'src/services/coordination/topics/feed.ts',
+    find: 'cursor.expiredReported = this.#expiredReportedOf(cursor)',
+    replace: 'cursor.expiredReported = cursor.expired',
+  },
+  {
+    name: 'topics-backlog-stops-all',
+    breaks: 'The backlog of one key stops the other keys.',
+    file: cursor,
+    find: 'if (backlog.length < 2) continue',
+    replace: 'continue',
+  },
+  {
+    name: 'topics-backlog-end-lost',
+    breaks: 'Messages that join a parked backlog are never delivered.',
+    file: cursor,
+    find: 'parked.last = number',
+    replace: '',
+  },
+  {
+    name: 'topics-failed-page-lost',
+    breaks: 'Failed messages that leave the cursor are not stored.',
+    file: 'src/services/coordination/topics/feed.ts',
+    find: 'also: pages.operations',
+    replace: 'also: []',
+  },
+  {
+    name: 'topics-standstill-unexplained',
+    breaks: 'A subscription without a consumer does not say why it stands still.',
+    file: 'src/services/coordination/topics/description.ts',
+    find: 'cursor.holds.length === 0 &&',
+    replace: 'false &&',
+  },
 ]
 
 export const topicMutants: readonly Mutant[] = bugs.map((bug) => ({ ...bug, scenarios: ['topics'] }))

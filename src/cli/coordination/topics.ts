@@ -1,5 +1,6 @@
 /** `cardumen work topics`: lists topics and their subscriptions, and steers one subscription. */
 import { usageError } from '../../admin/errors.ts'
+import { isCardumenError } from '../../base/cardumen-error.ts'
 import { checked } from '../../kernel/schemas.ts'
 import type { ListedTopic } from '../../services/coordination/topics/client.ts'
 import type {
@@ -54,7 +55,7 @@ export const topicsCommand = defineCommand({
     const resource = path === undefined ? undefined : await system.internals.resources.existing(path, ['topic'])
     if (path === undefined || name === undefined) {
       const { listTopics } = await import('../../services/coordination/topics/client.ts')
-      return list(await Array.fromAsync(listTopics(system.internals.member.engine, resource?.id)), path, options)
+      return list(await Array.fromAsync(listTopics(system.internals.member, resource?.id)), path, options)
     }
     const { defineTopic } = await import('../../services/coordination/topics/interface.ts')
     const anything = checked('anything', (_): _ is unknown => true)
@@ -70,7 +71,10 @@ export const topicsCommand = defineCommand({
       }
       note(`${options.retry ? 'Retried' : 'Cancelled'} ${counted(count, 'message')}.`)
     }
-    await show(subscription, options)
+    // A subscription whose row is damaged cannot be shown, and must be removable.
+    await show(subscription, options).catch((error: unknown) => {
+      if (!(options.remove && isCardumenError(error, 'state-damaged'))) throw error
+    })
     if (options.remove) {
       await subscription.remove()
       note(`Removed the subscription ${name}.`)
@@ -96,7 +100,7 @@ function timeOf(text: string): number {
 function list(topics: ListedTopic[], path: string | undefined, { json }: Options): void {
   const subscriptions = topics[0]?.subscriptions ?? []
   if (json === true || path === undefined) printByPath(topicColumns, topics, { json, ifEmpty: 'There are no topics.' })
-  else if (subscriptions.length > 0) print(tableOf(subscriptionColumns, subscriptions))
+  else if (subscriptions.length > 0) printSubscriptions(subscriptions)
   else note(`${path} has no subscriptions.`)
 }
 
@@ -104,8 +108,13 @@ async function show(subscription: Subscription, { json }: Options): Promise<void
   const description = await subscription.describe()
   const failedMessages = await Array.fromAsync(subscription.failed())
   if (json === true) return print(JSON.stringify(plain({ ...description, failedMessages }, false, errorFacts)))
-  print(tableOf(subscriptionColumns, [description]))
+  printSubscriptions([description])
   if (failedMessages.length > 0) print(`\n${tableOf(failedColumns, failedMessages)}`)
+}
+
+function printSubscriptions(subscriptions: readonly SubscriptionDescription[]): void {
+  print(tableOf(subscriptionColumns, subscriptions))
+  for (const { name, problem } of subscriptions) if (problem !== undefined) note(`${name}: ${problem}`)
 }
 
 const topicColumns: readonly Column<ListedTopic>[] = [
@@ -128,4 +137,5 @@ const failedColumns: readonly Column<FailedMessage>[] = [
   { title: 'KEY', cell: ({ key = '-' }) => key },
   { title: 'PUBLISHED', cell: ({ publishedAtMs }) => timeText(publishedAtMs) },
   { title: 'VALUE', cell: ({ value }) => valueText(value) },
+  { title: 'REASON', cell: ({ reason = 'not acknowledged' }) => reason },
 ]

@@ -23,7 +23,7 @@ export function topicOperations({ system }: ConsoleContext, resources: ResourceF
   const subscriptionOf = (topic: Capability, name: string): Subscription =>
     system.subscription(anyTopic.at(topic), name)
   const describe = async ({ id, path }: Named) => {
-    const [topic] = await Array.fromAsync(listTopics(system.internals.member.engine, id))
+    const [topic] = await Array.fromAsync(listTopics(system.internals.member, id))
     if (topic === undefined) return undefined
     const { published, kept, retentionMs, subscriptions: all } = topic
     const sum = (name: 'waiting' | 'failed'): number => all.reduce((total, each) => total + each[name], 0)
@@ -45,8 +45,16 @@ export function topicOperations({ system }: ConsoleContext, resources: ResourceF
       const failedMessages = []
       for (const { name, failed } of topic.subscriptions) {
         if (failed === 0 || failedMessages.length === failedMessagesMax) break
-        for await (const { key, value, ...message } of subscriptionOf(resource.capability, name).failed({ signal })) {
-          failedMessages.push({ ...message, subscription: name, key: problemText(key), value: shortText(value) })
+        for await (const { key, value, reason, ...message } of subscriptionOf(resource.capability, name).failed({
+          signal,
+        })) {
+          failedMessages.push({
+            ...message,
+            subscription: name,
+            key: problemText(key),
+            value: shortText(value),
+            reason: problemText(reason),
+          })
           if (failedMessages.length === failedMessagesMax) break
         }
       }

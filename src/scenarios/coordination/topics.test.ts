@@ -6,5 +6,5 @@ import { topicsScenario } from './topics.ts'
 
 it('no message is lost or overtakes one of its key, under every fault', slow, async () => {
   const counts = new Map<string, number>()
-  await assertHolds(topicsScenario('right', counts), 10, counts, ['stored', 'unknown', 'delivered again'])
+  await assertHolds(topicsScenario('right', counts), 10, counts, ['stored', 'unknown', 'delivered again', 'flooded'])
 })

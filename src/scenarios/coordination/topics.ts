@@ -2,15 +2,23 @@
  * The scenario `topics`: clients publish bursts of messages with a few keys. Every member consumes two subscriptions,
  * with loops that dawdle, break and hang, and a third subscription never acknowledges.
  *
- * After calm a new subscription reads the whole topic, which gives the order that the others are held against.
+ * After calm a reader gets the whole topic, which gives the order that the others are held against. Then other topics
+ * meet an absent consumer and, in some runs, a flood behind a stuck key: every message must be handled or reported, and
+ * what stands still must say why.
  */
 import { isCardumenError } from '../../base/cardumen-error.ts'
-import { wholeNumber } from '../../kernel/schemas.ts'
+import { signalSource } from '../../base/signal.ts'
+import { checked, wholeNumber } from '../../kernel/schemas.ts'
 import type { System } from '../../services/system.ts'
+import { openMax } from '../../services/coordination/topics/cursor.ts'
 import { defineTopic } from '../../services/coordination/topics/interface.ts'
 import { abortAfter, scenarioFactory, persistently, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
 
 const Events = defineTopic('events', wholeNumber())
+const Brief = defineTopic('brief', wholeNumber(), { retentionMs: 3_000 })
+const Flood = defineTopic('flood', wholeNumber())
+/** The same topic with an earlier schema, which allowed negative numbers. */
+const OldFlood = defineTopic('flood', checked('a number', (value): value is number => typeof value === 'number'))
 const subscriptions = ['billing', 'mail']
 const timeLimitMs = 2_000
 const drainMs = 300_000
@@ -26,7 +34,7 @@ interface Message {
 
 export const topicsScenario = scenarioFactory(() => TopicsRun, {
   name: 'topics',
-  about: 'every subscription gets every published message, in order for each key',
+  about: 'every subscription gets every published message, in order for each key, or reports it',
   members: 3,
   hosts: 3,
   durationMs: 15_000,
@@ -63,6 +71,77 @@ class TopicsRun extends SystemRun {
     world.expect(isDrained(), 'at-least-once', 'a subscription never finished a message of the topic')
     this.#checkLog(order)
     for (const name of subscriptions) this.#checkOrder(name, stored)
+    await this.expectAnywhere('an absence', (system) => this.#beAbsent(system))
+    if (world.random.below(4) === 0) await this.#flood()
+  }
+
+  /** The consumer is away for longer than the retention. */
+  async #beAbsent(system: System): Promise<void> {
+    const { world } = this
+    const topic = Brief.at(`/topics/brief-${this.#events++}`)
+    let accounted = 0
+    const consume = async (): Promise<void> => {
+      const { signal } = abortAfter(system, 1_000)
+      const onExpired = (count: number): void => void (accounted += count)
+      for await (const _ of system.subscribe(topic, { as: 'away', signal, onExpired })) accounted++
+    }
+    await consume()
+    const published = 1 + world.random.below(5)
+    for (let number = 0; number < published; number++) await system.publish(topic, number)
+    await system.sleep(this.pick([6_000, 11_000]))
+    const { problem } = await system.subscription(topic, 'away').describe()
+    world.expect(problem !== undefined, 'says-why', 'a subscription without a consumer reports no problem')
+    await system.publish(topic, published)
+    await system.sleep(500)
+    await consume()
+    world.expect(accounted > published, 'done-or-reported', 'a message expired, and its consumer was not told')
+  }
+
+  /** More messages than a cursor has room for: most of one stuck key, and some that the schema refuses. */
+  async #flood(): Promise<void> {
+    const { world } = this
+    const system = world.system('m1')
+    const flood = system.subscription(Flood, 'all')
+    const keys = Array.from({ length: openMax + 500 }, (_, index) => index > 0 && world.random.below(20) === 0 ? `cold-${index % 3}` : 'hot')
+    const values = keys.map((_, index) => (index > 0 && world.random.below(15) === 0 ? -index : index))
+    const handled = new Set<number>()
+    const expectHandled = async (text: string, isDue: (value: number) => boolean): Promise<void> => {
+      const isDone = (): boolean => values.every((value) => handled.has(value) || !isDue(value))
+      for (const endMs = world.nowMs + 30_000; !isDone() && world.nowMs < endMs; ) await world.sleep(200)
+      world.expect(isDone(), 'done-or-reported', text)
+    }
+    const consume = (topic: typeof Flood): (() => Promise<unknown>) => {
+      const stopper = signalSource()
+      const options = { as: 'all', signal: stopper.signal, attempts: Infinity }
+      const loops = this.systems().map((each) =>
+        persistently(each, async () => {
+          for await (const value of each.subscribe(topic, options)) {
+            const before = values.findLast((other) => other >= 0 && other < value && keys[other] === keys[value])
+            world.expect(before === undefined || handled.has(before), 'order', `message ${value} overtook its backlog`)
+            handled.add(value)
+          }
+        }),
+      )
+      return () => (stopper.abort(), Promise.all(loops))
+    }
+    await Promise.all(values.map((value, index) => system.publish(OldFlood, value, { key: keys[index] })))
+    const stuck = system.subscribe(Flood, { as: 'all', timeLimitMs: Infinity })
+    await stuck.next()
+    const stop = consume(Flood)
+    await expectHandled('the backlog of one key stopped the others', (value) => value >= 0 && keys[value] !== 'hot')
+    await world.sleep(6_000)
+    world.expect((await flood.describe()).problem !== undefined, 'says-why', 'a stuck key reports no problem')
+    await stuck.return()
+    await this.interruptEngine(world.names, 300)
+    await expectHandled('a message of the backlog was never delivered', (value) => value >= 0)
+    await world.sleep(6_000)
+    await stop()
+    await flood.retry('all')
+    const stopAgain = consume(OldFlood)
+    await this.interruptEngine(world.names, 100)
+    await expectHandled('a refused message was not set aside, or not retried', () => true)
+    await stopAgain()
+    this.count('flooded')
   }
 
   /** All members publish without rest while answers are lost, so that commits in doubt compete for the same numbers. */
@@ -106,9 +185,7 @@ class TopicsRun extends SystemRun {
 
   async #readAll(system: System): Promise<number[]> {
     const { signal } = abortAfter(system, 5_000)
-    const order: number[] = []
-    for await (const number of system.subscribe(Events, { as: `all-${this.#events++}`, signal })) order.push(number)
-    return order
+    return await Array.fromAsync(system.readTopic(Events, { after: 0, signal }), ({ value }) => value)
   }
 
   #checkLog(order: readonly number[]): void {

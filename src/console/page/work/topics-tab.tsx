@@ -23,6 +23,7 @@ const t = words(
     running: 'Running',
     failed: 'Failed',
     expired: 'Expired',
+    problem: 'Problem',
     failedMessages: 'First failed messages',
     number: 'Number',
     attempts: 'Attempts',
@@ -50,6 +51,7 @@ const t = words(
     running: 'En curso',
     failed: 'Fallidos',
     expired: 'Caducados',
+    problem: 'Problema',
     failedMessages: 'Primeros mensajes fallidos',
     number: 'Número',
     attempts: 'Intentos',
@@ -155,6 +157,7 @@ function subscriptionColumns({ id, path }: Topic): readonly Column<Topic['subscr
     countColumn('running', t.running),
     failedColumn,
     countColumn('expired', t.expired),
+    { title: t.problem, cell: ({ problem }) => problem },
     {
       title: terms.actions,
       cell: ({ name, isPaused, failed }) => (
@@ -175,4 +178,5 @@ const messageColumns: readonly Column<Topic['failedMessages'][number]>[] = [
   { title: t.publishedAt, cell: ({ publishedAtMs }) => time(publishedAtMs) },
   { title: terms.key, cell: ({ key }) => key },
   { title: t.value, cell: ({ value }) => <Value of={value} /> },
+  { title: t.problem, cell: ({ reason }) => reason },
 ]

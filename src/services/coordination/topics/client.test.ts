@@ -6,7 +6,7 @@ import { slow } from '../../../../test/support/effort.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { System } from '../../system.ts'
 import { openMax } from './cursor.ts'
-import { defineTopic, type SubscribeOptions, type Topic } from './interface.ts'
+import { defineTopic, type ReadTopicOptions, type SubscribeOptions, type Topic } from './interface.ts'
 
 const Orders = defineTopic('orders', z.number())
 const as = 'billing'
@@ -20,6 +20,19 @@ const described = async (system: System, expected: object) =>
 const keysOf = async (system: System, prefix: string) =>
   (await system.internals.member.engine.list(prefix)).entries.map(({ key }) => key)
 
+const problemOf = async (system: System) => (await system.subscription(Orders, as).describe()).problem ?? ''
+const failedOf = (system: System) => Array.fromAsync(system.subscription(Orders, as).failed())
+const Anything = defineTopic('orders', z.unknown())
+/** Numbers as texts, which the schema of `Orders` refuses. */
+const publishTexts = (system: System, length: number, topic = Anything) =>
+  Promise.all(upTo(length).map((number) => system.publish(topic, `${number}`, { key: 'ana' })))
+
+function warningsOf(system: System): string[] {
+  const warnings: string[] = []
+  system.internals.member.notices.add((text) => warnings.push(text))
+  return warnings
+}
+
 /** Acknowledges all that comes within some virtual time. */
 function read(
   system: System,
@@ -30,6 +43,13 @@ function read(
   const stopper = new AbortController()
   system.clock.after(forMs, () => stopper.abort())
   return Array.fromAsync(system.subscribe(topic, { as, signal: stopper.signal, ...options }))
+}
+
+/** Like `read`, without a subscription. */
+function tail(system: System, options: ReadTopicOptions): Promise<number[]> {
+  const stopper = new AbortController()
+  system.clock.after(2_000, () => stopper.abort())
+  return Array.fromAsync(system.readTopic(Orders, { signal: stopper.signal, ...options }), ({ value }) => value)
 }
 
 describe('a topic', () => {
@@ -68,6 +88,10 @@ describe('a topic', () => {
         ['option-invalid', () => system.subscribe(Orders, { as, attempts: 0 })],
         ['option-invalid', () => system.subscribe(Orders, { as, timeLimitMs: 5 })],
         ['option-invalid', () => system.subscribe(Orders, { as, fromMs: Number.NaN })],
+        ['option-invalid', () => system.subscribe(Orders, { as, onExpired: 1 as never })],
+        ['option-invalid', () => system.subscribe(Orders, { as }).extend(5)],
+        ['option-invalid', () => system.readTopic(Orders, { after: -1 })],
+        ['option-invalid', () => system.readTopic(Orders, { from: 1 } as never)],
         ['option-invalid', () => defineTopic('orders', {} as never)],
         ['option-invalid', () => defineTopic('orders', z.number(), { retentionMs: -1 })],
         ['subscription-unknown', () => system.subscription(Orders, as).pause()],
@@ -97,13 +121,18 @@ describe('a topic', () => {
   it('removes expired messages and their ids, and all rows when it is destroyed', () =>
     play(async (system) => {
       const Brief = defineTopic('orders', z.number(), { retentionMs: 5_000 })
+      const warnings = warningsOf(system)
       await read(system)
       for (const number of upTo(40)) await system.publish(Brief, number, { id: `${number}` })
       await system.sleep(11_000)
       await publish(system, [40])
       await system.sleep(1_000)
+      assert.match(await problemOf(system), /40 messages expired/)
       assert.deepEqual(await read(system), [40])
       await described(system, { expired: 40, waiting: 0 })
+      assert.equal(await problemOf(system), '')
+      // One is from the publisher that removed them, and one from the consumer.
+      assert.deepEqual(warnings.map((text) => /"billing" of .topics.orders: 40 messages expired/.test(text)), [true, true])
       assert.equal((await keysOf(system, 'topic/')).length, 3)
       await system.standard('/topics/orders').destroy()
       assert.deepEqual(await keysOf(system, 'topic/'), [])
@@ -125,11 +154,53 @@ describe('a topic', () => {
       assert.deepEqual(await keysOf(system, 'topic/'), [])
     }))
 
-  it('reports a missing message instead of skipping it', () =>
+  it('sets aside the messages of missing and damaged rows, and delivers them once they are restored', () =>
     play(async (system) => {
-      for (const number of upTo(2)) await publish(system, [number])
-      await system.internals.member.engine.delete((await keysOf(system, 'topic/log/'))[0] ?? '')
-      await assert.rejects(read(system), { code: 'state-damaged' })
+      const { engine } = system.internals.member
+      for (const number of upTo(4)) await publish(system, [2 * number, 2 * number + 1])
+      const [missing, , damaged] = (await engine.list('topic/log/')).entries
+      assert.ok(missing !== undefined && damaged !== undefined)
+      await engine.delete(missing.key)
+      await engine.put(damaged.key, Uint8Array.of(0xc1))
+      assert.deepEqual(await read(system), [2, 3, 6, 7])
+      assert.deepEqual(
+        (await failedOf(system)).map(({ value, reason }) => value ?? reason),
+        [1, 2, 5, 6].map((number) => `Message ${number} of orders is damaged or missing.`),
+      )
+      assert.deepEqual(await tail(system, { after: 0 }), [2, 3, 6, 7])
+      for (const { key, value } of [missing, damaged]) await engine.put(key, value)
+      await system.subscription(Orders, as).retry('all')
+      assert.deepEqual(await read(system), [0, 1, 4, 5])
+    }))
+
+  it('can be read from now or after a number, and keeps nothing of its readers', () =>
+    play(async (system) => {
+      await publish(system, [10, 11], 'ana')
+      const fromNow = system.readTopic(Orders)
+      await system.publish(Anything, 'old')
+      await publish(system, [12])
+      assert.partialDeepStrictEqual((await fromNow.next()).value, { number: 4, key: undefined, value: 12 })
+      const waiting = fromNow.next()
+      await publish(system, [13], 'bo')
+      assert.partialDeepStrictEqual((await waiting).value, { number: 5, key: 'bo', value: 13 })
+      assert.deepEqual(await tail(system, { after: 1 }), [11, 12, 13])
+      await assert.rejects(tail(system, { after: 6 }), { code: 'option-invalid', message: /at most 5/ })
+      assert.deepEqual(await keysOf(system, 'topic/subscription/'), [])
+      const ended = assert.rejects(fromNow.next(), { code: 'object-unknown' })
+      await system.standard('/topics/orders').destroy()
+      await ended
+    }))
+
+  it('tells a reader how many messages expired before it came', () =>
+    play(async (system) => {
+      const Brief = defineTopic('orders', z.number(), { retentionMs: 5_000 })
+      for (const number of upTo(4)) await system.publish(Brief, number)
+      await system.sleep(11_000)
+      await publish(system, [4])
+      await system.sleep(1_000)
+      const counts: number[] = []
+      for (const after of [0, 1]) assert.deepEqual(await tail(system, { after, onExpired: (count) => counts.push(count) }), [4])
+      assert.deepEqual(counts, [3])
     }))
 
   it('lets every member publish beside others that never rest', slow, () =>
@@ -167,12 +238,89 @@ describe('a subscription', () => {
       assert.deepEqual(await read(system), [2])
     }))
 
-  it('counts a message that its schema refuses as a failed attempt', () =>
+  it('sets aside a message that its schema refuses, warns, and goes on', () =>
     play(async (system) => {
-      await system.publish(defineTopic('orders', z.string()), 'old')
-      await assert.rejects(read(system, { attempts: 1 }), { code: 'output-refused', message: /message 1/ })
+      const warnings = warningsOf(system)
+      await system.publish(Anything, 'old', { key: 'ana' })
+      await publish(system, [1], 'ana')
+      assert.deepEqual(await read(system), [1])
+      assert.match((await failedOf(system))[0]?.reason ?? '', /message 1.*does not match its schema/)
+      assert.match(warnings.join(), /set a message aside.*does not match its schema/)
       assert.equal(await system.subscription(Orders, as).cancel('all'), 1)
       await described(system, { waiting: 0, failed: 0 })
+    }))
+
+  for (const [length, options] of [[300, {}], [2 * openMax + 500, slow]] as const)
+    it(`goes on behind ${length} failed messages, and lists, retries and cancels them`, options, () =>
+      play(async (system) => {
+        const billing = system.subscription(Orders, as)
+        await publishTexts(system, length)
+        await publish(system, [-1])
+        assert.deepEqual(await read(system), [-1])
+        assert.deepEqual((await failedOf(system)).map(({ value }) => value), upTo(length).map(String))
+        assert.deepEqual([await billing.cancel(1), await billing.cancel(1), await billing.retry(2)], [1, 0, 1])
+        assert.deepEqual(await read(system, {}, 2_000, Anything), ['1'])
+        assert.equal(await billing.retry('all'), length - 2)
+        await described(system, { waiting: length - 2, failed: 0 })
+        assert.deepEqual(await read(system, {}, 2_000, Anything), upTo(length).slice(2).map(String))
+        for (const forget of [() => billing.replay(0), () => billing.remove()]) {
+          await billing.replay(0)
+          await read(system)
+          await forget()
+          assert.deepEqual(await keysOf(system, 'topic/failed/'), [])
+        }
+        await read(system)
+        assert.equal(await billing.cancel('all'), length)
+        await described(system, { waiting: 0, failed: 0, expired: 0 })
+        assert.deepEqual(await keysOf(system, 'topic/failed/'), [])
+      }),
+    )
+
+  it('tells its consumer once of failed messages that expire', () =>
+    play(async (system) => {
+      await publishTexts(system, 200, defineTopic('orders', z.unknown(), { retentionMs: 5_000 }))
+      let expired = 0
+      for (const forMs of [25_000, 2_000]) await read(system, { onExpired: (count) => (expired += count) }, forMs)
+      assert.equal(expired, 200)
+      await described(system, { failed: 0, expired: 200 })
+      assert.deepEqual(await keysOf(system, 'topic/failed/'), [])
+    }))
+
+  it('leaves a message with a consumer that asks for more time', () =>
+    play(async (system) => {
+      await publish(system, [1, 2], 'ana')
+      const loop = system.subscribe(Orders, { as, timeLimitMs: 1_000 })
+      assert.equal(await loop.extend(), false)
+      await loop.next()
+      const other = read(system, {}, 6_000)
+      for (const timeLimitMs of [undefined, undefined, 5_000]) {
+        await system.sleep(700)
+        assert.equal(await loop.extend(timeLimitMs), true)
+      }
+      assert.deepEqual(await other, [])
+      assert.deepEqual(await read(system, {}, 7_000), [1, 2])
+      assert.equal(await loop.extend(), false)
+    }))
+
+  it('says why it stands still, until the cause has passed', () =>
+    play(async (system) => {
+      const billing = system.subscription(Orders, as)
+      await read(system)
+      await publish(system, [1, 2], 'ana')
+      assert.equal(await problemOf(system), '')
+      await system.sleep(6_000)
+      assert.match(await problemOf(system), /No consumer/)
+      await billing.pause()
+      assert.match(await problemOf(system), /paused/)
+      await billing.resume()
+      const loop = system.subscribe(Orders, { as, timeLimitMs: 1_000 })
+      await loop.next()
+      await system.sleep(1_500)
+      assert.match(await problemOf(system), /message 1 for longer than its time limit/)
+      await loop.return()
+      assert.match(await problemOf(system), /Message 1 was not acknowledged in attempt 1/)
+      await read(system)
+      assert.equal(await problemOf(system), '')
     }))
 
   it('loses only one key, for the time limit, to a consumer that never acknowledges', () =>
@@ -185,15 +333,21 @@ describe('a subscription', () => {
       assert.deepEqual(await read(system, {}, 5_000), [1, 3])
     }))
 
-  it('keeps its row bounded behind a stuck key', slow, () =>
+  it('passes the backlog of a stuck key with a small row, and later delivers it in order', slow, () =>
     play(async (system) => {
-      await publish(system, upTo(openMax + 10), 'ana')
+      const backlog = upTo(3 * openMax)
+      await publish(system, backlog, 'ana')
       await publish(system, [-1], 'bo')
       const stuck = system.subscribe(Orders, { as })
       await stuck.next()
-      assert.deepEqual(await read(system), [])
+      assert.deepEqual(await read(system, {}, 6_000), [-1])
+      await described(system, { running: 1, waiting: backlog.length - 1 })
+      assert.match(await problemOf(system), /wait for message 1, which has their key/)
+      const [row] = (await system.internals.member.engine.list('topic/subscription/')).entries
+      assert.ok(row !== undefined && row.value.length < 1_000)
       await stuck.return()
-      assert.deepEqual(await read(system), [...upTo(openMax + 10), -1])
+      assert.deepEqual(await read(system), backlog)
+      await described(system, { waiting: 0, expired: 0 })
     }),
   )
 

@@ -5,7 +5,7 @@ import { encode } from '../../../base/codec/codec.ts'
 import { checkName } from '../../../base/name.ts'
 import { checkOptionNames, checkWait } from '../../../base/options.ts'
 import { checked } from '../../../base/schema-check.ts'
-import { signalSource } from '../../../base/signal.ts'
+import { type Signal, signalSource } from '../../../base/signal.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { type CloseOptions, ClosingTime } from '../../../kernel/closing-time.ts'
 import { endErrors, refusalAfter } from '../../../kernel/ending.ts'
@@ -14,9 +14,18 @@ import { checkText, type RequestOptions } from '../../../store/request.ts'
 import type { Resources, ResourceTarget } from '../../naming/resources/client.ts'
 import { Consumer, type ConsumerParts, consumerEndMsMax } from './consumer.ts'
 import { Feed } from './feed.ts'
-import type { PublishOptions, SubscribeOptions, Subscription, Topic } from './interface.ts'
+import type {
+  PublishOptions,
+  ReadTopicOptions,
+  SubscribedMessages,
+  SubscribeOptions,
+  Subscription,
+  Topic,
+  TopicMessage,
+} from './interface.ts'
 import { Log } from './log.ts'
 import { messageBytesMax, Outbox } from './outbox.ts'
+import { readTopic } from './reader.ts'
 import { checkTime, SubscriptionClient } from './subscription.ts'
 
 export { removeTopic } from './rows.ts'
@@ -67,18 +76,39 @@ export class Topics {
     await this.#outboxOf(topic.target).add(subject, outgoing, options)
   }
 
-  subscribe<Output>(topic: Topic<unknown, Output>, options: SubscribeOptions): AsyncGenerator<Output, void> {
+  subscribe<Output>(topic: Topic<unknown, Output>, options: SubscribeOptions): SubscribedMessages<Output> {
     this.#check('subscribe', topic)
     checkSubscriptionName((options as SubscribeOptions | undefined)?.as)
-    checkOptionNames('subscribe', options, ['as', 'signal', 'fromMs', 'timeLimitMs', 'attempts'])
+    checkOptionNames('subscribe', options, ['as', 'signal', 'fromMs', 'timeLimitMs', 'attempts', 'onExpired'])
     checkWait(options)
     const { fromMs = 0, timeLimitMs = Infinity, attempts = Infinity } = options
     checkTime(fromMs)
-    if (!(typeof timeLimitMs === 'number' && timeLimitMs >= timeLimitMsMin))
-      throw invalidOption('timeLimitMs', timeLimitMs, `a number of milliseconds, at least ${timeLimitMsMin}`)
+    checkTimeLimit(timeLimitMs)
+    checkOnExpired(options)
     if (attempts !== Infinity && !(Number.isInteger(attempts) && attempts >= 1))
       throw invalidOption('attempts', attempts, 'a whole number from 1, or Infinity')
-    return this.#consume(topic, { ...options })
+    const consumer = new Consumer(this.#partsFor(topic.target, options.as), { ...options })
+    const extend = async (extendedMs?: number): Promise<boolean> => {
+      if (extendedMs !== undefined) checkTimeLimit(extendedMs)
+      return await consumer.extend(extendedMs)
+    }
+    return Object.assign(this.#untilClosed('subscribe', topic, consumer.messages(topic), consumer), { extend })
+  }
+
+  read<Output>(
+    topic: Topic<unknown, Output>,
+    options: ReadTopicOptions = {},
+  ): AsyncGenerator<TopicMessage<Output>, void> {
+    this.#check('readTopic', topic)
+    checkOptionNames('readTopic', options, ['after', 'signal', 'onExpired'])
+    checkWait(options)
+    checkOnExpired(options)
+    const { after = 0 } = options
+    if (!(Number.isSafeInteger(after) && after >= 0))
+      throw invalidOption('after', after, 'the number of a message, or 0 for all')
+    const open = (signal: Signal): Promise<Log> => this.#open(topic.target, 'subscribe', { signal })
+    const parts = { member: this.#member, closed: this.#closed.signal, open }
+    return this.#untilClosed('readTopic', topic, readTopic(parts, topic, { ...options }))
   }
 
   subscription(topic: Topic, name: string): Subscription {
@@ -106,20 +136,24 @@ export class Topics {
     this.#closed.abort()
   }
 
-  async *#consume<Output>(topic: Topic<unknown, Output>, options: SubscribeOptions): AsyncGenerator<Output, void> {
-    this.#check('subscribe', topic)
-    const consumer = new Consumer(this.#partsFor(topic.target, options.as), options)
-    this.#consumers.add(consumer)
+  async *#untilClosed<Item>(
+    subject: string,
+    topic: Topic,
+    items: AsyncGenerator<Item, void>,
+    consumer?: Consumer,
+  ): AsyncGenerator<Item, void> {
+    this.#check(subject, topic)
+    if (consumer !== undefined) this.#consumers.add(consumer)
     try {
-      yield* consumer.messages(topic)
+      yield* items
     } catch (error) {
       // A member that is closing can no longer look up rights.
       if (!isCardumenError(error, 'closed')) throw error
     } finally {
-      this.#consumers.delete(consumer)
+      if (consumer !== undefined) this.#consumers.delete(consumer)
     }
     const { endError } = this.#member
-    if (endError !== undefined && endError !== endErrors.left) throw refusalAfter(endError, 'subscribe')
+    if (endError !== undefined && endError !== endErrors.left) throw refusalAfter(endError, subject)
   }
 
   #partsFor(target: ResourceTarget, name: string): ConsumerParts {
@@ -170,6 +204,16 @@ export class Topics {
     const { endError } = this.#member
     if (this.#isClosing || endError !== undefined) throw refusalAfter(endError ?? endErrors.left, subject)
   }
+}
+
+function checkTimeLimit(timeLimitMs: unknown): void {
+  if (!(typeof timeLimitMs === 'number' && timeLimitMs >= timeLimitMsMin))
+    throw invalidOption('timeLimitMs', timeLimitMs, `a number of milliseconds, at least ${timeLimitMsMin}`)
+}
+
+function checkOnExpired({ onExpired }: { readonly onExpired?: unknown }): void {
+  if (onExpired !== undefined && typeof onExpired !== 'function')
+    throw invalidOption('onExpired', onExpired, 'a function')
 }
 
 function checkSubscriptionName(name: unknown): void {

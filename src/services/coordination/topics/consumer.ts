@@ -4,12 +4,14 @@
  * A fast loop takes many messages with one commit, a slow one takes one at a time. When a batch takes longer than
  * expected, the consumer stores its acknowledgements and gives back what it has not begun.
  */
-import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import { checked, type Refusal } from '../../../base/schema-check.ts'
 import { forwardAbort, type Signal, signalSource } from '../../../base/signal.ts'
+import { attempt, messageOf } from '../../../base/thrown.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin, timerMsMax } from '../../../kernel/sleep.ts'
+import type { Clock } from '../../../platform/clock.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import type { Hold, Report } from './cursor.ts'
 import type { Batch, Feed } from './feed.ts'
@@ -34,6 +36,8 @@ export interface ConsumerParts {
   leave(listener: () => void): void
 }
 
+type LastMessage = Pick<Report, 'failed' | 'running' | 'timeLimitMs'>
+
 export class Consumer {
   readonly #parts: ConsumerParts
   readonly #options: SubscribeOptions
@@ -43,8 +47,11 @@ export class Consumer {
   #reports = 0
   #round = ''
   #acknowledged: number[] = []
+  #refused = new Map<number, string>()
   /** The message that the loop's body has. */
   #running: number | undefined
+  /** The rest of the batch is no longer this consumer's. */
+  #isGivenBack = false
   #changed = Promise.withResolvers<void>()
   readonly #onChanged = (): void => this.#changed.resolve()
 
@@ -55,7 +62,7 @@ export class Consumer {
     this.#taker = { consumer: drawToken(parts.member), address: parts.member.address, timeLimitMs, attemptsMax }
   }
 
-  async *messages<Output>({ name, schema }: Topic<unknown, Output>): AsyncGenerator<Output, void> {
+  async *messages<Output>(topic: Topic<unknown, Output>): AsyncGenerator<Output, void> {
     const { clock } = this.#parts.member
     const { signal } = this.#stopper
     const { signal: given, fromMs = 0 } = this.#options
@@ -64,33 +71,34 @@ export class Consumer {
     let cancelTimer: (() => void) | undefined
     try {
       const feed = await this.#parts.join(this.#onChanged, signal)
-      await this.#untilStopped(() => feed.open(fromMs))
+      await untilStopped(clock, signal, () => feed.open(fromMs))
       this.#feed = feed
       for (let wanted = 1; !signal.aborted; ) {
         const messages = await this.#nextBatch(feed, wanted)
         const startedAt = clock.now()
-        let isGivenBack = false
-        const giveBack = (): void => {
-          isGivenBack = true
-          void this.#exchange(feed, { running: this.#running }, 0).catch(ignoreCardumenError)
-        }
+        this.#isGivenBack = false
+        const giveBack = (): void => void this.#giveBack(feed, {}).catch(ignoreCardumenError)
         if (messages.length > 1) cancelTimer = clock.after(batchMsMax, giveBack, { background: true })
         for (const { number, value } of messages) {
-          if (this.#stopper.signal.aborted || (isGivenBack as boolean)) break
+          if (this.#stopper.signal.aborted || (this.#isGivenBack as boolean)) break
           this.#running = number
-          const refusal: Refusal = {
-            code: 'output-refused',
-            executed: 'no',
-            subject: `subscribe(${name}), message ${number},`,
+          let output: Output | Promise<Output> | undefined
+          try {
+            output = outputOf(topic, number, value)
+            if (output instanceof Promise) output = await output
+          } catch (error) {
+            this.#refused.set(number, messageOf(error))
           }
-          yield checked(schema, decode(value), refusal, (output) => output as Output)
-          this.#acknowledged.push(number)
+          if (!this.#refused.has(number)) {
+            yield output as Output
+            this.#acknowledged.push(number)
+          }
           this.#running = undefined
           // A body that never waits keeps the timer from firing.
           if (clock.now() - startedAt > batchMsMax) break
         }
         cancelTimer?.()
-        const handled = this.#acknowledged.length
+        const handled = this.#acknowledged.length + this.#refused.size
         const fitting = Math.floor((handled * batchMsExpected) / Math.max(1, clock.now() - startedAt))
         wanted = Math.max(1, Math.min(batchMessagesMax, 2 * wanted, fitting))
       }
@@ -99,8 +107,25 @@ export class Consumer {
       ignoreCardumenError(error)
     } finally {
       cancelTimer?.()
-      await settlesWithin(clock, consumerEndMsMax, this.#end({ failed: this.#running }))
+      const failed = this.#running
+      this.#running = undefined
+      await settlesWithin(clock, consumerEndMsMax, this.#end({ failed }))
     }
+  }
+
+  /** Resolves to false if the body has no message, or has lost it to another consumer. */
+  async extend(timeLimitMs = this.#taker.timeLimitMs): Promise<boolean> {
+    const { member, closed } = this.#parts
+    const [feed, running, acknowledged] = [this.#feed, this.#running, this.#acknowledged]
+    if (feed === undefined || running === undefined) return false
+    // Once the loop has gone on, a repeated report would give back its next batch.
+    const isCurrent = (): boolean => this.#running === running && this.#acknowledged === acknowledged
+    const isHolding = await untilStopped(
+      member.clock,
+      closed,
+      async () => isCurrent() && (await this.#giveBack(feed, { timeLimitMs })).isHolding,
+    )
+    return isHolding === true
   }
 
   /** For a system that closes. A message that the body still has goes to another consumer when this member has left. */
@@ -108,7 +133,7 @@ export class Consumer {
     return this.#end({ running: this.#running })
   }
 
-  async #end(last: Pick<Report, 'failed' | 'running'>): Promise<void> {
+  async #end(last: LastMessage): Promise<void> {
     const { member, closed } = this.#parts
     const feed = this.#feed
     this.#stopper.abort()
@@ -123,27 +148,54 @@ export class Consumer {
     while (!signal.aborted) {
       await this.#parts.checkRights(signal)
       this.#changed = Promise.withResolvers()
-      const batch = await this.#untilStopped(() => this.#exchange(feed, {}, wanted))
+      const batch = await untilStopped(this.#parts.member.clock, signal, () => this.#exchange(feed, {}, wanted))
       if (batch === undefined) break
       this.#round = batch.round
       this.#acknowledged = []
+      if (this.#refused.size > 0) this.#refused = new Map()
+      feed.reportExpired(this.#options.onExpired)
       if (batch.messages.length > 0) return batch.messages
       await settlesWithin(this.#parts.member.clock, batch.retryDelayMs, this.#changed.promise, signal)
     }
     return []
   }
 
-  #exchange(feed: Feed, last: Pick<Report, 'failed' | 'running'>, wanted: number): Promise<Batch> {
-    const report = { round: this.#round, acknowledged: [...this.#acknowledged], ...last }
-    return feed.exchange({ ...this.#taker, turn: ++this.#reports }, report, wanted)
+  #giveBack(feed: Feed, last: LastMessage): Promise<Batch> {
+    this.#isGivenBack = true
+    return this.#exchange(feed, { ...last, running: this.#running }, 0)
   }
 
-  async #untilStopped<Result>(work: () => Promise<Result>): Promise<Result | undefined> {
-    const { clock } = this.#parts.member
-    const { signal } = this.#stopper
-    if (signal.aborted) return undefined
-    const working = retryInBackground(clock, signal, work)
-    // The timer keeps the process alive while the engine is away.
-    return (await settlesWithin(clock, timerMsMax, working, signal)) ? await working : undefined
+  #exchange(feed: Feed, last: LastMessage, wanted: number): Promise<Batch> {
+    const report = {
+      round: this.#round,
+      acknowledged: [...this.#acknowledged],
+      refused: new Map(this.#refused),
+      ...last,
+    }
+    return feed.exchange({ ...this.#taker, turn: ++this.#reports }, report, wanted)
   }
+}
+
+/** @throws CardumenError `output-refused`, `state-damaged`. */
+export function outputOf<Output>(
+  { name, schema }: Topic<unknown, Output>,
+  number: number,
+  bytes: Uint8Array | null,
+): Output | Promise<Output> {
+  const decoded = bytes && attempt(() => [decode(bytes)])
+  if (!decoded) throw new CardumenError('state-damaged', `Message ${number} of ${name} is damaged or missing.`)
+  const refusal: Refusal = { code: 'output-refused', executed: 'no', subject: `subscribe(${name}), message ${number},` }
+  return checked(schema, decoded[0], refusal, (output) => output as Output)
+}
+
+/** Repeats the work while the engine is away. Resolves to undefined as soon as the signal aborts. */
+export async function untilStopped<Result>(
+  clock: Clock,
+  signal: Signal,
+  work: () => Promise<Result>,
+): Promise<Result | undefined> {
+  if (signal.aborted) return undefined
+  const working = retryInBackground(clock, signal, work)
+  // The timer keeps the process alive while the engine is away.
+  return (await settlesWithin(clock, timerMsMax, working, signal)) ? await working : undefined
 }

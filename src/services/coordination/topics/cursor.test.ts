@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { fc } from '../../../../test/support/seeded-properties.ts'
 import { type Address, revision } from '../../../base/identifiers.ts'
-import { admit, backoffLeftMs, choose, cursorAt, noLane, prune, retract, settle, takeBack } from './cursor.ts'
+import { admit, backoffLeftMs, choose, countsOf, cursorAt, noLane, park, prune, retract, settle, takeBack, unpark } from './cursor.ts'
 import { cursorOf, encodeCursor } from './rows.ts'
 
 const exchange = fc.record({
@@ -51,6 +51,43 @@ it('a cursor forgets only acknowledged messages, and gives a lane to one consume
           const stored = cursorOf({ key: '', value: encodeCursor(cursor), revision: revision(1) })
           assert.deepEqual(stored, cursor)
           cursor = stored
+        }
+      },
+    ),
+    { numRuns: 50 },
+  ))
+
+it('parked lanes lose no message, repeat none, and keep their order, also when some expire', () =>
+  fc.assert(
+    fc.property(
+      fc.array(fc.integer({ min: noLane, max: 2 }), { minLength: 30, maxLength: 60 }),
+      fc.array(fc.record({ admitted: fc.nat(12), lookedAt: fc.nat(9), wanted: fc.nat(3), expires: fc.nat(15) }), { minLength: 10 }),
+      (lanes, turns) => {
+        let cursor = cursorAt(0, 'round')
+        let first = 0
+        const delivered: number[] = []
+        const draining = lanes.map(() => ({ admitted: 60, lookedAt: 60, wanted: 3, expires: 1 }))
+        for (const { admitted, lookedAt, wanted, expires } of [...turns, ...draining]) {
+          if (expires === 0) first = Math.min(lanes.length, first + 7)
+          prune(cursor, first)
+          const search = unpark(cursor, lookedAt)
+          for (let asked = search.next(); asked.done !== true; ) asked = search.next(lanes[asked.value] ?? assert.fail())
+          for (const lane of lanes.slice(cursor.next, cursor.next + admitted)) admit(cursor, lane)
+          park(cursor)
+          const acknowledged = choose(cursor, wanted, 1)
+          delivered.push(...acknowledged)
+          settle(cursor, 'a', { round: 'round', acknowledged }, 1)
+          prune(cursor, first)
+          retract(cursor)
+          cursor = cursorOf({ key: '', value: encodeCursor(cursor), revision: revision(1) })
+          const { waiting, expired } = countsOf(cursor, lanes.length)
+          assert.equal(delivered.length + waiting + expired, lanes.length)
+        }
+        assert.equal(new Set(delivered).size + cursor.expired, lanes.length)
+        assert.ok(cursor.expired <= first)
+        for (const lane of [0, 1, 2]) {
+          const numbers = delivered.filter((number) => lanes[number] === lane)
+          assert.deepEqual(numbers, numbers.toSorted((left, right) => left - right))
         }
       },
     ),

@@ -1,19 +1,21 @@
 /**
  * How far a subscription has come, and which messages a consumer may take: plain functions that change plain state.
  *
- * Every message before `next` is acknowledged, unless it is listed in `open`. A consumer holds a batch of open messages
+ * Every message before `next` is acknowledged, unless it is open, parked or on a page of failed messages. A consumer holds a batch of open messages
  * and handles them in order. A message is not chosen while another consumer holds one of its lane, or while an earlier
  * one of its lane is left out; that is the order for each key.
  */
 import { backoffMs } from '../../../base/backoff.ts'
 import type { Address } from '../../../base/identifiers.ts'
-import type { SubscriptionDescription } from './interface.ts'
 
-/** Bounds the row. When so many messages are held, failed or held up by their key, later ones wait. */
+/** Bounds the row. When so many messages are held or wait for another attempt, later ones wait. */
 export const openMax = 2_048
 /** The lane of messages without a key, which wait for no other. */
 export const noLane = -1
 const backoffMsMin = 100
+const reasonCharactersMax = 200
+/** The most messages that a parked lane opens at once. */
+const unparkedMax = 256
 const backoffMsMax = 60_000
 
 export interface Open {
@@ -22,9 +24,30 @@ export interface Open {
   readonly lane: number
   /** Deliveries that ended without an acknowledgement. */
   attempts: number
+  /** 0 if it has never failed. A retry keeps it. */
   failedAtMs: number
   /** `done`: a former holder has acknowledged it, but it occupies its lane until the current holder reports. */
   state: 'due' | 'failed' | 'done'
+  /** Why a consumer could not read it. */
+  reason?: string
+}
+
+/** The backlog of one lane: all its messages from `from` to `last` wait. They are found again in the topic's log. */
+export interface Parked {
+  readonly lane: number
+  from: number
+  last: number
+  count: number
+}
+
+/** What the cursor knows of its pages (`failed-pages.ts`). `failed` and `retried` count messages. */
+export interface PageCounts {
+  next: number
+  retriedBelow: number
+  failed: number
+  retried: number
+  /** The topic's first message when the pages were last searched for expired ones. */
+  expiredBelow: number
 }
 
 export interface Hold {
@@ -35,6 +58,8 @@ export interface Hold {
   readonly timeLimitMs: number
   readonly attemptsMax: number
   readonly numbers: readonly number[]
+  /** When the time limit began. It is only shown, never acted on; earlier versions leave it out. */
+  readonly atMs?: number
 }
 
 export interface Cursor {
@@ -44,7 +69,11 @@ export interface Cursor {
   /** In the order of their numbers. */
   open: Open[]
   holds: Hold[]
+  parked: Parked[]
+  readonly pages: PageCounts
   expired: number
+  /** How many of the expired messages a consumer has been told of. */
+  expiredReported: number
   isPaused: boolean
 }
 
@@ -52,12 +81,17 @@ export interface Cursor {
 export interface Report {
   readonly round: string
   readonly acknowledged: readonly number[]
+  /** Messages that the consumer cannot read, with the reason. Another attempt would not help. */
+  readonly refused?: ReadonlyMap<number, string>
   readonly failed?: number | undefined
   readonly running?: number | undefined
+  /** A new time limit for the running message. */
+  readonly timeLimitMs?: number
 }
 
 export function cursorAt(next: number, round: string): Cursor {
-  return { round, next, open: [], holds: [], expired: 0, isPaused: false }
+  const pages = { next: 0, retriedBelow: 0, failed: 0, retried: 0, expiredBelow: 0 }
+  return { round, next, open: [], holds: [], parked: [], pages, expired: 0, expiredReported: 0, isPaused: false }
 }
 
 /** Safe to repeat. An acknowledgement counts even if it comes after the time limit. */
@@ -71,7 +105,17 @@ export function settle(cursor: Cursor, consumer: string, report: Report, nowMs: 
     if (acknowledged.has(number)) message.state = 'done'
     else if (number === report.failed && hold?.numbers.includes(number)) fail(message, hold.attemptsMax, nowMs)
     else if (number === report.running && hold?.numbers.includes(number))
-      cursor.holds.push({ ...hold, turn: hold.turn + 1, numbers: [number] })
+      cursor.holds.push({
+        ...hold,
+        turn: hold.turn + 1,
+        numbers: [number],
+        timeLimitMs: report.timeLimitMs ?? hold.timeLimitMs,
+        atMs: nowMs,
+      })
+    else if (report.refused?.has(number) === true && hold?.numbers.includes(number)) {
+      fail(message, 1, nowMs)
+      message.reason = report.refused.get(number)?.slice(0, reasonCharactersMax) ?? ''
+    }
   }
 }
 
@@ -90,18 +134,90 @@ export function prune(cursor: Cursor, first: number): void {
   cursor.open = unfinished.filter(({ number }) => number >= first || held.has(number))
   cursor.expired += unfinished.length - cursor.open.length + Math.max(0, first - cursor.next)
   cursor.next = Math.max(first, cursor.next)
+  for (const parked of cursor.parked) parked.from = Math.max(first, parked.from)
+  dropEmptyLanes(cursor)
 }
 
-/** Opens the next message of the topic. */
+/** How many more messages may be opened. */
+export function roomIn({ open, parked }: Cursor): number {
+  return openMax - open.length - parked.length
+}
+
+/** Opens the next message of the topic, or adds it to the backlog of its lane. */
 export function admit(cursor: Cursor, lane: number): void {
-  cursor.open.push({ number: cursor.next++, lane, attempts: 0, failedAtMs: 0, state: 'due' })
+  const number = cursor.next++
+  const parked = cursor.parked.find((each) => each.lane === lane)
+  if (parked === undefined) cursor.open.push(untried(number, lane))
+  else {
+    parked.last = number
+    parked.count++
+  }
+}
+
+/** Makes room: of each lane, the untried messages that follow all its others are only counted from now on. */
+export function park(cursor: Cursor): void {
+  const held = heldIn(cursor)
+  const moved = new Set<Open>()
+  const keyed = cursor.open.filter(({ lane }) => lane !== noLane)
+  for (const [lane, messages] of Map.groupBy(keyed, (message) => message.lane)) {
+    const lastTried = messages.findLastIndex((message) => hasFailed(message) || held.has(message.number))
+    const firstDue = messages.findIndex(({ state }) => state === 'due')
+    const backlog = messages.slice(Math.max(lastTried, firstDue) + 1)
+    if (backlog.length < 2) continue
+    const [from, last] = [(backlog[0] as Open).number, (backlog.at(-1) as Open).number]
+    const parked = cursor.parked.find((each) => each.lane === lane)
+    if (parked === undefined) cursor.parked.push({ lane, from, last, count: backlog.length })
+    else Object.assign(parked, { from, count: parked.count + backlog.length })
+    for (const message of backlog) moved.add(message)
+  }
+  cursor.open = cursor.open.filter((message) => !moved.has(message))
+}
+
+/** Opens the next messages of the parked lanes that have no other. It yields each number whose lane it must be told. */
+export function* unpark(cursor: Cursor, lookedAtMax: number): Generator<number, void, number> {
+  const busy = new Set(cursor.open.filter(({ state }) => state !== 'failed').map(({ lane }) => lane))
+  const share = Math.max(1, Math.min(unparkedMax, Math.floor(openMax / 2 / cursor.parked.length)))
+  const idle = cursor.parked.filter(({ lane }) => !busy.has(lane)).sort((left, right) => right.from - left.from)
+  const known = new Set(cursor.open.map(({ number }) => number))
+  // One pass over the log serves all lanes whose backlog has begun by that point.
+  const searching = new Map<number, { readonly parked: Parked; wanted: number }>()
+  let number = 0
+  for (let left = lookedAtMax; left > 0 && searching.size + idle.length > 0; left--, number++) {
+    if (searching.size === 0) number = (idle.at(-1) as Parked).from
+    while (idle.at(-1)?.from === number) {
+      const parked = idle.pop() as Parked
+      searching.set(parked.lane, { parked, wanted: share })
+    }
+    const search = searching.get(yield number)
+    if (search !== undefined) {
+      const { parked } = search
+      if (!known.has(number)) cursor.open.push(untried(number, parked.lane))
+      parked.count = Math.max(0, parked.count - 1)
+      parked.from = number + 1
+      if (--search.wanted === 0 || number >= parked.last) searching.delete(parked.lane)
+    }
+    // A lane whose last message is damaged does not meet it.
+    if (number + 1 < cursor.next) continue
+    for (const { parked } of searching.values()) parked.from = cursor.next
+    searching.clear()
+  }
+  for (const { parked } of searching.values()) parked.from = number
+  cursor.open.sort(byNumber)
+  dropEmptyLanes(cursor)
+}
+
+/** Makes failed messages due again, whether or not they are still open. */
+export function reopen(cursor: Cursor, messages: readonly Open[]): void {
+  const open = new Map(cursor.open.map((message) => [message.number, message]))
+  for (const { number, lane, failedAtMs } of messages) open.set(number, { ...untried(number, lane), failedAtMs })
+  cursor.open = [...open.values()].sort(byNumber)
 }
 
 /** Undoes `admit` for the last messages if nothing has happened to them, so that looking ahead needs no write. */
 export function retract(cursor: Cursor): void {
   const held = heldIn(cursor)
   for (let last = cursor.open.at(-1); last?.number === cursor.next - 1; last = cursor.open.at(-1)) {
-    if (last.attempts > 0 || held.has(last.number)) return
+    if (hasFailed(last) || held.has(last.number)) return
     cursor.open.pop()
     cursor.next--
   }
@@ -134,11 +250,30 @@ export function failedIn(cursor: Cursor): Open[] {
 }
 
 /** @param next - the number of the topic's next message. */
-export function descriptionOf(name: string, cursor: Cursor, next: number): SubscriptionDescription {
+export function countsOf(cursor: Cursor, next: number): Record<'waiting' | 'running' | 'failed' | 'expired', number> {
+  const { open, parked, pages, expired } = cursor
   const running = heldIn(cursor).size
   const failed = failedIn(cursor).length
-  const waiting = Math.max(0, next - cursor.next) + cursor.open.length - running - failed
-  return { name, isPaused: cursor.isPaused, waiting, running, failed, expired: cursor.expired }
+  const elsewhere = parked.reduce((sum, { count }) => sum + count, pages.retried + Math.max(0, next - cursor.next))
+  return { waiting: elsewhere + open.length - running - failed, running, failed: failed + pages.failed, expired }
+}
+
+/** What a lane still counts at its end was not found in the log. Only now is it known how many those are. */
+function dropEmptyLanes(cursor: Cursor): void {
+  for (const { from, last, count } of cursor.parked) if (from > last) cursor.expired += count
+  cursor.parked = cursor.parked.filter(({ from, last }) => from <= last)
+}
+
+function hasFailed({ attempts, failedAtMs }: Open): boolean {
+  return attempts > 0 || failedAtMs !== 0
+}
+
+function untried(number: number, lane: number): Open {
+  return { number, lane, attempts: 0, failedAtMs: 0, state: 'due' }
+}
+
+function byNumber(left: Open, right: Open): number {
+  return left.number - right.number
 }
 
 function fail(message: Open, attemptsMax: number, nowMs: number): void {

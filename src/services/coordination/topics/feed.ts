@@ -14,15 +14,22 @@ import {
   choose,
   type Cursor,
   cursorAt,
+  countsOf,
+  failedIn,
   type Hold,
   noLane,
   openMax,
+  park,
   prune,
   type Report,
   retract,
+  roomIn,
   settle,
   takeBack,
+  unpark,
 } from './cursor.ts'
+import { expiredText, fullText } from './description.ts'
+import { FailedPages } from './failed-pages.ts'
 import { drawToken, type Log } from './log.ts'
 import type { SharedRow } from './shared-row.ts'
 import { existingCursor } from './subscription.ts'
@@ -31,11 +38,16 @@ const batchBytes = 1_048_576
 const cachedBytesMax = 8 * batchBytes
 const cachedMessagesMax = 16 * openMax
 /** An idle consumer looks this often whether messages have expired, and whether it still has its rights. */
-const idleMsMax = 5_000
+export const idleMsMax = 5_000
+/** One commit looks at so many messages, to pass a backlog or to find it again. Its write wakes the consumers for the next. */
+const lookedAtMax = 2 * openMax
 
 export interface Batch {
   readonly round: string
-  readonly messages: readonly { readonly number: number; readonly value: Uint8Array }[]
+  /** A message whose row is damaged or missing has no value. */
+  readonly messages: readonly { readonly number: number; readonly value: Uint8Array | null }[]
+  /** Whether the consumer holds any message now. */
+  readonly isHolding: boolean
   /** If it is empty: when to ask again although nothing has changed. */
   readonly retryDelayMs: number
 }
@@ -51,9 +63,13 @@ export class Feed {
   readonly #stopListening: () => void
   /** Lanes are kept longer than values, so that looking past large messages does not read them again each time. */
   readonly #lanes = new Map<number, number>()
-  readonly #values = new Map<number, Uint8Array>()
+  readonly #values = new Map<number, Uint8Array | null>()
   #cachedBytes = 0
   #cachedRound = ''
+  /** As of the last exchange. */
+  #latest: Cursor | undefined
+  /** Stored by the next commit, so that a crash repeats the report instead of losing it. */
+  #reported = { round: '', expired: 0 }
   /** When each hold is late, counted from when this member first saw it, so that no two clocks are compared. */
   #deadlines = new Map<string, number>()
   readonly #onChanged = (): void => this.listeners.forEach((listener) => listener())
@@ -78,25 +94,49 @@ export class Feed {
   }
 
   /** Safe to repeat. @throws CardumenError `subscription-unknown`, `try-again`, and what the engine throws. */
-  exchange(taker: Omit<Hold, 'numbers'>, report: Report, wanted: number): Promise<Batch> {
-    void this.#log.sweepIfDue()
-    return this.#row.update(async (row) => {
+  async exchange(taker: Omit<Hold, 'numbers'>, report: Report, wanted: number): Promise<Batch> {
+    const log = this.#log
+    void log.sweepIfDue()
+    const { batch, cursor, hasSetAside } = await this.#row.update(async (row) => {
       const nowMs = this.#member.clock.wallMs()
-      const cursor = existingCursor(this.#log, this.#name, row)
+      const cursor = existingCursor(log, this.#name, row)
       if (cursor.round !== this.#cachedRound || this.#lanes.size > cachedMessagesMax) await this.#refresh(cursor.round)
+      const failedBefore = failedIn(cursor).length
       settle(cursor, taker.consumer, report, nowMs)
       let retryDelayMs = Math.min(idleMsMax, await this.#takeBackLost(cursor, nowMs))
-      prune(cursor, this.#log.head.first)
-      const messages = cursor.isPaused ? [] : await this.#take(cursor, wanted, nowMs)
-      if (messages.length > 0) cursor.holds.push({ ...taker, numbers: messages.map(({ number }) => number) })
+      const hasSetAside = failedIn(cursor).length > failedBefore
+      const pages = new FailedPages(this.#member.engine, log.id, this.#name, cursor)
+      if (cursor.pages.failed > 0) await pages.expire(log.head.first)
+      if (cursor.pages.retried > 0) await pages.reopenRetried()
+      prune(cursor, log.head.first)
+      pages.spill()
+      const messages = cursor.isPaused || wanted === 0 ? [] : await this.#take(cursor, wanted, nowMs)
+      if (messages.length > 0)
+        cursor.holds.push({ ...taker, numbers: messages.map(({ number }) => number), atMs: nowMs })
       retract(cursor)
       for (const message of cursor.open)
         retryDelayMs = Math.min(retryDelayMs, backoffLeftMs(message, nowMs) || retryDelayMs)
-      return {
-        result: { round: cursor.round, messages, retryDelayMs: Math.ceil(retryDelayMs) },
-        value: encodeCursor(cursor),
-      }
+      cursor.expiredReported = this.#expiredReportedOf(cursor)
+      const isHolding = cursor.holds.some(({ consumer }) => consumer === taker.consumer)
+      const batch = { round: cursor.round, messages, isHolding, retryDelayMs: Math.ceil(retryDelayMs) }
+      return { result: { batch, cursor, hasSetAside }, value: encodeCursor(cursor), also: pages.operations }
     })
+    this.#latest = cursor
+    if (hasSetAside) this.#warnOfFailed(cursor, report)
+    if (wanted > 0 && !batch.isHolding && !cursor.isPaused && roomIn(cursor) <= 0 && cursor.next < log.head.next)
+      log.warn(`full ${this.#name}`, `${log.labelOf(this.#name)} stands still: ${fullText}`)
+    return batch
+  }
+
+  /** Tells the listener, or else warns, of the expired messages that no consumer has been told of. */
+  reportExpired(onExpired: ((count: number) => void) | undefined): void {
+    const cursor = this.#latest
+    const count = cursor === undefined ? 0 : cursor.expired - this.#expiredReportedOf(cursor)
+    if (cursor === undefined || count <= 0) return
+    const log = this.#log
+    if (onExpired !== undefined) onExpired(count)
+    else if (!log.warn(`expired ${this.#name}`, `${log.labelOf(this.#name)}: ${expiredText(count)}`)) return
+    this.#reported = { round: cursor.round, expired: cursor.expired }
   }
 
   close(): void {
@@ -106,6 +146,20 @@ export class Feed {
         (each) => each.close(),
         () => undefined,
       )
+  }
+
+  #expiredReportedOf({ round, expiredReported }: Cursor): number {
+    return round === this.#reported.round ? Math.max(expiredReported, this.#reported.expired) : expiredReported
+  }
+
+  #warnOfFailed(cursor: Cursor, { refused }: Report): void {
+    const log = this.#log
+    const [reason = 'Its last attempt was not acknowledged.'] = refused?.values() ?? []
+    const { failed } = countsOf(cursor, log.head.next)
+    log.warn(
+      `failed ${this.#name}`,
+      `${log.labelOf(this.#name)} has set a message aside as failed, and has ${failed} now. ${reason} To see them: cardumen work topics ${log.path} ${this.#name}`,
+    )
   }
 
   async #follow(row: SharedRow): Promise<void> {
@@ -142,10 +196,17 @@ export class Feed {
   }
 
   async #take(cursor: Cursor, wanted: number, nowMs: number): Promise<Batch['messages']> {
-    const end = Math.min(this.#log.head.next, cursor.next + openMax - cursor.open.length)
+    if (cursor.parked.length > 0) {
+      const search = unpark(cursor, lookedAtMax)
+      for (let asked = search.next(); asked.done !== true; )
+        asked = search.next(this.#lanes.get(asked.value) ?? (await this.#load(this.#lanes, asked.value)))
+    }
+    const end = Math.min(this.#log.head.next, cursor.next + lookedAtMax)
     let chosen = choose(cursor, wanted, nowMs)
     for (let count = wanted; chosen.length < wanted && cursor.next < end; count *= 2) {
-      for (const until = Math.min(end, cursor.next + count); cursor.next < until; )
+      if (roomIn(cursor) <= 0 && chosen.length === 0) park(cursor)
+      if (roomIn(cursor) <= 0) break
+      for (const until = Math.min(end, cursor.next + count); cursor.next < until && roomIn(cursor) > 0; )
         admit(cursor, this.#lanes.get(cursor.next) ?? (await this.#load(this.#lanes, cursor.next)))
       chosen = choose(cursor, wanted, nowMs)
       if (chosen.length > 0) break
@@ -153,9 +214,12 @@ export class Feed {
     const messages = []
     let sizeBytes = 0
     for (const number of chosen) {
-      const value = this.#values.get(number) ?? (await this.#load(this.#values, number))
+      const cached = this.#values.get(number)
+      const value = cached === undefined ? await this.#load(this.#values, number) : cached
+      // The row may have been restored before the message is retried.
+      if (value === null) this.#values.delete(number)
       messages.push({ number, value })
-      sizeBytes += value.length
+      sizeBytes += value?.length ?? 0
       if (sizeBytes >= batchBytes) break
     }
     return messages
@@ -167,22 +231,24 @@ export class Feed {
       this.#values.clear()
       this.#cachedBytes = 0
     }
-    for (const { first, messages } of await this.#log.segmentsFrom(number))
+    const end = this.#log.head.next
+    const segments = await this.#log.segmentsFrom(number)
+    for (const { first, messages } of segments)
       messages.forEach(([key, value], index) => {
         this.#lanes.set(first + index, key === '' ? noLane : crc32(toUtf8(key)))
         this.#values.set(first + index, value)
         this.#cachedBytes += value.length
       })
-    const found = cache.get(number)
-    if (found !== undefined) return found
+    if (number >= (segments[0]?.first ?? Infinity)) return cache.get(number) as Value
     await this.#log.row.read()
     existingCursor(this.#log, this.#name, await this.#row.read())
     const { first, next, path } = this.#log.head
-    if (number < first || number >= next)
+    if (number < first || number >= Math.min(end, next))
       throw new CardumenError('try-again', `Message ${number} of ${path} was just removed.`)
-    throw new CardumenError(
-      'state-damaged',
-      `Message ${number} of ${path} is missing; restore the state from a backup.`,
-    )
+    for (let lost = number; lost < Math.min(segments[0]?.first ?? end, number + openMax); lost++) {
+      this.#lanes.set(lost, noLane)
+      this.#values.set(lost, null)
+    }
+    return cache.get(number) as Value
   }
 }

@@ -43,6 +43,39 @@ export interface SubscribeOptions {
   readonly timeLimitMs?: number | undefined
   /** Deliveries after which an unacknowledged message is set aside as failed. Default 20; may be Infinity. */
   readonly attempts?: number | undefined
+  /** Called when retention has removed messages that the subscription had not acknowledged. Default: a warning. */
+  readonly onExpired?: ((count: number) => void) | undefined
+}
+
+/** What `system.subscribe` returns: the messages for one loop. */
+export interface SubscribedMessages<Output> extends AsyncGenerator<Output, void> {
+  /**
+   * Restarts the time limit of the message that the loop's body has, by default with the loop's `timeLimitMs`.
+   * Resolves to false if the body has no message, or if it has been taken back for another consumer.
+   */
+  extend(timeLimitMs?: number): Promise<boolean>
+}
+
+/** The options of `system.readTopic`. */
+export interface ReadTopicOptions {
+  /** The number of the last message that the reader has; 0 for all that are kept. Default: the newest at the call. */
+  readonly after?: number | undefined
+  /** Ends the loop. */
+  readonly signal?: Signal | undefined
+  /** Called when retention has removed messages before they were read. Default: a warning. */
+  readonly onExpired?: ((count: number) => void) | undefined
+}
+
+/** A message with its position, as `system.readTopic` yields it. */
+export interface TopicMessage<Value = unknown> {
+  /** Its position in the topic, from 1. Pass it as `after` to continue behind it. */
+  readonly number: number
+  /** The key that it was published with. */
+  readonly key: string | undefined
+  /** The output of the topic's schema. */
+  readonly value: Value
+  /** By its publisher's clock, in milliseconds since 1970. */
+  readonly publishedAtMs: number
 }
 
 /** The number of a subscription's messages in each state. */
@@ -55,17 +88,21 @@ export interface SubscriptionDescription {
   readonly failed: number
   /** Messages whose retention ended before they were acknowledged. */
   readonly expired: number
+  /** Why its messages, or those of a key, do not move; and a loss that no consumer has been told of. */
+  readonly problem?: string
 }
 
-/** A message that a subscription has given up after its last attempt. */
+/** A message that a subscription has set aside: after its last attempt, or because it could not be read. */
 export interface FailedMessage {
   /** Its position in the topic, from 1. */
   readonly number: number
   readonly key: string | undefined
-  /** As it was published; the schema may be what refused it. */
+  /** As it was published; the schema may be what refused it. Undefined if it is damaged. */
   readonly value: unknown
   readonly publishedAtMs: number
   readonly attempts: number
+  /** Why a consumer could not read it. Left out if it was delivered and not acknowledged. */
+  readonly reason?: string
 }
 
 /** Inspects and steers a subscription. If it does not exist, all methods but `remove` throw `subscription-unknown`. */

@@ -12,5 +12,6 @@ await system.publish(Texts, '1')
 system.subscribe(Texts, { as: 'mail' }) satisfies AsyncIterable<string>
 // @ts-expect-error A consumer gets the schema's output.
 system.subscribe(Texts, { as: 'mail' }) satisfies AsyncIterable<number>
+system.readTopic(Texts) satisfies AsyncIterable<{ readonly number: number; readonly value: string }>
 // @ts-expect-error A subscription needs a name.
 system.subscribe(Texts, {})

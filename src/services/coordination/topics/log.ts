@@ -1,17 +1,34 @@
 /** The messages of one topic in the engine: appends them, finds them by number or time, and removes expired ones. */
+import { BoundedMap } from '../../../base/bounded-map.ts'
 import { toHex } from '../../../base/bytes.ts'
 import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { attempt } from '../../../base/thrown.ts'
+import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Operation } from '../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
-import { type Head, prefixOf, type Row, type Segment, segmentKeyOf } from './rows.ts'
+import { prune } from './cursor.ts'
+import { expiredText } from './description.ts'
+import {
+  cursorOf,
+  type Head,
+  prefixOf,
+  type Row,
+  type Segment,
+  segmentKeyOf,
+  segmentOf,
+  segmentsFrom,
+  subscriptionKeyOf,
+} from './rows.ts'
 import { SharedRow } from './shared-row.ts'
 
 const retentionMsDefault = 7 * 86_400_000
 const sweepEveryMs = 10_000
 const segmentsPerRead = 32
 const tokenBytes = 8
+const warnEveryMs = 600_000
+const warningsKeptMax = 1_024
 
 export interface NewMessage {
   readonly key: string
@@ -29,6 +46,7 @@ export class Log {
   readonly resource: Resource
   readonly row: SharedRow
   readonly #member: Member
+  readonly #warnedAt = new BoundedMap<string, number>(warningsKeptMax)
   #sweepAt = -Infinity
   #sweeping = Promise.resolve()
 
@@ -47,8 +65,22 @@ export class Log {
   }
 
   subscriptionRow(name: string): SharedRow {
-    const key = `${prefixOf('subscription', this.id)}${name}/`
+    const key = subscriptionKeyOf(this.id, name)
     return new SharedRow(this.#member, this.resource, key, prefixOf('wanted', this.id) + name)
+  }
+
+  /** Names a subscription in a warning. */
+  labelOf(name: string): string {
+    return `The subscription "${name}" of ${this.path}`
+  }
+
+  /** Returns false, and stays silent, if it has warned of this subject lately. */
+  warn(subject: string, text: string): boolean {
+    const now = this.#member.clock.now()
+    if (now - (this.#warnedAt.get(subject) ?? -Infinity) < warnEveryMs) return false
+    this.#warnedAt.set(subject, now)
+    this.#member.notices.tell(text)
+    return true
   }
 
   /** Writes the head if there is none, so that a topic without messages is listed too. */
@@ -93,14 +125,8 @@ export class Log {
     }
   }
 
-  /** Begins with the segment that has this message, or with a later one if that has expired. */
-  async segmentsFrom(
-    number: number,
-    entriesMax = segmentsPerRead,
-  ): Promise<(Segment & Pick<Row, 'key' | 'revision'>)[]> {
-    const after = segmentKeyOf(this.id, number - 1)
-    const { entries } = await this.#member.engine.list(prefixOf('log', this.id), { after, entriesMax })
-    return entries.map((entry) => ({ ...(decodeRow(entry) as Segment), key: entry.key, revision: entry.revision }))
+  segmentsFrom(number: number, entriesMax = segmentsPerRead): Promise<Segment[]> {
+    return segmentsFrom(this.#member.engine, this.id, number, entriesMax)
   }
 
   /** The number of the first message that was published at or after this time, or else of the next to come. */
@@ -132,26 +158,47 @@ export class Log {
     const { retentionMs } = this.#headOf(await this.row.read())
     const first = await this.numberAt(clock.wallMs() - retentionMs)
     // At every await the retention may change, or the topic may be destroyed and created again.
-    await this.row.update(async (row) => {
+    const movedFrom = await this.row.update(async (row) => {
       const head = this.#headOf(row)
       const [last] = first > head.first ? await this.segmentsFrom(first - 1, 1) : []
-      const moves = last?.key === segmentKeyOf(this.id, first - 1) && last.atMs < clock.wallMs() - head.retentionMs
-      return { result: undefined, ...(moves && { value: encodeRow({ ...head, first }) }) }
+      const moves =
+        last !== undefined &&
+        last.first + last.messages.length === first &&
+        last.atMs < clock.wallMs() - head.retentionMs
+      return moves ? { result: head.first, value: encodeRow({ ...head, first }) } : { result: undefined }
     })
+    if (movedFrom !== undefined) await this.#warnOfLosses(movedFrom, first)
     for (let count = 1; ; count = segmentsPerRead) {
-      const oldest = await this.segmentsFrom(1, count)
+      const { entries: oldest } = await engine.list(prefixOf('log', this.id), { entriesMax: count })
       const head = this.#headOf(await this.row.read())
-      const expired = oldest.filter((segment) => segment.first < head.first)
+      const expired = oldest.filter(({ key }) => key < segmentKeyOf(this.id, head.first))
       await Promise.all(
-        expired.map(({ key, revision, ids }) =>
-          engine.transact({
-            conditions: [{ kind: 'revision', key, equals: revision }],
-            then: [key, ...ids.map((id) => this.#idKeyOf(id))].map((each) => ({ kind: 'delete', key: each })),
-          }),
-        ),
+        expired.map((row) => {
+          const keys = [row.key, ...(segmentOf(row)?.ids ?? []).map((id) => this.#idKeyOf(id))]
+          return engine.transact({
+            conditions: [{ kind: 'revision', key: row.key, equals: row.revision }],
+            then: keys.map((key) => ({ kind: 'delete', key })),
+          })
+        }),
       )
       if (expired.length < count) return
     }
+  }
+
+  /** A subscription that loses messages often has no consumer that could say so. */
+  async #warnOfLosses(formerFirst: number, first: number): Promise<void> {
+    const prefix = prefixOf('subscription', this.id)
+    for await (const { entries } of pagesOf(this.#member.engine, prefix))
+      for (const row of entries) {
+        const cursor = attempt(() => cursorOf(row))
+        if (cursor === undefined) continue
+        prune(cursor, formerFirst)
+        const { expired } = cursor
+        prune(cursor, first)
+        const name = row.key.slice(prefix.length, -1)
+        if (cursor.expired > expired)
+          this.warn(`swept ${name}`, `${this.labelOf(name)}: ${expiredText(cursor.expired - expired)}`)
+      }
   }
 
   /** Needs no condition of its own: a commit that adds an id also changes the head. */

@@ -5,15 +5,18 @@
  *     topic/log/ID/LAST               the messages of one commit, under the number of the last; never rewritten
  *     topic/id/ID/TEXT                empty; exists as long as the message that was published with this id
  *     topic/subscription/ID/NAME/     how far a subscription has come (`cursor.ts`)
+ *     topic/failed/ID/NAME/ROUND/N    a page of its failed messages (`failed-pages.ts`)
  *     topic/wanted/ID/[NAME]          asks the writers of the head or a subscription to pause (`shared-row.ts`)
  *
  * Keys that are watched end with a slash, so that none is a prefix of another.
  */
+import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { sortableNumber } from '../../../base/sortable-number.ts'
-import { pagesOf } from '../../../kernel/engine-rows.ts'
+import { attempt } from '../../../base/thrown.ts'
+import { malformed, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Engine, Entry } from '../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
-import type { Cursor, Open } from './cursor.ts'
+import { type Cursor, cursorAt, type Open } from './cursor.ts'
 
 export const headPrefix = 'topic/head/'
 
@@ -38,11 +41,18 @@ export interface Segment {
 
 export type Row = Pick<Entry, 'key' | 'value' | 'revision'>
 
+type StoredOpen = readonly [number, number, number?, number?, Open['state']?, string?]
+
 interface StoredCursor extends Omit<Cursor, 'open'> {
-  readonly open: readonly (readonly [number, number, number?, number?, Open['state']?])[]
+  readonly open: readonly StoredOpen[]
+  /**
+   * Stands for `next` while lanes are parked, and `next` is then beyond every message. So an earlier version, which
+   * does not know parked lanes, opens no message that would overtake them.
+   */
+  readonly parkedNext?: number
 }
 
-export function prefixOf(part: 'head' | 'log' | 'id' | 'subscription' | 'wanted', id: string): string {
+export function prefixOf(part: 'head' | 'log' | 'id' | 'subscription' | 'failed' | 'wanted', id: string): string {
   return `topic/${part}/${id}/`
 }
 
@@ -50,26 +60,79 @@ export function segmentKeyOf(id: string, last: number): string {
   return prefixOf('log', id) + sortableNumber(last)
 }
 
+export function subscriptionKeyOf(id: string, name: string): string {
+  return `${prefixOf('subscription', id)}${name}/`
+}
+
 export function encodeCursor(cursor: Cursor): Uint8Array {
-  const open: StoredCursor['open'] = cursor.open.map(({ number, lane, attempts, failedAtMs, state }) =>
-    attempts === 0 && state === 'due' ? [number, lane] : [number, lane, attempts, failedAtMs, state],
-  )
-  return encodeRow({ ...cursor, open })
+  const parking = cursor.parked.length > 0 && { next: Number.MAX_SAFE_INTEGER, parkedNext: cursor.next }
+  return encodeRow({ ...cursor, open: cursor.open.map(storedOpenOf), ...parking })
 }
 
 /** Returns a new object, which the caller may change. */
 export function cursorOf(row: Row): Cursor {
-  const stored = decodeRow(row) as StoredCursor
-  const open = stored.open.map(
-    ([number, lane, attempts = 0, failedAtMs = 0, state = 'due']): Open => ({
-      number,
-      lane,
-      attempts,
-      failedAtMs,
-      state,
-    }),
-  )
-  return { ...stored, open }
+  const { parkedNext, ...stored } = decodeRow(row) as StoredCursor
+  const { round, next, open } = stored
+  if (!Array.isArray(open) || !Array.isArray(stored.holds) || typeof next !== 'number') throw malformed(row.key)
+  return { ...cursorAt(next, round), ...stored, next: parkedNext ?? next, open: open.map(openOf) }
+}
+
+export function encodePage(messages: readonly Open[]): Uint8Array {
+  return encodeRow({ messages: messages.map(storedOpenOf) })
+}
+
+/** Empty if the row is damaged. */
+export function pageOf(row: Row): Open[] {
+  const { messages } = contentOf(row) as { readonly messages: readonly StoredOpen[] }
+  return attempt(() => messages.map(openOf)) ?? []
+}
+
+/** Undefined if the row is damaged. */
+export function segmentOf(row: Row): Segment | undefined {
+  const segment = contentOf(row) as Segment
+  const { first, atMs, ids, messages } = segment
+  const isSound =
+    Number.isSafeInteger(first) &&
+    first > 0 &&
+    typeof atMs === 'number' &&
+    Array.isArray(ids) &&
+    Array.isArray(messages) &&
+    row.key.endsWith(sortableNumber(first + messages.length - 1)) &&
+    messages.every((each) => Array.isArray(each) && typeof each[0] === 'string' && each[1] instanceof Uint8Array)
+  return isSound ? segment : undefined
+}
+
+/** Begins with the segment that has this message, or with a later one if that has expired or is damaged. */
+export async function segmentsFrom(engine: Engine, id: string, number: number, entriesMax: number): Promise<Segment[]> {
+  for (let after = segmentKeyOf(id, number - 1); ; ) {
+    const { entries, more } = await engine.list(prefixOf('log', id), { after, entriesMax })
+    const segments = entries.flatMap((entry) => segmentOf(entry) ?? [])
+    if (segments.length > 0 || !more) return segments
+    after = (entries.at(-1) as Entry).key
+  }
+}
+
+/** Has no fields if the row is damaged. @throws CardumenError `state-newer`. */
+function contentOf(row: Row): object {
+  try {
+    return decodeRow(row)
+  } catch (error) {
+    if (isCardumenError(error, 'state-damaged')) return {}
+    throw error
+  }
+}
+
+function storedOpenOf({ number, lane, attempts, failedAtMs, state, reason }: Open): StoredOpen {
+  if (attempts === 0 && failedAtMs === 0 && state === 'due') return [number, lane]
+  return reason === undefined
+    ? [number, lane, attempts, failedAtMs, state]
+    : [number, lane, attempts, failedAtMs, state, reason]
+}
+
+function openOf([number, lane, attempts = 0, failedAtMs = 0, state = 'due', reason]: StoredOpen): Open {
+  const message: Open = { number, lane, attempts, failedAtMs, state }
+  if (reason !== undefined) message.reason = reason
+  return message
 }
 
 /**
@@ -78,7 +141,7 @@ export function cursorOf(row: Row): Cursor {
  */
 export async function removeTopic(engine: Engine, id: string, removeResource: () => Promise<unknown>): Promise<void> {
   const removeRows = async (): Promise<void> => {
-    for (const part of ['subscription', 'id', 'log', 'wanted', 'head'] as const)
+    for (const part of ['subscription', 'failed', 'id', 'log', 'wanted', 'head'] as const)
       for await (const { entries } of pagesOf(engine, prefixOf(part, id)))
         await Promise.all(entries.map((entry) => engine.delete(entry.key)))
   }

@@ -1,16 +1,19 @@
 /** Inspects and steers subscriptions. It works on their rows, so no consumer has to be running. */
-import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import type { Signal } from '../../../base/signal.ts'
+import { attempt } from '../../../base/thrown.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { request, type RequestOptions, warnOfRequestOptions, type WriteGuard } from '../../../store/request.ts'
 import { decodeRow } from '../../../store/rows.ts'
-import { type Cursor, cursorAt, failedIn, type Open, prune, descriptionOf } from './cursor.ts'
+import { type Cursor, cursorAt, openMax, prune, reopen, roomIn } from './cursor.ts'
+import { describeSubscription } from './description.ts'
+import { FailedPages, removeStalePages } from './failed-pages.ts'
 import type { FailedMessage, Subscription, SubscriptionDescription } from './interface.ts'
 import { drawToken, type Log } from './log.ts'
-import { cursorOf, encodeCursor, type Head, headPrefix, prefixOf, type Row } from './rows.ts'
+import { cursorOf, encodeCursor, type Head, headPrefix, prefixOf, type Row, type Segment } from './rows.ts'
 
 type Use = 'observe' | 'steer'
 
@@ -33,9 +36,10 @@ export class SubscriptionClient implements Subscription {
     this.#open = open
   }
 
-  async describe(options?: RequestOptions): Promise<SubscriptionDescription> {
-    const { log, cursor } = await this.#read('describe', options)
-    return descriptionOf(this.#name, cursor, log.head.next)
+  describe(options?: RequestOptions): Promise<SubscriptionDescription> {
+    return this.#request('describe', 'observe', options, async (log) =>
+      describeSubscription(this.#member, log, this.#name, await this.#read(log)),
+    )
   }
 
   pause(options?: RequestOptions): Promise<void> {
@@ -52,70 +56,96 @@ export class SubscriptionClient implements Subscription {
     await this.#change('replay', options, async (cursor, log) =>
       cursor.round === round ? cursor : { ...cursorAt(await log.numberAt(fromMs), round), isPaused: cursor.isPaused },
     )
+    await this.#request('replay', 'steer', options, (log) => removeStalePages(this.#member.engine, log.id, this.#name))
   }
 
   async *failed(options?: RequestOptions): AsyncGenerator<FailedMessage> {
-    const { log, cursor } = await this.#read('failed', options)
-    for (const { number, attempts } of failedIn(cursor)) {
-      const [segment] = await request(this.#member, { ...options, subject: 'failed' }, () =>
-        log.segmentsFrom(number, 1),
-      )
-      const [key, value] = segment?.messages[number - segment.first] ?? []
-      if (segment !== undefined && value !== undefined)
-        yield { number, key: key === '' ? undefined : key, value: decode(value), publishedAtMs: segment.atMs, attempts }
+    const { log, cursor } = await this.#request('failed', 'observe', options, async (log) => ({
+      log,
+      cursor: await this.#read(log),
+    }))
+    const ask = <Answer>(work: () => Promise<Answer>): Promise<Answer> => request(this.#member, { ...options, subject: 'failed' }, work)
+    const list: Engine['list'] = (prefix, range) => ask(() => this.#member.engine.list(prefix, range))
+    let segment: Segment | undefined
+    for await (const { number, attempts, reason } of new FailedPages({ list }, log.id, this.#name, cursor).messages()) {
+      if (number >= log.head.first && segment?.messages[number - segment.first] === undefined)
+        [segment] = await ask(() => log.segmentsFrom(number, 1))
+      const [key = '', bytes] = segment?.messages[number - segment.first] ?? []
+      // It is damaged, unless it has just expired.
+      if (bytes === undefined && number >= log.head.first) await ask(() => log.row.read())
+      if (number < log.head.first) continue
+      const value = bytes && attempt(() => decode(bytes))
+      const publishedAtMs = segment?.atMs ?? log.head.atMs
+      yield {
+        number,
+        key: key === '' ? undefined : key,
+        value,
+        publishedAtMs,
+        attempts,
+        ...(reason !== undefined && { reason }),
+      }
     }
   }
 
-  retry(number: number | 'all', options?: RequestOptions): Promise<number> {
-    return this.#changeFailed('retry', number, options, { state: 'due', attempts: 0 })
+  async retry(number: number | 'all', options?: RequestOptions): Promise<number> {
+    checkNumber('retry', number)
+    // An attempt whose answer was lost may have found more than its repetition.
+    let count = 0
+    await this.#change('retry', options, async (cursor, _, pages) => {
+      if (number === 'all') count = Math.max(count, pages.retryAll())
+      else {
+        const messages = await pages.take(number)
+        if (messages.length > 0 && roomIn(cursor) < -openMax) {
+          const hint = 'Let a consumer handle them first, or retry "all".'
+          throw new CardumenError('capacity-reached', 'Too many retried messages wait for a consumer.', { hint })
+        }
+        reopen(cursor, messages)
+        count = Math.max(count, messages.length)
+      }
+      return cursor
+    })
+    return count
   }
 
-  cancel(number: number | 'all', options?: RequestOptions): Promise<number> {
-    return this.#changeFailed('cancel', number, options, { state: 'done' })
+  async cancel(number: number | 'all', options?: RequestOptions): Promise<number> {
+    checkNumber('cancel', number)
+    let count = 0
+    for (let hasMore = true; hasMore; ) {
+      // Includes those of an attempt whose answer was lost.
+      const cancelled = new Set<number>()
+      await this.#change('cancel', options, async (cursor, _, pages) => {
+        for (const message of await (number === 'all' ? pages.takeSome() : pages.take(number)))
+          cancelled.add(message.number)
+        hasMore = number === 'all' && cursor.pages.failed > 0 && cancelled.size > 0
+        return cursor
+      })
+      count += cancelled.size
+    }
+    return count
   }
 
   async remove(options?: RequestOptions): Promise<void> {
-    await this.#request('remove', 'steer', options, (log, progress) =>
-      progress.transact({ then: [{ kind: 'delete', key: log.subscriptionRow(this.#name).key }] }),
-    )
+    await this.#request('remove', 'steer', options, async (log, progress) => {
+      await progress.transact({ then: [{ kind: 'delete', key: log.subscriptionRow(this.#name).key }] })
+      await removeStalePages(this.#member.engine, log.id, this.#name)
+    })
   }
 
-  async #changeFailed(
-    subject: string,
-    number: number | 'all',
-    options: RequestOptions | undefined,
-    change: Partial<Open>,
-  ): Promise<number> {
-    if (number !== 'all' && !(Number.isSafeInteger(number) && number > 0))
-      throw invalidOption(`The argument of ${subject}`, number, 'the number of a failed message, or "all"')
-    // Includes those of an attempt whose answer was lost.
-    const changed = new Set<number>()
-    await this.#change(subject, options, (cursor) => {
-      for (const message of failedIn(cursor))
-        if (number === 'all' || number === message.number) changed.add(Object.assign(message, change).number)
-      return cursor
-    })
-    return changed.size
-  }
-
-  #read(subject: string, options: RequestOptions | undefined): Promise<{ log: Log; cursor: Cursor }> {
-    return this.#request(subject, 'observe', options, async (log) => {
-      const cursor = existingCursor(log, this.#name, await log.subscriptionRow(this.#name).read())
-      prune(cursor, log.head.first)
-      return { log, cursor }
-    })
+  async #read(log: Log): Promise<Cursor> {
+    return existingCursor(log, this.#name, await log.subscriptionRow(this.#name).read())
   }
 
   #change(
     subject: string,
     options: RequestOptions | undefined,
-    change: (cursor: Cursor, log: Log) => Cursor | Promise<Cursor>,
+    change: (cursor: Cursor, log: Log, pages: FailedPages) => Cursor | Promise<Cursor>,
   ): Promise<void> {
     return this.#request(subject, 'steer', options, (log, progress) =>
       log.subscriptionRow(this.#name).update(async (row) => {
         const cursor = existingCursor(log, this.#name, row)
         prune(cursor, log.head.first)
-        return { result: undefined, value: encodeCursor(await change(cursor, log)) }
+        const pages = new FailedPages(this.#member.engine, log.id, this.#name, cursor)
+        return { result: undefined, value: encodeCursor(await change(cursor, log, pages)), also: pages.operations }
       }, progress),
     )
   }
@@ -136,17 +166,24 @@ export class SubscriptionClient implements Subscription {
 }
 
 /** All topics, or the one with this id. */
-export async function* listTopics(engine: Engine, id = ''): AsyncGenerator<ListedTopic> {
+export async function* listTopics(member: Member, id = ''): AsyncGenerator<ListedTopic> {
+  const { engine } = member
   for await (const heads of pagesOf(engine, headPrefix + id))
     for (const head of heads.entries) {
-      const { path, first, next, retentionMs } = decodeRow(head) as Head
-      const prefix = prefixOf('subscription', head.key.slice(headPrefix.length, -1))
+      const topic = { id: head.key.slice(headPrefix.length, -1), head: decodeRow(head) as Head }
+      const { path, first, next, retentionMs } = topic.head
+      const prefix = prefixOf('subscription', topic.id)
       const subscriptions: SubscriptionDescription[] = []
       for await (const { entries } of pagesOf(engine, prefix))
         for (const row of entries) {
-          const cursor = cursorOf(row)
-          prune(cursor, first)
-          subscriptions.push(descriptionOf(row.key.slice(prefix.length, -1), cursor, next))
+          const name = row.key.slice(prefix.length, -1)
+          try {
+            subscriptions.push(await describeSubscription(member, topic, name, cursorOf(row)))
+          } catch (error) {
+            if (!isCardumenError(error, 'state-damaged')) throw error
+            const problem = `Its row ${row.key} is damaged: remove the subscription, or restore a backup.`
+            subscriptions.push({ name, isPaused: false, waiting: 0, running: 0, failed: 0, expired: 0, problem })
+          }
         }
       yield { path, published: next - 1, kept: next - first, retentionMs, subscriptions }
     }
@@ -161,6 +198,11 @@ export function existingCursor({ path }: Log, name: string, row: Row | undefined
       hint: '"cardumen work topics PATH" lists the subscriptions.',
     },
   )
+}
+
+function checkNumber(subject: string, number: number | 'all'): void {
+  if (number !== 'all' && !(Number.isSafeInteger(number) && number > 0))
+    throw invalidOption(`The argument of ${subject}`, number, 'the number of a failed message, or "all"')
 }
 
 export function checkTime(fromMs: number): void {

@@ -1,0 +1,110 @@
+/** Reads a topic in order, from a position that only the reader knows. It stores nothing, and acknowledges nothing. */
+import { CardumenError, ignoreCardumenError, invalidOption } from '../../../base/cardumen-error.ts'
+import { forwardAbort, type Signal, signalSource, type SignalSource } from '../../../base/signal.ts'
+import { messageOf } from '../../../base/thrown.ts'
+import type { Following } from '../../../kernel/follow.ts'
+import type { Member } from '../../../kernel/member.ts'
+import { settlesWithin } from '../../../kernel/sleep.ts'
+import { outputOf, untilStopped } from './consumer.ts'
+import { idleMsMax } from './feed.ts'
+import type { ReadTopicOptions, Topic, TopicMessage } from './interface.ts'
+import type { Log } from './log.ts'
+
+export interface ReaderParts {
+  readonly member: Member
+  /** Aborts when the system has closed. */
+  readonly closed: Signal
+  /** Checks the right to read. */
+  open(signal: Signal): Promise<Log>
+}
+
+export function readTopic<Output>(
+  parts: ReaderParts,
+  topic: Topic<unknown, Output>,
+  options: ReadTopicOptions,
+): AsyncGenerator<TopicMessage<Output>, void> {
+  // "Now" is the time of the call, not that of the first iteration.
+  const start = untilStopped(parts.member.clock, options.signal ?? parts.closed, async () => {
+    const log = await parts.open(options.signal ?? parts.closed)
+    await log.row.read()
+    return { log, head: log.head }
+  })
+  start.catch(() => undefined)
+  return (async function* () {
+    const stopper = signalSource()
+    for (const signal of [options.signal, parts.closed]) forwardAbort(signal, stopper)
+    try {
+      const { log, head } = (await start) ?? {}
+      if (log === undefined || head === undefined) return
+      const { after = head.next - 1 } = options
+      if (after >= head.next)
+        throw invalidOption('after', after, `at most ${head.next - 1}, the number of the last message of ${log.path}`)
+      yield* messagesOf(parts, log, topic, after === 0 ? head.first : after + 1, stopper, options)
+    } catch (error) {
+      if (!stopper.signal.aborted) throw error
+      ignoreCardumenError(error)
+    } finally {
+      stopper.abort()
+    }
+  })()
+}
+
+async function* messagesOf<Output>(
+  parts: ReaderParts,
+  log: Log,
+  topic: Topic<unknown, Output>,
+  from: number,
+  { signal }: SignalSource,
+  { onExpired }: ReadTopicOptions,
+): AsyncGenerator<TopicMessage<Output>, void> {
+  const { clock, left } = parts.member
+  let changed = Promise.withResolvers<void>()
+  const stopListening = left.add(() => changed.resolve())
+  let following: Promise<Following> | undefined
+  const warnOfSkipped = (text: string): void => void log.warn('reader', `A reader of ${log.path} skipped ${text}`)
+  try {
+    await untilStopped(clock, signal, () => (following = log.row.follow(() => changed.resolve())))
+    for (let next = from; !signal.aborted; ) {
+      changed = Promise.withResolvers()
+      if ((await parts.open(signal)).id !== log.id || log.head.next < next)
+        throw new CardumenError('object-unknown', `${log.path} was destroyed.`)
+      const end = log.head.next
+      if (next === end) {
+        await settlesWithin(clock, idleMsMax, changed.promise, signal)
+        continue
+      }
+      const segments = await untilStopped(clock, signal, () => log.segmentsFrom(next))
+      if (segments === undefined) return
+      const resumesAt = segments[0]?.first ?? end
+      if (resumesAt > next) {
+        await untilStopped(clock, signal, () => log.row.read())
+        if (log.head.next < end) continue
+        const expired = Math.min(resumesAt, log.head.first) - next
+        if (expired > 0 && onExpired !== undefined) onExpired(expired)
+        else if (expired > 0) parts.member.notices.tell(`A reader of ${log.path} skipped ${expired} expired messages.`)
+        if (log.head.first < resumesAt)
+          warnOfSkipped(`messages before number ${resumesAt} that are damaged or missing.`)
+        next = resumesAt
+      }
+      for (const { first, atMs: publishedAtMs, messages } of segments)
+        for (const [key, bytes] of first > next ? [] : messages.slice(next - first)) {
+          const number = next++
+          let value: Output
+          try {
+            value = await outputOf(topic, number, bytes)
+          } catch (error) {
+            warnOfSkipped(`a message. ${messageOf(error)}`)
+            continue
+          }
+          if (signal.aborted as boolean) return
+          yield { number, key: key === '' ? undefined : key, value, publishedAtMs }
+        }
+    }
+  } finally {
+    stopListening()
+    void following?.then(
+      (each) => each.close(),
+      () => undefined,
+    )
+  }
+}
