@@ -14,6 +14,8 @@ export function exportedChild(amount: number): number {
   return amount
 }
 
+export class ExportedError extends Error {}
+
 export class VirtualRun extends OwnedRun {
   readonly time: HandTime
   /** A test may replace the code between executions. */
@@ -25,6 +27,7 @@ export class VirtualRun extends OwnedRun {
     const { clock } = time
     const exports = {
       exportedChild,
+      ExportedError,
       main: () => this.main((durationMs, value) => sleep(clock, durationMs, undefined).then(() => value)),
     }
     const workers = new VirtualWorkers({ clock, random: seededRandom(seed), modules: { 'main.ts': () => exports } })

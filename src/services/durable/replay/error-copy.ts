@@ -20,6 +20,7 @@ const errorsMax = 30
 /** Instances of classes lead to the rest of the program, so only so many are followed in a row. */
 const instancesMax = 3
 const smallSizeMax = 1_024
+const mediumSizeMax = 65_536
 
 const redacted = '[redacted]'
 const requestName = /^(config|options|opts|req|request|request_?(options|config)|client|connection|agent)$/i
@@ -64,17 +65,27 @@ export function copyOfThrown(thrown: unknown): { readonly copy: unknown; readonl
   return { copy: root.copy, originals: copier.originals }
 }
 
+class Queue {
+  readonly parts: Part[] = []
+  #taken = 0
+
+  take(): Part | undefined {
+    return this.#taken < this.parts.length ? this.parts[this.#taken++] : undefined
+  }
+}
+
 class Copier {
   readonly originals: Original[] = []
-  readonly #small: Part[] = []
-  readonly #large: Part[] = []
+  readonly #small = new Queue()
+  readonly #medium = new Queue()
+  readonly #large = new Queue()
   #size = 0
   #errors = 0
 
   run(root: Part): void {
-    this.#small.push(root)
-    for (let small = 0, large = 0; ; ) {
-      const part = this.#small[small] === undefined ? this.#large[large++] : this.#small[small++]
+    this.#small.parts.push(root)
+    for (;;) {
+      const part = this.#small.take() ?? this.#medium.take() ?? this.#large.take()
       if (part === undefined) return
       // Proxies and getters may throw at any point.
       const copy = attempt(() => this.#copy(part))
@@ -173,11 +184,11 @@ class Copier {
     const value = found !== undefined && found !== null && isSecret(parent, key) ? redacted : found
     const size = attempt(() => sizeOf(value)) ?? 0
     const isLarge = size > smallSizeMax
-    if (!this.#fits(key.length + 8 + (typeof value === 'string' && !isLarge ? size : 0))) return
+    if (!this.#fits((Array.isArray(into) ? 0 : key.length) + 2 + (typeof value === 'string' && !isLarge ? size : 0))) return
     const { level, instances } = parent
     const part = { value, key, into, parent, level: level + 1, instances, zone: zoneOf(parent, key) }
-    if (isLarge) this.#large.push(part)
-    else this.#small.push(part)
+    const queue = size > mediumSizeMax ? this.#large : isLarge ? this.#medium : this.#small
+    queue.parts.push(part)
   }
 
   #fits(size: number): boolean {

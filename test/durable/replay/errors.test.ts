@@ -1,0 +1,149 @@
+/** What a function catches from its steps and children, live and replayed. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer, get, type IncomingMessage } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { describe, it } from 'node:test'
+import { CardumenError } from '../../../src/base/cardumen-error.ts'
+import { decode, encode } from '../../../src/base/codec/codec.ts'
+import { step } from '../../../src/node/jobs/step.ts'
+import { StepErrors } from '../../../src/services/durable/replay/step-errors.ts'
+import { resultOf } from './owned-run.ts'
+import { ExportedError, VirtualRun } from './virtual-run.ts'
+
+class Declined extends ExportedError {}
+class Unnamed extends TypeError {}
+class Rejection {
+  readonly reason = 'late'
+}
+class Private extends Error {
+  readonly #status = 429
+  get status(): number {
+    return this.#status
+  }
+}
+
+const exported: Record<string, unknown> = { ExportedError, Rejection, Private }
+const errors = new StepErrors({
+  exportNameOf: (target) => Object.keys(exported).find((name) => exported[name] === target),
+  exportNamed: (name) => exported[name],
+})
+const identity = { type: 'step', name: 'charge', occurrence: 0 } as const
+const stored = (thrown: unknown): Uint8Array => encode(errors.recordOf(thrown))
+const caught = <Thrown>(thrown: Thrown): Thrown => errors.revive(decode(stored(thrown)), identity) as Thrown
+const errorWith = <Fields extends object>(fields: Fields) => Object.assign(new Error('failed'), fields)
+const noop = (): void => undefined
+
+describe('a caught error', () => {
+  it('is the same live and replayed', async () => {
+    const seen: unknown[] = []
+    const run = new VirtualRun(async () => {
+      for (const thrown of [new Declined('no funds'), { status: 402 }, 'busy'])
+        await step('charge', () => Promise.reject(thrown as Error)).catch((error: unknown) =>
+          seen.push(error instanceof ExportedError ? error.name : error),
+        )
+      await step.sleep('pause', 60_000)
+      return 'done'
+    })
+    await run.executeFor(10)
+    assert.equal(resultOf(await run.finish()), 'done')
+    assert.ok(seen.length >= 6)
+    for (let at = 0; at < seen.length; at += 3)
+      assert.deepEqual(seen.slice(at, at + 3), ['Declined', { status: 402 }, 'busy'])
+  })
+
+  it('has its nearest exported or built-in class, also as a cause or among several', () => {
+    const error = caught(new AggregateError([new Declined('a'), new Unnamed('b')], 'all', { cause: new Rejection() }))
+    const [declined, unnamed] = error.errors as Error[]
+    assert.ok(error instanceof AggregateError && error.cause instanceof Rejection)
+    assert.ok(declined instanceof ExportedError && unnamed instanceof TypeError)
+    assert.deepEqual([error.name, declined.name, unnamed.name], ['AggregateError', 'Declined', 'Unnamed'])
+    assert.ok(caught(new Rejection()) instanceof Rejection)
+    assert.equal(caught(new Private()).status, 429)
+    const timeout = caught(new DOMException('slow', 'TimeoutError'))
+    assert.ok(timeout instanceof DOMException)
+    assert.deepEqual([timeout.name, timeout.message, timeout.code], ['TimeoutError', 'slow', 23])
+    assert.equal(caught(new DOMException('other')).code, 0)
+    assert.partialDeepStrictEqual({ ...caught(new CardumenError('timed-out', 'late')) }, { code: 'timed-out', executed: 'no' })
+  })
+
+  it("keeps a child's wrapper, with what the child threw as its cause", () => {
+    const causeOf = (thrown: unknown): unknown => {
+      const wrapper = new CardumenError('handler-failed', 'failed', { cause: errors.recordOf(thrown) })
+      const error = errors.revive(decode(encode(wrapper)), { ...identity, type: 'call' })
+      assert.ok(error instanceof CardumenError)
+      return error.cause
+    }
+    assert.ok(causeOf(new Declined('no funds')) instanceof ExportedError)
+    assert.deepEqual(causeOf({ status: 402 }), { status: 402 })
+  })
+
+  it('is whatever was thrown, and leads back to its step', () => {
+    for (const thrown of ['busy', 0, null, undefined, [1], { code: 'P2002', meta: { target: new Set(['mail']) } }]) {
+      const value = caught(thrown)
+      assert.deepEqual(value, thrown)
+      assert.equal(errors.stepThatCaused(value), identity)
+    }
+    assert.equal(errors.stepThatCaused(new Error('another')), undefined)
+  })
+
+  it('is a plain Error if an earlier version recorded it', () => {
+    const error = errors.revive(decode(encode(new Declined('no funds'))), identity) as Error
+    assert.deepEqual([error.constructor, error.name], [Error, 'Error'])
+  })
+
+  it('keeps the data beside cycles, functions, throwing getters and large values', () => {
+    const { proxy, revoke } = Proxy.revocable({}, {})
+    revoke()
+    const response = {
+      body: 'x'.repeat(3_000_000),
+      rows: Array.from({ length: 300_000 }, (_, id) => ({ id })),
+      status: 503,
+      data: { errors: [{ password: 'too short', retry: noop }], at: new Date(5) },
+      proxy,
+      get broken(): never {
+        throw new Error('unreadable')
+      },
+    }
+    const thrown = errorWith({ response })
+    Object.assign(response, { thrown, self: response })
+    const error = caught(thrown)
+    assert.deepEqual([error.message, error.response.status], ['failed', 503])
+    assert.deepEqual(error.response.data, { errors: [{ password: 'too short' }], at: new Date(5) })
+    assert.ok(error.response.body.startsWith('xxx') && stored(thrown).length < 1_100_000)
+  })
+
+  it('keeps the responses of HTTP clients, and stores none of their credentials', async () => {
+    await using server = createServer((_, reply) =>
+      reply.writeHead(429, { 'retry-after': '7', 'set-cookie': 'session=SECRET' }).end(),
+    ).listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    const url = `http://ana:SECRET@127.0.0.1:${(server.address() as AddressInfo).port}/pay?page=2&api_key=SECRET`
+    const headers = { Authorization: 'Bearer SECRET', 'X-Custom': 'SECRET', Accept: 'text/plain' }
+    const request = get(url, { headers, agent: false })
+    const [message] = (await once(request, 'response')) as [IncomingMessage]
+    await once(message.resume(), 'end')
+    const config = { url, method: 'get', headers, auth: { password: 'SECRET' }, data: 'card=SECRET', adapter: noop }
+    const thrown = errorWith({
+      config,
+      request,
+      response: { status: 429, headers: message.headers, data: { nextToken: 'abc' }, config, request },
+      fetched: new Response('', { status: 404, headers: { 'Retry-After': '9', 'Set-Cookie': 'SECRET' } }),
+      incoming: message,
+    })
+    Object.defineProperty(thrown, 'incoming', { enumerable: false })
+    assert.ok(!Buffer.from(stored(thrown)).includes('SECRET'))
+    const error = caught(thrown)
+    assert.deepEqual([error.response.headers['retry-after'], error.response.data], ['7', { nextToken: 'abc' }])
+    assert.deepEqual([error.config.method, error.config.headers.Accept], ['get', 'text/plain'])
+    assert.match(error.config.url, /\/pay\?page=2/)
+    assert.deepEqual([error.fetched.status, error.fetched.headers.get('Retry-After')], [404, '9'])
+    assert.deepEqual([error.incoming.statusCode, error.incoming.headers['retry-after']], [429, '7'])
+    assert.ok(!Object.keys(error).includes('incoming'))
+  })
+
+  it('keeps fields of plain data as they are', () => {
+    const fields = { token: 'next', options: { key: 'id', data: [1] } }
+    assert.deepEqual({ ...caught(errorWith(fields)) }, fields)
+  })
+})
