@@ -10,7 +10,6 @@ import { isCardumenError } from '../../base/cardumen-error.ts'
 import { signalSource } from '../../base/signal.ts'
 import { checked, wholeNumber } from '../../kernel/schemas.ts'
 import type { System } from '../../services/system.ts'
-import { openMax } from '../../services/coordination/topics/cursor.ts'
 import { defineTopic } from '../../services/coordination/topics/interface.ts'
 import { abortAfter, scenarioFactory, persistently, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
 
@@ -18,9 +17,14 @@ const Events = defineTopic('events', wholeNumber())
 const Brief = defineTopic('brief', wholeNumber(), { retentionMs: 3_000 })
 const Flood = defineTopic('flood', wholeNumber())
 /** The same topic with an earlier schema, which allowed negative numbers. */
-const OldFlood = defineTopic('flood', checked('a number', (value): value is number => typeof value === 'number'))
+const OldFlood = defineTopic(
+  'flood',
+  checked('a number', (value): value is number => typeof value === 'number'),
+)
 const subscriptions = ['billing', 'mail']
 const timeLimitMs = 2_000
+/** A cursor has room for 2,048. */
+const floodMessages = 2_500
 const drainMs = 300_000
 
 interface Message {
@@ -102,7 +106,9 @@ class TopicsRun extends SystemRun {
     const { world } = this
     const system = world.system('m1')
     const flood = system.subscription(Flood, 'all')
-    const keys = Array.from({ length: openMax + 500 }, (_, index) => index > 0 && world.random.below(20) === 0 ? `cold-${index % 3}` : 'hot')
+    const keys = Array.from({ length: floodMessages }, (_, index) =>
+      index > 0 && world.random.below(20) === 0 ? `cold-${index % 3}` : 'hot',
+    )
     const values = keys.map((_, index) => (index > 0 && world.random.below(15) === 0 ? -index : index))
     const handled = new Set<number>()
     const expectHandled = async (text: string, isDue: (value: number) => boolean): Promise<void> => {
@@ -185,7 +191,9 @@ class TopicsRun extends SystemRun {
 
   async #readAll(system: System): Promise<number[]> {
     const { signal } = abortAfter(system, 5_000)
-    return await Array.fromAsync(system.readTopic(Events, { after: 0, signal }), ({ value }) => value)
+    const order: number[] = []
+    for await (const { value } of system.readTopic(Events, { after: 0, signal })) order.push(value)
+    return order
   }
 
   #checkLog(order: readonly number[]): void {

@@ -64,7 +64,8 @@ describe('a caught error', () => {
     assert.ok(timeout instanceof DOMException)
     assert.deepEqual([timeout.name, timeout.message, timeout.code], ['TimeoutError', 'slow', 23])
     assert.equal(caught(new DOMException('other')).code, 0)
-    assert.partialDeepStrictEqual({ ...caught(new CardumenError('timed-out', 'late')) }, { code: 'timed-out', executed: 'no' })
+    const ours = caught(new CardumenError('timed-out', 'late'))
+    assert.deepEqual([ours instanceof CardumenError, ours.code, ours.executed], [true, 'timed-out', 'no'])
   })
 
   it("keeps a child's wrapper, with what the child threw as its cause", () => {
@@ -144,6 +145,6 @@ describe('a caught error', () => {
 
   it('keeps fields of plain data as they are', () => {
     const fields = { token: 'next', options: { key: 'id', data: [1] } }
-    assert.deepEqual({ ...caught(errorWith(fields)) }, fields)
+    assert.deepEqual(Object.entries(caught(errorWith(fields))), Object.entries(fields))
   })
 })

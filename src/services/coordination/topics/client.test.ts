@@ -132,7 +132,10 @@ describe('a topic', () => {
       await described(system, { expired: 40, waiting: 0 })
       assert.equal(await problemOf(system), '')
       // One is from the publisher that removed them, and one from the consumer.
-      assert.deepEqual(warnings.map((text) => /"billing" of .topics.orders: 40 messages expired/.test(text)), [true, true])
+      assert.deepEqual(
+        warnings.map((text) => /"billing" of .topics.orders: 40 messages expired/.test(text)),
+        [true, true],
+      )
       assert.equal((await keysOf(system, 'topic/')).length, 3)
       await system.standard('/topics/orders').destroy()
       assert.deepEqual(await keysOf(system, 'topic/'), [])
@@ -199,7 +202,8 @@ describe('a topic', () => {
       await publish(system, [4])
       await system.sleep(1_000)
       const counts: number[] = []
-      for (const after of [0, 1]) assert.deepEqual(await tail(system, { after, onExpired: (count) => counts.push(count) }), [4])
+      for (const after of [0, 1])
+        assert.deepEqual(await tail(system, { after, onExpired: (count) => counts.push(count) }), [4])
       assert.deepEqual(counts, [3])
     }))
 
@@ -250,14 +254,20 @@ describe('a subscription', () => {
       await described(system, { waiting: 0, failed: 0 })
     }))
 
-  for (const [length, options] of [[300, {}], [2 * openMax + 500, slow]] as const)
+  for (const [length, options] of [
+    [300, {}],
+    [2 * openMax + 500, slow],
+  ] as const)
     it(`goes on behind ${length} failed messages, and lists, retries and cancels them`, options, () =>
       play(async (system) => {
         const billing = system.subscription(Orders, as)
         await publishTexts(system, length)
         await publish(system, [-1])
         assert.deepEqual(await read(system), [-1])
-        assert.deepEqual((await failedOf(system)).map(({ value }) => value), upTo(length).map(String))
+        assert.deepEqual(
+          (await failedOf(system)).map(({ value }) => value),
+          upTo(length).map(String),
+        )
         assert.deepEqual([await billing.cancel(1), await billing.cancel(1), await billing.retry(2)], [1, 0, 1])
         assert.deepEqual(await read(system, {}, 2_000, Anything), ['1'])
         assert.equal(await billing.retry('all'), length - 2)

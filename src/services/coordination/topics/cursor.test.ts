@@ -3,7 +3,20 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { fc } from '../../../../test/support/seeded-properties.ts'
 import { type Address, revision } from '../../../base/identifiers.ts'
-import { admit, backoffLeftMs, choose, countsOf, cursorAt, noLane, park, prune, retract, settle, takeBack, unpark } from './cursor.ts'
+import {
+  admit,
+  backoffLeftMs,
+  choose,
+  countsOf,
+  cursorAt,
+  noLane,
+  park,
+  prune,
+  retract,
+  settle,
+  takeBack,
+  unpark,
+} from './cursor.ts'
 import { cursorOf, encodeCursor } from './rows.ts'
 
 const exchange = fc.record({
@@ -61,7 +74,9 @@ it('parked lanes lose no message, repeat none, and keep their order, also when s
   fc.assert(
     fc.property(
       fc.array(fc.integer({ min: noLane, max: 2 }), { minLength: 30, maxLength: 60 }),
-      fc.array(fc.record({ admitted: fc.nat(12), lookedAt: fc.nat(9), wanted: fc.nat(3), expires: fc.nat(15) }), { minLength: 10 }),
+      fc.array(fc.record({ admitted: fc.nat(12), lookedAt: fc.nat(9), wanted: fc.nat(3), expires: fc.nat(15) }), {
+        minLength: 10,
+      }),
       (lanes, turns) => {
         let cursor = cursorAt(0, 'round')
         let first = 0
@@ -71,7 +86,8 @@ it('parked lanes lose no message, repeat none, and keep their order, also when s
           if (expires === 0) first = Math.min(lanes.length, first + 7)
           prune(cursor, first)
           const search = unpark(cursor, lookedAt)
-          for (let asked = search.next(); asked.done !== true; ) asked = search.next(lanes[asked.value] ?? assert.fail())
+          for (let asked = search.next(); asked.done !== true; )
+            asked = search.next(lanes[asked.value] ?? assert.fail())
           for (const lane of lanes.slice(cursor.next, cursor.next + admitted)) admit(cursor, lane)
           park(cursor)
           const acknowledged = choose(cursor, wanted, 1)
@@ -87,7 +103,10 @@ it('parked lanes lose no message, repeat none, and keep their order, also when s
         assert.ok(cursor.expired <= first)
         for (const lane of [0, 1, 2]) {
           const numbers = delivered.filter((number) => lanes[number] === lane)
-          assert.deepEqual(numbers, numbers.toSorted((left, right) => left - right))
+          assert.deepEqual(
+            numbers,
+            numbers.toSorted((left, right) => left - right),
+          )
         }
       },
     ),

@@ -64,7 +64,8 @@ export class SubscriptionClient implements Subscription {
       log,
       cursor: await this.#read(log),
     }))
-    const ask = <Answer>(work: () => Promise<Answer>): Promise<Answer> => request(this.#member, { ...options, subject: 'failed' }, work)
+    const ask = <Answer>(work: () => Promise<Answer>): Promise<Answer> =>
+      request(this.#member, { ...options, subject: 'failed' }, work)
     const list: Engine['list'] = (prefix, range) => ask(() => this.#member.engine.list(prefix, range))
     let segment: Segment | undefined
     for await (const { number, attempts, reason } of new FailedPages({ list }, log.id, this.#name, cursor).messages()) {

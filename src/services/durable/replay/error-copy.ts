@@ -184,7 +184,8 @@ class Copier {
     const value = found !== undefined && found !== null && isSecret(parent, key) ? redacted : found
     const size = attempt(() => sizeOf(value)) ?? 0
     const isLarge = size > smallSizeMax
-    if (!this.#fits((Array.isArray(into) ? 0 : key.length) + 2 + (typeof value === 'string' && !isLarge ? size : 0))) return
+    if (!this.#fits((Array.isArray(into) ? 0 : key.length) + 2 + (typeof value === 'string' && !isLarge ? size : 0)))
+      return
     const { level, instances } = parent
     const part = { value, key, into, parent, level: level + 1, instances, zone: zoneOf(parent, key) }
     const queue = size > mediumSizeMax ? this.#large : isLarge ? this.#medium : this.#small
