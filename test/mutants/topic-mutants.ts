@@ -44,8 +44,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'topics-key-shared',
     breaks: 'Two consumers get messages of one key at the same time.',
     file: cursor,
-    find: '.map(({ lane }) => lane)',
-    replace: '.map(() => noLane)',
+    find: 'held.has(number)).map(({ lane }) => lane)',
+    replace: 'held.has(number)).map(() => noLane)',
   },
   {
     name: 'topics-retry-overtaken',
