@@ -20,6 +20,7 @@ import { locateScenario } from './protocols/locate.ts'
 import { locksScenario } from './coordination/locks.ts'
 import { movingScenario } from './kernel/moving.ts'
 import { namesScenario } from './kernel/names.ts'
+import { neighboursScenario } from './durable/neighbours.ts'
 import { queuesScenario } from './durable/queues.ts'
 import { objectsScenario } from './durable/objects.ts'
 import { registerScenario } from './kernel/register.ts'
@@ -54,6 +55,7 @@ export const productScenarios: readonly Scenario[] = [
   objectsScenario('transactions'),
   durableScenario(),
   queuesScenario(),
+  neighboursScenario(),
   schedulesScenario(),
   standstillScenario(),
   topicsScenario(),

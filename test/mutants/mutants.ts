@@ -11,6 +11,7 @@ import { kernelMutants } from './kernel-mutants.ts'
 import { leaderMutants } from './leader-mutants.ts'
 import { lockMutants } from './lock-mutants.ts'
 import type { Mutant } from './mutant.ts'
+import { neighbourMutants } from './neighbour-mutants.ts'
 import { objectMutants } from './object-mutants.ts'
 import { protocolMutants } from './protocol-mutants.ts'
 import { queueMutants } from './queue-mutants.ts'
@@ -28,6 +29,7 @@ export const mutants: readonly Mutant[] = [
   ...durableMutants,
   ...queueMutants,
   ...standstillMutants,
+  ...neighbourMutants,
   ...scheduleMutants,
   ...leaderMutants,
   ...lockMutants,

@@ -50,6 +50,8 @@ export interface PoolRun {
   readonly request: Pick<ExecutionRequest, 'moduleUrl' | 'functionName'>
   /** Whether it could begin again on another thread without cutting off a `once` step. */
   readonly isRepeatable: boolean
+  /** Says why the run stands still, until its thread is next heard from. */
+  reportTrouble(trouble: string): void
 }
 
 export type SubmitRun = (
@@ -73,6 +75,7 @@ export class JobExecution implements Execution, PoolRun {
   #held: ToReplayer[] | undefined = []
   /** The `once` steps that have begun in this execution and have no outcome yet. */
   #onceSteps: Set<string> | undefined
+  #trouble: string | undefined
   #isCancelled = false
   #isEnded = false
 
@@ -106,6 +109,12 @@ export class JobExecution implements Execution, PoolRun {
 
   get isRepeatable(): boolean {
     return (this.#onceSteps?.size ?? 0) === 0
+  }
+
+  reportTrouble(trouble: string | undefined): void {
+    if (this.#isEnded || trouble === this.#trouble) return
+    this.#trouble = trouble
+    this.#events.onTrouble?.(trouble)
   }
 
   recorded(): void {
@@ -156,6 +165,7 @@ export class JobExecution implements Execution, PoolRun {
   }
 
   #onMessage(message: FromReplayer): void {
+    this.reportTrouble(undefined)
     switch (message.kind) {
       case 'begun': {
         const held = this.#held

@@ -122,18 +122,15 @@ export class JobPool {
         if (status === 'failed' && isLoadFailure(reply)) this.#suspects.onLoadFailed(code, reply)
         onReply(reply)
       }
-      let hasWaited = false
       const onMessageOfSuspect = (message: Uint8Array): void => {
         this.#suspects.onLoaded(code)
-        if (hasWaited) events.onTrouble?.(undefined)
-        hasWaited = false
         onMessage(message)
       }
       this.#executionCount++
       const onRunMessage = lane === 'shared' ? onMessage : onMessageOfSuspect
       const job = this.#add(request, lane, onAnswer, undefined, onRunMessage, execution, warm)
-      hasWaited = this.#queueAlone.has(job)
-      if (hasWaited) this.#clock.soon(() => hasWaited && events.onTrouble?.(waitsToRunAlone))
+      if (lane === 'alone')
+        this.#clock.soon(() => this.#queueAlone.has(job) && execution.reportTrouble(waitsToRunAlone))
       const tell = (message: Uint8Array): void => {
         if (job.thread?.has(job) === true) job.thread.worker.tell?.(job.id, message)
       }
@@ -446,7 +443,10 @@ export class JobPool {
 
   #onBlocked(thread: PoolThread, { culprit, waiting, overdue }: Relief): void {
     if (waiting.length > 0) thread.isRetired = true
-    if (waiting.length > 0 && culprit?.run !== undefined) this.#suspects.onBlocked(culprit.run.request)
+    if (waiting.length > 0 && culprit?.run !== undefined) {
+      this.#suspects.onBlocked(culprit.run.request)
+      culprit.run.reportTrouble('The run has blocked its thread for seconds. It computes, or is in an endless loop.')
+    }
     for (const job of waiting) if (thread.takeBack(job)) this.#dispatch(job)
     const cause = culprit === undefined ? 'code that could not be identified' : nameOf(culprit)
     const message = `The job was given up because its worker thread was blocked by ${cause}.`
@@ -457,6 +457,7 @@ export class JobPool {
       if (job.run === undefined) this.#suspects.onCallLost(job.request)
       job.onReply('failed', encodeFailure({ code: 'worker-exited', executed: 'unknown', message }))
     }
+    for (const job of waiting) if (thread.has(job)) job.run?.reportTrouble(`The run's thread is blocked by ${cause}.`)
     if (thread.jobs().every(({ isAbandoned }) => isAbandoned)) thread.end()
     this.#giveQueued()
   }

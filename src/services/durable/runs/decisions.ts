@@ -39,12 +39,12 @@ export const lossesMax = 10
 const lossDelayMs = 50
 
 const loadPauseMsMin = 1_000
-const loadPauseMsMax = 15_000
+const loadPauseMsMax = 8_000
 /** A failure to load that comes this long after the previous one starts a new series. */
 const loadSeriesGapMs = 600_000
 /** Loads before a run without further attempts is stopped: 7 s of pauses, or a minute if it has recorded steps. */
 const loadsOfNewRunMax = 4
-const loadsOfBegunRunMax = 8
+const loadsOfBegunRunMax = 10
 
 export type Outcome = Extract<ReplayEnd, { kind: 'done' | 'failed' | 'cancelled' }>
 export type Suspension = Extract<ReplayEnd, { kind: 'suspended' }>

@@ -1,0 +1,28 @@
+/** Planted bugs that let one job harm another; `mutant.ts` explains the fields. */
+import type { Mutant } from './mutant.ts'
+
+const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
+  {
+    name: 'neighbours-suspects-share',
+    breaks: 'A run that has lost its thread goes back to the ordinary threads.',
+    file: 'src/services/compute/jobs/suspects.ts',
+    find: 'Math.max(run.threadLosses ?? 0,',
+    replace: 'Math.max(0,',
+  },
+  {
+    name: 'neighbours-left-on-blocked-thread',
+    breaks: 'Runs that have begun stay on a thread that another job blocks.',
+    file: 'src/services/compute/jobs/blocked-thread.ts',
+    find: 'onBlocked({ culprit, waiting, overdue })',
+    replace: 'onBlocked({ culprit, waiting, overdue: [] })',
+  },
+  {
+    name: 'neighbours-load-error-stops',
+    breaks: 'A job with attempts left is stopped because its module does not load.',
+    file: 'src/services/durable/runs/decisions.ts',
+    find: 'if (!isPatient && (isBroken',
+    replace: 'if ((isBroken',
+  },
+]
+
+export const neighbourMutants: readonly Mutant[] = bugs.map((bug) => ({ ...bug, scenarios: ['neighbours'] }))
