@@ -20,7 +20,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'neighbours-load-error-stops',
     breaks: 'A job with attempts left is stopped because its module does not load.',
     file: 'src/services/durable/runs/decisions.ts',
-    find: 'if (!isPatient && (isBroken',
+    find: 'if (!waitsWithoutLimit && (isBroken',
     replace: 'if ((isBroken',
   },
 ]

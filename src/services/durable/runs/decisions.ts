@@ -185,9 +185,9 @@ export function afterLoadFailure(
   const before = row.loadFailures
   const count = before !== undefined && nowMs - before.atMs < loadSeriesGapMs ? before.count + 1 : 1
   const hasRecords = row.pages > 0 || row.tail.some(({ kind }) => kind !== 'retried')
-  const isPatient = !isEnding && (row.retries?.attempts ?? 1) > 1
+  const waitsWithoutLimit = !isEnding && (row.retries?.attempts ?? 1) > 1
   const isBroken = isError(error) && error.name === 'SyntaxError'
-  if (!isPatient && (isBroken || count >= (hasRecords ? loadsOfBegunRunMax : loadsOfNewRunMax)))
+  if (!waitsWithoutLimit && (isBroken || count >= (hasRecords ? loadsOfBegunRunMax : loadsOfNewRunMax)))
     return { loadFailures: undefined, state: { kind: 'stopped', atMs: nowMs, message } }
   const dueMs = nowMs + backoffMs(count - 1, loadPauseMsMin, loadPauseMsMax)
   const wakeAtMs = isEnding ? dueMs : Math.min(dueMs, row.deadlineAtMs ?? Infinity)
