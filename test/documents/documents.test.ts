@@ -72,8 +72,16 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Sent modules that have jobs at one member', 'src/services/compute/jobs/sent-pools.ts', 'sentPoolsMax'],
   ['Runs of `exec -n` at a time', 'src/cli/compute/exec.ts', 'atOnceDefault'],
   ['Line that `exec -n` keeps whole', 'src/cli/shell/whole-lines.ts', 'lineBytesMax'],
-  ['Time that one job may block the others on its thread', 'src/services/compute/jobs/blocked-thread.ts', 'repeatableWaitsMs'],
-  ['Extra threads for jobs that have lost one thread, and for those that have lost more', 'src/services/compute/jobs/job-pool.ts', 'threadsPerLaneMax'],
+  [
+    'Time that one job may block the others on its thread',
+    'src/services/compute/jobs/blocked-thread.ts',
+    'repeatableWaitsMs',
+  ],
+  [
+    'Extra threads for jobs that have lost one thread, and for those that have lost more',
+    'src/services/compute/jobs/job-pool.ts',
+    'threadsPerLaneMax',
+  ],
   ['Durable runs on the threads of a member', 'src/platform/workers.ts', 'executionsMax'],
   ['Records of a durable run', 'src/platform/journal.ts', 'entriesMax'],
   ['Characters in the name of a step', 'src/services/durable/replay/step-requests.ts', 'nameLengthMax'],
