@@ -227,7 +227,9 @@ export class JobExecution implements Execution, PoolRun {
       this.#job.onStuck(() => {
         if (this.#isEnded || !this.#timers.has(timer)) return
         this.abandon()
-        this.#events.onEnd(otherwise())
+        // A cleanup must not overtake the code that is stuck, and its thread gets this long before it is ended.
+        if (timer === 'cancel') this.#clock.after(overtimeMs * 1.25, () => this.#events.onEnd(otherwise()))
+        else this.#events.onEnd(otherwise())
       }),
     )
     this.#timers.set(timer, () => timeout.cancel())

@@ -141,7 +141,7 @@ export class JobBatch {
 
   #onEvent(run: StoredRun, code: Code, end: ExecutionEnd | undefined): void {
     if (!this.#unclaimed.has(run)) return
-    const isPlain = (end?.kind === 'done' || end?.kind === 'failed') && end.entries.length === 0
+    const isPlain = (end?.kind === 'done' || end?.kind === 'failed') && end.entries.length === 0 && !end.unfinished
     if (!isPlain || end.value.length > inlineBytesMax) return this.#claim(run, code)
     const { kind, value } = end
     const atMs = this.#context.member.clock.wallMs()
