@@ -179,6 +179,7 @@ export type {
 } from './services/durable/types.ts'
 export type {
   MissedInstants,
+  Overlap,
   Planned,
   Schedule,
   ScheduleDescription,

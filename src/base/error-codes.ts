@@ -72,6 +72,7 @@ export const errorCodes = {
   'name-clash': 'A row was not as the change expected; nothing was changed.',
   'not-a-directory': 'A component of the path is not a directory.',
   'wrong-kind': 'The path or capability leads to another kind of object, such as a semaphore instead of a lock.',
+  'queue-in-use': 'A queue cannot be destroyed while a schedule puts its runs into it.',
   'queue-not-empty': 'A queue cannot be destroyed while it has jobs that have not ended.',
   'directory-not-empty': 'Only an empty directory can be destroyed.',
   'directory-full': 'The directory, or one of its rows, has reached its limit.',

@@ -133,7 +133,8 @@ export class Wiring {
     const runners = new Runners(member)
     const versions = new Versions(member.engine, machine.project)
     // A simulation has no project, and counts a warning as a failure.
-    const warnings = machine.project && new StuckWarnings({ member, versions, runners }, (text) => machine.warn(text))
+    const warn = machine.project && ((text: string) => machine.warn(text))
+    const warnings = warn && new StuckWarnings({ member, versions, runners }, warn)
     const durable = { contents: this.contents, versions, runners, warnings }
     this.runs = new DurableClient({
       member,
@@ -144,14 +145,14 @@ export class Wiring {
     this.runner = new DurableServer(member, { ...durable, starts: this.runs.starts, ownThreads })
     this.resources = new Resources(member, () => this.directory, {
       object: (id, removeResource) => this.objects.destroy(id, removeResource),
-      queue: (id) => this.queues.remove(id),
+      queue: (id) => this.schedules.checkUnused(id).then(() => this.queues.remove(id)),
       topic: (id, removeResource) => removeTopic(member.engine, id, removeResource),
       group: async (id) => (await this.#groups.get()).remove(id),
       schedule: (id) => this.schedules.onDestroyed(id),
       service: async (id) => (await this.kept.client()).onDestroyed(id),
     })
     this.kept = new KeptServices({ member, resources: this.resources, bundles: () => this.bundles }, machine.copy)
-    const timed = { member, resources: this.resources, runners, durable: this.runs, Cron: machine.Cron }
+    const timed = { member, resources: this.resources, runners, durable: this.runs, Cron: machine.Cron, warn }
     this.schedules = new ScheduleClient(timed)
     const scheduleServer = new ScheduleServer(timed)
     this.queues = new Queues({ member, resources: this.resources, runs: this.runs })

@@ -21,6 +21,10 @@ it('lists, shows, pauses, runs and removes a schedule, also one that has lost it
   })
 
   assert.match(await work(''), /^\/leap +0 2 29 2 \* +Asia\/Tokyo +report +\d+-02-28T17:00:00Z/m)
+  assert.match(
+    await work('/leap'),
+    /^fires +at 02:00 on day 29 of the month in February \(Asia.Tokyo\)$[^]*^next +\S+, \S+, \S+$/m,
+  )
   assert.equal(await work('/leap --pause'), '/leap: paused\n')
   assert.match(await work('/leap'), /^next +paused$/m)
   const { started } = JSON.parse(await work('/leap --run-now --json')) as { started: string }

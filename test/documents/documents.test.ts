@@ -86,6 +86,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Records of a durable run', 'src/platform/journal.ts', 'entriesMax'],
   ['Characters in the name of a step', 'src/services/durable/replay/step-requests.ts', 'nameLengthMax'],
   ['Arguments of a schedule', 'src/services/durable/schedules/client.ts', 'argsBytesMax'],
+  ['Waiting runs of a schedule without a report', 'src/services/durable/schedules/condition.ts', 'unreportedRunsMax'],
   ['Key of a run', 'src/services/durable/runs/starts.ts', 'keyCharactersMax'],
   ['Name or key of a message', 'src/services/durable/runs/client.ts', 'nameCharactersMax'],
   ['Messages that a run has not received', 'src/services/durable/runs/messages.ts', 'unreadMessagesMax'],

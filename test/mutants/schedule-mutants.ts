@@ -6,8 +6,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'schedule-advances-before-run',
     breaks: 'The next instant is committed before the run, which a failure then loses.',
     file: 'src/services/durable/schedules/server.ts',
-    find: '(await engine.transact(together(advance, ...runs)))',
-    replace: '(await engine.transact(advance)).succeeded && (await engine.transact(together(...runs)))',
+    find: '(await engine.transact(together(advance, runs)))',
+    replace: '(await engine.transact(advance)).succeeded && (await engine.transact(runs))',
   },
   {
     name: 'schedule-unfenced',
@@ -43,6 +43,20 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     file: 'src/services/durable/schedules/calendar.ts',
     find: 'nextAtMs: atMs }',
     replace: 'nextAtMs: Math.max(atMs, calendar(nowMs)) }',
+  },
+  {
+    name: 'schedule-backlog-not-held',
+    breaks: 'A run begins while an earlier one of its schedule sleeps or cleans up.',
+    file: 'src/services/durable/schedules/backlog.ts',
+    find: 'const mustWait = !isEmpty ||',
+    replace: 'const mustWait =',
+  },
+  {
+    name: 'schedule-queue-lets-overlap',
+    breaks: 'A queue that runs one job at a time does not keep sleeping runs apart.',
+    file: 'src/services/durable/schedules/condition.ts',
+    find: 'queue?.concurrency === 1 ||',
+    replace: '',
   },
   {
     name: 'schedule-not-taken-over',

@@ -100,11 +100,12 @@ const columns: readonly Column<QueueDescription>[] = [
   {
     title: 'LIMITS',
     isProse: true,
-    cell: ({ concurrency, perGroup, rate }) =>
+    cell: ({ concurrency, perGroup, rate, keepSlot }) =>
       [
         concurrency && `${concurrency} at once`,
         perGroup && `${perGroup} per group`,
         rate && `${rate.calls} per ${rate.perMs} ms`,
+        keepSlot && 'waiting jobs keep their slots',
       ]
         .filter(Boolean)
         .join(', ') || 'none',

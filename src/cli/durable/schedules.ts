@@ -5,7 +5,7 @@ import { shellWord } from '../../os/command-word.ts'
 import type { Schedule, ScheduleDescription } from '../../services/durable/schedules/interface.ts'
 import type { System } from '../../services/system.ts'
 import { argument, chosenAction, defineCommand, option, type StandardOptions } from '../shell/command.ts'
-import { printByPath, printFacts, timeText } from '../shell/facts.ts'
+import { countColumn, printByPath, printFacts, timeText } from '../shell/facts.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { checkedPath } from '../../admin/path-text.ts'
 import type { Column } from '../shell/table.ts'
@@ -19,7 +19,7 @@ export const schedulesCommand = defineCommand({
   name: 'schedules',
   summary: 'list, show, pause, run and remove schedules',
   description:
-    'Lists the schedules, or shows or changes one. Times are in UTC.\n"cardumen work runs" retries and cancels their runs.',
+    'Lists the schedules, or changes one, or shows it with its next three instants in UTC.\n"cardumen work runs" retries and cancels their runs.',
   inputs: [
     argument('[path]', 'the path of one schedule'),
     option('--pause', 'start no runs until it is resumed'),
@@ -67,9 +67,17 @@ function show(schedule: ScheduleDescription): void {
   printFacts([
     ['path', schedule.path],
     ['pattern', `${schedule.pattern} in ${schedule.timeZone}`],
+    ['fires', schedule.inWords],
     ['function', `${schedule.functionName} in ${schedule.module}`],
     ['missed', schedule.missed],
-    ['next', nextText(schedule)],
+    ['overlap', schedule.overlap],
+    ['next', schedule.upcomingAtMs.map(timeText).join(', ') || nextText(schedule)],
+    ['current', schedule.currentRun],
+    ['backlog', schedule.backlog > 0 ? String(schedule.backlog) : undefined],
+    [
+      'skipped',
+      schedule.skipped > 0 ? `${schedule.skipped}, last at ${timeText(schedule.lastSkippedAtMs)}` : undefined,
+    ],
     ['problem', schedule.problem],
     ['last run', schedule.lastRun],
     ['all runs', `cardumen work runs --prefix ${shellWord(schedule.runPrefix)}`],
@@ -86,5 +94,8 @@ const columns: readonly Column<ScheduleDescription>[] = [
   { title: 'ZONE', cell: ({ timeZone }) => timeZone },
   { title: 'FUNCTION', cell: ({ functionName }) => functionName },
   { title: 'NEXT', isWhole: true, cell: nextText },
+  countColumn('backlog'),
+  countColumn('skipped'),
+  { title: 'FIRES', isProse: true, cell: ({ inWords }) => inWords },
   { title: 'PROBLEM', isProse: true, cell: ({ problem }) => problem ?? '' },
 ]

@@ -3,6 +3,8 @@
  *
  * A member that has lost a job may still be executing it. So under faults, the limits are judged only on the executions
  * that gave a job its result. Afterwards the director removes the owner of two busy queues, and judges every execution.
+ *
+ * A third queue has `keepSlot`. Its jobs count from the first time that they began to the first time that they ended.
  */
 import { assert } from '../../base/assert.ts'
 import { sleep } from '../../kernel/sleep.ts'
@@ -15,6 +17,7 @@ const queues = {
   '/queues/limited': { concurrency: 3, perGroup: 1 },
   '/queues/rated': { rate: { calls: 2, perMs: 20_000 } },
 } as const
+const keeping = { path: '/queues/keeping', concurrency: 2, perGroup: 1 } as const
 const shapes = ['plain', 'steps', 'failing once'] as const
 const settleMs = 15_000
 const finishMsMax = 120_000
@@ -38,6 +41,9 @@ interface Execution extends Job {
 /** Returns the number of its execution. */
 type Work = (job: Job) => Promise<number>
 
+/** Sleeps, or calls a child in its own queue that does. */
+type Linger = (key: string, group: string | undefined, role: 'sleeper' | 'parent' | 'child') => Promise<void>
+
 export const queuesScenario = scenarioFactory(() => QueuesRun, {
   name: 'queues',
   about: 'no acknowledged job is lost, limits hold across owners, and no job of a live member runs again',
@@ -47,11 +53,18 @@ export const queuesScenario = scenarioFactory(() => QueuesRun, {
 
 class QueuesRun extends SystemRun {
   protected override readonly runnable = {
-    modules: { 'jobs.ts': (thread: ModuleSurroundings) => ({ work: (job: Job) => this.#work(thread, job) }) },
+    modules: {
+      'jobs.ts': (thread: ModuleSurroundings) => ({
+        work: (job: Job) => this.#work(thread, job),
+        linger: this.#lingerOn(thread),
+      }),
+    },
   }
   readonly #executions: Execution[] = []
   readonly #decisive: Execution[] = []
   readonly #open = new Set<string>()
+  /** The jobs of the keeping queue that have begun. */
+  readonly #lingering = new Map<string, { readonly group: string | undefined; readonly hasEnded: boolean }>()
   #jobs = 0
 
   protected override async program(system: System): Promise<void> {
@@ -63,6 +76,7 @@ class QueuesRun extends SystemRun {
     const clients: Promise<void>[] = []
     if (world.random.below(3) === 0)
       clients.push(world.sleep(3_000).then(() => this.interruptEngine(world.names, 2_000)))
+    for (let count = 0; count < 5; count++) clients.push(this.#useKeeping())
     await this.runClients({ perMember: 1, gapMsMax: 3_000 }, async () => {
       if (world.random.below(10) === 0) clients.push(this.#pauseAWhile())
       for (let count = this.pick([1, 1, 5]); count > 0; count--)
@@ -88,6 +102,46 @@ class QueuesRun extends SystemRun {
     const step = durableStep()
     await step.sleep('nap', 1_500)
     return await step('body', body)
+  }
+
+  #lingerOn({ durableStep }: ModuleSurroundings): Linger {
+    const linger: Linger = async (key, group, role) => {
+      assert(durableStep !== undefined, 'the thread belongs to a simulated member')
+      const step = durableStep()
+      if (role === 'child') return await step.sleep('nap', 3_000)
+      await step('begin', () => this.#onLingering(key, group))
+      if (role === 'sleeper') await step.sleep('nap', 6_000)
+      else await step.with({ queue: keeping.path, group }).call('child', linger, key, group, 'child')
+      await step('end', () => void this.#lingering.set(key, { group, hasEnded: true }))
+    }
+    return linger
+  }
+
+  #onLingering(key: string, group: string | undefined): void {
+    if (this.#lingering.has(key)) return
+    const open = [...this.#lingering].filter(([, { hasEnded }]) => !hasEnded)
+    const ofGroup = open.filter(([, each]) => group !== undefined && each.group === group)
+    this.world.expect(
+      open.length < keeping.concurrency && ofGroup.length < keeping.perGroup,
+      'kept-slot',
+      `${key} began before the end of ${open.map(([other]) => other).join(', ')}`,
+    )
+    this.#lingering.set(key, { group, hasEnded: false })
+  }
+
+  async #useKeeping(): Promise<void> {
+    const { key, group } = this.#drawJob()
+    const role = this.pick(['sleeper', 'parent'] as const)
+    const { path, ...limits } = keeping
+    this.#open.add(key)
+    await this.insist((system) => {
+      const { linger } = system.import<{ linger: Linger }>('file:///simulated/jobs.ts')
+      const queue = system.queue(path, { ...limits, keepSlot: true })
+      return linger.with({ queue, key, group }).start(key, group, role)
+    })
+    await this.insist(({ runs }) => runs.get(key).result())
+    this.#open.delete(key)
+    this.count(role)
   }
 
   #drawJob(given: Partial<Job> = {}): Job {
@@ -152,6 +206,7 @@ class QueuesRun extends SystemRun {
       ...Array.from({ length: 3 }, () => this.#drawJob({ shape: 'plain', path: '/queues/rated' })),
     ]
     const clients = jobs.map((job, index) => this.#use(job, { priority: index === 0 ? 0 : 1 }))
+    clients.push(this.#useKeeping(), this.#useKeeping(), this.#useKeeping())
     await world.sleep(latencyMsMax)
     const begun = (path: Job['path']): Execution[] => this.#executions.slice(first).filter((each) => each.path === path)
     world.expect(begun('/queues/limited').length === 0, 'paused', 'a job began while its queue was paused')

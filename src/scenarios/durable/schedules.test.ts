@@ -6,5 +6,11 @@ import { schedulesScenario } from './schedules.ts'
 
 it('every planned instant has one run under every kind of fault', slow, async () => {
   const counts = new Map<string, number>()
-  await assertHolds(schedulesScenario('right', counts), 20, counts, ['paused', 'skipped by once', 'skipped by none'])
+  const overlaps = ['skip', 'queue', 'replace'].map((policy) => `second run with ${policy}`)
+  await assertHolds(schedulesScenario('right', counts), 20, counts, [
+    'paused',
+    'skipped by once',
+    'skipped by none',
+    ...overlaps,
+  ])
 })

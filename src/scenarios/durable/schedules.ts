@@ -3,6 +3,9 @@
  *
  * A run draws a number in its first step and reports it in the second, so two numbers for one instant are two runs. Runs
  * have no retention here, because their keys alone would otherwise prevent the second.
+ *
+ * One more schedule has runs that sleep through their next instant, and a policy for overlap that the seed draws. A run that has
+ * lost its member may repeat a step, so it counts from the first time that it began to the first time that it ended.
  */
 import { assert } from '../../base/assert.ts'
 import type { Planned, Schedule } from '../../services/durable/schedules/interface.ts'
@@ -18,21 +21,29 @@ const declared = {
 } as const
 type Name = keyof typeof declared
 type Tick = (name: Name, planned: Planned) => Promise<void>
+type Slow = (policy: Policy, planned: Planned) => Promise<void>
+type Policy = (typeof policies)[number]
+const policies = ['skip', 'queue', 'replace'] as const
+const slowPeriodSeconds = 3
 const steady = ['all', 'once', 'none'] as const
 const catchUpMsMax = 90_000
 
 export const schedulesScenario = scenarioFactory(() => SchedulesRun, {
   name: 'schedules',
-  about: 'every planned instant has one run, and a paused schedule starts none',
+  about: 'every planned instant has one run, runs overlap only if they may, and a paused schedule starts none',
   members: 3,
   durationMs: 15_000,
 })
 
 class SchedulesRun extends SystemRun {
   protected override readonly runnable = {
-    modules: { 'ticks.ts': (thread: ModuleSurroundings) => ({ tick: this.#tickOn(thread) }) },
+    modules: {
+      'ticks.ts': (thread: ModuleSurroundings) => ({ tick: this.#tickOn(thread), slow: this.#slowOn(thread) }),
+    },
   }
   readonly #reports: { readonly name: Name; readonly atMs: number; readonly run: number }[] = []
+  /** By the key of a slow run's schedule and instant, in the order of their beginnings. */
+  readonly #spans = new Map<string, { readonly policy: Policy; readonly atMs: number; hasEnded: boolean }>()
   #runs = 0
 
   protected override async program(system: System): Promise<void> {
@@ -42,12 +53,14 @@ class SchedulesRun extends SystemRun {
 
   protected async direct(): Promise<void> {
     const { world } = this
+    const slow = this.#declareSlow()
     const redeclaring = this.runClients({ perMember: 1, gapMsMax: 4_000 }, async ({ member }) => {
       await world.on(member, (system) => declare(system, this.pick([...steady, 'steered']))).catch(tolerate)
     })
     while (world.nowMs < world.durationMs) await this.#pauseAWhile().catch(tolerate)
     await redeclaring
     await world.calm()
+    await this.#expectDrained(await slow)
     await this.expectAnywhere('remove', ({ schedules }) => schedules.get('/schedules/steered').remove())
     await this.#interruptInstants()
     if (world.random.below(2) === 0) await this.#stopEverything()
@@ -68,6 +81,60 @@ class SchedulesRun extends SystemRun {
       const run = await step('draw', () => ++this.#runs)
       await step('report', () => void this.#reports.push({ name, atMs, run }))
     }
+  }
+
+  #slowOn({ durableStep }: ModuleSurroundings): Slow {
+    assert(durableStep !== undefined, 'the thread belongs to a simulated member')
+    return async (policy, { plannedAtMs: atMs }) => {
+      const step = durableStep()
+      const name = `${policy} at ${atMs}`
+      try {
+        await step('begin', () => this.#onBegin(name, policy, atMs))
+        await step.sleep('work', 4_000)
+      } finally {
+        await step('clean up', () => {
+          this.#spans.set(name, { policy, atMs, hasEnded: true })
+        })
+      }
+    }
+  }
+
+  #onBegin(name: string, policy: Policy, atMs: number): void {
+    if (this.#spans.has(name)) return
+    const earlier = [...this.#spans.values()].filter((span) => span.policy === policy)
+    const open = earlier.find(({ hasEnded }) => !hasEnded)
+    this.world.expect(open === undefined, 'apart', `${name} began before the run at ${open?.atMs} had ended`)
+    this.#spans.set(name, { policy, atMs, hasEnded: false })
+    if (earlier.length > 0) this.count(`second run with ${policy}`)
+  }
+
+  /** Declares one slow schedule, on whichever member is up. Resolves to its policy. */
+  async #declareSlow(): Promise<Policy> {
+    const { world } = this
+    const policy = this.pick(policies)
+    for (let isDeclared = false; !isDeclared; await world.sleep(300))
+      await world
+        .on(this.pick(world.names), async (system) => {
+          await declareSlow(system, policy)
+          isDeclared = true
+        })
+        .catch(tolerate)
+    return policy
+  }
+
+  /** Once the schedule is paused, all of its runs must end. */
+  async #expectDrained(policy: Policy): Promise<void> {
+    const { world } = this
+    const path = `/schedules/${policy}`
+    await this.expectAnywhere('pause', ({ schedules }) => schedules.get(path).pause())
+    const isBusy = async (): Promise<boolean> => {
+      const found = await world.on(this.pick(world.names), ({ schedules }) => schedules.get(path).describe())
+      return found.backlog > 0 || found.currentRun !== undefined
+    }
+    const untilMs = world.nowMs + 2 * catchUpMsMax + 3 * this.clockJumpsMs
+    const isStuck = async (): Promise<boolean> => (await isBusy().catch(tolerate)) ?? true
+    while ((await isStuck()) && world.nowMs < untilMs) await world.sleep(2_000)
+    world.expect(world.nowMs < untilMs, 'progress', `the backlog of ${path} does not end`)
   }
 
   /** Pauses around a whole second, to meet the commits of an instant and of a declaration. */
@@ -136,4 +203,12 @@ function declare(system: System, name: Name): Promise<Schedule> {
   const { seconds, missed } = declared[name]
   const tick = system.import<{ tick: Tick }>('file:///simulated/ticks.ts').tick.with({ retentionMs: 0 })
   return system.schedule(`/schedules/${name}`, `*/${seconds} * * * * *`, tick, { missed, args: [name] })
+}
+
+/** `queue` is what a queue that runs one job at a time gives without the option. */
+function declareSlow(system: System, policy: Policy): Promise<Schedule> {
+  const { slow } = system.import<{ slow: Slow }>('file:///simulated/ticks.ts')
+  const queue = policy === 'queue' ? system.queue('/queues/slow', { concurrency: 1 }) : undefined
+  const options = { overlap: queue === undefined ? policy : undefined, args: [policy] } as const
+  return system.schedule(`/schedules/${policy}`, `*/${slowPeriodSeconds} * * * * *`, slow.with({ queue }), options)
 }

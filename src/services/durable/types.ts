@@ -191,6 +191,11 @@ export interface QueueOptions {
   readonly perGroup?: number | undefined
   /** At most `calls` jobs are started within any `perMs` milliseconds. */
   readonly rate?: { readonly calls: number; readonly perMs: number } | undefined
+  /**
+   * A job that has begun counts for `concurrency` and `perGroup` until its end, also while it sleeps, waits or backs off.
+   * Jobs that its steps add to the same queue belong to its slot. Default false.
+   */
+  readonly keepSlot?: boolean | undefined
 }
 
 /** The number of a queue's jobs in each state. */

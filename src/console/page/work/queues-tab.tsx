@@ -31,6 +31,8 @@ const t = words(
     concurrency: 'At once',
     perGroup: 'Per group',
     rate: 'Rate',
+    keepSlot: 'Waiting jobs',
+    keep: 'keep their slots',
     jobs: 'Show, retry or cancel its jobs',
     cut: 'Counting stopped at the numbers marked “+”.',
     none: 'Queues appear here with their depth and oldest wait. To declare one in a program:',
@@ -47,6 +49,8 @@ const t = words(
     concurrency: 'A la vez',
     perGroup: 'Por grupo',
     rate: 'Ritmo',
+    keepSlot: 'Tareas en espera',
+    keep: 'conservan su plaza',
     jobs: 'Ver, reintentar o cancelar sus tareas',
     cut: 'El recuento se detuvo en las cifras marcadas con «+».',
     none: 'Aquí aparecen las colas, con su longitud y su mayor espera. Para declarar una en un programa:',
@@ -97,6 +101,7 @@ export function QueuesTab(): JSX.Element {
                 ...facts.map((fact) => [fact.title, fact.cell(queue)] as const),
                 [t.concurrency, queue.concurrency],
                 [t.perGroup, queue.perGroup],
+                [t.keepSlot, queue.keepSlot === true ? t.keep : undefined],
                 [t.rate, queue.rate && `${number(queue.rate.calls)} / ${duration(queue.rate.perMs)}`],
               ]}
             />

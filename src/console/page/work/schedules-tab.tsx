@@ -13,28 +13,40 @@ const t = words(
   {
     schedules: 'Schedules',
     active: 'active',
-    stuck: 'stuck',
+    attention: 'needs attention',
+    fires: 'Fires',
+    upcoming: 'Next instants',
+    overlap: 'Overlap',
+    backlog: 'Backlog',
+    skipped: 'Skipped instants',
     pattern: 'Pattern',
     missed: 'Missed instants',
     last: 'Last',
     next: 'Next',
     runs: 'Show its runs',
     runNow: 'Run now',
-    runNowSays: (name: string) => `One extra run of ${name} starts now. The planned times stay as they are.`,
+    runNowSays: (name: string) =>
+      `One extra run of ${name} starts, as the schedule's overlap allows. The planned times stay as they are.`,
     started: (key: string) => `Started ${key}`,
     none: 'Schedules appear here with their last and next time. To declare one in a program:',
   },
   {
     schedules: 'Programaciones',
     active: 'activa',
-    stuck: 'atascada',
+    attention: 'requiere atención',
+    fires: 'Se ejecuta',
+    upcoming: 'Próximos instantes',
+    overlap: 'Solapamiento',
+    backlog: 'Pendientes',
+    skipped: 'Instantes omitidos',
     pattern: 'Patrón',
     missed: 'Instantes perdidos',
     last: 'Última vez',
     next: 'Próxima vez',
     runs: 'Ver sus ejecuciones',
     runNow: 'Ejecutar ahora',
-    runNowSays: (name: string) => `Se inicia ahora una ejecución adicional de ${name}. Las horas previstas no cambian.`,
+    runNowSays: (name: string) =>
+      `Se inicia una ejecución adicional de ${name}, según el solapamiento permitido. Las horas previstas no cambian.`,
     started: (key: string) => `Se ha iniciado ${key}`,
     none: 'Aquí aparecen las programaciones, con su última y su próxima vez. Para declarar una en un programa:',
   },
@@ -44,7 +56,7 @@ const facts: readonly Column<Schedule>[] = [
   {
     title: terms.state,
     cell: ({ isPaused, problem }) => {
-      if (problem !== undefined) return <Badge tone="warning">{t.stuck}</Badge>
+      if (problem !== undefined) return <Badge tone="warning">{t.attention}</Badge>
       return isPaused ? <Badge tone="quiet">{terms.paused}</Badge> : <Badge tone="good">{t.active}</Badge>
     },
   },
@@ -83,8 +95,13 @@ export function SchedulesTab(): JSX.Element {
             <Facts
               of={[
                 ...facts.map((fact) => [fact.title, fact.cell(schedule)] as const),
+                [t.fires, <span lang="en">{schedule.inWords}</span>],
+                [t.upcoming, schedule.upcomingAtMs.map((atMs) => time(atMs)).join(' · ') || '–'],
                 [terms.module, schedule.module],
                 [t.missed, <code>{schedule.missed}</code>],
+                [t.overlap, <code>{schedule.overlap}</code>],
+                [t.backlog, String(schedule.backlog)],
+                [t.skipped, String(schedule.skipped)],
                 [terms.problem, schedule.problem],
               ]}
             />

@@ -2,7 +2,7 @@
 import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, ignoreCardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
-import { checkCount, checkDuration, checkOptionNames } from '../../../base/options.ts'
+import { checkCount, checkDuration, checkFlag, checkOptionNames } from '../../../base/options.ts'
 import { fromUtf8 } from '../../../base/text.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -16,12 +16,20 @@ import { checkTarget, type Resources, type ResourceTarget, type ResourceUse } fr
 import type { Resource } from '../../naming/resources/interface.ts'
 import { queuePrefixOf } from '../runs/queue-rows.ts'
 import type { FailedJob, Queue, QueueCounts, QueueDescription, QueueOptions } from '../types.ts'
-import { entriesOf, ownerKeyOf, queuesFeature, readBatch, registryPrefix, runOfJobKey, settingKeyOf } from './rows.ts'
+import {
+  entriesOf,
+  ownerKeyOf,
+  queuesFeature,
+  readBatch,
+  registryPrefix,
+  runOfJobKey,
+  settingKeyOf,
+  unfinishedStates,
+} from './rows.ts'
 
 const enqueue = { rights: rights.create, operation: 'enqueue' }
 const steer = { rights: rights.modify, operation: 'steer' }
 const observe = { rights: rights.read, operation: 'observe' }
-const unfinishedStates = ['waiting', 'ready', 'running'] as const
 const lookUpMsDefault = 30_000
 const entriesPerPage = 2_000
 const retriesAtOnce = 128
@@ -277,8 +285,9 @@ const unlessRemoved = recoverWith(false, 'run-unknown', 'state-damaged', 'state-
 
 /** Leaves out what is unlimited. */
 function checkedLimits(options: QueueOptions): QueueOptions {
-  checkOptionNames('queue', options, ['concurrency', 'perGroup', 'rate'])
-  const { concurrency = Infinity, perGroup = Infinity, rate } = options
+  checkOptionNames('queue', options, ['concurrency', 'perGroup', 'rate', 'keepSlot'])
+  const { concurrency = Infinity, perGroup = Infinity, rate, keepSlot } = options
+  checkFlag('keepSlot', keepSlot)
   if (rate !== undefined && Object(rate) !== rate) throw invalidOption('rate', rate, '{ calls, perMs }')
   if (rate !== undefined) checkOptionNames('rate', rate, ['calls', 'perMs'])
   return {
@@ -287,6 +296,7 @@ function checkedLimits(options: QueueOptions): QueueOptions {
     ...(rate && {
       rate: { calls: checkedCount('rate.calls', rate.calls), perMs: checkedCount('rate.perMs', rate.perMs) },
     }),
+    ...(keepSlot === true && { keepSlot }),
   }
 }
 

@@ -2,14 +2,37 @@
 import type { Address } from '../../../base/identifiers.ts'
 import { fromUtf8 } from '../../../base/text.ts'
 import type { Member } from '../../../kernel/member.ts'
-import { type RowTable, tableById } from '../../../store/rows.ts'
+import type { Engine } from '../../../platform/engine.ts'
+import { decodeRow, type RowTable, tableById } from '../../../store/rows.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
-import { queuePrefixOf } from '../runs/queue-rows.ts'
-import type { QueueCounts } from '../types.ts'
+import { type JobPlacement, queuePrefixOf, readyPrefixOf } from '../runs/queue-rows.ts'
+import type { QueueCounts, QueueOptions } from '../types.ts'
 import { describeQueue } from './client.ts'
-import { ownerKeyOf, readBatch, readySinceMs, registryPrefix, runOfJobKey } from './rows.ts'
+import { ownerKeyOf, readBatch, readySinceMs, registryPrefix, runOfJobKey, settingKeyOf } from './rows.ts'
 
 const states = ['ready', 'running', 'waiting', 'failed'] as const
+const readyRunsMax = 2_000
+
+export type StoredQueue = QueueOptions & { readonly path: string; readonly isPaused: boolean }
+
+/** Undefined if the queue was destroyed. */
+export async function readQueue(engine: Engine, id: string): Promise<StoredQueue | undefined> {
+  const keys = [registryPrefix + id, settingKeyOf(id, 'limits'), settingKeyOf(id, 'paused')]
+  const [queue, limits, paused] = await Promise.all(keys.map((key) => engine.get(key)))
+  return (
+    queue && { ...(limits && decodeRow(limits)), path: queueTable.read(queue).path, isPaused: paused !== undefined }
+  )
+}
+
+/** The keys of the oldest jobs that are ready in one group of a queue. */
+export async function readyRunsOf(
+  engine: Engine,
+  module: string,
+  job: Omit<JobPlacement, 'order'>,
+): Promise<readonly string[]> {
+  const { entries } = await engine.list(readyPrefixOf(module, job), { entriesMax: readyRunsMax })
+  return entries.map(({ key }) => runOfJobKey(key))
+}
 
 export async function surveyQueue(
   { engine, clock }: Pick<Member, 'engine' | 'clock'>,

@@ -16,7 +16,16 @@ import { type Operation, type WatchBatch } from '../../../platform/engine.ts'
 import { DueIndex } from '../../../store/due-index.ts'
 import { pause } from '../../../store/retry.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
-import { afterMemberLoss, readRun, runnerKeyOf, type Runners, updateOf } from '../runs/client.ts'
+import {
+  afterMemberLoss,
+  readRun,
+  runnerKeyOf,
+  type Runners,
+  unfinishedRun,
+  unlessUnreadable,
+  untilFinished,
+  updateOf,
+} from '../runs/client.ts'
 import { type Batch, endOfBatch, jobKeyOf, queuePrefixOf } from '../runs/queue-rows.ts'
 import type { Read } from './job-window.ts'
 import { QueueState } from './queue-state.ts'
@@ -26,6 +35,8 @@ import {
   entriesOf,
   parseBatchMark,
   readBatch,
+  readyDescendants,
+  readyRowOf,
   type ReadyJob,
   repairJobRows,
   runOfJobKey,
@@ -45,6 +56,8 @@ interface NewBatch {
   readonly mark: string
   readonly module: string
   readonly jobs: ReadyJob[]
+  /** The rows of the slots that its jobs begin to keep. */
+  readonly kept: string[]
 }
 
 interface Taker {
@@ -84,6 +97,13 @@ export async function ownQueue(parts: OwnerParts): Promise<void> {
   )
   for (const entry of settings) if (entry !== undefined) state.onChange({ kind: 'put', ...entry })
   const readyPrefix = queuePrefixOf(id, 'ready')
+  for await (const slot of entriesOf(engine, queuePrefixOf(id, 'kept'))) {
+    const run = runOfJobKey(slot.key)
+    const stored = await unfinishedRun(engine, run).catch(unlessUnreadable)
+    state.onKept(slot.key)
+    if (stored?.row.job?.queue !== id || state.limits.keepSlot !== true) state.leftKept.push(run)
+    state.onReadyInKept([...(await readyRowOf(engine, id, stored)), ...(await readyDescendants(engine, id, run))])
+  }
   for (let after = readyPrefix; ; ) {
     const [first] = (await engine.list(readyPrefix, { after, entriesMax: 1 })).entries
     if (first === undefined) break
@@ -99,6 +119,8 @@ class Owner {
   readonly #state: QueueState
   readonly #backlog: WatchBatch[] = []
   readonly #restsUntilMs = new Map<Address, number>()
+  /** The runs that keep a slot, and whose own rows are watched for their end. */
+  readonly #awaited = new Set<string>()
   #backlogChanges = 0
   #starts: Starts
   #batchesMade = 0
@@ -150,6 +172,8 @@ class Owner {
       this.#applyBacklog()
       const refused = this.#state.refusedJobs.splice(0)
       if (refused.length > 0) await repairJobRows(this.#parts.member.engine, refused)
+      if (this.#state.leftKept.length > 0) await this.#releaseFinished()
+      if (this.#state.released.length > 0) await this.#deleteReleased()
       await this.#takeBackLost()
       const nowMs = this.#parts.member.clock.now()
       const batches = await this.#plan(nowMs)
@@ -194,6 +218,8 @@ class Owner {
       const batch = this.#batchFor(work.module, takers)
       if (batch.jobs.push(work.job) === 1) batches.push(batch)
       state.hold(batch.mark, [work.job])
+      const kept = state.keep(work.job)
+      if (kept !== undefined) batch.kept.push(kept)
       left--
     }
     return batches
@@ -234,18 +260,18 @@ class Owner {
       .reduce((best, each) => (each.room > best.room ? each : best))
     taker.room--
     const filling = taker.filling.get(module)
-    if (filling !== undefined && filling.jobs.length < batchJobsMax) return filling
+    if (filling !== undefined && filling.jobs.length + filling.kept.length < batchJobsMax) return filling
     const { id, owned } = this.#parts
     // The revision only makes the name unique while the runner lives.
     const mark = `${queuePrefixOf(id, 'batch')}${taker.address}/${owned.revision}.${this.#batchesMade++}`
-    const batch = { mark, module, jobs: [] }
+    const batch = { mark, module, jobs: [], kept: [] }
     taker.filling.set(module, batch)
     return batch
   }
 
   async #handOut(batches: readonly NewBatch[]): Promise<void> {
     const {
-      member: { clock },
+      member: { clock, engine },
       id,
       signal,
     } = this.#parts
@@ -264,11 +290,15 @@ class Owner {
     const written = await Promise.all(batches.map((batch) => this.#write(batch, also)))
     this.#starts = startsWith(batches.filter((_, index) => written[index]))
     this.#rotation++
+    // A job that is retried, or began before slots were kept, may have descendants in the windows.
+    const runs = batches.flatMap(({ kept }, index) => (written[index] === true ? kept.map(runOfJobKey) : []))
+    for (const jobs of await Promise.all(runs.map((run) => readyDescendants(engine, id, run))))
+      this.#state.onReadyInKept(jobs)
     // The change that made a condition fail is on its way.
     if (written.includes(false)) await pause(clock, 0, signal)
   }
 
-  async #write({ mark, module, jobs }: NewBatch, also: readonly Operation[]): Promise<boolean> {
+  async #write({ mark, module, jobs, kept }: NewBatch, also: readonly Operation[]): Promise<boolean> {
     const { member, id, owned } = this.#parts
     const { runner, batchKey } = parseBatchMark(mark)
     const batch: Batch = { module, keys: jobs.map((job) => runOfJobKey(job.key)) }
@@ -282,15 +312,51 @@ class Owner {
       then: [
         { kind: 'put', key: batchKey, value: encodeRow(batch) },
         { kind: 'put', key: mark, value: empty },
+        ...kept.map((key) => ({ kind: 'put', key, value: empty }) as const),
         ...also,
       ],
       otherwise: [{ kind: 'get', key: owned.key }],
     })
     if (succeeded) return true
-    if (reads[0]?.revision !== owned.revision)
-      throw new CardumenError('lease-lost', 'This member no longer owns the queue.')
+    if (reads[0]?.revision !== owned.revision) throw ownershipLost()
+    this.#state.release(kept.map(runOfJobKey))
     this.#state.endBatch(mark)
     return false
+  }
+
+  /** A job that cleans up has left the queue, and keeps its slot all the same. */
+  async #releaseFinished(): Promise<void> {
+    const {
+      member: { engine, clock },
+      signal,
+    } = this.#parts
+    const state = this.#state
+    const runs = state.leftKept.splice(0)
+    const isKept = state.limits.keepSlot === true
+    const unfinished = isKept
+      ? await Promise.all(runs.map((run) => unfinishedRun(engine, run).catch(unlessUnreadable)))
+      : []
+    state.release(runs.filter((_, index) => unfinished[index] === undefined))
+    for (const run of unfinished) {
+      if (run === undefined || this.#awaited.has(run.key)) continue
+      this.#awaited.add(run.key)
+      void untilFinished(engine, run.key, signal)
+        .catch((error: unknown) => ignoreCardumenError(error) ?? pause(clock, 0, signal, restMs))
+        .then(() => {
+          this.#awaited.delete(run.key)
+          state.leftKept.push(run.key)
+          this.#onNews()
+        }, ignoreCardumenError)
+    }
+  }
+
+  /** Comes before the next hand-out, so that a new owner never finds more kept slots than the limits allow. */
+  async #deleteReleased(): Promise<void> {
+    const { member, owned } = this.#parts
+    for (const { released } = this.#state; released.length > 0; ) {
+      const then = released.splice(0, batchJobsMax).map((key): Operation => ({ kind: 'delete', key }))
+      if (!(await member.engine.transact({ conditions: [owned.fence], then })).succeeded) throw ownershipLost()
+    }
   }
 
   async #takeBackLost(): Promise<void> {
@@ -299,6 +365,10 @@ class Owner {
     const lost = [...this.#state.batches.keys()].filter((mark) => !live.has(parseBatchMark(mark).runner))
     await Promise.all(lost.map((mark) => takeBack(member, mark)))
   }
+}
+
+function ownershipLost(): CardumenError {
+  return new CardumenError('lease-lost', 'This member no longer owns the queue.')
 }
 
 async function makeReady({ engine, clock }: Member, key: string): Promise<boolean> {

@@ -4,6 +4,8 @@
  *
  * A job occupies a slot while it is in a batch or has a `running` row. Both are in the engine, so a new owner counts the
  * same slots. What this knows may be out of date; a batch is therefore written on the revisions of its jobs.
+ *
+ * With `keepSlot`, a new job must also fit beside those that have begun and now wait (`kept-slots.ts`).
  */
 import type { Revision } from '../../../base/identifiers.ts'
 import type { Change, Listing, WatchBatch } from '../../../platform/engine.ts'
@@ -11,7 +13,8 @@ import { decodeRow } from '../../../store/rows.ts'
 import { noGroup, queuePrefixOf } from '../runs/queue-rows.ts'
 import type { QueueOptions } from '../types.ts'
 import { JobWindow, type Line, type Read, type WindowBounds, windowBounds } from './job-window.ts'
-import { quotedAt, type ReadyJob, settingKeyOf } from './rows.ts'
+import { KeptSlots } from './kept-slots.ts'
+import { keptKeyOf, quotedAt, type ReadyJob, runOfJobKey, settingKeyOf, unfinishedStates } from './rows.ts'
 
 const ungrouped = JSON.stringify(noGroup)
 
@@ -31,6 +34,10 @@ export class QueueState {
   readonly batches = new Map<string, Map<string, ReadyJob>>()
   /** The index keys of the jobs that runners have given back. The owner empties this. */
   readonly refusedJobs: string[] = []
+  /** The runs that keep a slot and have left the queue. They have ended, or clean up outside it. The owner empties this. */
+  readonly leftKept: string[] = []
+  /** The rows of the kept slots that have been given up, for the owner to delete. */
+  readonly released: string[] = []
   readonly #id: string
   readonly #readyPrefix: string
   readonly #runningPrefix: string
@@ -40,6 +47,7 @@ export class QueueState {
   /** By the key of a job's index row. */
   readonly #slots = new Map<string, { readonly group: string; readonly batch: Map<string, ReadyJob> | undefined }>()
   readonly #slotsOfGroup = new Map<string, number>()
+  readonly #kept = new KeptSlots()
   #revision: Revision
   #isPaused = false
 
@@ -67,6 +75,9 @@ export class QueueState {
     const givenBack = ended.filter((mark) => this.batches.get(mark)?.size !== 0)
     for (const mark of givenBack) this.refusedJobs.push(...(this.batches.get(mark)?.keys() ?? []))
     for (const mark of ended) this.endBatch(mark)
+    if (this.#kept.size === 0) return givenBack
+    if (this.limits.keepSlot === true) this.leftKept.push(...this.#leftIn(changes))
+    else this.release(this.#kept.runs())
     return givenBack
   }
 
@@ -77,21 +88,21 @@ export class QueueState {
     if (key.startsWith(this.#readyPrefix)) {
       const batch = this.#slots.get(key)?.batch
       if (isPut && batch !== undefined) batch.set(key, { key, revision: this.#revision })
-      else if (isPut) this.windowOf(key).add({ key, revision: this.#revision })
+      else if (isPut) this.#addReady({ key, revision: this.#revision })
       else if (batch !== undefined) this.#free(key)
-      else this.windowOf(key).remove(key)
+      else if (!this.#kept.ready.delete(key)) this.windowOf(key).remove(key)
     } else if (key.startsWith(this.#runningPrefix)) {
       if (isPut) this.#occupy(key, quotedAt(key, this.#runningPrefix.length), undefined)
       else this.#free(key)
     } else if (key === settingKeyOf(this.#id, 'limits')) {
       this.limits = isPut ? decodeRow(change) : {}
-      for (const group of this.#slotsOfGroup.keys()) this.#onGroupFree(group)
+      for (const group of [...this.#slotsOfGroup.keys(), ...this.#kept.groups()]) this.#onGroupFree(group)
     } else if (key === settingKeyOf(this.#id, 'paused')) this.#isPaused = isPut
   }
 
   /** Rows that are newer than the last change are left out, since they arrive as changes. */
   onListing(read: Read, { entries, more }: Pick<Listing, 'entries' | 'more'>): void {
-    const known = entries.filter(({ key, revision }) => revision <= this.#revision && !this.#slots.has(key))
+    const known = entries.filter((job) => this.#isKnownToWait(job) && !this.#kept.ready.has(job.key))
     read.onPage({
       jobs: known.map(({ key, revision }) => ({ key, revision })),
       through: more ? entries.at(-1)?.key : undefined,
@@ -112,6 +123,13 @@ export class QueueState {
   /** Undefined if no job may start. Give a job to `hold`, and answer reads with `onListing`, before any other call. */
   next(canRun: (module: string) => boolean): NextWork | undefined {
     if (this.#isPaused || this.#slots.size >= (this.limits.concurrency ?? Infinity)) return undefined
+    for (const job of this.#kept.ready.values()) {
+      const module = JSON.parse(quotedAt(job.key, this.#readyPrefix.length)) as string
+      if (!canRun(module) || this.#runsAtLimit(this.windowOf(job.key).groupOf(job.key))) continue
+      this.#kept.ready.delete(job.key)
+      return { kind: 'job', module, job }
+    }
+    if (this.#kept.size >= (this.limits.concurrency ?? Infinity)) return undefined
     const sources = this.#sources.filter(({ module }) => canRun(module))
     let first: readonly [Source, Line] | undefined
     for (const source of sources) {
@@ -146,13 +164,68 @@ export class QueueState {
   endBatch(mark: string): void {
     for (const job of this.batches.get(mark)?.values() ?? []) {
       this.#free(job.key)
-      this.windowOf(job.key).add(job)
+      this.#addReady(job)
     }
     this.batches.delete(mark)
   }
 
+  /** Lets a job that is handed out keep its slot. Returns the key of the row that records this, if one is needed. */
+  keep({ key }: ReadyJob): string | undefined {
+    if (this.limits.keepSlot !== true || this.#kept.covers(key)) return undefined
+    const [run, group] = [runOfJobKey(key), this.windowOf(key).groupOf(key)]
+    this.#kept.add(run, group)
+    return keptKeyOf(this.#id, group, run)
+  }
+
+  /** Takes a kept slot that exists at the beginning. */
+  onKept(keptKey: string): void {
+    this.#kept.add(runOfJobKey(keptKey), quotedAt(keptKey, queuePrefixOf(this.#id, 'kept').length))
+  }
+
+  /** Takes the jobs of a slot that were ready before this knew that the slot is kept. */
+  onReadyInKept(jobs: readonly ReadyJob[]): void {
+    for (const job of jobs.filter((each) => this.#isKnownToWait(each))) {
+      this.windowOf(job.key).remove(job.key)
+      this.#addReady(job)
+    }
+  }
+
+  /** Ends the kept slots of these runs. */
+  release(runs: readonly string[]): void {
+    for (const run of runs) {
+      const group = this.#kept.remove(run)
+      if (group === undefined) continue
+      this.released.push(keptKeyOf(this.#id, group, run))
+      this.#onGroupFree(group)
+    }
+    if (runs.length > 0) for (const job of this.#kept.takeUncovered()) this.#addReady(job)
+  }
+
   readonly #isAtLimit = (group: string): boolean =>
-    group !== ungrouped && (this.#slotsOfGroup.get(group) ?? 0) >= (this.limits.perGroup ?? Infinity)
+    this.#runsAtLimit(group) || (group !== ungrouped && this.#kept.countOf(group) >= (this.limits.perGroup ?? Infinity))
+
+  #runsAtLimit(group: string): boolean {
+    return group !== ungrouped && (this.#slotsOfGroup.get(group) ?? 0) >= (this.limits.perGroup ?? Infinity)
+  }
+
+  #isKnownToWait({ key, revision }: ReadyJob): boolean {
+    return revision <= this.#revision && !this.#slots.has(key)
+  }
+
+  #addReady(job: ReadyJob): void {
+    if (this.#kept.covers(job.key)) this.#kept.ready.set(job.key, job)
+    else this.windowOf(job.key).add(job)
+  }
+
+  /** A job that goes on gets its next index row in the transaction that deletes the last. */
+  #leftIn(changes: readonly Change[]): readonly string[] {
+    const prefixes = unfinishedStates.map((state) => queuePrefixOf(this.#id, state))
+    const ofJobs = changes.filter(({ key }) => prefixes.some((prefix) => key.startsWith(prefix)))
+    const runsWith = (kind: Change['kind']): Set<string> =>
+      new Set(ofJobs.filter((change) => change.kind === kind).map(({ key }) => runOfJobKey(key)))
+    const continuing = runsWith('put')
+    return [...runsWith('delete')].filter((run) => this.#kept.has(run) && !continuing.has(run))
+  }
 
   #putLast(source: Source): void {
     this.#sources.splice(this.#sources.findLastIndex(({ priority }) => priority <= source.priority) + 1, 0, source)

@@ -6,19 +6,21 @@
  *     queue/ID/limits     its `QueueOptions`
  *     queue/ID/paused     empty; present while it is paused
  *     queue/ID/starts     the recent starts, if it has a rate
+ *     queue/ID/kept/"GROUP"/KEY   empty; with `keepSlot`, the owner writes it with a job's first batch, and deletes it after its end
  */
 import type { Address } from '../../../base/identifiers.ts'
 import { sortableDigits } from '../../../base/sortable-number.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Engine, Entry } from '../../../platform/engine.ts'
-import { batchKeyOf, batchOf, queuePrefixOf, runOfJobKey } from '../runs/queue-rows.ts'
-import { readRun, repairIndexRows, type StoredRun, unlessUnreadable } from '../runs/client.ts'
+import { batchKeyOf, batchOf, jobKeyOf, queuePrefixOf, runOfJobKey } from '../runs/queue-rows.ts'
+import { readableRunOf, readRun, repairIndexRows, runKeyOf, type StoredRun, unlessUnreadable } from '../runs/client.ts'
 
 export { quotedAt, runOfJobKey } from '../runs/queue-rows.ts'
 
 /** Members look for queues once this is marked as in use (`inUseMark`). */
 export const queuesFeature = 'queues'
 export const registryPrefix = 'queues/'
+export const unfinishedStates = ['waiting', 'ready', 'running'] as const
 
 /** The index row of a ready job. */
 export type ReadyJob = Pick<Entry, 'key' | 'revision'>
@@ -29,6 +31,11 @@ export function ownerKeyOf(id: string): string {
 
 export function settingKeyOf(id: string, name: 'limits' | 'paused' | 'starts'): string {
   return queuePrefixOf(id) + name
+}
+
+/** @param group - with its quotes. */
+export function keptKeyOf(id: string, group: string, run: string): string {
+  return `${queuePrefixOf(id, 'kept')}${group}/${run}`
 }
 
 /** Since when the job of a ready index row has waited to start. */
@@ -59,6 +66,20 @@ export async function readBatch(engine: Engine, mark: string): Promise<readonly 
 /** Takes those of a queue's index rows out that lead to no job. A spurious call is harmless. */
 export function repairJobRows(engine: Engine, jobKeys: readonly string[]): Promise<number> {
   return repairIndexRows(engine, jobKeys.map(runOfJobKey), jobKeys)
+}
+
+/** The index row of a run, if it is ready in this queue. */
+export async function readyRowOf(engine: Engine, id: string, run: StoredRun | undefined): Promise<ReadyJob[]> {
+  const key = run && jobKeyOf(run.key, run.row)
+  const job = key?.startsWith(queuePrefixOf(id, 'ready')) === true ? await engine.get(key) : undefined
+  return job === undefined ? [] : [job]
+}
+
+export async function readyDescendants(engine: Engine, id: string, run: string): Promise<readonly ReadyJob[]> {
+  const jobs: ReadyJob[] = []
+  for await (const entry of entriesOf(engine, runKeyOf(`${run}/`)))
+    jobs.push(...(await readyRowOf(engine, id, readableRunOf(entry))))
+  return jobs
 }
 
 /** The queues that have jobs or settings, with one read for each. */

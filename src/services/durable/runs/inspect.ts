@@ -297,7 +297,9 @@ function summaryOf({ key, row }: StoredRun, problem: string | undefined): RunSum
     state: state.kind,
     startedAtMs,
     ...(hasEnded(state) && { endedAtMs: state.atMs }),
-    ...(state.kind === 'waiting' && state.wakeAtMs !== undefined && { wakeAtMs: state.wakeAtMs }),
+    ...(state.kind === 'waiting' &&
+      state.wakeAtMs !== undefined &&
+      row.delayMs !== Infinity && { wakeAtMs: state.wakeAtMs }),
     ...(state.kind === 'running' && { member: memberOf(state.owner) }),
     ...(deadlineAtMs !== undefined && { deadlineAtMs }),
     ...(parent !== undefined && { parent: parent.key }),

@@ -53,7 +53,10 @@ export interface Batch {
   readonly keys: readonly string[]
 }
 
-export function queuePrefixOf(id: string, part?: 'ready' | 'waiting' | 'running' | 'failed' | 'batch'): string {
+export function queuePrefixOf(
+  id: string,
+  part?: 'ready' | 'waiting' | 'running' | 'failed' | 'batch' | 'kept',
+): string {
   return part === undefined ? `queue/${id}/` : `queue/${id}/${part}/`
 }
 
@@ -62,11 +65,10 @@ export function jobKeyOf(key: string, run: IndexedRun): string | undefined {
   const { module, state } = run
   const job = run.job ?? (state.kind === 'failed' || state.kind === 'stopped' ? run.formerJob : undefined)
   if (job === undefined || state.kind === 'done' || state.kind === 'cancelled') return undefined
-  const prefix = queuePrefixOf(job.queue, state.kind === 'stopped' ? 'failed' : state.kind)
-  const group = JSON.stringify(job.group)
-  if (state.kind === 'running') return `${prefix}${group}/${key}`
   if (state.kind === 'ready')
-    return `${prefix}${JSON.stringify(module)}/${job.priority}/${group}/${sortableNumber(state.sinceMs)}.${ordinal(job.order)}/${key}`
+    return `${readyPrefixOf(module, job)}${sortableNumber(state.sinceMs)}.${ordinal(job.order)}/${key}`
+  const prefix = queuePrefixOf(job.queue, state.kind === 'stopped' ? 'failed' : state.kind)
+  if (state.kind === 'running') return `${prefix}${JSON.stringify(job.group)}/${key}`
   return `${prefix}${sortableNumber(state.kind === 'waiting' ? (state.wakeAtMs ?? Infinity) : state.atMs)}/${key}`
 }
 
@@ -84,6 +86,10 @@ export function runOfJobKey(jobKey: string): string {
   for (let fields = state === 'ready' ? 4 : 1; fields > 0; fields--)
     start = jobKey.indexOf('/', start + (jobKey[start] === '"' ? quotedAt(jobKey, start).length : 0)) + 1
   return jobKey.slice(start)
+}
+
+export function readyPrefixOf(module: string, { queue, priority, group }: Omit<JobPlacement, 'order'>): string {
+  return `${queuePrefixOf(queue, 'ready')}${JSON.stringify(module)}/${priority}/${JSON.stringify(group)}/`
 }
 
 export function batchPrefixOf(runner: Address): string {

@@ -105,6 +105,7 @@ export interface RunSpec {
   /** Tells this start from others with the same key. A run whose key was drawn needs none. */
   readonly startId?: string | undefined
   readonly job?: JobPlacement | undefined
+  /** Infinity while the run is in the backlog of a schedule. */
   readonly delayMs?: number
   readonly retries?: Retries
   /** The span that started the run. It is the parent of every execution, on whichever member. */
@@ -366,7 +367,7 @@ export async function readRunEntries(engine: Engine, keys: readonly string[]): P
 }
 
 /** Undefined for a row that is damaged or in a later format, which must not hold up the work on other runs. */
-export function readableRunOf(entry: Entry): StoredRun | undefined {
+export function readableRunOf(entry: Pick<Entry, 'key' | 'value' | 'revision'>): StoredRun | undefined {
   try {
     return runOf(entry)
   } catch (error) {

@@ -3,6 +3,8 @@ import type { Cron } from 'croner'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import type { MissedInstants } from './interface.ts'
+import { ambiguityOf, plainPattern, withoutWrapping } from './pattern.ts'
+import { zoneAmbiguityOf } from './zone.ts'
 
 const patternCharactersMax = 1_000
 /** Keeps a transaction within the limits of every engine. */
@@ -14,15 +16,31 @@ export type CronClass = typeof Cron
 /** The first instant after a time, always a whole second; Infinity if there is none. */
 export type Calendar = (afterMs: number) => number
 
-/** @throws CardumenError `option-invalid`. */
-export async function calendarOf(
-  { pattern, timeZone }: { readonly pattern: string; readonly timeZone: string },
-  loaded?: CronClass,
-): Promise<Calendar> {
+interface Timing {
+  readonly pattern: string
+  readonly timeZone: string
+}
+
+/** Sentences that say what could be misread, and what to write instead. @throws CardumenError `option-invalid`. */
+export function ambiguityIn(timing: Timing): string | undefined {
+  checkTexts(timing)
+  const { pattern, timeZone } = timing
+  const [ofPattern, ofZone] = [ambiguityOf(pattern), zoneAmbiguityOf(timeZone)]
+  if (ofPattern !== undefined) return `The pattern ${JSON.stringify(pattern)} is ambiguous: ${ofPattern}`
+  return ofZone && `The time zone ${JSON.stringify(timeZone)} is ambiguous: ${ofZone}`
+}
+
+function checkTexts({ pattern, timeZone }: Timing): void {
   // croner would take a text with a colon for a date, and an empty zone for the machine's own.
   if (typeof pattern !== 'string' || pattern.includes(':') || pattern.length > patternCharactersMax)
     throw invalidOption('The pattern', pattern, 'a cron pattern of five or six fields, such as "0 2 * * *"')
   if (typeof timeZone !== 'string' || timeZone === '') throw unknownZone(timeZone)
+}
+
+/** It also reads what is ambiguous, since a schedule may have been stored with it. @throws CardumenError `option-invalid`. */
+export async function calendarOf(timing: Timing, loaded?: CronClass): Promise<Calendar> {
+  checkTexts(timing)
+  const { pattern, timeZone } = timing
   const cron = parse(loaded ?? (await import('croner')).Cron, pattern, timeZone)
   return (afterMs) => {
     const after = dateOf(afterMs)
@@ -44,10 +62,14 @@ function parse(Parser: CronClass, pattern: string, timeZone: string): Cron {
   // An offset does not load the time zone data.
   const zone = timeZone === 'UTC' ? { utcOffset: 0 } : { timezone: timeZone }
   try {
-    return new Parser(pattern, { ...zone, mode: '5-or-6-parts', fixedTimeRule: 'no-wildcard' })
+    return new Parser(plainPattern(pattern), { ...zone, mode: '5-or-6-parts', fixedTimeRule: 'no-wildcard' })
   } catch (error) {
     const flaw = messageOf(error).replace(/^CronPattern: /, '')
-    const reason = /exactly .* parts/.test(flaw) ? 'it needs five or six fields' : flaw.replace(/\.$/, '')
+    let reason = /exactly .* parts/.test(flaw) ? 'it needs five or six fields' : flaw.replace(/\.$/, '')
+    if (flaw.startsWith('From value is larger')) {
+      const split = withoutWrapping(plainPattern(pattern))
+      reason = `a range must not end before it begins${split === plainPattern(pattern) ? '' : `; write "${split}"`}`
+    }
     throw new CardumenError('option-invalid', `The pattern ${JSON.stringify(pattern)} is not valid: ${reason}.`, {
       hint: 'The fields are: second (optional), minute, hour, day of the month, month, day of the week.',
     })

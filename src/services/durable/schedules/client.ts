@@ -1,5 +1,5 @@
 /** Declares and steers schedules. It works on the engine alone, so no other member has to be alive. */
-import { CardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, ignoreCardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
 import { checkOneOf, checkOptionNames } from '../../../base/options.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
@@ -7,25 +7,45 @@ import type { Member } from '../../../kernel/member.ts'
 import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { request, warnOfRequestOptions, type WriteGuard } from '../../../store/request.ts'
-import { decodeRow } from '../../../store/rows.ts'
 import { type DurableClient, type RunCallOptions, type RunHandle, type Runners, together } from '../runs/client.ts'
 import { checkTarget, type Resources, type ResourceTarget } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
-import { type Calendar, calendarOf, type CronClass } from './calendar.ts'
+import { admit } from './backlog.ts'
+import { ambiguityIn, type Calendar, calendarOf, type CronClass } from './calendar.ts'
+import { conditionOf, overlapOf } from './condition.ts'
+import { scheduleTable } from './inspect.ts'
 import {
   missedChoices,
+  overlapChoices,
   type Schedule,
   type ScheduleDescription,
   type ScheduleOptions,
   type Schedules,
   schedulesFeature,
 } from './interface.ts'
-import { readSchedule, replacementOf, runKeyAt, schedulePrefix, type ScheduleRow, templateAt } from './rows.ts'
+import { plainPattern } from './pattern.ts'
+import { patternInWords } from './pattern-words.ts'
+import {
+  lastRunOf,
+  readSchedule,
+  removeIfDamaged,
+  replacementOf,
+  schedulePrefix,
+  type ScheduleRow,
+  templateAt,
+} from './rows.ts'
 
-const optionNames = ['timeZone', 'missed', 'args', 'signal', 'timeoutMs']
+const optionNames = ['timeZone', 'missed', 'overlap', 'args', 'signal', 'timeoutMs']
 /** The arguments are written again at every instant, and for each of `runsAtOnce` runs. */
 const argsBytesMax = 32_768
 const nameCharactersMax = 100
+const upcomingCount = 3
+/** What a listing shows in place of a row that cannot be read. */
+const unreadable = {
+  ...{ pattern: '', timeZone: '', inWords: '', module: '', functionName: '', runPrefix: '' },
+  ...({ missed: 'once', overlap: 'allow', isPaused: false, upcomingAtMs: [], backlog: 0, skipped: 0 } as const),
+  problem: 'Its row is damaged, or a newer version wrote it. Declare a damaged schedule again, or remove it.',
+}
 
 export interface ScheduleParts {
   readonly member: Member
@@ -33,8 +53,10 @@ export interface ScheduleParts {
   readonly runners: Runners
   readonly durable: DurableClient
   readonly Cron: CronClass | undefined
+  readonly warn: ((text: string) => void) | undefined
 }
 
+type IdentifiedRow = ScheduleRow & { readonly id: string }
 type Edit = (row: ScheduleRow | undefined) => ScheduleRow | undefined | Promise<ScheduleRow>
 
 export class ScheduleClient implements Schedules {
@@ -44,12 +66,13 @@ export class ScheduleClient implements Schedules {
     this.#parts = parts
   }
 
-  async declare(target: ResourceTarget, pattern: string, remote: unknown, options: ScheduleOptions): Promise<Schedule> {
+  async declare(target: ResourceTarget, written: string, remote: unknown, options: ScheduleOptions): Promise<Schedule> {
     const { member, durable, Cron } = this.#parts
     const handle = this.get(target)
     checkOptionNames('schedule', options, optionNames)
-    const { timeZone = 'UTC', missed = 'once', args = [] } = options
+    const { timeZone = 'UTC', missed = 'once', overlap, args = [] } = options
     checkOneOf('missed', missed, missedChoices)
+    if (overlap !== undefined) checkOneOf('overlap', overlap, overlapChoices)
     if (!Array.isArray(args)) throw invalidOption('The type of args', typeof args, 'an array')
     const plan = durable.starts.plan(remote, args)
     if (!plan.isKeyDrawn)
@@ -59,16 +82,27 @@ export class ScheduleClient implements Schedules {
         'too-large',
         `args has ${plan.input.length} bytes; a schedule stores at most ${argsBytesMax}.`,
       )
-    const calendar = await calendarOf({ pattern, timeZone }, Cron)
+    await this.#refuseAmbiguous(target, written, timeZone, options)
+    const calendar = await calendarOf({ pattern: written, timeZone }, Cron)
+    const pattern = plainPattern(written)
     if (calendar(member.clock.wallMs()) === Number.POSITIVE_INFINITY)
-      throw new CardumenError('option-invalid', `The pattern "${pattern}" never fires; check its day and month.`)
+      throw new CardumenError('option-invalid', `The pattern "${written}" never fires; check its day and month.`)
     await this.#request(target, 'declare', options, async (resource, progress) => {
       // Each run gets a trace of its own, rather than the one that declared the schedule.
       const template = await durable.starts.templateOf({ ...plan, signal: progress.signal, traceContext: undefined })
+      await removeIfDamaged(member.engine, resource.id)
       await this.#edit(resource.id, progress, (row) => {
         const keepsTime = row && (row.nextAtMs === undefined || (row.pattern === pattern && row.timeZone === timeZone))
         const times = { nextAtMs: keepsTime ? row.nextAtMs : this.#nextFromNow(calendar, row), lastAtMs: row?.lastAtMs }
-        return { path: resource.path, runPrefix: runPrefixOf(resource), pattern, timeZone, missed, template, ...times }
+        const declared = {
+          pattern,
+          writtenPattern: written === pattern ? undefined : written,
+          timeZone,
+          missed,
+          overlap,
+        }
+        const names = { path: resource.path, runPrefix: runPrefixOf(resource) }
+        return { ...names, ...declared, template, ...times, skipped: row?.skipped }
       })
     })
     return handle
@@ -83,23 +117,60 @@ export class ScheduleClient implements Schedules {
     return {
       pause: editing('pause', (row) => ({ ...existing(row), nextAtMs: undefined })),
       resume: editing('resume', (row) => this.#resumed(existing(row))),
-      remove: (options) => editing('remove', () => undefined)(options).catch(unlessGone),
+      remove: (options = {}) =>
+        this.#request(target, 'remove', options, ({ id }, progress) => this.onDestroyed(id, progress)).catch(
+          unlessGone,
+        ),
       runNow: (options = {}) => this.#runNow(target, options),
       describe: (options = {}) =>
         this.#request(target, 'describe', options, async ({ id }) =>
-          this.describe(existing((await readSchedule(this.#parts.member.engine, id)).row)),
+          this.describe({ ...existing((await readSchedule(this.#parts.member.engine, id)).row), id }),
         ),
     }
   }
 
   /** All schedules of the system, whatever this process's rights are, for the command line. */
   async *list(): AsyncGenerator<ScheduleDescription> {
-    for await (const { entries } of pagesOf(this.#parts.member.engine, schedulePrefix))
-      yield* await Promise.all(entries.map((entry) => this.describe(decodeRow(entry) as ScheduleRow)))
+    for await (const rows of this.#pages()) yield* await Promise.all(rows.map((row) => this.describe(row)))
   }
 
-  onDestroyed(id: string): Promise<void> {
-    return this.#edit(id, this.#parts.member.engine, () => undefined)
+  /** A queue must not be destroyed under a schedule, whose runs would lose their limits. @throws CardumenError `queue-in-use`. */
+  async checkUnused(queueId: string): Promise<void> {
+    for await (const rows of this.#pages()) {
+      const path = rows.find((row) => isReadable(row) && row.template.job?.queue === queueId)?.path
+      if (path !== undefined)
+        throw new CardumenError('queue-in-use', `The schedule ${path} puts its runs into the queue.`, {
+          hint: 'Declare the schedule without this queue, or remove it with "cardumen work schedules PATH --remove".',
+        })
+    }
+  }
+
+  async onDestroyed(id: string, writer: Pick<Engine, 'transact'> = this.#parts.member.engine): Promise<void> {
+    await removeIfDamaged(this.#parts.member.engine, id)
+    await this.#edit(id, writer, () => undefined)
+  }
+
+  async *#pages(): AsyncGenerator<readonly IdentifiedRow[]> {
+    for await (const { entries } of pagesOf(this.#parts.member.engine, schedulePrefix))
+      yield entries.map((entry) => scheduleTable.read(entry))
+  }
+
+  /** A program may repeat the declaration that an earlier release has stored, or it could no longer start. */
+  async #refuseAmbiguous(
+    target: ResourceTarget,
+    pattern: string,
+    timeZone: string,
+    { signal, timeoutMs }: RunCallOptions,
+  ): Promise<void> {
+    const ambiguity = ambiguityIn({ pattern, timeZone })
+    if (ambiguity === undefined) return
+    const { member, resources, warn } = this.#parts
+    const row = await request(member, { subject: 'declare schedule', signal, timeoutMs }, async () => {
+      const resource = await resources.existing(target, ['schedule']).catch(unlessUnnamed)
+      return resource && (await readSchedule(member.engine, resource.id)).row
+    })
+    if (row?.pattern !== pattern || row.timeZone !== timeZone) throw new CardumenError('option-invalid', ambiguity)
+    warn?.(`The schedule ${row.path} is declared as it was stored. ${ambiguity}`)
   }
 
   async #resumed(row: ScheduleRow): Promise<ScheduleRow> {
@@ -108,7 +179,7 @@ export class ScheduleClient implements Schedules {
 
   /** This clock may be behind the one that fired last. */
   #nextFromNow(calendar: Calendar, row: ScheduleRow | undefined): number {
-    return calendar(Math.max(this.#parts.member.clock.wallMs(), row?.lastAtMs ?? 0))
+    return calendar(Math.max(this.#parts.member.clock.wallMs(), row?.lastAtMs ?? 0, row?.skipped?.lastAtMs ?? 0))
   }
 
   #runNow(target: ResourceTarget, options: RunCallOptions): Promise<RunHandle> {
@@ -118,28 +189,53 @@ export class ScheduleClient implements Schedules {
     return this.#request(target, 'runNow', options, async ({ id }, progress) => {
       const row = existing((await readSchedule(member.engine, id)).row)
       const key = row.runPrefix + suffix
-      await progress.transact(await durable.starts.changeFrom(templateAt(row, atMs), key))
-      return durable.get(key)
+      const overlap = await overlapOf(member, row)
+      const policy = { id, overlap: overlap === 'skip' ? 'queue' : overlap, lastRun: lastRunOf(row) } as const
+      for (;;) {
+        const { change } = await admit(this.#parts, policy, [{ key, template: templateAt(row, atMs), startId: suffix }])
+        if ((await progress.transact(change)).succeeded) return durable.get(key)
+      }
     })
   }
 
-  async describe(row: ScheduleRow): Promise<ScheduleDescription> {
-    const { path, pattern, timeZone, missed, runPrefix, nextAtMs, lastAtMs } = row
+  async describe(row: IdentifiedRow): Promise<ScheduleDescription> {
+    if (!isReadable(row)) return { ...unreadable, path: row.path }
+    const { member, durable } = this.#parts
+    const { path, pattern, timeZone, missed, runPrefix, nextAtMs, lastAtMs, skipped } = row
     const { module, functionName } = row.template
-    const problem = await this.#parts.durable.problemOfModule(module)
+    const { overlap, backlog, currentRun, problems } = await conditionOf(member, row.id, row)
+    const problem = [await durable.problemOfModule(module), ...problems.values()].filter(Boolean).join(' ')
+    const lastRun = lastRunOf(row)
     return {
       path,
-      pattern,
+      pattern: row.writtenPattern ?? pattern,
       timeZone,
+      inWords: `${patternInWords(pattern)} (${timeZone})`,
       missed,
+      overlap,
       module,
       functionName,
       runPrefix,
       isPaused: nextAtMs === undefined,
       ...(nextAtMs !== undefined && { nextAtMs }),
-      ...(lastAtMs !== undefined && { lastAtMs, lastRun: runKeyAt(row, lastAtMs) }),
-      ...(problem !== undefined && { problem }),
+      // This process may not know a zone that the declaring one did.
+      upcomingAtMs: (await this.#upcoming(row).catch(ignoreCardumenError)) ?? [],
+      backlog,
+      ...(currentRun !== undefined && { currentRun }),
+      skipped: skipped?.count ?? 0,
+      ...(skipped !== undefined && { lastSkippedAtMs: skipped.lastAtMs }),
+      ...(lastAtMs !== undefined && lastRun !== undefined && { lastAtMs, lastRun }),
+      ...(problem !== '' && { problem }),
     }
+  }
+
+  async #upcoming(row: ScheduleRow): Promise<readonly number[]> {
+    if (row.nextAtMs === undefined) return []
+    const calendar = await calendarOf(row, this.#parts.Cron)
+    const instants: number[] = []
+    let atMs = Math.max(row.nextAtMs, calendar(this.#parts.member.clock.wallMs()))
+    for (; atMs < Infinity && instants.length < upcomingCount; atMs = calendar(atMs)) instants.push(atMs)
+    return instants
   }
 
   async #edit(id: string, writer: Pick<Engine, 'transact'>, edit: Edit): Promise<void> {
@@ -176,9 +272,18 @@ function runPrefixOf({ path, id }: Resource): string {
   return `${name.toWellFormed()}-${id.slice(0, 16)}@`
 }
 
+function isReadable({ template }: Partial<ScheduleRow>): boolean {
+  return template !== undefined
+}
+
 function existing(row: ScheduleRow | undefined): ScheduleRow {
   if (row !== undefined) return row
   throw new CardumenError('object-unknown', 'The schedule was removed; declare it again with system.schedule.')
+}
+
+function unlessUnnamed(error: unknown): undefined {
+  if (!isCardumenError(error, 'name-unknown')) throw error
+  return undefined
 }
 
 function unlessGone(error: unknown): void {

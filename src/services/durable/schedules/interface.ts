@@ -9,6 +9,10 @@ export const missedChoices = ['once', 'all', 'none'] as const
 /** What a schedule does about the instants that passed while no member could start a run. */
 export type MissedInstants = (typeof missedChoices)[number]
 
+export const overlapChoices = ['allow', 'skip', 'queue', 'replace'] as const
+/** What a schedule does at an instant if its previous run has not ended. */
+export type Overlap = (typeof overlapChoices)[number]
+
 /** The last argument of a scheduled function. */
 export interface Planned {
   /** The instant that this run is for, in milliseconds since 1970. The run may begin much later. */
@@ -34,10 +38,16 @@ export type OptionsFor<Params extends unknown[]> =
 
 /** The options of `system.schedule`. */
 export interface ScheduleOptions<Args = unknown> extends RunCallOptions {
-  /** An IANA name, such as "Europe/Madrid". Default "UTC", whatever the machine's zone is. */
+  /** An IANA name, such as "Europe/Madrid", or an offset, such as "+05:30". Default "UTC", whatever the machine's zone is. */
   readonly timeZone?: string | undefined
   /** Which missed instants get a run: the latest (`once`, the default), `all` or `none`. */
   readonly missed?: MissedInstants | undefined
+  /**
+   * If the previous run has not ended, an instant starts its run anyway (`allow`), gets none (`skip`), gets one that waits
+   * for the earlier ones (`queue`), or cancels them and then waits for their cleanup (`replace`). Default `queue` if the
+   * function's queue runs one of these jobs at a time, otherwise `allow`.
+   */
+  readonly overlap?: Overlap | undefined
   /** The function's arguments, before `Planned`. At most 32 KiB. */
   readonly args?: Args | undefined
 }
@@ -48,9 +58,9 @@ export interface Schedule {
   pause(options?: RunCallOptions): Promise<void>
   /** Continues with the next instant. Those that passed during the pause get no run. */
   resume(options?: RunCallOptions): Promise<void>
-  /** Starts an extra run, also while paused. */
+  /** Starts an extra run, also while paused. It follows `overlap`, except that it waits instead of being skipped. */
   runNow(options?: RunCallOptions): Promise<RunHandle>
-  /** Runs that were started continue. */
+  /** Runs that were started continue, including those of its backlog. */
   remove(options?: RunCallOptions): Promise<void>
   describe(options?: RunCallOptions): Promise<ScheduleDescription>
 }
@@ -66,17 +76,31 @@ export interface ScheduleDescription {
   readonly path: string
   readonly pattern: string
   readonly timeZone: string
+  /** When it fires, in English, such as "at 02:00 every day (Europe/Madrid)". */
+  readonly inWords: string
   readonly missed: MissedInstants
+  /** What applies now, also if the option was left out. */
+  readonly overlap: Overlap
   readonly module: string
   readonly functionName: string
   readonly isPaused: boolean
   /** Left out while it is paused. */
   readonly nextAtMs?: number
+  /** The next three instants that are still to come; none while it is paused. */
+  readonly upcomingAtMs: readonly number[]
+  /** How many of its runs wait for an earlier one, or for a slot in their queue. */
+  readonly backlog: number
+  /** The key of the run that later ones have to wait for, unless `overlap` is `allow`. */
+  readonly currentRun?: string
+  /** How many instants `overlap: 'skip'` has left without a run. */
+  readonly skipped: number
+  /** The last of those instants. */
+  readonly lastSkippedAtMs?: number
   /** The last instant that got a run, and the key of that run. */
   readonly lastAtMs?: number
   readonly lastRun?: string
   /** The keys of all its runs begin with this; see `system.runs.list`. */
   readonly runPrefix: string
-  /** Why it cannot start runs, as text for people. */
+  /** Why it cannot start runs, falls behind or may fire at unintended times, as text for people. */
   readonly problem?: string
 }

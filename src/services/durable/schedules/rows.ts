@@ -3,29 +3,38 @@
  *
  *     schedule/row/ID                  the declaration and its next instant; its revision fences every writer
  *     schedule/due/"MODULE"/TIME/ID    the index by that instant; absent during a pause
+ *
+ * `backlog.ts` has the rows that keep its runs apart.
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import type { Condition, Engine, Operation } from '../../../platform/engine.ts'
 import { timedKey } from '../../../store/due-index.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
-import { type RunChange, type RunTemplate, scoped } from '../runs/client.ts'
+import { flawOf, type RunChange, type RunTemplate, scoped } from '../runs/client.ts'
 import { instantText } from './calendar.ts'
-import type { MissedInstants, Planned } from './interface.ts'
+import type { MissedInstants, Overlap, Planned } from './interface.ts'
 
 export const schedulePrefix = 'schedule/row/'
 
 export interface ScheduleRow {
   readonly path: string
   readonly runPrefix: string
+  /** In spellings that every release reads. `writtenPattern` is the declared one, if that differs. */
   readonly pattern: string
+  readonly writtenPattern?: string | undefined
   readonly timeZone: string
   readonly missed: MissedInstants
+  readonly overlap?: Overlap | undefined
   readonly template: RunTemplate
   /** Undefined while it is paused. */
   readonly nextAtMs: number | undefined
   /** The last instant that got a run. */
   readonly lastAtMs: number | undefined
+  /** The instants that `overlap: 'skip'` has left without a run. */
+  readonly skipped?: { readonly count: number; readonly lastAtMs: number } | undefined
+  /** Why an instant could not get its run. It applies only while that instant is the next. */
+  readonly trouble?: { readonly atMs: number; readonly message: string } | undefined
 }
 
 export interface StoredSchedule {
@@ -45,10 +54,32 @@ export async function readSchedule(engine: Engine, id: string): Promise<StoredSc
   return { id, row: decodeRow(entry) as ScheduleRow, unchanged: { kind: 'revision', key, equals: entry.revision } }
 }
 
+/** Lets a damaged schedule be removed, or declared again. Its index row is left to `removeStaleIndexRow`. */
+export async function removeIfDamaged(engine: Engine, id: string): Promise<void> {
+  const key = schedulePrefix + id
+  const entry = await engine.get(key)
+  if (entry === undefined || flawOf(() => decodeRow(entry))?.code !== 'state-damaged') return
+  await engine.transact({
+    conditions: [{ kind: 'revision', key, equals: entry.revision }],
+    then: [{ kind: 'delete', key }],
+  })
+}
+
+/** Resolves to whether the index row belonged to an earlier row of the schedule, and has been removed. */
+export async function removeStaleIndexRow(engine: Engine, id: string, indexKey: string): Promise<boolean> {
+  const { row, unchanged: isSame } = await readSchedule(engine, id)
+  if (indexKeyOf(id, row) === indexKey) return false
+  return (await engine.transact({ conditions: [isSame], then: [{ kind: 'delete', key: indexKey }] })).succeeded
+}
+
+function indexKeyOf(id: string, row: ScheduleRow | undefined): string | undefined {
+  return row && timedKey(duePrefixOf(row.template.module), row.nextAtMs, id)
+}
+
 /** Writes or deletes the row, and keeps the index in step. Fails if the row has changed since it was read. */
 export function replacementOf({ id, row, unchanged }: StoredSchedule, after: ScheduleRow | undefined): RunChange {
   const [key, value] = [schedulePrefix + id, after && encodeRow(after)]
-  const [from, to] = [row, after].map((each) => each && timedKey(duePrefixOf(each.template.module), each.nextAtMs, id))
+  const [from, to] = [indexKeyOf(id, row), indexKeyOf(id, after)]
   const then: Operation[] = []
   if (value === undefined) then.push({ kind: 'delete', key })
   else if (row === undefined || !equalBytes(encodeRow(row), value)) then.push({ kind: 'put', key, value })
@@ -59,6 +90,10 @@ export function replacementOf({ id, row, unchanged }: StoredSchedule, after: Sch
 
 export function runKeyAt({ runPrefix }: ScheduleRow, atMs: number): string {
   return runPrefix + instantText(atMs)
+}
+
+export function lastRunOf(row: ScheduleRow): string | undefined {
+  return row.lastAtMs === undefined ? undefined : runKeyAt(row, row.lastAtMs)
 }
 
 export function templateAt({ template }: ScheduleRow, plannedAtMs: number): RunTemplate {

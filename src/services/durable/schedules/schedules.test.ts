@@ -11,7 +11,7 @@ import type { World } from '../../../simulator/members/world.ts'
 import type { System } from '../../system.ts'
 import type { DurableModule } from '../types.ts'
 import type { Planned, Schedule, ScheduleOptions } from './interface.ts'
-import { schedulePrefix } from './rows.ts'
+import { readSchedule, replacementOf, schedulePrefix, type ScheduleRow } from './rows.ts'
 
 const midnightMs = Date.UTC(2026, 0, 1)
 const path = '/schedules/ticks'
@@ -57,7 +57,50 @@ async function rowsOf({ internals: { member } }: System): Promise<number> {
   return (await member.engine.list('schedule/')).entries.length
 }
 
+/** Changes the row as an earlier release, or another host, could have written it. */
+async function rewrite({ internals: { member, resources } }: System, fields: Partial<ScheduleRow>): Promise<void> {
+  const stored = await readSchedule(member.engine, (await resources.existing(path, ['schedule'])).id)
+  await member.engine.transact(replacementOf(stored, stored.row && { ...stored.row, ...fields }))
+}
+
 describe('a schedule', () => {
+  play('is described in words, with its pattern as written and its next three instants', async ({ declare }) => {
+    assert.partialDeepStrictEqual(await (await declare('5/20 9 * * Friday', { timeZone: '+01:00' })).describe(), {
+      pattern: '5/20 9 * * Friday',
+      inWords: 'at 09:05, 09:25 and 09:45 on Friday (+01:00)',
+      upcomingAtMs: [5, 25, 45].map((minute) => Date.UTC(2026, 0, 2, 8, minute)),
+    })
+  })
+
+  play('keeps firing by an ambiguous pattern that was stored, and says so', async ({ system, declare, until }) => {
+    await declare(everySecond)
+    await rewrite(system, { pattern: '* * * * ? *' })
+    const schedule = await declare('* * * * ? *')
+    assert.deepEqual(await until(2), [1, 2])
+    assert.match((await schedule.describe()).problem ?? '', /is ambiguous.*Write "\* \* \* \* \*"/)
+    await assert.rejects(declare('1 * * * ? *'), { code: 'option-invalid' })
+  })
+
+  play('can be declared again when its row is damaged', async ({ system, declare, until }) => {
+    const { engine } = system.internals.member
+    await declare('1 * * * * *')
+    for (const { key } of (await engine.list(schedulePrefix)).entries) await engine.put(key, new Uint8Array([193]))
+    assert.match((await Array.fromAsync(system.internals.schedules.list()))[0]?.problem ?? '', /damaged/)
+    await declare(everySecond)
+    assert.deepEqual(await until(2), [1, 2])
+    assert.equal(await rowsOf(system), 2)
+  })
+
+  play('says why it cannot fire, and continues when it can', async ({ system, declare, until }) => {
+    const schedule = await declare(everySecond, { missed: 'all' })
+    await rewrite(system, { timeZone: 'Mars/Tharsis' })
+    assert.deepEqual(await until(2), [])
+    assert.match((await schedule.describe()).problem ?? '', /cannot be started.*Mars/)
+    await rewrite(system, { timeZone: 'UTC' })
+    assert.deepEqual(await until(3), [1, 2, 3])
+    assert.equal((await schedule.describe()).problem, undefined)
+  })
+
   play('fires every second, and misses nothing when one member is stopped', async ({ world, declare, until }) => {
     await declare(everySecond, { missed: 'none' })
     assert.deepEqual(await until(2), [1, 2])
@@ -186,6 +229,9 @@ describe('a schedule', () => {
       [/timezone/, () => declare('@daily', { timezone: 'UTC' } as never)],
       [/an AbortSignal/, () => declare('@daily', { signal: new AbortController() as never })],
       [/missed is twice/, () => declare('@daily', { missed: 'twice' as never })],
+      [/overlap is never/, () => declare('@daily', { overlap: 'never' as never })],
+      [/Write "30 6 \* \* \*"/, () => declare('30 6 * * ? *')],
+      [/Europe.London/, () => declare('@daily', { timeZone: 'BST' })],
       [/args/, () => declare('@daily', { args: 'Ana' as never })],
       [/key/, () => system.schedule(path, '@daily', module.tick.with({ key: 'one' }))],
       [/at most 32768/, () => system.schedule(path, '@daily', module.greet, { args: ['a'.repeat(40_000)] })],

@@ -4,23 +4,46 @@
  * Schedules need no claim: the runs and the next instant are one transaction on the revision of the schedule's row, so
  * two members that both believe that they own it only cost a failed write.
  */
+import { BoundedMap } from '../../../base/bounded-map.ts'
 import { ignoreCardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { signalSource, type SignalSource } from '../../../base/signal.ts'
+import type { Member } from '../../../kernel/member.ts'
 import { DueIndex } from '../../../store/due-index.ts'
-import { dispatcherAmong, noChange, type RunChange, together } from '../runs/client.ts'
+import { dispatcherAmong, together } from '../runs/client.ts'
+import { admit, advanceBacklogs } from './backlog.ts'
 import { calendarOf, firingOf } from './calendar.ts'
 import type { ScheduleParts } from './client.ts'
+import { conditionOf, overlapOf } from './condition.ts'
 import { schedulesFeature } from './interface.ts'
-import { duePrefixOf, readSchedule, replacementOf, runKeyAt, templateAt } from './rows.ts'
+import {
+  duePrefixOf,
+  lastRunOf,
+  readSchedule,
+  removeStaleIndexRow,
+  replacementOf,
+  runKeyAt,
+  type ScheduleRow,
+  type StoredSchedule,
+  templateAt,
+} from './rows.ts'
 
 /** Longer than a take-over, so that an instant is not missed while any member could run it. */
 const lateMsMax = 60_000
+/** A schedule that fires more often is checked for new problems only this often. */
+const checkEveryMs = 3_000
+const checkedSchedulesMax = 16_384
 
 export class ScheduleServer {
   readonly #parts: ScheduleParts
   readonly #joinedMs: number
   /** The modules whose schedules this member fires. */
   readonly #followed = new Map<string, SignalSource>()
+  /** By the id of a schedule, when it was last checked, and the causes of the problems that it had then. */
+  readonly #checked = new BoundedMap<string, { readonly atMs: number; readonly causes: readonly string[] }>(
+    checkedSchedulesMax,
+  )
+  /** Set while this member fires any schedules. It then advances all backlogs, whatever their modules. */
+  #advancing: SignalSource | undefined
   #isClosed = false
 
   constructor(parts: ScheduleParts) {
@@ -48,6 +71,13 @@ export class ScheduleServer {
     }
     for (const module of runners.all().find(({ address }) => address === member.address)?.modules ?? [])
       if (!this.#followed.has(module) && isMine(module)) this.#follow(module)
+    if (this.#followed.size === 0) {
+      this.#advancing?.abort()
+      this.#advancing = undefined
+    } else if (this.#advancing === undefined) {
+      this.#advancing = signalSource()
+      void advanceBacklogs(this.#parts, this.#advancing.signal)
+    }
   }
 
   #follow(module: string): void {
@@ -61,31 +91,81 @@ export class ScheduleServer {
       // A schedule that fails stays due, and is offered again.
       offer: async (ids) =>
         (await Promise.all(ids.map((id) => this.#fire(id).catch(ignoreCardumenError)))).filter(Boolean).length,
+      onRefused: async (ids, indexKeys) => {
+        const removals = ids.map((id, at) => removeStaleIndexRow(this.#parts.member.engine, id, indexKeys[at] ?? ''))
+        return (await Promise.all(removals.map((each) => each.catch(ignoreCardumenError)))).filter(Boolean).length
+      },
     }).start()
   }
 
   async #fire(id: string): Promise<boolean> {
-    const { member, durable, Cron } = this.#parts
+    try {
+      const stored = await readSchedule(this.#parts.member.engine, id)
+      const { row } = stored
+      if (row?.nextAtMs === undefined || row.nextAtMs > this.#parts.member.clock.wallMs()) return false
+      const atMs = row.nextAtMs
+      return await this.#startDue(stored, row, atMs).catch(async (error: unknown) => {
+        if (!isCardumenError(error) || error.code === 'closed' || error.code.startsWith('engine-')) throw error
+        // The reason goes into the row, where `describe` finds it on any member.
+        const trouble = { atMs, message: error.message }
+        await this.#parts.member.engine.transact(replacementOf(stored, { ...row, trouble }))
+        return false
+      })
+    } finally {
+      this.#warnOfProblems(id).catch(ignoreCardumenError)
+    }
+  }
+
+  async #startDue(stored: StoredSchedule, row: ScheduleRow, dueAtMs: number): Promise<boolean> {
+    const { member, Cron } = this.#parts
     const { engine, clock } = member
-    const stored = await readSchedule(engine, id)
-    const { row } = stored
-    if (row?.nextAtMs === undefined) return false
     const { instants, nextAtMs } = firingOf(
       await calendarOf(row, Cron),
-      { nextAtMs: row.nextAtMs, missed: row.missed },
+      { nextAtMs: dueAtMs, missed: row.missed },
       clock.wallMs(),
       Math.min(lateMsMax, Math.ceil(clock.now() - this.#joinedMs)),
     )
-    const runs = await Promise.all(
-      instants.map((atMs) => durable.starts.changeFrom(templateAt(row, atMs), runKeyAt(row, atMs)).catch(unlessTaken)),
+    const { change: runs, taken } = await admit(
+      this.#parts,
+      { id: stored.id, overlap: await overlapOf(member, row), lastRun: lastRunOf(row) },
+      instants.map((atMs) => ({ key: runKeyAt(row, atMs), template: templateAt(row, atMs) })),
     )
-    const advance = replacementOf(stored, { ...row, nextAtMs, lastAtMs: instants.at(-1) ?? row.lastAtMs })
-    return (await engine.transact(together(advance, ...runs))).succeeded
+    const skippedAtMs = instants.slice(taken).at(-1)
+    const count = (row.skipped?.count ?? 0) + instants.length - taken
+    const advance = replacementOf(stored, {
+      ...row,
+      nextAtMs,
+      lastAtMs: instants[taken - 1] ?? row.lastAtMs,
+      skipped: skippedAtMs === undefined ? row.skipped : { count, lastAtMs: skippedAtMs },
+      trouble: undefined,
+    })
+    return (await engine.transact(together(advance, runs))).succeeded
+  }
+
+  /** Warns of each problem once, and again only after it has gone away. */
+  async #warnOfProblems(id: string): Promise<void> {
+    const { member, warn } = this.#parts
+    const [atMs, before] = [member.clock.now(), this.#checked.get(id)]
+    if (warn === undefined || (before !== undefined && atMs - before.atMs < checkEveryMs)) return
+    const known = before?.causes ?? []
+    this.#checked.set(id, { atMs, causes: known })
+    const { path, problems } = await problemsOf(member, id)
+    this.#checked.set(id, { atMs, causes: [...problems.keys()] })
+    // An operator who has paused a queue knows it.
+    for (const [cause, text] of problems)
+      if (cause !== 'paused' && !known.includes(cause)) warn(`The schedule ${path} needs attention. ${text}`)
   }
 }
 
-/** An earlier schedule of this path may have had the instant, before the clock was set back. */
-function unlessTaken(error: unknown): RunChange {
-  if (isCardumenError(error, 'run-exists')) return noChange
-  throw error
+async function problemsOf(
+  member: Member,
+  id: string,
+): Promise<{ readonly path: string; readonly problems: ReadonlyMap<string, string> }> {
+  try {
+    const { row } = await readSchedule(member.engine, id)
+    return { path: row?.path ?? id, problems: row ? (await conditionOf(member, id, row)).problems : new Map() }
+  } catch (error) {
+    if (!isCardumenError(error, 'state-damaged') && !isCardumenError(error, 'state-newer')) throw error
+    return { path: id, problems: new Map([['rows', `It cannot fire: ${error.message}`]]) }
+  }
 }

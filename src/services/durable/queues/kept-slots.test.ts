@@ -1,0 +1,118 @@
+/** Queues with `keepSlot`, in a simulated world. m4 only adds jobs. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { notQuick } from '../../../../test/support/effort.ts'
+import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
+import type { World } from '../../../simulator/members/world.ts'
+import type { System } from '../../system.ts'
+import type { QueueOptions, RunHandle, StartOptions } from '../types.ts'
+
+const path = '/queues/sync'
+type Shape = 'sleeps' | 'lingers' | 'fails once' | 'calls' | 'cleans up'
+
+interface Bed {
+  readonly world: World
+  readonly system: System
+  /** "+LABEL" when a job begins, and "-LABEL" at its end. */
+  readonly notes: string[]
+  readonly add: (label: string, shape: Shape, options?: StartOptions) => Promise<RunHandle>
+}
+
+function play(name: string, limits: QueueOptions, director: (bed: Bed) => Promise<void>): void {
+  const notes: string[] = []
+  const failed = new Set<string>()
+  it(name, notQuick, () =>
+    playOnHosts(
+      (world) =>
+        world.on('m4', (system) => {
+          const queue = system.queue(path, { ...limits, keepSlot: true })
+          const { work } = system.import<{ work: (label: string, shape: Shape) => void }>('file:///work.ts')
+          const add: Bed['add'] = (label, shape, options) => work.with({ queue, ...options }).start(label, shape)
+          return director({ world, system, notes, add })
+        }),
+      {
+        program: async (system) => void (['m1', 'm2'].includes(system.name) && (await system.offerRun({ threads: 1 }))),
+        modules: {
+          'work.ts': ({ durableStep }) => {
+            const work = async (label: string, shape: Shape): Promise<void> => {
+              const step = durableStep?.() ?? assert.fail()
+              await step('begin', () => void notes.push(`+${label}`))
+              if (shape === 'fails once' && failed.size < failed.add(label).size) throw new Error('Not yet.')
+              if (shape === 'sleeps' || shape === 'lingers') await step.sleep('nap', shape === 'sleeps' ? 2_000 : 1e9)
+              if (shape === 'cleans up') await step.sleep('nap', 1e9).catch(() => step.sleep('undo', 3_000))
+              const call = (child: string) => step.with({ queue: path }).call(child, work, label + child, 'sleeps')
+              if (shape === 'calls') await Promise.all(['1', '2'].map(call))
+              await step('end', () => void notes.push(`-${label}`))
+            }
+            return { work }
+          },
+        },
+      },
+    ),
+  )
+}
+
+describe('a job that keeps its slot', () => {
+  play('lets no other begin while it sleeps or backs off', { concurrency: 1 }, async ({ system, notes, add }) => {
+    await add('a', 'sleeps')
+    await add('b', 'fails once', { attempts: 2, backoff: { initialMs: 2_000 } })
+    await (await add('c', 'sleeps')).result()
+    assert.equal(notes.join(' '), '+a -a +b -b +c -c')
+    await system.sleep(500)
+    const { entries } = await system.internals.member.engine.list('queue/')
+    assert.ok(entries.every(({ key }) => !key.includes('/kept/')))
+  })
+
+  play('holds up only its own group, until it is cancelled', { perGroup: 1 }, async ({ notes, add }) => {
+    const first = await add('a1', 'lingers', { group: 'a' })
+    const second = await add('a2', 'sleeps', { group: 'a' })
+    await (await add('b', 'sleeps', { group: 'b' })).result()
+    assert.deepEqual(notes.toSorted(), ['+a1', '+b', '-b'])
+    await first.cancel()
+    await second.result()
+  })
+
+  for (const loses of [false, true])
+    play(
+      `keeps it for its cleanup${loses ? ' under a new owner' : ''}`,
+      { concurrency: 1 },
+      async ({ world, notes, add }) => {
+        const first = await add('a', 'cleans up')
+        const next = await add('b', 'sleeps')
+        await world.sleep(2_000)
+        await first.cancel()
+        await world.sleep(500)
+        if (loses) world.crash('m1')
+        await next.result()
+        assert.deepEqual(notes, ['+a', '-a', '+b', '-b'])
+      },
+    )
+
+  play('shares it with its children, also under a new owner', { concurrency: 1 }, async ({ world, notes, add }) => {
+    await add('a', 'calls')
+    const last = await add('b', 'sleeps')
+    await world.sleep(1_900)
+    world.crash('m1')
+    await last.result()
+    assert.deepEqual(notes.slice(-3), ['-a', '+b', '-b'])
+  })
+
+  play('gives it up when the option is taken away', { concurrency: 1 }, async ({ system, notes, add }) => {
+    await add('a', 'lingers')
+    const next = await add('b', 'sleeps')
+    await system.sleep(3_000)
+    assert.deepEqual(notes, ['+a'])
+    system.queue(path, { concurrency: 1 })
+    await next.result()
+  })
+
+  play('does not block children that were ready before the option was set', {}, async ({ system, notes, add }) => {
+    const queue = system.queue(path, { concurrency: 1, rate: { calls: 1, perMs: 3_000 } })
+    await queue.describe()
+    const parent = await add('a', 'calls')
+    await system.sleep(2_000)
+    await system.queue(path, { concurrency: 1, keepSlot: true }).describe()
+    await parent.result()
+    assert.deepEqual(notes, ['+a', '+a1', '-a1', '+a2', '-a2', '-a'])
+  })
+})

@@ -1,0 +1,68 @@
+/**
+ * The jobs of a queue with `keepSlot` that have been handed out and have not ended. They count for the limits when a new
+ * job is to begin, whether they run or wait.
+ *
+ * A job's descendants, whose keys continue its own, belong to its slot. Otherwise a parent that waits for a child in the
+ * same queue would hold the slot that the child needs. The ready jobs of a kept slot are held here instead of in a window,
+ * so that they can pass new jobs.
+ */
+import { type ReadyJob, runOfJobKey } from './rows.ts'
+
+export class KeptSlots {
+  /** By the keys of their index rows, in the order of arrival. */
+  readonly ready = new Map<string, ReadyJob>()
+  /** By the key of the job that keeps the slot, its group with quotes. */
+  readonly #groups = new Map<string, string>()
+  readonly #slotsOfGroup = new Map<string, number>()
+
+  get size(): number {
+    return this.#groups.size
+  }
+
+  countOf(group: string): number {
+    return this.#slotsOfGroup.get(group) ?? 0
+  }
+
+  runs(): readonly string[] {
+    return [...this.#groups.keys()]
+  }
+
+  groups(): Iterable<string> {
+    return this.#slotsOfGroup.keys()
+  }
+
+  has(run: string): boolean {
+    return this.#groups.has(run)
+  }
+
+  /** Whether the job of an index row keeps a slot, or descends from one that does. */
+  covers(jobKey: string): boolean {
+    if (this.size === 0) return false
+    const run = runOfJobKey(jobKey)
+    for (let end = run.length; end > 0; end = run.lastIndexOf('/', end - 1))
+      if (this.#groups.has(run.slice(0, end))) return true
+    return false
+  }
+
+  add(run: string, group: string): void {
+    this.#groups.set(run, group)
+    this.#slotsOfGroup.set(group, this.countOf(group) + 1)
+  }
+
+  /** Returns the group of the slot, if the job kept one. */
+  remove(run: string): string | undefined {
+    const group = this.#groups.get(run)
+    if (group === undefined) return undefined
+    this.#groups.delete(run)
+    if (this.countOf(group) > 1) this.#slotsOfGroup.set(group, this.countOf(group) - 1)
+    else this.#slotsOfGroup.delete(group)
+    return group
+  }
+
+  /** Takes out the ready jobs that no longer belong to a slot. */
+  takeUncovered(): readonly ReadyJob[] {
+    const jobs = [...this.ready.values()].filter(({ key }) => !this.covers(key))
+    for (const { key } of jobs) this.ready.delete(key)
+    return jobs
+  }
+}
