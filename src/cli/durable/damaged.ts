@@ -1,4 +1,4 @@
-/** `cardumen work damaged`: lists the rows of runs, queues and schedules that cannot be read, and removes damaged ones. */
+/** `cardumen work damaged`: lists the rows of runs, queues, schedules and objects that cannot be read, and removes damaged ones. */
 import { usageError } from '../../admin/errors.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import type { UnreadableRow } from '../../services/durable/runs/inspect.ts'
@@ -12,7 +12,7 @@ export const damagedCommand = defineCommand({
   name: 'damaged',
   summary: 'list and remove rows that cannot be read',
   description:
-    'Reads all rows of runs, queues and schedules, and lists those that cannot be read.\nRemoving the row of a run removes the whole run. A queue whose limits are removed has none.\nA row that a newer version wrote is listed, but never removed.',
+    'Reads all rows of runs, queues, schedules and objects, and lists those that cannot be read.\nRemoving the row of a run removes the whole run. A queue whose limits are removed has none, and an object begins with its first state.\nA row that a newer version wrote is listed, but never removed.',
   inputs: [
     argument('[row]', 'with --remove: the key of one row'),
     option('--remove', 'remove the row for good'),

@@ -5,9 +5,8 @@ import { objectOf } from '../../kernel/schemas.ts'
 import {
   describeObject,
   type ObjectSummary,
-  readObject,
   skipCalls,
-  summaryOf,
+  summaryOfObject,
 } from '../../services/durable/objects/inspect.ts'
 import { claimTable } from '../../services/naming/resources/inspect.ts'
 import { change, type ConsoleContext, query } from '../operation.ts'
@@ -32,8 +31,8 @@ export function objectOperations({ system }: ConsoleContext, resources: Resource
       return await described(
         pageOf({ rows: active.concat(asleep), isCut: all.isCut || claimed.isCut }, page),
         async ({ id }) => {
-          const row = await readObject(engine, id)
-          return row && shown(id, await summaryOf(system.internals, { ...row, id }))
+          const object = await summaryOfObject(system.internals, id)
+          return object && shown(id, object)
         },
         ({ problem }) => problem !== undefined,
       )

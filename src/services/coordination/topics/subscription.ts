@@ -7,7 +7,7 @@ import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { request, type RequestOptions, warnOfRequestOptions, type WriteGuard } from '../../../store/request.ts'
-import { decodeRow } from '../../../store/rows.ts'
+import { decodeRow, pathOf } from '../../../store/rows.ts'
 import { type Cursor, cursorAt, openMax, prune, reopen, roomIn } from './cursor.ts'
 import { describeSubscription } from './description.ts'
 import { FailedPages, removeStalePages } from './failed-pages.ts'
@@ -171,7 +171,12 @@ export async function* listTopics(member: Member, id = ''): AsyncGenerator<Liste
   const { engine } = member
   for await (const heads of pagesOf(engine, headPrefix + id))
     for (const head of heads.entries) {
-      const topic = { id: head.key.slice(headPrefix.length, -1), head: decodeRow(head) as Head }
+      const stored = attempt(() => decodeRow(head) as Head)
+      if (stored === undefined) {
+        yield { path: pathOf(head), published: 0, kept: 0, retentionMs: 0, subscriptions: [] }
+        continue
+      }
+      const topic = { id: head.key.slice(headPrefix.length, -1), head: stored }
       const { path, first, next, retentionMs } = topic.head
       const prefix = prefixOf('subscription', topic.id)
       const subscriptions: SubscriptionDescription[] = []

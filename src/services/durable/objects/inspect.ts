@@ -5,11 +5,14 @@ import { rights } from '../../../kernel/capabilities/rights.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { type CallOptions, defineService, type Service } from '../../../kernel/service.ts'
+import type { Entry } from '../../../platform/engine.ts'
+import { pathOf } from '../../../store/rows.ts'
 import type { Contents } from '../../contents/client.ts'
 import { type Resources, type ResourceTarget, type ResourceUse, readClaim } from '../../naming/resources/client.ts'
+import { flawOf } from '../runs/client.ts'
 import type { Objects } from './client.ts'
 import type { ObjectActivity } from './live-object.ts'
-import { type Alarms, objectOf, objectPrefix, type ObjectRow, readObject } from './rows.ts'
+import { type Alarms, objectKeyOf, objectOf, objectPrefix, type ObjectRow, readObject } from './rows.ts'
 import { copyOfState } from './state.ts'
 
 export { readObject } from './rows.ts'
@@ -24,6 +27,11 @@ interface Parts {
   readonly resources: Resources
   readonly contents: Contents
   readonly objects: Objects
+}
+
+type ListedObject = Pick<ObjectRow, 'path' | 'service' | 'version' | 'state' | 'alarms'> & {
+  readonly id: string
+  readonly flaw?: string
 }
 
 /** Has the activity only if its owner has answered. */
@@ -41,12 +49,26 @@ export interface ObjectSummary extends Partial<ObjectActivity> {
 /** Yields pages, in the order of the ids. Wakes no object. */
 export async function* listObjects(
   parts: Parts,
-  isWanted: (row: ObjectRow) => boolean,
+  isWanted: (row: ListedObject) => boolean,
 ): AsyncGenerator<ObjectSummary[]> {
   for await (const { entries } of pagesOf(parts.member.engine, objectPrefix)) {
-    const rows = entries.map((entry) => ({ id: entry.key.slice(objectPrefix.length), ...objectOf(entry) }))
+    const rows = entries.map((entry) => listedObjectOf(entry))
     yield await Promise.all(rows.filter(isWanted).map((row) => summaryOf(parts, row)))
   }
+}
+
+/** For a listing. Undefined if the object has no state yet. */
+export async function summaryOfObject(parts: Parts, id: string): Promise<ObjectSummary | undefined> {
+  const entry = await parts.member.engine.get(objectKeyOf(id))
+  return entry && (await summaryOf(parts, listedObjectOf(entry)))
+}
+
+/** An object whose row cannot be read is listed with that as its problem. */
+function listedObjectOf(entry: Entry): ListedObject {
+  const id = entry.key.slice(objectPrefix.length)
+  const flaw = flawOf(() => objectOf(entry))?.message
+  if (flaw === undefined) return { id, ...objectOf(entry) }
+  return { id, flaw, path: pathOf(entry), service: '', version: 0, state: new Uint8Array(0), alarms: {} }
 }
 
 /** A state over `stateBytesMax` is not read, and is undefined. */
@@ -90,9 +112,9 @@ async function existing(
   return { id, ...row }
 }
 
-export async function summaryOf({ member, objects }: Parts, row: ObjectRow & { id: string }): Promise<ObjectSummary> {
+async function summaryOf({ member, objects }: Parts, row: ListedObject): Promise<ObjectSummary> {
   const { id, path, service, version, alarms } = row
-  const claim = await readClaim(member.engine, id)
+  const claim = row.flaw === undefined ? await readClaim(member.engine, id) : undefined
   const answer =
     claim &&
     (await objects
@@ -102,12 +124,12 @@ export async function summaryOf({ member, objects }: Parts, row: ObjectRow & { i
   const problem =
     claim !== undefined && answer === undefined
       ? 'its owner does not answer'
-      : problemOf(answer?.running ?? [], alarms, member.clock.wallMs())
+      : (row.flaw ?? problemOf(answer?.running ?? [], alarms, member.clock.wallMs()))
   const sizeBytes = sizeOf(row)
   return { path, service, version, sizeBytes, alarms, owner: claim && memberOf(claim.address), ...answer, problem }
 }
 
-function sizeOf({ state }: ObjectRow): number {
+function sizeOf({ state }: Pick<ObjectRow, 'state'>): number {
   return state instanceof Uint8Array ? state.length : state.sizeBytes
 }
 

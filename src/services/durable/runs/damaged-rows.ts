@@ -52,9 +52,10 @@ const tables: readonly (readonly [prefix: string, holds: string, read: (entry: E
   ['queues/', 'the path of a queue', decodeRow],
   ['queue/', 'the limits of a queue', (entry) => isLimits(entry.key) && decodeRow(entry)],
   ['schedule/row/', 'a schedule', decodeRow],
+  ['object/row/', 'the state of an object', decodeRow],
 ]
 
-/** Reads all rows of runs, queues and schedules. */
+/** Reads all rows of runs, queues, schedules and objects. */
 export async function* unreadableRows(member: Parts['member']): AsyncGenerator<UnreadableRow> {
   const scanner = new Scanner(member)
   for (const [prefix] of tables)

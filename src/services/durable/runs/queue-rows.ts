@@ -63,8 +63,11 @@ export function queuePrefixOf(
 /** The key of a run's index row in its queue, if it has one. */
 export function jobKeyOf(key: string, run: IndexedRun): string | undefined {
   const { module, state } = run
-  const job = run.job ?? (state.kind === 'failed' || state.kind === 'stopped' ? run.formerJob : undefined)
+  const job = run.job ?? run.formerJob
   if (job === undefined || state.kind === 'done' || state.kind === 'cancelled') return undefined
+  // The queue does not hand out a job that has left it to clean up, but still counts it as unfinished.
+  if (run.job === undefined && state.kind !== 'failed' && state.kind !== 'stopped')
+    return `${queuePrefixOf(job.queue, 'waiting')}${sortableNumber(Infinity)}/${key}`
   if (state.kind === 'ready')
     return `${readyPrefixOf(module, job)}${sortableNumber(state.sinceMs)}.${ordinal(job.order)}/${key}`
   const prefix = queuePrefixOf(job.queue, state.kind === 'stopped' ? 'failed' : state.kind)

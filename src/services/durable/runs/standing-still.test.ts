@@ -9,7 +9,10 @@ import type { Engine } from '../../../platform/engine.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../simulator/members/world.ts'
 import type { ModuleFactory } from '../../../simulator/running/virtual-worker.ts'
+import { listTopics } from '../../coordination/topics/client.ts'
+import { topicTable } from '../../coordination/topics/inspect.ts'
 import type { System } from '../../system.ts'
+import { listObjects } from '../objects/inspect.ts'
 import { describeQueue } from '../queues/client.ts'
 import type { Step } from '../replay/step.ts'
 import type { RunHandle, StartedRun, StartOptions, StepDescription } from '../types.ts'
@@ -218,6 +221,8 @@ describe('a job that waits in its queue', () => {
         await system.queue(queue).pause()
         await reaches(job, 'ready')
         if (code === 'cancelled') await job.cancel()
+        while (calls.length === 0) await world.sleep(50)
+        assert.equal((await system.queue(queue).describe()).waiting, 1)
         await assert.rejects(job.result({ timeoutMs: 10_000 }), { code, message: /^The run/ })
         assert.deepEqual(calls, ['undo', 'undone'])
         assert.equal((await system.queue(queue).describe()).failed, code === 'timed-out' ? 1 : 0)
@@ -365,6 +370,16 @@ describe('a row that cannot be read', () => {
       assert.match((await run.describe()).problem ?? '', /00000001 is missing/)
       assert.equal(await run.cancel({ force: true }), true)
       assert.equal(calls.length, 60)
+    }))
+
+  it('makes no listing of objects or topics throw', () =>
+    play(async ({ system, engine }) => {
+      await engine.put(`${topicTable.prefix}id/`, garbage)
+      assert.match((await all(listTopics(system.internals.member)))[0]?.path ?? '', /unreadable row/)
+      await engine.put('object/row/id', garbage)
+      const [listed] = (await all(listObjects(system.internals, () => true))).flat()
+      assert.match(listed?.problem ?? '', /object\/row\/id is malformed/)
+      assert.equal(await removeDamagedRow(system.internals, 'object/row/id'), true)
     }))
 
   it('makes no listing of queues throw', () =>
