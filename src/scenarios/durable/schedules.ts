@@ -88,13 +88,15 @@ class SchedulesRun extends SystemRun {
     return async (policy, { plannedAtMs: atMs }) => {
       const step = durableStep()
       const name = `${policy} at ${atMs}`
+      const onEnd = (): void => void this.#spans.set(name, { policy, atMs, hasEnded: true })
       try {
         await step('begin', () => this.#onBegin(name, policy, atMs))
         await step.sleep('work', 4_000)
-      } finally {
-        await step('clean up', () => {
-          this.#spans.set(name, { policy, atMs, hasEnded: true })
-        })
+        await step('end', onEnd)
+      } catch (error) {
+        // A cancellation can also hit the last step before it begins, so a `finally` would not do.
+        await step('clean up', onEnd)
+        throw error
       }
     }
   }
