@@ -25,7 +25,7 @@ export const folders: readonly string[] = [
   ...inside('services/coordination', ['locks', 'leaders', 'topics', 'groups']),
   'services/compute/bundles',
   ...inside('services/compute', ['faults', 'keeper']),
-  ...inside('services/durable', ['replay', 'runs', 'queues', 'schedules', 'objects']),
+  ...inside('services/durable', ['replay', 'runs', 'queues', 'schedules', 'objects', 'work']),
   ...['services/files', 'services', 'simulator', 'scenarios', 'lab'],
   ...[
     'os',

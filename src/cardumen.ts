@@ -17,12 +17,23 @@ export { jobSignal, reportProgress } from './os/workers/current-job.ts'
 export { step } from './node/jobs/step.ts'
 export type {
   ChildOptions,
+  CurrentRun,
   Received,
   ReceiveOptions,
   Step,
   StepContext,
   StepOptions,
 } from './services/durable/replay/step.ts'
+export {
+  defineWork,
+  type ServedWork,
+  type ServeWorkOptions,
+  type Work,
+  type WorkClient,
+  type WorkDefinition,
+  type WorkFunction,
+  type WorkOptions,
+} from './services/durable/work/interface.ts'
 export type { GeneratorCall } from './base/generator-call.ts'
 export type {
   ChangeContext,

@@ -27,9 +27,14 @@ export async function measureFunctions(context: Context): Promise<SuiteResult> {
   await using stack = new AsyncDisposableStack()
   progress.say('filling the log')
   const ours = await startMembers(stack, join(diskFolder, 'functions'), PROCESSES)
-  for (let runs = 0; runs < RUNS_TO_FILL_LOG; ) runs += (await load(ours, 1_000)).runs
+  const byName = await startMembers(stack, join(diskFolder, 'by-name'), PROCESSES, true)
+  for (const members of [ours, byName])
+    for (let runs = 0; runs < RUNS_TO_FILL_LOG; ) runs += (await load(members, 1_000)).runs
   progress.say('starting the peers')
-  const contenders = new Map<string, Processes>([['Cardumen', ours]])
+  const contenders = new Map<string, Processes>([
+    ['Cardumen', ours],
+    ['by name', byName],
+  ])
   const skipped: string[] = []
   for (const [name, start] of Object.entries({ DBOS: startDbos, Restate: startRestate })) {
     const started = await start(stack, context)
@@ -49,6 +54,13 @@ export async function measureFunctions(context: Context): Promise<SuiteResult> {
       unit: '/s',
       value: ({ perSecond }) => perSecond,
       bound: { atLeast: 3_000 },
+      peers: Object.entries(PEERS),
+    }),
+    figure(rounds, 'by name', {
+      what: 'the same, by name',
+      unit: '/s',
+      value: ({ perSecond }) => perSecond,
+      floor: ['Cardumen', { atLeast: 1 }],
       peers: Object.entries(PEERS),
     }),
     figure(rounds, 'Cardumen', {

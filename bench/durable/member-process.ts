@@ -1,5 +1,6 @@
 /** A member with one job thread, which also starts runs. */
-import { join } from '../../src/cardumen.ts'
+import { defineWork, join } from '../../src/cardumen.ts'
+import { twoSteps } from '../../test/durable/fixtures/measured.ts'
 import { answer, childArgument } from '../harness/answer.ts'
 import { median } from '../harness/statistics.ts'
 import { type ContenderMethods, contenderMethods } from './contender.ts'
@@ -16,14 +17,18 @@ export type MemberMethods = ContenderMethods & {
 const STARTS_IN_FLIGHT = 50
 const WAKES = 11
 
-const system = await join({ home: childArgument<string>() })
-await system.offerRun({ threads: 1 })
+const { home, isByName } = childArgument<{ home: string; isByName: boolean }>()
+const system = await join({ home })
+const named = defineWork('measured', { twoSteps })
+await (isByName ? system.serve(named) : system.offerRun({ threads: 1 }))
 const work = system.import<typeof import('../../test/durable/fixtures/measured.ts')>(
   new URL('../../test/durable/fixtures/measured.ts', import.meta.url),
 )
 
+const measured = isByName ? system.open(named).twoSteps : work.twoSteps
+
 const methods: MemberMethods = {
-  ...contenderMethods(async (key, input) => (await work.twoSteps.with({ key }).start(input)).result()),
+  ...contenderMethods(async (key, input) => (await measured.with({ key }).start(input)).result()),
   joined: () => true,
   loadModule: () => work.load.with({ on: system.name })(),
   async startStuck(count) {

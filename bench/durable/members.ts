@@ -2,8 +2,8 @@
 import { Remote } from '../harness/remote.ts'
 import type { MemberMethods } from './member-process.ts'
 
-export async function startMember(home: string): Promise<Remote<MemberMethods>> {
-  const member = new Remote<MemberMethods>(new URL('./member-process.ts', import.meta.url), home)
+export async function startMember(home: string, isByName = false): Promise<Remote<MemberMethods>> {
+  const member = new Remote<MemberMethods>(new URL('./member-process.ts', import.meta.url), { home, isByName })
   await member.request('joined', null)
   return member
 }
@@ -12,6 +12,7 @@ export function startMembers(
   stack: AsyncDisposableStack,
   home: string,
   count: number,
+  isByName = false,
 ): Promise<Remote<MemberMethods>[]> {
-  return Promise.all(Array.from({ length: count }, async () => stack.use(await startMember(home))))
+  return Promise.all(Array.from({ length: count }, async () => stack.use(await startMember(home, isByName))))
 }

@@ -52,7 +52,7 @@ export function decodeMessage(bytes: Uint8Array): unknown {
 export function argumentsOf(run: RunHistory, cancel: CancelReason | undefined): readonly unknown[] {
   const { key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, isUntouched } = run
   const usual = [key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, cancel, isUntouched]
-  usual.push(run.executionId, run.isAwaited, run.generation, run.resumes)
+  usual.push(run.executionId, run.isAwaited, run.generation, run.resumes, run.attempt)
   return usual
 }
 
@@ -72,6 +72,7 @@ export function historyOf(args: readonly unknown[]): RunHistory {
     isAwaited: args[10],
     generation: args[11],
     resumes: args[12],
+    attempt: args[13],
   } as RunHistory
 }
 

@@ -38,6 +38,8 @@ export type StepEntry = StepIdentity & { readonly atMs: number } & (
         readonly kind: 'child'
         readonly key: string
         readonly functionName: string
+        /** Set for a function of another work. */
+        readonly module?: string
         readonly value: Uint8Array
         /** The queue is named by its path. */
         readonly settings?: JobSettings
@@ -96,6 +98,8 @@ export interface RunHistory {
   readonly isUntouched?: boolean | undefined
   /** A parent awaits it, and may undo its work when it has ended. */
   readonly isAwaited?: boolean | undefined
+  /** Of a run with `attempts`, from the second on. */
+  readonly attempt?: number | undefined
   /** How often the run has continued as a new one. */
   readonly generation?: number | undefined
   /** The number under which a thread may keep the function when it only waits. */

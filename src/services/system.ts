@@ -34,6 +34,7 @@ import type { Random } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
 import { sleep } from '../kernel/sleep.ts'
 import { messageOf } from '../base/thrown.ts'
+import { isWork, type ServedWork, type ServeWorkOptions, type Work, type WorkClient } from './durable/work/interface.ts'
 import type { Directory } from './naming/directory/client.ts'
 import { directoryIdentity } from './naming/directory/interface.ts'
 import { mayBeFile } from './naming/file-objects.ts'
@@ -187,6 +188,11 @@ export class System implements AsyncDisposable {
   }
 
   /**
+   * Executes runs of a work in this process, on this thread, whichever member has started them.
+   * @throws CardumenError `closed`, `option-invalid`, and what the engine throws.
+   */
+  serve(work: Work, options?: ServeWorkOptions): Promise<ServedWork>
+  /**
    * Serves a service from this process, under a name if one is given. A service with `state` has no name: this member
    * becomes one of the owners of its durable objects.
    * @throws CardumenError `closed`, `name-invalid` (also for an identity that is reserved for the system),
@@ -197,9 +203,15 @@ export class System implements AsyncDisposable {
     handlers: IfState<Schema, ObjectHandlers<Ops, NoInfer<Schema>>, Handlers<Ops>>,
     options?: IfState<Schema, ObjectServeOptions, ServeOptions>,
   ): Promise<IfState<Schema, ServedObjects, Served>>
-  async serve(service: Service, handlers: object, options?: ServeOptions & ObjectServeOptions): Promise<ServedObjects> {
-    if (hasState(service)) {
-      const objects = await this.#wiring.objects.serve(service, handlers, options)
+  async serve(
+    service: Service | Work,
+    handlers?: object,
+    options?: ServeOptions & ObjectServeOptions,
+  ): Promise<ServedObjects> {
+    if (isWork(service) || hasState(service)) {
+      const objects = await (isWork(service)
+        ? this.#wiring.serveWork(service, handlers)
+        : this.#wiring.objects.serve(service, handlers as object, options))
       if (this.#machine.copy !== undefined) await this.services.reportReady()
       return objects
     }
@@ -278,6 +290,8 @@ export class System implements AsyncDisposable {
     return this.#wiring.objects.transactions.run(work, options)
   }
 
+  /** Starts runs of a work, which any member that serves it executes. */
+  open<Functions extends Work>(work: Functions): WorkClient<Functions>
   /** A typed client for a durable object. Its first call creates a path that does not exist. */
   open<Ops extends Operations>(service: ObjectService<Ops>, target: string | Capability): ObjectClient<Ops>
   /**
@@ -285,7 +299,8 @@ export class System implements AsyncDisposable {
    * the object of a capability. Default: the name of the service. Nothing is sent before its first call.
    */
   open<Ops extends Operations>(service: Service<Ops>, ...given: readonly [target?: string | Capability]): Client<Ops>
-  open(service: Service, ...given: readonly [target?: string | Capability]): object {
+  open(service: Service | Work, ...given: readonly [target?: string | Capability]): object {
+    if (isWork(service)) return this.#wiring.openWork(service)
     // An `undefined` that is given, such as a missing capability, must not open a name.
     const target = given.length === 0 ? service.name : (given[0] as string | Capability)
     const { tracer } = this.#member

@@ -20,6 +20,9 @@ import { Faults } from './compute/faults/client.ts'
 import { type OfferOptions, RunServer } from './compute/server.ts'
 import { Contents } from './contents/client.ts'
 import { contentHandlers } from './contents/server.ts'
+import { workClient } from './durable/work/client.ts'
+import type { ServedWork, ServeWorkOptions, Work } from './durable/work/interface.ts'
+import type { serveWork, WorkParts } from './durable/work/server.ts'
 import type { FileStore } from './files/client.ts'
 import type { Measurements } from './members/status/interface.ts'
 import { measurerOf } from './members/status/measurer.ts'
@@ -55,6 +58,10 @@ export interface SystemEnvironment extends BundleEnvironment {
   readonly Wiring: typeof Wiring
   /** Left out on a host, which loads it at its first use of a file. */
   readonly FileStore?: typeof FileStore
+  /** Left out on a host, which loads it when it first serves a work. */
+  readonly serveWork?: typeof serveWork
+  /** Makes `jobSignal` work for the functions of a work. Left out in a simulation. */
+  readonly runAsJob?: WorkParts['runAsJob']
   /** Left out in a simulation. */
   readonly openLocalFile?: OpenLocalFile
   readonly workers: Workers
@@ -208,6 +215,17 @@ export class Wiring {
 
   get waiting(): WaitQueues {
     return (this.#waitQueues ??= new WaitQueues(this.member))
+  }
+
+  openWork(work: Work): object {
+    return workClient(this.runs, work)
+  }
+
+  async serveWork(work: Work, options: ServeWorkOptions | undefined): Promise<ServedWork> {
+    const { member, runner, queues } = this
+    const { serveWork: serve = (await import('./durable/work/server.ts')).serveWork, runAsJob = (_, run) => run() } =
+      this.#machine
+    return await serve({ member, runner, runAsJob, queueIdOf: (path) => queues.idOf(path) }, work, options)
   }
 
   fileStore(): Promise<FileStore> {

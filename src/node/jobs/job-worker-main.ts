@@ -11,7 +11,7 @@
  */
 import * as nodeModule from 'node:module'
 import { parentPort, setEnvironmentData, workerData } from 'node:worker_threads'
-import type { ReplayEnd } from '../../platform/journal.ts'
+import { endExecution } from '../../services/durable/replay/execution-span.ts'
 import type { Replayer } from '../../services/durable/replay/replayer.ts'
 import { sharedByCopies, stepScopeKey, stepTracerKey } from '../../services/durable/replay/step.ts'
 import {
@@ -31,7 +31,7 @@ import { assert } from '../../base/assert.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { toUtf8 } from '../../base/text.ts'
 import { isGeneratorFunction } from '../../base/generator-call.ts'
-import { decode, encode } from '../../base/codec/codec.ts'
+import { encode } from '../../base/codec/codec.ts'
 import { parcel, unpackParcels } from '../../base/parcels.ts'
 import type { Parcel } from '../../base/parcels.ts'
 import { take } from '../../os/workers/claims.ts'
@@ -335,14 +335,6 @@ function execute(job: ThreadJob, module: ProgramModule, target: ProgramFunction,
   currentJob.run(job.running, () =>
     span === undefined ? replayer.start(target) : span.run(() => replayer.start(target)),
   )
-}
-
-function endExecution(span: Span, ending: ReplayEnd): void {
-  span.set('cardumen.run.outcome', ending.kind)
-  if (ending.kind === 'failed' || ending.kind === 'cancelled') span.fail(decode(ending.value))
-  else if (ending.kind === 'stopped')
-    span.fail(new CardumenError('run-stopped', ending.message, { executed: 'unknown' }))
-  else span.end()
 }
 
 function answer(job: ThreadJob, { status, reply }: Answer): void {

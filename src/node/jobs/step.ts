@@ -6,6 +6,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { textOf } from '../../base/thrown.ts'
 import {
   BodyScope,
+  type CurrentRun,
   sharedByCopies,
   type Step,
   type StepContext,
@@ -18,7 +19,9 @@ const scope = (sharedByCopies[stepScopeKey] ??= new AsyncLocalStorage<Step | Bod
 
 /** Names a step of a durable function, whose outcome is recorded. Outside of a run it rejects with `not-durable`. */
 export const step: Step = (name, body, options) =>
-  inRun(name, (own) => own(name, typeof body === 'function' ? bound(name, body) : body, options))
+  inRun(name, (own) => own(name, typeof body === 'function' ? bound(own, name, body) : body, options))
+step.run = undefined as never
+Object.defineProperty(step, 'run', { get: currentRun, enumerable: false })
 step.sleep = (name, durationMs) => inRun(name, (own) => own.sleep(name, durationMs))
 step.receive = (name, schema, options) => inRun(name, (own) => own.receive(name, schema, options))
 step.receiveAny = (name, schemas, options) => inRun(name, (own) => own.receiveAny(name, schemas, options))
@@ -29,6 +32,13 @@ step.with = (options) => ({
   call: (name, target, ...args) => inRun(name, (own) => own.with(options).call(name, target, ...args)),
   start: (name, target, ...args) => inRun(name, (own) => own.with(options).start(name, target, ...args)),
 })
+
+function currentRun(): CurrentRun {
+  const current = scope.getStore()
+  const run = (typeof current === 'object' ? current.step : typeof current === 'function' ? current : undefined)?.run
+  if (run !== undefined) return run
+  throw new CardumenError('not-durable', 'step.run was read outside of a durable run: call the function with start.')
+}
 
 function inRun<Result>(name: string, ask: (own: Step) => Promise<Result>): Promise<Result> {
   const current = scope.getStore()
@@ -41,10 +51,14 @@ function inRun<Result>(name: string, ask: (own: Step) => Promise<Result>): Promi
 }
 
 /** The body begins in a later turn, but sees the asynchronous context of the code that asked for it. */
-function bound<Result>(name: string, body: (context: StepContext) => Result): (context: StepContext) => Result {
+function bound<Result>(
+  own: Step,
+  name: string,
+  body: (context: StepContext) => Result,
+): (context: StepContext) => Result {
   const asker = new AsyncResource('cardumen step')
   return (context) =>
-    asker.runInAsyncScope(() => scope.run(new BodyScope(name, context), () => attempt(name, body, context)))
+    asker.runInAsyncScope(() => scope.run(new BodyScope(name, context, own), () => attempt(name, body, context)))
 }
 
 /** Each attempt has a span. A step that is replayed has none, because its body does not run. */

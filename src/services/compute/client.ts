@@ -35,6 +35,7 @@ import type { FunctionCaller, ImportOptions, RemoteCallOptions } from './jobs/re
 import { type ProgramOptions, RemoteProgram, type StreamOptions } from './programs/remote-program.ts'
 import { doubt, loadTimeoutMs, JobServer, JobServers } from './jobs/job-servers.ts'
 
+export { JobExecution, type RunJob } from './jobs/execution.ts'
 export { ExpectedVersion } from './jobs/expected-version.ts'
 export {
   type Callable,

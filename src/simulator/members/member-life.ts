@@ -8,6 +8,7 @@
 import { Cron } from 'croner'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { Member, type MemberPlatform } from '../../kernel/member.ts'
+import { serveWork } from '../../services/durable/work/server.ts'
 import { FileStore } from '../../services/files/client.ts'
 import { System } from '../../services/system.ts'
 import { Wiring } from '../../services/wiring.ts'
@@ -183,6 +184,7 @@ export class MemberLife {
           Cron,
           Groups,
           FileStore,
+          serveWork,
           threadsDefault: threadsOfMember,
           freeMegabytes: () => freeMegabytes,
           processStatus: () => ({

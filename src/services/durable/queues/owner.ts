@@ -18,9 +18,11 @@ import { pause } from '../../../store/retry.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import {
   afterMemberLoss,
+  type KnownRunner,
   readRun,
   runnerKeyOf,
   type Runners,
+  takesQueue,
   unfinishedRun,
   unlessUnreadable,
   untilFinished,
@@ -63,9 +65,11 @@ interface NewBatch {
 interface Taker {
   readonly address: Address
   readonly modules: ReadonlySet<string>
+  readonly limits: KnownRunner['limits']
   /** By module, the batch that is being filled. */
   readonly filling: Map<string, NewBatch>
-  room: number
+  /** The jobs in its batches. */
+  held: number
 }
 
 export interface OwnerParts {
@@ -206,7 +210,7 @@ class Owner {
     const state = this.#state
     const { rate } = state.limits
     const takers = this.#takers(nowMs)
-    const canRun = (module: string): boolean => takers.some(({ room, modules }) => room > 0 && modules.has(module))
+    const canRun = (module: string): boolean => takers.some((taker) => this.#roomOf(taker, module) > 0)
     const batches: NewBatch[] = []
     for (let left = rate === undefined ? Infinity : startsLeft(this.#starts, rate, nowMs); left > 0; ) {
       const work = state.next(canRun)
@@ -241,24 +245,27 @@ class Owner {
     const rests = this.#restsUntilMs
     for (const [address, untilMs] of rests) if (untilMs <= nowMs) rests.delete(address)
     const takers = new Map<Address, Taker>()
-    for (const { address, modules } of runners.all()) {
+    for (const { address, modules, limits } of runners.all()) {
       if (member.isSilent(address)) rests.set(address, nowMs + restMs)
-      if (!rests.has(address)) takers.set(address, { address, modules, filling: new Map(), room: runnerJobsMax })
+      if (!rests.has(address)) takers.set(address, { address, modules, limits, filling: new Map(), held: 0 })
     }
     for (const [mark, jobs] of this.#state.batches) {
       const taker = takers.get(parseBatchMark(mark).runner)
-      if (taker !== undefined) taker.room -= jobs.size
+      if (taker !== undefined) taker.held += jobs.size
     }
     const all = [...takers.values()]
     return [...all.splice(this.#rotation % all.length), ...all]
   }
 
+  #roomOf({ modules, limits, held }: Taker, module: string): number {
+    if (!modules.has(module) || !takesQueue(limits[module], this.#parts.id)) return 0
+    return Math.min(runnerJobsMax, limits[module]?.concurrency ?? Infinity) - held
+  }
+
   /** Takes the room for one job from the runner that has most. */
   #batchFor(module: string, takers: readonly Taker[]): NewBatch {
-    const taker = takers
-      .filter(({ modules }) => modules.has(module))
-      .reduce((best, each) => (each.room > best.room ? each : best))
-    taker.room--
+    const taker = takers.reduce((best, each) => (this.#roomOf(each, module) > this.#roomOf(best, module) ? each : best))
+    taker.held++
     const filling = taker.filling.get(module)
     if (filling !== undefined && filling.jobs.length + filling.kept.length < batchJobsMax) return filling
     const { id, owned } = this.#parts
@@ -301,7 +308,11 @@ class Owner {
   async #write({ mark, module, jobs, kept }: NewBatch, also: readonly Operation[]): Promise<boolean> {
     const { member, id, owned } = this.#parts
     const { runner, batchKey } = parseBatchMark(mark)
-    const batch: Batch = { module, keys: jobs.map((job) => runOfJobKey(job.key)) }
+    const batch: Batch = {
+      module,
+      keys: jobs.map((job) => runOfJobKey(job.key)),
+      ...(also.length > 0 && { isRated: true }),
+    }
     const { succeeded, reads } = await member.engine.transact({
       conditions: [
         owned.fence,

@@ -304,7 +304,7 @@ export class LiveSteps {
     }
   }
 
-  #advanceChild(step: PendingStep, { type, functionName, value, settings }: ChildRequest, atMs: number): void {
+  #advanceChild(step: PendingStep, { type, module, functionName, value, settings }: ChildRequest, atMs: number): void {
     const key = step.latest?.kind === 'child' ? step.latest.key : stepKey(this.#key, step.identity, this.#generation)
     if (step.latest === undefined) {
       const traceContext = this.#context.traceContext()
@@ -315,6 +315,7 @@ export class LiveSteps {
         key,
         functionName,
         value,
+        ...(module !== undefined && { module }),
         ...(settings && { settings }),
         ...(traceContext !== undefined && { traceContext }),
       })

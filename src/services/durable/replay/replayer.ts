@@ -136,6 +136,7 @@ export class Replayer {
       onChange: () => this.#turnSoon(),
     })
     this.step = stepOver({
+      run: { key: history.key, attempt: history.attempt ?? 1 },
       ask: (name, request) => this.#ask(name, request),
       continueAs: (continuation) => this.#onReturned({ continuation }),
       exportNameOf: (target) => this.#thread.exportNameOf(target),
@@ -601,7 +602,7 @@ export class Replayer {
       return this.#end({
         kind: 'stopped',
         entries: this.#writer.takeUnsent(),
-        message: `${fact}. Its code has changed.`,
+        message: `${fact}. Its code has changed, or does not ask for the same steps each time.`,
       })
     const hint = 'Move random numbers, the time and all input and output into steps, and await only steps.'
     this.#fail(new CardumenError('run-diverged', `${fact}. Its code has not changed.`, { executed: 'unknown', hint }))

@@ -18,7 +18,8 @@ import {
   retriesOf,
 } from '../../../platform/job-options.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
-import type { ChildOptions, ReceiveOptions, Step, StepContext, StepOptions } from './step.ts'
+import { workTargetOf } from '../../../platform/work-targets.ts'
+import type { ChildOptions, CurrentRun, ReceiveOptions, Step, StepContext, StepOptions } from './step.ts'
 
 const nameLengthMax = 256
 /** The usual limit for idempotency keys. */
@@ -50,6 +51,7 @@ export interface Call {
 
 export interface ChildRequest extends Call {
   readonly type: 'call' | 'start'
+  readonly module?: string
   readonly settings?: JobSettings
 }
 
@@ -60,6 +62,7 @@ export type StepRequest =
   | { readonly type: 'sleep'; readonly durationMs: number }
 
 export interface StepTaker {
+  readonly run: CurrentRun
   ask(name: string, request: StepRequest): Promise<unknown>
   continueAs(call: Call): void
   exportNameOf(target: unknown): string | undefined
@@ -76,6 +79,7 @@ export function stepOver(taker: StepTaker): Step {
     }
   }
   const step: Step = (name, body, options) => ask(name, () => bodyRequest(name, body, options ?? {}))
+  step.run = taker.run
   const sleep: Step['sleep'] = (name, durationMs) => ask(name, () => sleepRequest(name, durationMs))
   const receive: Step['receive'] = (name, schema, options) =>
     ask(name, () => receiveRequest(name, new Map([[name, schema]]), false, options ?? {}))
@@ -174,7 +178,13 @@ function childRequest(
   args: readonly unknown[],
   taker: StepTaker,
 ): ChildRequest {
-  return { type, ...callOf(`step.${type} "${name}"`, target, args, taker) }
+  const subject = `step.${type} "${name}"`
+  const work = workTargetOf(target)
+  if (work === undefined) return { type, ...callOf(subject, target, args, taker) }
+  if (work.hasOptions === true)
+    throw invalidOption(`The function of ${subject}`, 'one with options', 'without them: use step.with')
+  const { module, functionName } = work
+  return { type, module, functionName, value: taker.encode(args, `The arguments of ${subject}`) }
 }
 
 function callOf(subject: string, target: unknown, args: readonly unknown[], taker: StepTaker): Call {
@@ -182,7 +192,7 @@ function callOf(subject: string, target: unknown, args: readonly unknown[], take
   if (functionName === undefined)
     throw new CardumenError(
       'function-unknown',
-      `The function of ${subject} is not an export of the run's module: export or re-export it there.`,
+      `The function of ${subject} is not an export of the run's module, or a function of its work: add it there.`,
     )
   return { functionName, value: taker.encode(args, `The arguments of ${subject}`) }
 }

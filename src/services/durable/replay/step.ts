@@ -45,10 +45,19 @@ export interface ChildOptions extends JobOptions {
   readonly queue?: string | undefined
 }
 
+/** What a function can know of its own run. */
+export interface CurrentRun {
+  readonly key: string
+  /** Counts from 1, and only grows for a run with `attempts`. A replay sees the latest, so use it only inside steps. */
+  readonly attempt: number
+}
+
 /** The type of `step`, which records what a durable function does, so that a replay does not repeat it. */
 export interface Step {
   /** Runs `body` and records its outcome. When the run continues elsewhere, the record is returned instead. */
   <Result>(name: string, body: (context: StepContext) => Result, options?: StepOptions): Promise<Awaited<Result>>
+  /** The run of this function or body. @throws CardumenError `not-durable` outside of a run. */
+  run: CurrentRun
   /** Waits without holding a thread or a process. */
   sleep(name: string, durationMs: number): Promise<void>
   /** Takes the oldest message of this name. Throws `input-refused` if it does not match the schema. */
@@ -84,8 +93,11 @@ export interface Step {
 export class BodyScope {
   readonly name: string
   readonly context: StepContext
+  /** The steps of its run. */
+  readonly step: Step
 
-  constructor(name: string, context: StepContext) {
+  constructor(name: string, context: StepContext, step: Step) {
+    this.step = step
     this.name = name
     this.context = context
   }

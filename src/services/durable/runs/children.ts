@@ -61,6 +61,7 @@ export async function startOfChild(
   parent: StoredRun,
   {
     key,
+    module = parent.row.module,
     functionName,
     value,
     type,
@@ -69,7 +70,7 @@ export async function startOfChild(
     traceContext = parent.row.traceContext,
   }: Extract<Entry, { kind: 'child' }>,
 ): Promise<RunChange> {
-  const { module, retentionMs } = parent.row
+  const { retentionMs } = parent.row
   const input = await stores.contents.store(value, runKeyOf(key))
   const link = { key: parent.key, awaits: type === 'call', id: runIdOf(parent.row) }
   const resolved = settings && (await stores.starts.resolve(settings, stores.closed))

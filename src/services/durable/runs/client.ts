@@ -10,6 +10,7 @@ import { showCallSite } from '../../../base/call-site.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import { checkOneOf, warnOfUnknownOptions } from '../../../base/options.ts'
 import { runSpan, type Span, within } from '../../../platform/tracer.ts'
+import { workNameOf } from '../../../platform/work-targets.ts'
 import type { RemoteTarget } from '../../compute/client.ts'
 import { firstRow, startOf } from './changes.ts'
 import { removeDamagedRun } from './damaged-rows.ts'
@@ -28,7 +29,7 @@ import {
   type RunRow,
   type StoredRun,
 } from './rows.ts'
-import type { FirstOwner, Runners } from './runners.ts'
+import { type FirstOwner, type Runners, takesQueue } from './runners.ts'
 import { type PlannedStart, type Started, type StartParts, Starts } from './starts.ts'
 import { cancelRun, retryRun } from './cancel-and-retry.ts'
 import { describeRun, storedProblemOf, summariesOf } from './inspect.ts'
@@ -51,7 +52,9 @@ export { repairIndexRows } from './index-repair.ts'
 export { dispatcherAmong } from './dispatcher.ts'
 export { flawOf, readableRunOf, readRun, runKeyOf, scoped, type StoredRun, unlessUnreadable } from './rows.ts'
 export { unfinishedRun, untilFinished } from './unfinished.ts'
-export { runnerKeyOf, Runners } from './runners.ts'
+export type { LocalWork } from './owned-run.ts'
+export { Slots } from './slots.ts'
+export { type KnownRunner, runnerKeyOf, Runners, takesQueue } from './runners.ts'
 export type { Destination, PlannedStart, RunTemplate, Starts } from './starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
 
@@ -253,20 +256,28 @@ export class DurableClient implements Runs {
   }
 
   /** Why the run cannot continue; undefined if it can, or has ended. */
-  async problemOf({ state, module }: Pick<RunRow, 'state' | 'module'>): Promise<string | undefined> {
+  async problemOf({ state, module, job }: Pick<RunRow, 'state' | 'module' | 'job'>): Promise<string | undefined> {
     const { member } = this.#parts
     if (hasEnded(state)) return undefined
     const stored = storedProblemOf({ state })
     if (stored !== undefined) return stored
     if (state.kind === 'running' && member.members().some(({ address }) => address === state.owner)) return undefined
-    return await this.problemOfModule(module)
+    return await this.problemOfModule(module, job?.queue)
   }
 
   /** Why no member can take runs of the module; undefined if one can. */
-  async problemOfModule(module: string): Promise<string | undefined> {
+  async problemOfModule(module: string, queue?: string): Promise<string | undefined> {
     const { member, versions, runners } = this.#parts
     await runners.start()
     const hasRunner = runners.of(module).length > 0
+    const work = workNameOf(module)
+    if (work !== undefined) {
+      if (!hasRunner) return `No live member can take it: none serves the work ${work}.`
+      const isChosen = queue === undefined || runners.of(module).some(({ limits }) => takesQueue(limits[module], queue))
+      return isChosen
+        ? undefined
+        : `No live member can take it: none that serves the work ${work} has its queue in "queues".`
+    }
     if (hasRunner && member.engine.isRemote === true) return undefined
     // Members notice an edited file only when they next need it, but on one machine they read the same disk as this one.
     const code = await versions.current(module).catch((error: unknown) => {

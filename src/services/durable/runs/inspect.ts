@@ -193,7 +193,7 @@ export interface IndexedRun {
   /** The last members that were seen to work on it, in order. */
   readonly members: readonly string[]
   /** What decides whether it is stuck; undefined once it has ended. Runs with the same `id` get the same answer. */
-  readonly situation: (Pick<RunRow, 'state' | 'module'> & { readonly id: string }) | undefined
+  readonly situation: (Pick<RunRow, 'state' | 'module' | 'job'> & { readonly id: string }) | undefined
 }
 
 export function indexedRunOf(entry: Entry, before?: IndexedRun): IndexedRun {
@@ -225,7 +225,9 @@ export function indexedRunOf(entry: Entry, before?: IndexedRun): IndexedRun {
     queue: (job ?? formerJob)?.queue,
     awaiter: parent?.awaits === true ? parent.key : undefined,
     members: members.filter((member, at) => members.indexOf(member, at + 1) < 0).slice(-membersPerRunMax),
-    situation: isEnded ? undefined : { state, module, id: `${state.kind} ${module} ${causeOf(state)}` },
+    situation: isEnded
+      ? undefined
+      : { state, module, job, id: `${state.kind} ${module} ${job?.queue} ${causeOf(state)}` },
   }
 }
 

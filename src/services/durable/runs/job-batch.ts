@@ -22,7 +22,8 @@ import type { Code, RunContext } from './owned-run.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import { readableRunOf, readRunEntries, type RunRow, type StoredRun } from './rows.ts'
 import type { RunTable } from './run-table.ts'
-import { runnerKeyOf } from './runners.ts'
+import { runnerKeyOf, takesQueue } from './runners.ts'
+import type { Slots } from './slots.ts'
 
 /** A job is claimed after this long, plus 1 ms for each run on this member: a backlog must not cause more writes. */
 const unclaimedMsMin = 100
@@ -30,6 +31,8 @@ const unclaimedMsMin = 100
 const threadStartMs = 1_000
 /** Jobs that this member could not take go back after this long, since they may well be handed to it again. */
 const refusalMs = 100
+/** A job waits this long for a slot of its work, and then goes back to its queue, where another worker may take it. */
+const slotWaitMs = 1_000
 const largeBatchJobsMin = 32
 
 export class JobBatch {
@@ -54,12 +57,19 @@ export class JobBatch {
    * Resolves when each job has ended, is claimed, or is left for the queue to hand out again.
    * @throws CardumenError if this member has ended.
    */
-  async execute({ module, keys }: Batch, handedAt: Revision): Promise<void> {
+  async execute({ module, keys, isRated }: Batch, handedAt: Revision): Promise<void> {
     const { member, engine, closed } = this.#context
     const entries = await retryInBackground(member.clock, closed, () => readRunEntries(engine, keys))
     const code = await this.#context.codeOf(module)
     await member.ownership.whenHeld(closed)
     if (code === undefined) this.#hasRefused = true
+    else if (code.slots !== undefined)
+      await this.#claimInTurn(
+        entries.filter(({ revision }) => revision < handedAt),
+        code,
+        code.slots,
+        isRated === true,
+      )
     else {
       this.#code = code
       for (const entry of entries) if (entry.revision < handedAt) this.#begin(entry, code)
@@ -81,9 +91,31 @@ export class JobBatch {
     for (const run of this.#unclaimed.keys()) if (run.key === key) this.#claim(run, this.#code)
   }
 
-  #begin(entry: Entry, code: Code): void {
+  /** Jobs that wait would begin together later, which a queue with a rate must not allow. */
+  async #claimInTurn(entries: readonly Entry[], code: Code, slots: Slots, isRated: boolean): Promise<void> {
+    await Promise.all(
+      entries.map(async (entry) => {
+        const run = this.#admitted(entry, code)
+        if (run === undefined) return
+        const isTaken =
+          (await slots.take(run.key, isRated ? 0 : slotWaitMs)) && (await this.#table.takeJob(run, code, undefined))
+        if (!isTaken && !this.#table.has(run.key)) slots.release(run.key)
+        this.#hasRefused ||= !isTaken
+      }),
+    )
+  }
+
+  #admitted(entry: Entry, { limits }: Code): StoredRun | undefined {
     const run = readableRunOf(entry)
-    if (run?.row.state.kind !== 'ready' || !this.#table.hasRoom) return void (this.#hasRefused = true)
+    if (run?.row.state.kind === 'ready' && this.#table.hasRoom && takesQueue(limits, run.row.job?.queue ?? ''))
+      return run
+    this.#hasRefused = true
+    return undefined
+  }
+
+  #begin(entry: Entry, code: Code): void {
+    const run = this.#admitted(entry, code)
+    if (run === undefined) return
     const { input, functionName, deadlineAtMs, traceContext } = run.row
     if (!(input instanceof Uint8Array) || this.#needsOwner(run.row) || this.#rung.has(run.key))
       return this.#claim(run, code)
@@ -100,6 +132,7 @@ export class JobBatch {
       isCodeChanged: false,
       isUnclaimed: true,
       isUntouched: true,
+      attempt: run.row.failures && run.row.failures.count + 1,
       valueBytesMax: contentBytesMax,
     }
     const early = new EarlyExecution(this.#context.execute, request, (end) => this.#onEvent(run, code, end))

@@ -18,6 +18,7 @@ import type {
 } from '../../../platform/journal.ts'
 import { cancellationOf } from '../../../platform/execution-messages.ts'
 import type { JobFailure } from '../../../platform/workers.ts'
+import type { ExpectedVersion } from '../../compute/client.ts'
 import { contentBytesMax } from '../../contents/interface.ts'
 import {
   afterFailure,
@@ -34,15 +35,30 @@ import { unreadOf } from './messages.ts'
 import { hasEnded, isUntouched, type EndedState, type StoredRun } from './rows.ts'
 import { type Parting, type RecordContext, RunRecord } from './run-record.ts'
 import type { RunnerMemory } from './runner-memory.ts'
+import type { WorkerLimits } from './runners.ts'
+import type { Slots } from './slots.ts'
 import { memberLossesOf, memberLossesUnsuspected, trialLeadMs, trialMsOf, type Trials } from './trials.ts'
-import type { CurrentCode } from './versions.ts'
 
 /** When a run is tried again that could not be executed for a reason that may pass. */
 const postponeMs = 2_000
 /** A thread asks once to have its computed imports confirmed. More differences mean that files are being edited. */
 const differencesMax = 3
 
-export type Code = Extract<CurrentCode, { kind: 'here' }>
+/** The code of a module, as this member has it. Only a file has `terms` and `expected`, and only a work has limits. */
+export interface Code {
+  readonly url: string
+  readonly digest: string
+  readonly terms?: string
+  readonly expected?: ExpectedVersion
+  readonly limits?: WorkerLimits
+  readonly slots?: Slots | undefined
+}
+
+/** A work that this member serves; `url` is its module. */
+export interface LocalWork extends Code {
+  readonly limits: WorkerLimits
+  readonly execute: Execute
+}
 
 export interface RunContext extends RecordContext {
   readonly execute: Execute
@@ -172,7 +188,7 @@ export class OwnedRun {
         // This write fails unless the run is still this member's.
         return void (await this.#record.answerBell())
       case 'differs': {
-        const file = code.expected.compare(end.found, 'no')?.file ?? code.url
+        const file = code.expected?.compare(end.found, 'no')?.file ?? code.url
         if (++this.#differences < differencesMax) return
         await this.#setAside([], { state: postponedState(this.#nowMs + postponeMs, `${file} keeps changing.`) })
       }
@@ -249,7 +265,9 @@ export class OwnedRun {
       input,
       journal,
       inbox: [...record.inbox.values()],
-      isCodeChanged: versions.some((version) => version !== code.digest),
+      // The digest of a work does not cover what its functions call.
+      isCodeChanged: versions.some((version) => version !== code.digest || code.terms === undefined),
+      attempt: row.failures && row.failures.count + 1,
       cancel: record.isCancelAsked ? 'cancelled' : undefined,
       valueBytesMax: contentBytesMax,
       isUnclaimed: isUntouched(row),

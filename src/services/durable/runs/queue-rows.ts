@@ -51,6 +51,8 @@ export interface Batch {
   readonly module: string
   /** The keys of the runs. */
   readonly keys: readonly string[]
+  /** Its queue has a rate. */
+  readonly isRated?: true
 }
 
 export function queuePrefixOf(

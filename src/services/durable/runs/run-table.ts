@@ -26,6 +26,7 @@ import {
   type StoredRun,
 } from './rows.ts'
 import { runnerKeyOf, type ToldOutcome } from './runners.ts'
+import type { Slots } from './slots.ts'
 
 interface Claimed {
   readonly run: StoredRun
@@ -34,7 +35,7 @@ interface Claimed {
   readonly wasUntouched: boolean
 }
 
-interface Slot {
+interface Held {
   early: EarlyExecution | undefined
   run: OwnedRun | undefined
   /** The bell can ring before the answer to the claim arrives. */
@@ -42,11 +43,16 @@ interface Slot {
   outcome: Promise<ToldOutcome | undefined> | undefined
 }
 
+/** A run that is offered waits this long for a slot of its work. The dispatcher expects an answer soon after. */
+const offerWaitMs = 300
+
 export class RunTable {
   /** How many jobs this member executes without having claimed them (`job-batch.ts`). */
   unclaimed = 0
   readonly #context: RunContext
-  readonly #slots = new Map<string, Slot>()
+  readonly #entries = new Map<string, Held>()
+  /** By key, the slots of the runs whose work limits its concurrency. */
+  readonly #limited = new Map<string, Slots>()
   #isDraining = false
 
   constructor(context: RunContext) {
@@ -54,7 +60,7 @@ export class RunTable {
   }
 
   get size(): number {
-    return this.#slots.size + this.unclaimed
+    return this.#entries.size + this.unclaimed
   }
 
   get hasRoom(): boolean {
@@ -64,7 +70,7 @@ export class RunTable {
   start(key: string, spec: RunSpec): Promise<boolean> {
     return this.#admit(key, true, async () => {
       const code = await this.#context.codeOf(spec.module)
-      if (code === undefined) return undefined
+      if (code === undefined || !(await this.#takeSlot(key, code, 0))) return undefined
       const row = this.#context.memory.marked(firstRow(spec, this.#context.member.address), code)
       return await this.#claim(key, row, startOf(key, row), code, true)
     })
@@ -74,7 +80,7 @@ export class RunTable {
   take(key: string): Promise<boolean> {
     const { member, engine, memory } = this.#context
     // If the run is here and is offered nevertheless, it may have been taken away from this member.
-    this.#slots.get(key)?.run?.ring()
+    this.#entries.get(key)?.run?.ring()
     return this.#admit(key, false, async () => {
       const run = await readRun(engine, key)
       if (run === undefined) return undefined
@@ -89,6 +95,7 @@ export class RunTable {
         row.job === undefined && isDue(row, member.clock.wallMs()) ? await this.#context.codeOf(row.module) : undefined
       if (code === undefined)
         return row === run.row ? undefined : void (await engine.transact(together(guard, updateOf(run, row))))
+      if (!(await this.#takeSlot(key, code, offerWaitMs))) return undefined
       const claimed = memory.marked({ ...row, state: { kind: 'running', owner: member.address } }, code)
       return await this.#claim(key, claimed, together(guard, updateOf(run, claimed)), code, isUntouched(row))
     })
@@ -99,38 +106,50 @@ export class RunTable {
     const { member, closed, memory } = this.#context
     const { key, row } = run
     // The answer to the write with which this member last gave the job up may still be on its way.
-    for (let slot = this.#slots.get(key); slot !== undefined; slot = this.#slots.get(key)) {
-      slot.run?.ring()
-      await slot.outcome
+    for (let held = this.#entries.get(key); held !== undefined; held = this.#entries.get(key)) {
+      held.run?.ring()
+      await held.outcome
     }
     const versions = row.versions.length > 0 ? row.versions : [code.digest]
     const claimed = memory.marked({ ...row, versions, state: { kind: 'running', owner: member.address } }, code)
-    const claim = (): Promise<Claimed | undefined> =>
-      this.#claim(key, claimed, updateOf(run, claimed), code, isUntouched(row))
+    const claim = async (): Promise<Claimed | undefined> =>
+      (await this.#takeSlot(key, code, offerWaitMs))
+        ? await this.#claim(key, claimed, updateOf(run, claimed), code, isUntouched(row))
+        : undefined
     return await this.#admit(key, false, () => retryInBackground(member.clock, closed, claim), early)
   }
 
+  has(key: string): boolean {
+    return this.#entries.has(key)
+  }
+
   outcome(key: string): Promise<ToldOutcome | undefined> | undefined {
-    return this.#slots.get(key)?.outcome
+    return this.#entries.get(key)?.outcome
   }
 
   ring(key: string): void {
-    const slot = this.#slots.get(key)
-    if (slot?.run !== undefined) slot.run.ring()
-    else if (slot !== undefined) slot.isRung = true
+    const held = this.#entries.get(key)
+    if (held?.run !== undefined) held.run.ring()
+    else if (held !== undefined) held.isRung = true
   }
 
   /** Takes no more runs, and resolves when all are given up. */
   async drain(): Promise<void> {
     this.#isDraining = true
-    for (const { run } of this.#slots.values()) run?.drain()
-    for (const { outcome } of this.#slots.values()) await outcome
+    for (const { run } of this.#entries.values()) run?.drain()
+    for (const { outcome } of this.#entries.values()) await outcome
   }
 
   /** The runs that are left are taken over when this member's lease ends. */
   close(): void {
     this.#isDraining = true
-    for (const { run } of this.#slots.values()) run?.abandon()
+    for (const { run } of this.#entries.values()) run?.abandon()
+  }
+
+  #takeSlot(key: string, { slots }: Code, withinMs: number): boolean | Promise<boolean> {
+    if (slots === undefined) return true
+    this.#limited.set(key, slots)
+    return slots.take(key, withinMs)
   }
 
   async #admit(
@@ -139,36 +158,38 @@ export class RunTable {
     claim: () => Promise<Claimed | undefined>,
     early?: EarlyExecution,
   ): Promise<boolean> {
-    if (this.#slots.has(key) || (!this.hasRoom && early === undefined)) return false
-    const slot: Slot = { early, run: undefined, isRung: false, outcome: undefined }
-    this.#slots.set(key, slot)
+    if (this.#entries.has(key) || (!this.hasRoom && early === undefined)) return false
+    const held: Held = { early, run: undefined, isRung: false, outcome: undefined }
+    this.#entries.set(key, held)
     const claiming = claim().catch(ignoreCardumenError)
-    slot.outcome = this.#hold(key, slot, claiming, isNew)
+    held.outcome = this.#hold(key, held, claiming, isNew)
     return (await claiming) !== undefined
   }
 
   async #hold(
     key: string,
-    slot: Slot,
+    held: Held,
     claiming: Promise<Claimed | undefined>,
     isNew: boolean,
   ): Promise<ToldOutcome | undefined> {
     try {
       const claimed = await claiming
       if (claimed === undefined) return undefined
-      slot.run = new OwnedRun(this.#context, claimed.run, claimed.wasUntouched, slot.early)
-      if (slot.isRung) slot.run.ring()
-      if (this.#isDraining) slot.run.drain()
+      held.run = new OwnedRun(this.#context, claimed.run, claimed.wasUntouched, held.early)
+      if (held.isRung) held.run.ring()
+      if (this.#isDraining) held.run.drain()
       const { startId } = claimed.run.row
-      const end = await slot.run.execute(claimed.code, isNew)
+      const end = await held.run.execute(claimed.code, isNew)
       return startId === undefined ? end : end && { ...end, startId }
     } catch (error) {
       return ignoreCardumenError(error)
     } finally {
-      slot.early?.interrupt()
-      this.#slots.delete(key)
-      // The map's former tables still refer to the slot, and would keep all of the run until V8's next full collection.
-      slot.run = slot.early = slot.outcome = undefined
+      held.early?.interrupt()
+      this.#entries.delete(key)
+      this.#limited.get(key)?.release(key)
+      this.#limited.delete(key)
+      // The map's former tables still refer to the held, and would keep all of the run until V8's next full collection.
+      held.run = held.early = held.outcome = undefined
     }
   }
 

@@ -31,19 +31,33 @@ export interface FirstOwner {
   outcome(key: string): Promise<ToldOutcome | undefined> | undefined
 }
 
+/** What the server of a work has chosen. */
+export interface WorkerLimits {
+  /** The ids of the queues whose jobs it takes. */
+  readonly queues?: readonly string[] | undefined
+  readonly concurrency?: number | undefined
+}
+
 export interface RunnerRow {
   readonly capability: Capability
   /** The modules whose current version it has. Empty while it is leaving. */
   readonly modules: readonly string[]
+  /** By module. */
+  readonly limits?: Readonly<Record<string, WorkerLimits>>
 }
 
 export interface KnownRunner {
   readonly address: Address
   readonly modules: ReadonlySet<string>
+  readonly limits: Readonly<Record<string, WorkerLimits | undefined>>
   readonly client: Client<(typeof Runner)['operations']>
   isUnreachable(): boolean
   /** How many runs it had when it last answered a start, and when it was last sent one. */
   readonly load: { runs: number; askedAtMs: number }
+}
+
+export function takesQueue(limits: WorkerLimits | undefined, queue: string): boolean {
+  return limits?.queues?.includes(queue) ?? true
 }
 
 export function runnerKeyOf(address: Address): string {
@@ -128,13 +142,14 @@ export class Runners {
   /** A row in a later format is ignored. */
   #learn(entry: Pick<Entry, 'key' | 'value'>): void {
     try {
-      const { capability, modules } = decodeRow(entry) as RunnerRow
+      const { capability, modules, limits = {} } = decodeRow(entry) as RunnerRow
       const client = this.#known.get(entry.key)?.client ?? this.#member.open(Runner, capability)
       const address = entry.key.slice(runnerPrefix.length) as Address
       const isUnreachable = (): boolean => this.#member.reach.isUnreachable(address)
       this.#known.set(entry.key, {
         address,
         modules: new Set(modules),
+        limits,
         client,
         isUnreachable,
         load: { runs: 0, askedAtMs: 0 },

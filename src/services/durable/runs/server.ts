@@ -4,23 +4,25 @@
  *
  * A member that offers its threads takes every module whose current version it has. Any other member takes the modules
  * that it has imported, and only while no member offers threads; jobs follow the same rule. Nothing here reads, writes or
- * watches until the system's first run is started.
+ * watches until the system's first run is started, or a work is served. A work goes to the members that serve it.
  */
 import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { signalSource } from '../../../base/signal.ts'
 import { fromUtf8 } from '../../../base/text.ts'
 import { follow, type Following } from '../../../kernel/follow.ts'
 import type { Member } from '../../../kernel/member.ts'
+import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Served } from '../../../kernel/serving.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { Cancel } from '../../../platform/clock.ts'
+import { request } from '../../../store/request.ts'
 import { encodeRow } from '../../../store/rows.ts'
 import type { Contents } from '../../contents/client.ts'
 import { runName, type Threads } from '../../compute/interface.ts'
 import { Dispatcher, dispatcherAmong } from './dispatcher.ts'
 import { durableFeature, Runner, modulePrefix } from './interface.ts'
 import { JobBatches } from './job-batch.ts'
-import type { Code, RunContext } from './owned-run.ts'
+import type { Code, LocalWork, RunContext } from './owned-run.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import { bellPrefixOf, livePrefix } from './rows.ts'
 import { RunTable } from './run-table.ts'
@@ -57,6 +59,8 @@ export class DurableServer {
   readonly #closing = signalSource()
   readonly #offered = new Set<Threads>()
   readonly #importedUrls = new Set<string>()
+  /** By module. If a work is served twice, as after a hot reload, the later counts. */
+  readonly #works = new Map<string, LocalWork>()
   /** The modules of which runs were started, and those of them that this member takes. */
   readonly #modules = new Set<string>()
   #taken: ReadonlySet<string> = new Set()
@@ -69,8 +73,8 @@ export class DurableServer {
   #cancelLook: Cancel | undefined
   #isInUse = false
   #isLeaving = false
-  #isReviewing = false
-  #mustReview = false
+  #lastReview: Promise<void> = Promise.resolve()
+  #isReviewDue = false
 
   constructor(member: Member, options: DurableServerOptions) {
     this.#member = member
@@ -82,7 +86,8 @@ export class DurableServer {
       starts: options.starts,
       closed: this.#closing.signal,
       trials: { current: undefined },
-      execute: (request, events) => this.#threads?.execute(request, events),
+      execute: (run, events) =>
+        (run.terms === undefined ? this.#works.get(run.moduleUrl) : this.#threads)?.execute(run, events),
       codeOf: (module) => this.#codeOf(module),
       memory: new RunnerMemory(),
       warn: (subject, text) => options.warnings?.warnOnce(subject, text),
@@ -90,12 +95,31 @@ export class DurableServer {
     this.#table = new RunTable(this.#context)
     this.#batches = new JobBatches(this.#context, this.#table)
     options.runners.own = this.#table
-    member.onceInUse(durableFeature, () => {
-      this.#isInUse = true
-      member.onServersChanged(runName, () => this.#review())
-      options.runners.changed.add(() => this.#onRunnersChanged())
-      this.#review()
-    })
+    member.onceInUse(durableFeature, () => this.#onInUse())
+  }
+
+  #onInUse(): void {
+    if (this.#isInUse) return
+    this.#isInUse = true
+    this.#member.onServersChanged(runName, () => this.#review())
+    this.#options.runners.changed.add(() => this.#onRunnersChanged())
+    this.#review()
+  }
+
+  /** Resolves when the other members can see that this one takes its runs. @throws CardumenError what the engine throws. */
+  async add(work: LocalWork): Promise<void> {
+    await request(this.#member, { subject: `serve ${work.url}` }, (progress) =>
+      progress.transact({ then: [inUseMark(durableFeature)] }),
+    )
+    this.#works.set(work.url, work)
+    this.#onInUse()
+    this.#review()
+    await this.#lastReview
+  }
+
+  remove(work: LocalWork): void {
+    if (this.#works.get(work.url) === work) this.#works.delete(work.url)
+    this.#review()
   }
 
   onOffered(threads: Threads): void {
@@ -124,17 +148,16 @@ export class DurableServer {
 
   /** Brings this member's row up to date, after any review that is under way. A spurious call is harmless. */
   #review(): void {
-    const isConcerned = this.#offered.size > 0 || this.#importedUrls.size > 0 || this.#served !== undefined
-    if (!this.#isInUse || !isConcerned || this.#closing.signal.aborted) return
-    this.#mustReview = this.#isReviewing
-    if (this.#isReviewing) return
-    this.#isReviewing = true
-    void this.#retryInBackground(() => this.#publish())
-      .catch(ignoreCardumenError)
-      .then(() => {
-        this.#isReviewing = false
-        if (this.#mustReview) this.#review()
-      })
+    const isConcerned =
+      this.#offered.size + this.#importedUrls.size + this.#works.size > 0 || this.#served !== undefined
+    if (!this.#isInUse || !isConcerned || this.#closing.signal.aborted || this.#isReviewDue) return
+    this.#isReviewDue = true
+    this.#lastReview = this.#lastReview.then(() => {
+      this.#isReviewDue = false
+      if (!this.#closing.signal.aborted)
+        return this.#retryInBackground(() => this.#publish()).catch(ignoreCardumenError)
+      return undefined
+    })
   }
 
   async #publish(): Promise<void> {
@@ -142,14 +165,19 @@ export class DurableServer {
     const [offered] = this.#offered
     const takesAny = !this.#isLeaving && (offered !== undefined || this.#member.servers(runName).length === 0)
     const modules = takesAny ? await this.#modulesHere(offered !== undefined) : []
-    if (modules.length === 0 && offered === undefined && this.#served === undefined) return
+    const works = this.#isLeaving ? [] : [...this.#works.values()]
+    if (modules.length + works.length === 0 && offered === undefined && this.#served === undefined) return
     this.#threads = modules.length === 0 ? undefined : (offered ?? (await this.#options.ownThreads()))
     this.#taken = new Set(modules)
     this.#served ??= await this.#serve()
-    const text = JSON.stringify(modules)
+    const offer = {
+      modules: [...modules, ...works.map(({ url }) => url)],
+      ...(works.length > 0 && { limits: Object.fromEntries(works.map(({ url, limits }) => [url, limits])) }),
+    }
+    const text = JSON.stringify(offer)
     if (text === this.#published) return
     this.#published = undefined
-    const row: RunnerRow = { capability: this.#served.capability, modules }
+    const row: RunnerRow = { capability: this.#served.capability, ...offer }
     await engine.put(runnerKeyOf(address), encodeRow(row), { lease: ownership.leaseId })
     this.#published = text
   }
@@ -174,7 +202,7 @@ export class DurableServer {
   }
 
   async #codeOf(module: string): Promise<Code | undefined> {
-    if (!this.#taken.has(module)) return undefined
+    if (!this.#taken.has(module)) return this.#isLeaving ? undefined : this.#works.get(module)
     const code = await this.#options.versions.current(module).catch(ignoreCardumenError)
     if (code?.kind === 'here') return code
     this.#review()
@@ -261,7 +289,7 @@ async function standBy(
       : undefined
     for (const module of new Set(sample?.entries.map(({ value }) => fromUtf8(value) ?? ''))) {
       const code = await context.codeOf(module)
-      if (code === undefined || tried.get(module) === code.digest) continue
+      if (code?.terms === undefined || tried.get(module) === code.digest) continue
       tried.set(module, code.digest)
       void load(code.url)?.then((isLoaded) => isLoaded && tried.delete(module))
     }

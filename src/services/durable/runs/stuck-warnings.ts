@@ -6,6 +6,7 @@ import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { fromUtf8 } from '../../../base/text.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Cancel } from '../../../platform/clock.ts'
+import { workNameOf } from '../../../platform/work-targets.ts'
 import { storedProblemOf } from './inspect.ts'
 import { hasEnded, livePrefix, readRun, readyPrefix, scoped, timerPrefix, unlessUnreadable } from './rows.ts'
 import type { Runners } from './runners.ts'
@@ -118,12 +119,16 @@ export class StuckWarnings {
     return entries.some(({ value }) => fromUtf8(value) === module)
   }
 
-  async #warnOf(module: string): Promise<void> {
+  async #adviceFor(module: string): Promise<string> {
+    if (workNameOf(module) !== undefined) return 'Serve it in some process, with system.serve.'
     const code = await this.#parts.versions.current(module)
-    const advice =
-      code.kind === 'missing'
-        ? `${code.reason} To continue them on the code of this host: cardumen work runs --stuck --retry`
-        : 'Start one with "cardumen up", or import the module with system.import.'
+    return code.kind === 'missing'
+      ? `${code.reason} To continue them on the code of this host: cardumen work runs --stuck --retry`
+      : 'Start one with "cardumen up", or import the module with system.import.'
+  }
+
+  async #warnOf(module: string): Promise<void> {
+    const advice = await this.#adviceFor(module)
     if (this.#warned.get(module) === advice || this.#parts.member.endError !== undefined) return
     this.#warned.set(module, advice)
     this.#warn(`Runs of ${module} wait, because no live member can take them. ${advice}`)

@@ -3,7 +3,7 @@
  *
  * A module is identified by its path in the project, which stays the same on every host and in every release folder.
  * Its row is read at each start and each execution. A copy kept by a watch could lag, and a run would then begin on
- * the version that its own start has just replaced.
+ * the version that its own start has just replaced. A work has no row: its runs continue on whatever code serves it.
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
@@ -12,6 +12,7 @@ import { attempt } from '../../../base/thrown.ts'
 import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { noDigest, type Project } from '../../../platform/project.ts'
+import { workNameOf } from '../../../platform/work-targets.ts'
 import { ExpectedVersion } from '../../compute/client.ts'
 import { durableFeature, modulePrefix } from './interface.ts'
 
@@ -56,6 +57,7 @@ export class Versions {
   }
 
   idOf(url: string): string {
+    if (workNameOf(url) !== undefined) return url
     return remembered(this.#ids, url, () => this.#project?.locationOf(url) ?? url)
   }
 
@@ -64,6 +66,7 @@ export class Versions {
    * @throws CardumenError `module-failed` if there is no such file, and what the engine throws.
    */
   async announce(id: string, url: string): Promise<void> {
+    if (workNameOf(id) !== undefined) return
     if (id.length > idCharactersMax)
       throw invalidOption("The length of the module's URL", id.length, `at most ${idCharactersMax} for a durable run`)
     const digest = this.#digestOf(url)
@@ -86,6 +89,7 @@ export class Versions {
 
   /** Makes this host's copy of the module its current version, if there is one. */
   async adopt(id: string): Promise<void> {
+    if (workNameOf(id) !== undefined) return
     const url = this.#urlsOf(id, await this.#read(id)).findLast((each) => this.#digestOf(each) !== undefined)
     if (url !== undefined) await this.announce(id, url)
   }

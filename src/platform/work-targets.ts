@@ -1,0 +1,24 @@
+/** How a function of a work says which it is, to a step that may come from another copy of the package. */
+
+const workScheme = 'work:'
+export const workTargetKey: unique symbol = Symbol.for('cardumen.work.target')
+
+export interface WorkTarget {
+  readonly module: string
+  readonly functionName: string
+  /** It comes from a client's `with`. */
+  readonly hasOptions?: boolean
+}
+
+export function workModuleOf(name: string): string {
+  return workScheme + name
+}
+
+/** Undefined if the module is a file. */
+export function workNameOf(module: string): string | undefined {
+  return module.startsWith(workScheme) ? module.slice(workScheme.length) : undefined
+}
+
+export function workTargetOf(value: unknown): WorkTarget | undefined {
+  return (value as { readonly [workTargetKey]?: WorkTarget } | undefined)?.[workTargetKey]
+}

@@ -1,0 +1,159 @@
+/**
+ * Executes the runs of one work on this thread. It takes the part of the job pool and of a job's thread, so the owner
+ * of a run and its replayer are the same as for a module.
+ */
+import { sha256 } from '@noble/hashes/sha2.js'
+import { bytesToHex } from '@noble/hashes/utils.js'
+import { decode } from '../../../base/codec/codec.ts'
+import { functionUnknown } from '../../../base/module-errors.ts'
+import { toUtf8 } from '../../../base/text.ts'
+import type { Member } from '../../../kernel/member.ts'
+import { settlesWithin } from '../../../kernel/sleep.ts'
+import { encodeFailure, okAnswer, refusedAnswer } from '../../../platform/job-replies.ts'
+import type { Execution, ExecutionEvents, ExecutionRequest } from '../../../platform/journal.ts'
+import { RunningJob } from '../../../platform/running-job.ts'
+import { runSpan } from '../../../platform/tracer.ts'
+import { workModuleOf, workTargetOf } from '../../../platform/work-targets.ts'
+import type { JobRequest } from '../../../platform/workers.ts'
+import { JobExecution, type RunJob } from '../../compute/client.ts'
+import { endExecution } from '../replay/execution-span.ts'
+import { Replayer } from '../replay/replayer.ts'
+import { sharedByCopies, stepTracerKey } from '../replay/step.ts'
+import { WarmRuns } from '../replay/warm-runs.ts'
+import { type Work, workKey } from './interface.ts'
+
+const digestCharacters = 16
+
+/** Calls `work` as this job, outside of the request or step that happens to be under way. */
+export type RunAsJob = (job: RunningJob, work: () => void) => void
+
+interface Job {
+  readonly request: Uint8Array
+  readonly onMessage: (message: Uint8Array) => void
+  readonly onReply: (reply: Uint8Array) => void
+  readonly running: RunningJob
+  execution?: Execution
+  replayer?: Replayer
+}
+
+export class WorkExecutor {
+  readonly module: string
+  /** A hash of the functions' own text. What they call may have changed although this has not. */
+  readonly digest: string
+  readonly #member: Member
+  readonly #work: Work & Readonly<Record<string, unknown>>
+  readonly #runAsJob: RunAsJob
+  readonly #warmRuns = new WarmRuns<Replayer>()
+  readonly #jobs = new Set<Job>()
+  readonly #unbegun = new Set<Job>()
+  #onIdle: (() => void) | undefined
+  #isClosed = false
+
+  constructor(member: Member, work: Work, runAsJob: RunAsJob) {
+    const { name, functions = {} } = work[workKey]
+    const text = Object.keys(work).map((each) => `${each} ${String(Reflect.get(functions, each))}`)
+    this.module = workModuleOf(name)
+    this.digest = bytesToHex(sha256(toUtf8(text.join('\n').replaceAll('\r\n', '\n')))).slice(0, digestCharacters)
+    this.#member = member
+    this.#work = work as Work & Readonly<Record<string, unknown>>
+    this.#runAsJob = runAsJob
+    if (member.tracer !== undefined) sharedByCopies[stepTracerKey] ??= member.tracer
+  }
+
+  execute(run: ExecutionRequest, events: ExecutionEvents): Execution | undefined {
+    if (this.#isClosed) return undefined
+    let job: Job | undefined
+    const execution = new JobExecution(run, events, this.#member.clock, (request, onMessage, onReply) =>
+      this.#submit((job = { request, onMessage, onReply, running: new RunningJob() })),
+    )
+    return ((job as Job).execution = execution)
+  }
+
+  /** Resolves when every execution has ended. Those that outlast the time are aborted, and their runs are ready again. */
+  async close(timeoutMs: number): Promise<void> {
+    this.#isClosed = true
+    if (this.#jobs.size === 0) return
+    const before = this.#onIdle
+    const idle = new Promise<void>((resolve) => (this.#onIdle = resolve)).then(before)
+    for (const { execution } of this.#jobs) execution?.drain()
+    await settlesWithin(this.#member.clock, timeoutMs, idle)
+    const failure = encodeFailure({
+      code: 'closed',
+      executed: 'unknown',
+      message: 'The work is no longer served here.',
+    })
+    for (const job of this.#jobs) {
+      this.#abandon(job)
+      job.onReply(failure)
+    }
+  }
+
+  #submit(job: Job): RunJob {
+    this.#jobs.add(job)
+    if (this.#unbegun.add(job).size === 1) this.#member.clock.soon(() => this.#beginAll())
+    return {
+      tell: (message) => job.replayer?.onMessage(message),
+      abandon: () => this.#abandon(job),
+      withdraw: () => this.#unbegun.has(job) && this.#remove(job),
+      onWarm: () => undefined,
+      // This thread is not stuck if it runs timers.
+      onStuck: () => undefined,
+    }
+  }
+
+  #beginAll(): void {
+    // A function that begins here may start other runs, which wait for the next turn.
+    for (const job of Array.from(this.#unbegun)) if (this.#unbegun.delete(job)) this.#begin(job)
+    if (this.#unbegun.size > 0) this.#member.clock.soon(() => this.#beginAll())
+  }
+
+  #begin(job: Job): void {
+    const { clock, tracer } = this.#member
+    const [, name = '', args, , traceContext] = decode(job.request) as JobRequest
+    const target = Object.hasOwn(this.#work, name) ? this.#work[name] : undefined
+    if (typeof target !== 'function') return this.#answer(job, refusedAnswer(functionUnknown(this.module, name)).reply)
+    const span = tracer?.startUnder(traceContext, runSpan('consumer', this.module, name, String(args[0])))
+    const replayer = Replayer.of(args, {
+      clock,
+      warmRuns: this.#warmRuns,
+      traceContext: span?.context,
+      exportNameOf: (value) => this.#nameOf(value),
+      exportNamed: (className) => this.#work[workKey].errors?.[className],
+      send: job.onMessage,
+      abortJob: () => job.running.cancel(),
+      onEnd: (end) => {
+        if (span !== undefined) endExecution(span, end)
+        this.#answer(job, okAnswer(end).reply)
+      },
+    })
+    job.replayer = replayer
+    const start = (): void => replayer.start(target as () => unknown)
+    this.#runAsJob(job.running, span === undefined ? start : () => span.run(start))
+  }
+
+  /** A function may be given as the work has it, as it was defined, or as a client has it. */
+  #nameOf(value: unknown): string | undefined {
+    const target = workTargetOf(value)
+    if (target !== undefined) return target.module === this.module ? target.functionName : undefined
+    const { functions = {}, errors = {} } = this.#work[workKey]
+    const isFunction = (name: string): boolean => this.#work[name] === value || Reflect.get(functions, name) === value
+    return Object.keys(this.#work).find(isFunction) ?? Object.keys(errors).find((name) => errors[name] === value)
+  }
+
+  #answer(job: Job, reply: Uint8Array): void {
+    if (this.#remove(job)) job.onReply(reply)
+  }
+
+  #abandon(job: Job): void {
+    if (!this.#remove(job)) return
+    job.running.cancel()
+    job.replayer?.close()
+  }
+
+  #remove(job: Job): boolean {
+    this.#unbegun.delete(job)
+    if (!this.#jobs.delete(job)) return false
+    if (this.#jobs.size === 0) this.#onIdle?.()
+    return true
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * Work: durable functions that are known by a name instead of a file, and run on the thread that serves them.
+ *
+ * To the rest of the system a work is a module whose identifier is `work:NAME`, so its runs have the same rows.
+ */
+import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
+import { functionsByName } from '../../../base/logged.ts'
+import { checkName } from '../../../base/name.ts'
+import { checkOptionNames } from '../../../base/options.ts'
+import type { CloseOptions } from '../../../kernel/closing-time.ts'
+import { type WorkTarget, workModuleOf, workTargetKey } from '../../../platform/work-targets.ts'
+import type { Callable } from '../../compute/client.ts'
+import type { RunCallOptions, StartedRun, StartOptions } from '../types.ts'
+
+/** Under this key a work has its definition. It is global, because a bundler may copy the package. */
+export const workKey: unique symbol = Symbol.for('cardumen.work')
+
+/** What `defineWork` returns. It has the functions, for `step.call` and `step.start`. */
+export type Work<Functions = unknown> = {
+  readonly [Name in keyof Functions as Functions[Name] extends Callable ? Name : never]: Functions[Name]
+} & { readonly [workKey]: WorkDefinition }
+
+/** The arguments of `defineWork`. */
+export interface WorkDefinition extends WorkOptions {
+  readonly name: string
+  /** Undefined if the work is only named here. */
+  readonly functions: object | undefined
+}
+
+/** The options of `defineWork`. */
+export interface WorkOptions {
+  /** The classes of errors that its functions recognise with `instanceof`. Their keys are stored with the errors. */
+  readonly errors?: Readonly<Record<string, abstract new (...args: never[]) => unknown>> | undefined
+}
+
+/** What `system.open` returns for a work. */
+export type WorkClient<Functions> = {
+  readonly [Name in keyof Functions as Functions[Name] extends Callable
+    ? Name
+    : never]: Functions[Name] extends Callable ? WorkFunction<Functions[Name]> : never
+}
+
+/** A function of a work, as its callers see it. */
+export interface WorkFunction<Function extends Callable> {
+  /** Starts a run, and waits for its result. */
+  (...args: Parameters<Function>): Promise<Awaited<ReturnType<Function>>>
+  /** Like `start` of a module's function. The run waits until a member serves the work. */
+  start(...args: Parameters<Function>): Promise<StartedRun<Awaited<ReturnType<Function>>>>
+  /** The same function with other options. */
+  with(options: StartOptions & RunCallOptions): WorkFunction<Function>
+}
+
+/** The options of `system.serve` for a work. */
+export interface ServeWorkOptions {
+  /** Takes jobs only from the queues with these paths. Runs without a queue go to every worker. Default: all queues. */
+  readonly queues?: readonly string[] | undefined
+  /** How many runs of the work execute here at the same time. Runs that sleep or wait do not count. Default: 2,048. */
+  readonly concurrency?: number | undefined
+}
+
+/** This member's share in executing a work. */
+export interface ServedWork extends AsyncDisposable {
+  /** Takes no more runs, and hands the others over when their steps have ended, or after `timeoutMs`: 10,000 by default. */
+  close(options?: CloseOptions): Promise<void>
+}
+
+/**
+ * Gives durable functions a name, under which `system.serve` executes them and `system.open` starts them.
+ * @param name - 1 to 128 of `a-z 0-9 . _ -`.
+ * @param functions - an object of functions, or an instance of a class; `this` is that object. A process that only starts
+ * runs leaves them out, and passes their type: `defineWork<typeof orders>('orders')`.
+ * @throws CardumenError `name-invalid`, `option-invalid`.
+ */
+export function defineWork<Functions extends object>(
+  name: string,
+  functions?: Functions,
+  options: WorkOptions = {},
+): Work<Functions> {
+  if (typeof name !== 'string') throw invalidOption('The type of the name of a work', typeof name, 'string')
+  checkName(name)
+  checkOptionNames(`Work ${name}`, options, ['errors'])
+  const { errors = {} } = options
+  if (Array.isArray(errors) || Object.values(errors).some((each) => typeof each !== 'function'))
+    throw invalidOption(`errors of work ${name}`, 'not valid', 'classes by name, such as { CardDeclined }')
+  const definition: WorkDefinition = { name, functions, errors }
+  const tagged = (functionName: string): Callable => {
+    const call = (...args: unknown[]): unknown => {
+      if (functions !== undefined)
+        return Reflect.apply(Reflect.get(functions, functionName) as Callable, functions, args)
+      throw new CardumenError(
+        'function-unknown',
+        `The work ${name} is only named here, so ${functionName} cannot be called.`,
+        {
+          hint: 'Start it with system.open(work), or pass it to step.call.',
+        },
+      )
+    }
+    return Object.assign(call, { [workTargetKey]: { module: workModuleOf(name), functionName } satisfies WorkTarget })
+  }
+  if (functions === undefined)
+    return Object.create(functionsByName(`work ${name}`, tagged), {
+      [workKey]: { value: definition },
+    }) as Work<Functions>
+  const names = typeof functions === 'object' && functions !== null ? functionNamesOf(functions) : []
+  if (names.length === 0 || names.includes('then'))
+    throw invalidOption(
+      `The second argument of defineWork("${name}")`,
+      'not valid',
+      'an object of functions, none of them named "then"',
+    )
+  return { ...Object.fromEntries(names.map((each) => [each, tagged(each)])), [workKey]: definition } as Work<Functions>
+}
+
+export function isWork(value: object): value is Work {
+  return (value as Partial<Work> | undefined)?.[workKey] !== undefined
+}
+
+/** Its own functions and the methods of its class. No getter is called. */
+export function functionNamesOf(functions: object): string[] {
+  const names = new Set<string>()
+  // The last prototype is that of all objects, which in a test runner's context is not this module's `Object.prototype`.
+  for (let from: object | null = functions; from !== null; from = Reflect.getPrototypeOf(from)) {
+    if (from !== functions && Reflect.getPrototypeOf(from) === null) break
+    for (const [name, property] of Object.entries(Object.getOwnPropertyDescriptors(from)))
+      if (typeof property.value === 'function' && name !== 'constructor') names.add(name)
+  }
+  return [...names]
+}

@@ -1,0 +1,138 @@
+/** Functions by name, in a simulated world: `m1` and `m3` may serve them, and `m2` starts them. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { defineService, defineWork, step, type System } from 'cardumen'
+import { simulate, type World } from 'cardumen/simulate'
+import { z } from 'zod'
+
+function play(name: string, director: (world: World, system: System) => Promise<void>): void {
+  it(name, async () => {
+    await simulate({ members: 3, seeds: 1, faults: [], shrink: false, program: () => undefined }, (world) =>
+      world.on('m2', (system) => director(world, system)),
+    )
+  })
+}
+
+class Declined extends Error {}
+
+describe('a work', () => {
+  play('runs on the member that serves it, with its closures, and moves when that dies', async (world, system) => {
+    const ran: string[] = []
+    const ordersOn = (member: string) =>
+      defineWork('orders', {
+        async order(id: string) {
+          const receipt = await step('charge', ({ key }) => ran.push(member) && `${key} ${step.run.key}`)
+          await step.receive('go', z.boolean())
+          return await step('ship', () => ran.push(member) && `${id} ${receipt}`)
+        },
+      })
+    const orders = system.open(defineWork<ReturnType<typeof ordersOn>>('orders'))
+    const run = await orders.order.with({ key: 'k' }).start('42')
+    assert.match((await run.describe()).problem ?? '', /none serves the work orders/)
+    await world.on('m1', (other) => other.serve(ordersOn('m1')))
+    await world.until(() => ran.length > 0, { withinMs: 5_000 })
+    await world.sleep(500)
+    world.crash('m1')
+    await world.on('m3', (other) => other.serve(ordersOn('m3')))
+    await run.send('go', true)
+    assert.equal(await run.result(), '42 k/charge k')
+    assert.deepEqual(ran, ['m1', 'm3'])
+  })
+
+  play(
+    'may be an instance, knows its errors and its attempt, and calls its own and other work',
+    async (world, system) => {
+      const mails = defineWork('mails', {
+        send: (to: string) => (step.run.attempt < 2 ? assert.fail('down') : `to ${to}`),
+      })
+      const named = defineWork<typeof mails>('mails')
+      class Shop {
+        readonly #name = 'shop'
+        async order(): Promise<unknown[]> {
+          const error = await step('pay', () => Promise.reject(new Declined())).catch((thrown: unknown) => thrown)
+          const own = await step.call('own', this.sign, 'ana')
+          return [error instanceof Declined, own, await step.with({ attempts: 2 }).call('mail', named.send, 'ana')]
+        }
+        readonly sign = (text: string): string => `${text}, ${this.#name}`
+      }
+      const shop = defineWork('shop', new Shop(), { errors: { Declined } })
+      await system.serve(shop)
+      await world.on('m3', (other) => other.serve(mails))
+      assert.deepEqual(await system.open(shop).order(), [true, 'ana, shop', 'to ana'])
+    },
+  )
+
+  play('is started by schedules and by objects', async (world, system) => {
+    const got: unknown[] = []
+    const work = defineWork('notes', { note: (text: string) => void got.push(text) })
+    const { note } = system.open(work)
+    const Bell = defineService('bell', { ring: { right: 'modify' } }, { state: z.object({}) })
+    await system.serve(work)
+    await system.serve(Bell, { ring: (_, { start }) => void start(note, 'object') })
+    await system.open(Bell, '/bell').ring()
+    await (await (await system.schedule('/nightly', '0 2 * * *', note, { args: ['schedule'] })).runNow()).result()
+    await world.until(() => got.length === 2, { withinMs: 5_000 })
+    assert.deepEqual(new Set(got), new Set(['object', 'schedule']))
+  })
+
+  play('goes to the workers that have chosen its queue, within their concurrency', async (world, system) => {
+    const seen = new Set<string>()
+    for (const [member, queue, concurrency] of [
+      ['m1', '/a', 2],
+      ['m3', '/b', 1],
+    ] as const) {
+      let running = 0
+      const job = (from: string) =>
+        step('work', async () => {
+          seen.add(`${member} ${from} ${++running}`)
+          await world.sleep(100)
+          running--
+        })
+      await world.on(member, (other) => other.serve(defineWork('jobs', { job }), { queues: [queue], concurrency }))
+    }
+    const { job } = system.open(defineWork<{ job(from: string): void }>('jobs'))
+    await Promise.all(['/a', '/b'].flatMap((queue) => Array.from({ length: 10 }, () => job.with({ queue })(queue))))
+    assert.deepEqual([...seen].toSorted(), ['m1 /a 1', 'm1 /a 2', 'm3 /b 1'])
+    await Promise.all(Array.from({ length: 20 }, () => job('none')))
+    assert.deepEqual([...seen].filter((each) => each.includes('none')).toSorted(), [
+      'm1 none 1',
+      'm1 none 2',
+      'm3 none 1',
+    ])
+    const stray = await job.with({ queue: '/c' }).start('/c')
+    assert.match((await stray.describe()).problem ?? '', /has its queue in "queues"/)
+  })
+
+  play('is handed over when its server closes: after its step, or when the time is up', async (world, system) => {
+    const log: string[] = []
+    const on = (member: string) =>
+      defineWork('slow', {
+        async slow(ms: number) {
+          for (const name of ['first', 'second'])
+            await step(name, () => log.push(`${ms} ${name} ${member}`) && world.sleep(member === 'm1' ? ms : 0))
+        },
+      })
+    const served = await world.on('m1', (other) => other.serve(on('m1')))
+    const runs = await Promise.all([1_000, 60_000].map((ms) => system.open(on('m2')).slow.start(ms)))
+    await world.until(() => log.length === 2, { withinMs: 5_000 })
+    await system.serve(on('m2'))
+    await served.close({ timeoutMs: 2_000 })
+    for (const run of runs) await run.result({ timeoutMs: 5_000 })
+    assert.deepEqual(log.slice(2), ['1000 second m2', '60000 first m2', '60000 second m2'])
+  })
+
+  play('refuses bad input, and says what to do', async (_, system) => {
+    const work = defineWork('fine', { one: () => 1 })
+    assert.throws(() => defineWork('No Good', { one: () => 1 }), { code: 'name-invalid' })
+    assert.throws(() => defineWork('empty', {}), { message: /an object of functions/ })
+    assert.throws(() => defineWork('a', { one: () => 1 }, { errors: [Declined] as never }), {
+      message: /classes by name/,
+    })
+    assert.throws(() => defineWork<typeof work>('fine').one(), { message: /only named here/ })
+    assert.throws(() => step.run, { code: 'not-durable' })
+    await assert.rejects(system.serve(defineWork('fine')), { message: /defined with its functions/ })
+    for (const options of [{ concurrency: 0 }, { queues: '/a' }, { queue: '/a' }])
+      await assert.rejects(system.serve(work, options as never), { code: 'option-invalid' })
+    await assert.rejects(system.open(work as typeof work & { two(): void }).two.start(), { code: 'function-unknown' })
+  })
+})
