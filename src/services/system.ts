@@ -137,7 +137,7 @@ export class System implements AsyncDisposable {
     this.#member = member
     this.#machine = machine
     this.environment = capabilities
-    this.#wiring = new machine.Wiring(member, machine, capabilities[rootName])
+    this.#wiring = new machine.Wiring(member, machine, capabilities[rootName], this)
     void member.ended.then(() => this.close().catch(() => undefined))
     member.late.add((operations) => machine.warn(lateText(operations)))
     member.unreadable.add((text) => machine.warn(text))

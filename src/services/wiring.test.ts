@@ -15,7 +15,7 @@ test('a failed load of files or groups is tried again at the next use', () =>
         }
       }
     const machine = { FileStore: failingOnce('files'), Groups: failingOnce('groups') } as SystemEnvironment
-    const wiring = new Wiring(world.system('m1').internals.member, machine, undefined)
+    const wiring = new Wiring(world.system('m1').internals.member, machine, undefined, undefined as never)
     await assert.rejects(wiring.fileStore(), /files/)
     assert.equal(await wiring.fileStore(), await wiring.fileStore())
     await assert.rejects(wiring.group('/group').members(), /groups/)

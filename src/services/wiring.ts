@@ -51,6 +51,8 @@ import type { CronClass } from './durable/schedules/calendar.ts'
 import { ScheduleClient } from './durable/schedules/client.ts'
 import { ScheduleServer } from './durable/schedules/server.ts'
 import { removeTopic, Topics } from './coordination/topics/client.ts'
+import type { System } from './system.ts'
+import { lent } from './lending/view.ts'
 
 /** What the member's machine provides in addition to the platform interfaces of the kernel. */
 export interface SystemEnvironment extends BundleEnvironment {
@@ -92,6 +94,8 @@ export interface SystemEnvironment extends BundleEnvironment {
 
 export class Wiring {
   readonly member: Member
+  /** The system as this member's steps and handlers get it. */
+  readonly lent: System
   readonly presence: Presence
   readonly measure: () => Measurements
   readonly directories: DirectoryHost
@@ -129,7 +133,8 @@ export class Wiring {
   #isLeaving = false
   #closed: Promise<void> | undefined
 
-  constructor(member: Member, machine: SystemEnvironment, root: Capability | undefined) {
+  constructor(member: Member, machine: SystemEnvironment, root: Capability | undefined, system: System) {
+    this.lent = lent(() => system)
     this.member = member
     this.#machine = machine
     this.#root = root
@@ -200,7 +205,13 @@ export class Wiring {
 
   get objects(): Objects {
     const { contents, resources, runs } = this
-    return (this.#objects ??= new Objects({ member: this.member, contents, resources, starts: runs.starts }))
+    return (this.#objects ??= new Objects({
+      member: this.member,
+      system: this.lent,
+      contents,
+      resources,
+      starts: runs.starts,
+    }))
   }
 
   get topics(): Topics {
@@ -225,7 +236,11 @@ export class Wiring {
     const { member, runner, queues } = this
     const { serveWork: serve = (await import('./durable/work/server.ts')).serveWork, runAsJob = (_, run) => run() } =
       this.#machine
-    return await serve({ member, runner, runAsJob, queueIdOf: (path) => queues.idOf(path) }, work, options)
+    return await serve(
+      { member, system: this.lent, runner, runAsJob, queueIdOf: (path) => queues.idOf(path) },
+      work,
+      options,
+    )
   }
 
   fileStore(): Promise<FileStore> {

@@ -20,6 +20,7 @@ async function execute(body: (context: StepContext) => unknown): Promise<unknown
   const history = { key: 'k', input: encode([]), journal: [], inbox: [], isCodeChanged: false, valueBytesMax: 100 }
   const replayer = Replayer.of(argumentsOf(history, undefined), {
     clock: hostClock,
+    system: undefined as never,
     exportNameOf: () => ballast[0],
     exportNamed: () => undefined,
     send() {},

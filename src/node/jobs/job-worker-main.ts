@@ -315,6 +315,7 @@ function execute(job: ThreadJob, module: ProgramModule, target: ProgramFunction,
   const { span } = job
   const replayer: Replayer = replayerClass.of(args, {
     warmRuns,
+    system: undefined as never,
     clock: hostClock,
     traceContext: span?.context,
     exportNameOf: (wanted) => module.functionNames((value) => typeof value === 'function' && value === wanted)[0],

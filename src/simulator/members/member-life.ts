@@ -158,7 +158,7 @@ export class MemberLife {
     const { process } = this
     const { clock, random } = this.#platform
     const { modules = {}, programs = {} } = this.#world.options
-    const workers = new VirtualWorkers({ clock, random, modules })
+    const workers = new VirtualWorkers({ clock, random, modules, system: () => this.#system as System })
     const processes = virtualProcesses({ clock, random, programs, nextPid: () => this.#world.nextPid() })
     for (;;) {
       try {

@@ -35,10 +35,12 @@ import {
   refusedAnswer,
   thrownAnswer,
 } from '../../platform/job-replies.ts'
-import type { Step } from '../../services/durable/replay/step.ts'
+import { type Step, withSystem } from '../../services/durable/replay/step.ts'
 import { WarmRuns } from '../../services/durable/replay/warm-runs.ts'
 import { PartClock } from './part-clock.ts'
 import { listed, registeredUnder } from './registered.ts'
+import type { System } from '../../services/system.ts'
+import { lent } from '../../services/lending/view.ts'
 
 /** Creates the exports of a simulated module, for each thread that loads it. */
 export type ModuleFactory = (surroundings: ModuleSurroundings) => ModuleExports | Promise<ModuleExports>
@@ -76,6 +78,8 @@ export interface VirtualWorkersOptions {
   readonly clock: Clock
   readonly random: Random
   readonly modules: Modules
+  /** The system that jobs get. Left out if the threads have no member. */
+  readonly system?: () => System
   /** How long a thread takes to start. Default 0. */
   readonly startMs?: number
   /** Draws how long a job keeps its thread busy. Default 0. */
@@ -96,6 +100,7 @@ export class VirtualWorker implements JobWorker {
   readonly #options: VirtualWorkersOptions
   readonly #events: WorkerEvents
   readonly #clock: PartClock
+  readonly #system: System
   readonly #surroundings: ModuleSurroundings
   /** All unanswered jobs. Kept after the thread has ended, for `withdraw`. */
   readonly #jobs = new Map<number, ThreadJob>()
@@ -116,6 +121,7 @@ export class VirtualWorker implements JobWorker {
   constructor(name: string, options: VirtualWorkersOptions, events: WorkerEvents) {
     this.#options = options
     this.#events = events
+    this.#system = lent(options.system ?? noSystem)
     this.#clock = new PartClock(options.clock, (error) => this.end('failed', messageOf(error)))
     this.#surroundings = {
       clock: this.#clock,
@@ -315,7 +321,7 @@ export class VirtualWorker implements JobWorker {
     const { modules } = this.#options
     const factory = registeredUnder(modules, url)
     if (factory === undefined) throw new Error(`The simulation has no such module; ${listed(modules)}.`)
-    const exports = await factory(this.#surroundings)
+    const exports = await withSystem(this.#system, () => factory(this.#surroundings))
     this.#loaded.set(url, exports)
     this.#send(() => this.#events.onModule(url))
     return exports
@@ -337,11 +343,13 @@ export class VirtualWorker implements JobWorker {
     if (job.isRun === true && this.#cancelled.includes(job)) return this.#onCancel(job)
     this.#current = job
     try {
-      if (job.isRun === true) this.#replayerFor(job, exports, args).start(target as () => unknown)
-      else {
-        const result: unknown = Reflect.apply(target, undefined, args)
-        void this.#finishWith(job, job.wanted === 'items' ? job.running.stream(result) : result)
-      }
+      withSystem(this.#system, () => {
+        if (job.isRun === true) this.#replayerFor(job, exports, args).start(target as () => unknown)
+        else {
+          const result: unknown = Reflect.apply(target, undefined, args)
+          void this.#finishWith(job, job.wanted === 'items' ? job.running.stream(result) : result)
+        }
+      })
     } catch (error) {
       this.#finish(job, thrownAnswer(error, job.running))
     } finally {
@@ -353,6 +361,7 @@ export class VirtualWorker implements JobWorker {
   #replayerFor(job: ThreadJob, exports: ModuleExports, args: readonly unknown[]): Replayer {
     job.replayer = Replayer.of(args, {
       warmRuns: this.#warmRuns,
+      system: this.#system,
       clock: this.#clock,
       exportNameOf: (target) => functionsOf(exports).find((name) => exports[name] === target),
       exportNamed: (name) => exports[name],
@@ -399,4 +408,8 @@ export class VirtualWorker implements JobWorker {
 
 function functionsOf(exports: ModuleExports): readonly string[] {
   return Object.keys(exports).filter((key) => typeof exports[key] === 'function')
+}
+
+function noSystem(): never {
+  throw new CardumenError('closed', 'This thread belongs to no member, so its jobs have no system.')
 }

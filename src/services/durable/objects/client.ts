@@ -23,7 +23,6 @@ import {
   claimKeyOf,
   type ClaimRow,
   Owners,
-  type Resources,
   type ResourceTarget,
   type ResourceUse,
   readClaim,
@@ -49,7 +48,7 @@ const creation: ResourceUse = { rights: 0, operation: 'create' }
 const noOptions: ObjectCallOptions = {}
 
 type Call = (argument: unknown, options?: ObjectCallOptions) => Promise<unknown>
-type Parts = Omit<OwnerParts, 'service' | 'handlers' | 'waitingCalls'> & { readonly resources: Resources }
+type Parts = Omit<OwnerParts, 'service' | 'handlers' | 'waitingCalls'>
 
 export class Objects {
   readonly transactions: Transactions

@@ -10,17 +10,18 @@ import type { PlannedStart, Starts } from '../runs/client.ts'
 import type { Alarms } from './rows.ts'
 import { copyOfState, encodeBounded, encodeState, frozenState } from './state.ts'
 import type { ChangeContext, ObjectCallOptions } from './types.ts'
+import type { System } from '../../system.ts'
+import { handlerSystem, type OwnObject } from './handler-system.ts'
 
 const startsPerCallMax = 50
 /** Shared, because a stack trace for each test of a guard would be costly. */
 export const guardIsFalse = new CardumenError('try-again', 'The guard of the operation does not hold.')
 
-export interface HandlerParts {
+export interface HandlerParts extends OwnObject {
   readonly member: Member
   readonly starts: Starts
   readonly service: ObjectService
   readonly handlers: Readonly<Record<string, (input: never, context: never) => unknown>>
-  readonly path: string
 }
 
 /** An object at one moment. */
@@ -58,6 +59,7 @@ export class Invocation implements ChangeContext<unknown> {
   readonly #plans: PlannedStart[] = []
   #alarms: Alarms
   #source: SignalSource | undefined
+  #system: System | undefined
   #isBlocked = false
   #isOver = false
 
@@ -74,6 +76,10 @@ export class Invocation implements ChangeContext<unknown> {
 
   get signal(): Signal {
     return (this.#source ??= signalSource()).signal
+  }
+
+  get system(): System {
+    return (this.#system ??= handlerSystem(this.#parts, () => !this.#isOver))
   }
 
   get guard(): ChangeContext<unknown>['guard'] {

@@ -39,6 +39,8 @@ async function open(system: System, options: Partial<ObjectOptions> = {}, ring =
   const { member, contents } = system.internals
   const run = (index: number | undefined, context: never): unknown => (bodies[index ?? -1] ?? ring)(context)
   const object = await LiveObject.open({
+    system: undefined as never,
+    resources: undefined as never,
     member,
     contents,
     starts: (system.runs as DurableClient).starts,

@@ -40,7 +40,6 @@ const empty = new Uint8Array(0)
 
 export interface RecordParts extends HandlerParts {
   readonly contents: Contents
-  readonly id: string
   readonly owned: Owned
 }
 

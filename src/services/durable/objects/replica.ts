@@ -34,9 +34,9 @@ export class Replica {
   #isCaughtUp = false
   #catchingUp: Promise<void> | undefined
 
-  constructor(parts: ReplicaParts, id: string) {
+  constructor(parts: ReplicaParts) {
     this.parts = parts
-    this.#key = objectKeyOf(id)
+    this.#key = objectKeyOf(parts.id)
   }
 
   /** Undefined if `load` is needed. */

@@ -31,13 +31,13 @@ export interface ReplicaRead {
 }
 
 export class Replicas {
-  readonly #parts: Omit<ReplicaParts, 'path'>
+  readonly #parts: Omit<ReplicaParts, 'id' | 'path'>
   readonly #options: ObjectServeOptions
   readonly #replicas = new Map<string, Replica>()
   #reads = 0
   #cancelSweep: Cancel | undefined
 
-  constructor(parts: Omit<ReplicaParts, 'path'>, options: ObjectServeOptions) {
+  constructor(parts: Omit<ReplicaParts, 'id' | 'path'>, options: ObjectServeOptions) {
     this.#parts = parts
     this.#options = options
   }
@@ -119,7 +119,7 @@ export class Replicas {
 
   #add({ id, path }: Resource): Replica | undefined {
     if (this.#replicas.size >= (this.#options.activeMax ?? activeMaxDefault)) return undefined
-    const replica = new Replica({ ...this.#parts, path }, id)
+    const replica = new Replica({ ...this.#parts, id, path })
     this.#replicas.set(id, replica)
     if (this.#replicas.size === 1) this.#sweepLater()
     return replica

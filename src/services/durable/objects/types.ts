@@ -4,6 +4,7 @@ import type { Signal } from '../../../base/signal.ts'
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { CloseOptions } from '../../../kernel/closing-time.ts'
 import type { CallOptions, Checked, Given, ObjectService, Operations } from '../../../kernel/service.ts'
+import type { System } from '../../system.ts'
 
 /** What an owner implements: one function for each operation. */
 export type ObjectHandlers<Ops extends Operations, Schema extends StandardSchemaV1> = {
@@ -28,11 +29,16 @@ export interface ReadContext<State> {
   readonly path: string
   /** Aborts when the call is skipped or over its time limit, and when the object leaves this member. */
   readonly signal: Signal
+  /**
+   * The system that serves the object. Its calls take effect at once, and are not committed or dropped with the handler.
+   * A call of this same object throws `deadlock`. Closing it does nothing.
+   */
+  readonly system: System
   /** If the condition is false, ends the handler without effect. It runs again, from its start, after each change. */
   readonly guard: (condition: boolean) => void
 }
 
-/** Everything that a handler does through this is committed together when it returns, and dropped if it throws. */
+/** Everything that a handler does through this, except through `system`, is committed together when it returns, and dropped if it throws. */
 export interface ChangeContext<State, Alarm extends string = string> extends ReadContext<State> {
   /** This call's copy: change it in place, or assign to `context.state`. */
   state: State

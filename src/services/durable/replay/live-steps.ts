@@ -23,6 +23,7 @@ import {
 } from './step-requests.ts'
 import type { StepErrors } from './step-errors.ts'
 import type { StepContext } from './step.ts'
+import type { System } from '../../system.ts'
 
 export interface PendingStep {
   readonly id: string
@@ -67,10 +68,12 @@ class BodyContext implements StepContext {
   }
   readonly key: string
   readonly attempt: number
+  readonly system: System
   declare readonly signal: Signal
   declare readonly [activityKey]: Activity
 
-  constructor(key: string, attempt: number, activity: Activity) {
+  constructor(key: string, attempt: number, activity: Activity, system: System) {
+    this.system = system
     this.key = key
     this.attempt = attempt
     Object.defineProperty(this, activityKey, { value: activity, configurable: true })
@@ -80,6 +83,7 @@ class BodyContext implements StepContext {
 
 export interface LiveContext {
   readonly clock: Clock
+  readonly system: System
   readonly writer: JournalWriter
   readonly errors: StepErrors
   traceContext(): TraceContext | undefined
@@ -261,7 +265,9 @@ export class LiveSteps {
       })
     }
     try {
-      const result = await body(new BodyContext(stepKey(this.#key, step.identity, this.#generation), attempt, activity))
+      const result = await body(
+        new BodyContext(stepKey(this.#key, step.identity, this.#generation), attempt, activity, this.#context.system),
+      )
       activity.hasReturned = this.#stop(step, activity)
       if (activity.hasReturned) this.#succeed(step, result, { attempt })
     } catch (error) {

@@ -41,6 +41,7 @@ import { type KnownClasses, StepErrors } from './step-errors.ts'
 import { type Call, labelOf, stepOver, type StepRequest } from './step-requests.ts'
 import { sharedByCopies, type Step, type StepContext, stepScopeKey } from './step.ts'
 import type { WarmRuns } from './warm-runs.ts'
+import type { System } from '../../system.ts'
 
 /** A longer journal keeps a waiting run on its thread for 1 ms an entry, so that a loop is not replayed in each round. */
 const cheapReplayEntriesMax = 32
@@ -53,6 +54,8 @@ const labelsShownMax = 3
 
 export interface ReplayThread extends KnownClasses {
   readonly clock: Clock
+  /** What the bodies of steps get. */
+  readonly system: System
   readonly warmRuns?: WarmRuns<Replayer>
   /** The span of this execution. */
   readonly traceContext?: TraceContext | undefined
@@ -129,6 +132,7 @@ export class Replayer {
     this.#errors = new StepErrors(thread)
     this.#live = new LiveSteps(history, {
       clock: thread.clock,
+      system: thread.system,
       traceContext: () => this.#thread.traceContext,
       writer: this.#writer,
       errors: this.#errors,

@@ -5,6 +5,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Signal } from '../../../base/signal.ts'
 import type { Tracer } from '../../../platform/tracer.ts'
 import type { Backoff, JobOptions } from '../../../platform/job-options.ts'
+import type { System } from '../../system.ts'
 
 /** What the body of a step gets. */
 export interface StepContext {
@@ -14,6 +15,8 @@ export interface StepContext {
   readonly signal: Signal
   /** Counts from 1. An attempt that was cut off is repeated under the same number. */
   readonly attempt: number
+  /** The system of the member that executes the run. Closing it does nothing. */
+  readonly system: System
 }
 
 /** How often and for how long the body of a step is tried. */
@@ -113,10 +116,27 @@ export interface StepScope {
   getStore(): Step | BodyScope | string | undefined
 }
 
+/** An AsyncLocalStorage. It holds the system of a job that has no real thread of its own: one by name, or a simulated one. */
+export interface SystemScope {
+  run<Result>(system: System, work: () => Result): Result
+  current(): System | undefined
+}
+
+export const systemScopeKey: unique symbol = Symbol.for('cardumen.job.system')
 export const stepScopeKey: unique symbol = Symbol.for('cardumen.step')
 /** The tracer of a thread that executes runs. */
 export const stepTracerKey: unique symbol = Symbol.for('cardumen.step.tracer')
 
-/** Both are global, because a daemon and the module that it runs may use different copies of the package. */
+/** They are global, because a daemon and the module that it runs may use different copies of the package. */
 // oxlint-disable-next-line no-restricted-globals -- the type admits only these properties
-export const sharedByCopies = globalThis as { [stepScopeKey]?: StepScope; [stepTracerKey]?: Tracer }
+export const sharedByCopies = globalThis as {
+  [stepScopeKey]?: StepScope
+  [stepTracerKey]?: Tracer
+  [systemScopeKey]?: SystemScope
+}
+
+/** Lets `jobSystem` and `join` find this system in `work`. There is no scope if the program has imported neither. */
+export function withSystem<Result>(system: System, work: () => Result): Result {
+  const scope = sharedByCopies[systemScopeKey]
+  return scope === undefined ? work() : scope.run(system, work)
+}

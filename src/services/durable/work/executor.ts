@@ -18,9 +18,10 @@ import type { JobRequest } from '../../../platform/workers.ts'
 import { JobExecution, type RunJob } from '../../compute/client.ts'
 import { endExecution } from '../replay/execution-span.ts'
 import { Replayer } from '../replay/replayer.ts'
-import { sharedByCopies, stepTracerKey } from '../replay/step.ts'
+import { sharedByCopies, stepTracerKey, withSystem } from '../replay/step.ts'
 import { WarmRuns } from '../replay/warm-runs.ts'
 import { type Work, workKey } from './interface.ts'
+import type { System } from '../../system.ts'
 
 const digestCharacters = 16
 
@@ -41,6 +42,7 @@ export class WorkExecutor {
   /** A hash of the functions' own text. What they call may have changed although this has not. */
   readonly digest: string
   readonly #member: Member
+  readonly #system: System
   readonly #work: Work & Readonly<Record<string, unknown>>
   readonly #runAsJob: RunAsJob
   readonly #warmRuns = new WarmRuns<Replayer>()
@@ -49,12 +51,13 @@ export class WorkExecutor {
   #onIdle: (() => void) | undefined
   #isClosed = false
 
-  constructor(member: Member, work: Work, runAsJob: RunAsJob) {
+  constructor(member: Member, work: Work, runAsJob: RunAsJob, system: System) {
     const { name, functions = {} } = work[workKey]
     const text = Object.keys(work).map((each) => `${each} ${String(Reflect.get(functions, each))}`)
     this.module = workModuleOf(name)
     this.digest = bytesToHex(sha256(toUtf8(text.join('\n').replaceAll('\r\n', '\n')))).slice(0, digestCharacters)
     this.#member = member
+    this.#system = system
     this.#work = work as Work & Readonly<Record<string, unknown>>
     this.#runAsJob = runAsJob
     if (member.tracer !== undefined) sharedByCopies[stepTracerKey] ??= member.tracer
@@ -115,6 +118,7 @@ export class WorkExecutor {
     const span = tracer?.startUnder(traceContext, runSpan('consumer', this.module, name, String(args[0])))
     const replayer = Replayer.of(args, {
       clock,
+      system: this.#system,
       warmRuns: this.#warmRuns,
       traceContext: span?.context,
       exportNameOf: (value) => this.#nameOf(value),
@@ -127,7 +131,7 @@ export class WorkExecutor {
       },
     })
     job.replayer = replayer
-    const start = (): void => replayer.start(target as () => unknown)
+    const start = (): void => withSystem(this.#system, () => replayer.start(target as () => unknown))
     this.#runAsJob(job.running, span === undefined ? start : () => span.run(start))
   }
 

@@ -7,9 +7,11 @@ import { executionsMax } from '../../../platform/workers.ts'
 import { type LocalWork, Slots } from '../runs/client.ts'
 import { type RunAsJob, WorkExecutor } from './executor.ts'
 import { type ServedWork, type ServeWorkOptions, type Work, workKey } from './interface.ts'
+import type { System } from '../../system.ts'
 
 export interface WorkParts {
   readonly member: Member
+  readonly system: System
   readonly runner: { add(work: LocalWork): Promise<void>; remove(work: LocalWork): void }
   readonly runAsJob: RunAsJob
   queueIdOf(this: void, path: string): Promise<string>
@@ -26,7 +28,7 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
   if (queues !== undefined && !(Array.isArray(queues) && queues.every((path) => typeof path === 'string')))
     throw invalidOption('queues', queues, 'a list of paths, such as ["/queues/mails"]')
   const ids = queues && (await Promise.all(queues.map((path: string) => parts.queueIdOf(path))))
-  const executor = new WorkExecutor(member, work, parts.runAsJob)
+  const executor = new WorkExecutor(member, work, parts.runAsJob, parts.system)
   const local: LocalWork = {
     url: executor.module,
     digest: executor.digest,
