@@ -33,6 +33,7 @@ export const folders: readonly string[] = [
     'node',
     'threads',
     'simulator/node',
+    'testing',
     'admin',
     'gateway',
     'http',

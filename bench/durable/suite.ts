@@ -10,6 +10,7 @@ import { measureReplicas, measureTransactions } from './shared-objects.ts'
 import { measureSleepers } from './sleepers.ts'
 import { measureStopped } from './stopped.ts'
 import { measureTakeOver } from './take-over.ts'
+import { measureTests } from './tests.ts'
 import { measureTopics } from './topics.ts'
 
 export const durableSuite: Suite = inParts(
@@ -26,6 +27,7 @@ export const durableSuite: Suite = inParts(
     locks: measureLocks,
     topics: measureTopics,
     rounds: measureRounds,
+    tests: measureTests,
     sleepers: measureSleepers,
     stopped: measureStopped,
     etcd: measureOnEtcd,

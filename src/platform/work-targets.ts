@@ -6,6 +6,8 @@ export const workTargetKey: unique symbol = Symbol.for('cardumen.work.target')
 export interface WorkTarget {
   readonly module: string
   readonly functionName: string
+  /** The classes of errors that its work knows. */
+  readonly errors?: Readonly<Record<string, unknown>>
   /** It comes from a client's `with`. */
   readonly hasOptions?: boolean
 }

@@ -133,7 +133,7 @@ const tsconfig = {
     'main.ts',
     'sharing.ts',
     'algorithms.ts',
-    ...['console', 'gateway', 'http', 'lab'].map((name) => `node_modules/cardumen/dist/${name}.d.ts`),
+    ...['console', 'gateway', 'http', 'lab', 'testing'].map((name) => `node_modules/cardumen/dist/${name}.d.ts`),
   ],
 }
 

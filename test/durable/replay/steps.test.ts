@@ -231,6 +231,16 @@ describe('a cancelled run', () => {
     assert.match(message, /missed its deadline. It was ended at step.sleep "tick" \(number 4\)/)
   })
 
+  it('lets a step that is not cancellable end, with all its attempts, and begins no other', async () => {
+    const options = { cancellable: false, attempts: 2 }
+    const run = new VirtualRun(async (work) => {
+      await step('unlock', ({ attempt }) => (attempt === 1 ? work(100, 0).then(refuse) : 'unlocked'), options)
+      await step('next', () => assert.fail('begun'))
+    })
+    assert.equal(errorOf(await run.finish({ deadlineAtMs: 50 })).code, 'timed-out')
+    assert.partialDeepStrictEqual(run.journal, [{ kind: 'done', name: 'unlock' }, { kind: 'cancelled' }])
+  })
+
   it('is not called if nothing of it has begun', async () => {
     const run = new VirtualRun(() => assert.fail('called'))
     assert.equal((await run.finish({ cancel: 'cancelled', isUntouched: true }))?.kind, 'cancelled')

@@ -63,6 +63,8 @@ export interface ReplayThread extends KnownClasses {
   exportNameOf(target: unknown): string | undefined
   /** An urgent message must leave now, because a body that may never return follows. */
   send(message: Uint8Array, isUrgent: boolean): void
+  /** Lets a test replace what a step does. */
+  intercept?(identity: StepIdentity, request: StepRequest): StepRequest
   /** Aborts what `jobSignal` returns. */
   abortJob(): void
   onEnd(end: ReplayEnd): void
@@ -244,7 +246,7 @@ export class Replayer {
     const step: PendingStep = {
       id: idOf(identity),
       identity,
-      request,
+      request: this.#thread.intercept?.(identity, request) ?? request,
       entrant: this.#lineage.onAsked(promise),
       resolve,
       reject(error) {
@@ -301,7 +303,7 @@ export class Replayer {
 
   /** A `receive` that has lost a race takes no message, unless the function has nothing else to wait for. */
   #listenerTest(): (step: PendingStep) => boolean {
-    if (this.#isOver) return () => false
+    if (this.#isOver || (this.#cancelReason !== undefined && this.#cleanup === undefined)) return () => false
     let isAnyAwaited: boolean | undefined
     return ({ entrant }) => {
       if (!hasLost(entrant) || this.#lineage.blindRaces > 0) return true
@@ -372,6 +374,10 @@ export class Replayer {
   #cancelIfAsked(): boolean {
     const reason = this.#cancelReason
     if (reason === undefined || this.#cleanup !== undefined) return false
+    if ([...this.#pending.values()].some(isShielded)) {
+      this.#send({ kind: 'cancelling' })
+      return false
+    }
     this.#writer.append({
       kind: 'cancelled',
       atMs: this.#thread.clock.wallMs(),
@@ -477,6 +483,7 @@ export class Replayer {
           `It was ended at ${labelOf(step.identity)}, because it had taken up ${labelOf(repeated)} again: throw the error on, and give the steps of a cleanup names of their own.`,
         )
       if (this.#returned !== undefined && mayHaveLost(step.entrant)) continue
+      if (this.#cancelReason !== undefined && this.#cleanup === undefined && !isShielded(step)) continue
       // The next owner could not run a `once` step that is recorded as begun.
       if (this.#isDraining && type === 'step' && step.latest?.kind !== 'began') continue
       live.advance(step, nowMs, isListening(step))
@@ -504,6 +511,7 @@ export class Replayer {
   }
 
   #suspend(wakeAtMs: number): void {
+    const isShielding = this.#cancelReason !== undefined && this.#cleanup === undefined
     const messages = [...this.#live.waiting]
       .filter(this.#listenerTest())
       .flatMap(({ request }) => (request.type === 'receive' ? [...request.schemas.keys()] : []))
@@ -512,7 +520,7 @@ export class Replayer {
       entries: this.#writer.takeUnsent(),
       wakeAtMs: wakeAtMs === Infinity ? undefined : wakeAtMs,
       messages: [...new Set(messages)],
-      children: [...this.#awaitedChildren(), ...this.#live.stoppingChildren],
+      children: [...(isShielding ? [] : this.#awaitedChildren()), ...this.#live.stoppingChildren],
       isWarm: wakeAtMs !== 0 && this.#keepWarm(),
     })
   }
@@ -636,6 +644,11 @@ export class Replayer {
   #send(message: FromReplayer): void {
     if (!this.#isEnded) this.#thread.send(encodeMessage(message), message.kind === 'timing')
   }
+}
+
+/** A cancellation waits until such a step has ended. */
+function isShielded({ request }: PendingStep): boolean {
+  return request.type === 'step' && !request.cancellable
 }
 
 function listOf(labels: readonly string[], separator = ', '): string {

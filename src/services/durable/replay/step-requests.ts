@@ -31,6 +31,7 @@ export interface BodyRequest {
   readonly attempts: number
   readonly timeoutMs: number | undefined
   readonly once: boolean
+  readonly cancellable: boolean
   pauseMsAfter(attempt: number): number
 }
 
@@ -51,6 +52,7 @@ export interface Call {
 
 export interface ChildRequest extends Call {
   readonly type: 'call' | 'start'
+  readonly target: unknown
   readonly module?: string
   readonly settings?: JobSettings
 }
@@ -135,14 +137,23 @@ function checkName(name: unknown): void {
 function bodyRequest(name: string, body: BodyRequest['body'], options: StepOptions): BodyRequest {
   const invalid = refusalOf(name)
   if (typeof body !== 'function') throw invalid('The body', `of type ${typeof body}`, 'a function')
-  checkOptions(options, ['attempts', 'backoff', 'timeoutMs', 'once'], invalid)
+  checkOptions(options, ['attempts', 'backoff', 'timeoutMs', 'once', 'cancellable'], invalid)
   const retries = retriesOf(options, invalid)
   const { attempts } = retries
-  const { once = false } = options
+  const { once = false, cancellable = true } = options
   if (typeof once !== 'boolean') throw invalid('once', once, 'true or false')
+  if (typeof cancellable !== 'boolean') throw invalid('cancellable', cancellable, 'true or false')
   if (once && attempts > 1) throw invalid('attempts', attempts, '1 for a step that runs once')
   const timeoutMs = timeoutOf(name, options.timeoutMs)
-  return { type: 'step', body, attempts, once, timeoutMs, pauseMsAfter: (attempt) => pauseMsAfter(retries, attempt) }
+  return {
+    type: 'step',
+    body,
+    attempts,
+    once,
+    cancellable,
+    timeoutMs,
+    pauseMsAfter: (attempt) => pauseMsAfter(retries, attempt),
+  }
 }
 
 /** A negative duration is a time that has passed. */
@@ -180,11 +191,11 @@ function childRequest(
 ): ChildRequest {
   const subject = `step.${type} "${name}"`
   const work = workTargetOf(target)
-  if (work === undefined) return { type, ...callOf(subject, target, args, taker) }
+  if (work === undefined) return { type, target, ...callOf(subject, target, args, taker) }
   if (work.hasOptions === true)
     throw invalidOption(`The function of ${subject}`, 'one with options', 'without them: use step.with')
   const { module, functionName } = work
-  return { type, module, functionName, value: taker.encode(args, `The arguments of ${subject}`) }
+  return { type, target, module, functionName, value: taker.encode(args, `The arguments of ${subject}`) }
 }
 
 function callOf(subject: string, target: unknown, args: readonly unknown[], taker: StepTaker): Call {

@@ -29,6 +29,8 @@ export interface StepOptions {
   readonly timeoutMs?: number | undefined
   /** The body runs at most once. If it was cut off, the step throws `step-interrupted`. */
   readonly once?: boolean | undefined
+  /** If false, a cancellation or a deadline waits until the step has ended: for a step in `finally`. Default true. */
+  readonly cancellable?: boolean | undefined
 }
 
 /** The options of `step.receive`. */

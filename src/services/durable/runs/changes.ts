@@ -54,7 +54,7 @@ function firstState(spec: RunSpec, owner: Address | undefined): StoredState {
 }
 
 /** No message ends this wait, but the deadline does. */
-export function delayedState({ deadlineAtMs = Infinity }: RunSpec, untilMs: number): StoredState {
+export function delayedState({ deadlineAtMs = Infinity }: Pick<RunSpec, 'deadlineAtMs'>, untilMs: number): StoredState {
   return { kind: 'waiting', wakeAtMs: Math.ceil(Math.min(untilMs, deadlineAtMs)), messages: [], children: 0 }
 }
 

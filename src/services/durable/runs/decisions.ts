@@ -196,7 +196,7 @@ export function afterLoadFailure(
 
 /** The wait for the run's next attempt, if it gets one. */
 export function afterFailure(
-  row: RunRow,
+  row: Pick<RunRow, 'failures' | 'retries' | 'deadlineAtMs'>,
   { mayRepeat, value }: Outcome,
   nowMs: number,
 ): Pick<RunRow, 'state' | 'failures' | 'losses'> | undefined {

@@ -32,6 +32,8 @@ import { type Holdup, holdupOf, type ProblemOf } from './stuck-children.ts'
 import type { RunDescription, RunFilter, RunSummary } from '../types.ts'
 
 export { readRunEntries }
+export { afterFailure, arrivalOf, awaitsAny, type Outcome, type Suspension } from './decisions.ts'
+export { stepsOfJournal } from './step-pages.ts'
 export { removeDamagedRow, type UnreadableRow, unreadableRows } from './damaged-rows.ts'
 export { holdupBy } from './stuck-children.ts'
 

@@ -10,6 +10,7 @@ import { decode } from '../../../base/codec/codec.ts'
 import { checkCount } from '../../../base/options.ts'
 import { attempt } from '../../../base/thrown.ts'
 import type { Engine } from '../../../platform/engine.ts'
+import type { StepIdentity } from '../../../platform/journal.ts'
 import type { StoredValue } from '../../contents/interface.ts'
 import { isUnreadable, journalParts, type StoredEntry, type StoredRun } from './rows.ts'
 import type { DescribeOptions, StepDescription } from '../types.ts'
@@ -51,14 +52,9 @@ export async function readSteps(engine: Engine, { key, row }: StoredRun, range: 
   let problem: string | undefined
 
   const add = (entry: StoredEntry): void => {
-    if (entry.kind === 'cancelled' || entry.kind === 'retried') {
-      const [was, state] =
-        entry.kind === 'cancelled' ? (['pending', 'cancelled'] as const) : (['cancelled', 'pending'] as const)
-      for (const [id, step] of steps) if (step.state === was) steps.set(id, { ...step, state })
-      return
-    }
+    if (entry.kind === 'cancelled' || entry.kind === 'retried') return restate(steps, entry.kind)
     if (entry.kind === 'threw') return
-    const id = `${entry.occurrence} ${entry.name}`
+    const id = idOf(entry)
     let isWanted = steps.has(id)
     if (!isWanted && !open.has(id)) {
       if (stepsPage !== undefined && count === start + limit && count < stepsPage * limit) {
@@ -90,6 +86,25 @@ export async function readSteps(engine: Engine, { key, row }: StoredRun, range: 
   }
   const cursor = count > start + limit ? JSON.stringify([start + limit, ...checkpoint.slice(1)]) : undefined
   return { steps: [...steps.values()].map(withValuesShown), cursor, start, count, memberBefore, problem }
+}
+
+/** The steps of a whole journal that is in memory. */
+export function stepsOfJournal(journal: readonly StoredEntry[]): StepDescription[] {
+  const steps = new Map<string, StepDescription>()
+  for (const entry of journal) {
+    if (entry.kind === 'cancelled' || entry.kind === 'retried') restate(steps, entry.kind)
+    else if (entry.kind !== 'threw') steps.set(idOf(entry), stepAfter(entry, steps.get(idOf(entry))))
+  }
+  return [...steps.values()].map(withValuesShown)
+}
+
+function restate(steps: Map<string, StepDescription>, order: 'cancelled' | 'retried'): void {
+  const [was, state] = order === 'cancelled' ? (['pending', 'cancelled'] as const) : (['cancelled', 'pending'] as const)
+  for (const [id, step] of steps) if (step.state === was) steps.set(id, { ...step, state })
+}
+
+function idOf({ occurrence, name }: StepIdentity): string {
+  return `${occurrence} ${name}`
 }
 
 function cursorOf(text: string | undefined): Cursor {

@@ -95,7 +95,9 @@ export function defineWork<Functions extends object>(
         },
       )
     }
-    return Object.assign(call, { [workTargetKey]: { module: workModuleOf(name), functionName } satisfies WorkTarget })
+    return Object.assign(call, {
+      [workTargetKey]: { module: workModuleOf(name), functionName, errors } satisfies WorkTarget,
+    })
   }
   if (functions === undefined)
     return Object.create(functionsByName(`work ${name}`, tagged), {

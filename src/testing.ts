@@ -1,0 +1,9 @@
+/**
+ * The public entry point for tests of durable functions. They run on the test's own thread, under any test runner, with
+ * the replayer of production and no state folder. Sleeps are skipped, and real input and output is allowed.
+ */
+import './check-node.ts'
+
+export { checkCrashes, type CrashOptions, type CrashOutcome, type CrashReport } from './testing/crashes.ts'
+export { hang, type Replacement } from './testing/replacements.ts'
+export { testRun, type TestRun, type TestRunOptions } from './testing/test-run.ts'

@@ -1,0 +1,292 @@
+/**
+ * The owner of a run in a test. It keeps journal and inbox in memory, and does with the replayer's reports what
+ * `src/services/durable/runs/owned-run.ts` does with them in the engine.
+ */
+import { encode } from '../base/codec/codec.ts'
+import { currentJob } from '../os/workers/current-job.ts'
+import type { Cancel } from '../platform/clock.ts'
+import { argumentsOf, cancellationOf, decodeMessage, encodeMessage } from '../platform/execution-messages.ts'
+import type { FromReplayer, ToReplayer } from '../platform/execution-messages.ts'
+import type { JobSettings } from '../platform/job-options.ts'
+import type { Arrival, CancelReason, Entry, ReplayEnd, StepIdentity } from '../platform/journal.ts'
+import { RunningJob } from '../platform/running-job.ts'
+import { workTargetOf } from '../platform/work-targets.ts'
+import { contentBytesMax } from '../services/contents/interface.ts'
+import { Replayer } from '../services/durable/replay/replayer.ts'
+import { type BodyRequest, stepKey, type StepRequest } from '../services/durable/replay/step-requests.ts'
+import { type StepContext, withSystem } from '../services/durable/replay/step.ts'
+import { WarmRuns } from '../services/durable/replay/warm-runs.ts'
+import { afterFailure, arrivalOf, awaitsAny, type Outcome, type Suspension } from '../services/durable/runs/inspect.ts'
+import type { System } from '../services/system.ts'
+import { isHanging, type Replacement } from './replacements.ts'
+import type { TestTime } from './test-time.ts'
+
+export type Target = (...args: readonly unknown[]) => unknown
+
+/** What the runs of one test share. */
+export interface Family {
+  readonly time: TestTime
+  readonly system: System
+  readonly runs: Map<string, MemoryRun>
+  replacementOf(name: string): Replacement | undefined
+  /** Calls the body of a step, or lets the run crash instead. */
+  aroundBody?(run: MemoryRun, context: StepContext, body: () => unknown): unknown
+  /** Returns true if the run is to crash as soon as this outcome is recorded. */
+  crashesAfter?(key: string): boolean
+}
+
+export interface RunStart {
+  readonly key: string
+  readonly target: Target
+  readonly input: Uint8Array
+  readonly settings?: JobSettings | undefined
+  readonly parent?: MemoryRun | undefined
+}
+
+export class MemoryRun {
+  readonly key: string
+  journal: Entry[] = []
+  readonly inbox = new Map<string, Arrival>()
+  outcome: Outcome | undefined
+  /** What it waits for, while it is not executed. */
+  suspension: Suspension | undefined
+  readonly #family: Family
+  readonly #start: RunStart
+  /** The functions and classes that the run has named, by the names that they have got. */
+  readonly #named = new Map<string, unknown>()
+  readonly #childTargets = new Map<string, Target>()
+  readonly #warmRuns = new WarmRuns<Replayer>()
+  /** What holds the time for the current execution. */
+  readonly #holds = new Set<() => void>()
+  #call: Pick<RunStart, 'target' | 'input'>
+  #generation = 0
+  #failures = 0
+  #executionId = 0
+  #warmLength: number | undefined
+  #replayer: Replayer | undefined
+  #job: RunningJob | undefined
+  #cancelWake: Cancel | undefined
+  #cancelReason: CancelReason | undefined
+  #isUntouched = true
+
+  constructor(family: Family, start: RunStart) {
+    this.key = start.key
+    this.#family = family
+    this.#start = start
+    this.#call = start
+    family.runs.set(start.key, this)
+    const delayMs = start.settings?.delayMs
+    if (delayMs === undefined) this.#executeSoon()
+    else this.#wakeAt(family.time.nowMs + delayMs)
+  }
+
+  deliver(arrival: Arrival): void {
+    this.inbox.set(arrival.id, arrival)
+    this.#tell({ kind: 'arrival', arrival })
+    if (this.suspension !== undefined && awaitsAny(this.suspension, [arrival])) this.#executeSoon()
+  }
+
+  cancel(reason: CancelReason): void {
+    if (this.outcome !== undefined || this.#cancelReason !== undefined) return
+    this.#cancelReason = reason
+    if (this.#replayer === undefined) this.#executeSoon()
+    else this.#tell({ kind: 'cancel', reason })
+  }
+
+  /** Loses all that is not recorded, and begins again when `after` has settled. */
+  crash(after?: Promise<unknown>): void {
+    const release = this.#family.time.hold()
+    this.close()
+    this.#warmLength = undefined
+    void Promise.resolve(after).then(() => {
+      this.#executeSoon()
+      release()
+    })
+  }
+
+  /** Executes a run that has ended once more, from its records alone. */
+  replay(): void {
+    this.outcome = undefined
+    this.crash()
+  }
+
+  close(): void {
+    this.#job?.cancel()
+    this.#replayer?.close()
+    this.#leave()
+  }
+
+  #leave(): void {
+    this.#cancelWake?.()
+    this.#replayer = this.#job = this.suspension = undefined
+    for (const release of this.#holds) release()
+    this.#holds.clear()
+  }
+
+  #hold(): () => void {
+    const release = this.#family.time.hold()
+    this.#holds.add(release)
+    return () => {
+      this.#holds.delete(release)
+      release()
+    }
+  }
+
+  #wakeAt(atMs: number): void {
+    const { clock, nowMs } = this.#family.time
+    this.#cancelWake = clock.after(atMs - nowMs, () => this.#executeSoon())
+  }
+
+  #executeSoon(): void {
+    this.#leave()
+    this.#family.time.clock.soon(
+      () => void (this.#replayer === undefined && this.outcome === undefined && this.#execute()),
+    )
+  }
+
+  #execute(): void {
+    const reason = this.#cancelReason
+    if (reason !== undefined && this.#isUntouched) {
+      const value = encode(cancellationOf(this.key, reason))
+      return this.#end({ kind: reason === 'cancelled' ? reason : 'failed', entries: [], value })
+    }
+    const history = {
+      key: this.key,
+      input: this.#call.input,
+      journal: this.journal.slice(this.#warmLength),
+      inbox: [...this.inbox.values()],
+      isCodeChanged: false,
+      isAwaited: this.#start.parent !== undefined,
+      valueBytesMax: contentBytesMax,
+      generation: this.#generation,
+      attempt: this.#failures + 1,
+      resumes: this.#warmLength === undefined ? undefined : this.#executionId,
+      executionId: ++this.#executionId,
+    }
+    // A function without steps does its work itself, so it holds the time until it asks for one.
+    const onAsked = this.#warmLength === undefined ? this.#hold() : () => undefined
+    const job = new RunningJob()
+    const replayer: Replayer = Replayer.of(argumentsOf(history, reason), {
+      clock: this.#family.time.clock,
+      system: this.#family.system,
+      warmRuns: this.#warmRuns,
+      exportNameOf: (value) => this.#nameOf(value),
+      exportNamed: (name) => this.#named.get(name),
+      intercept: (identity, request) => {
+        onAsked()
+        return this.#intercept(identity, request)
+      },
+      send: (bytes) => {
+        const message = decodeMessage(bytes) as FromReplayer
+        if (message.kind === 'entries' && this.#record(message.entries)) this.#tell({ kind: 'recorded' })
+      },
+      abortJob: () => job.cancel(),
+      onEnd: (end) => void (this.#record(end.entries) && this.#onEnd(end)),
+    })
+    this.#replayer = replayer
+    this.#job = job
+    currentJob.run(job, () => withSystem(this.#family.system, () => replayer.start(this.#call.target)))
+  }
+
+  /** A work knows only the classes that it was given. Of a module, the test cannot see what it exports. */
+  #nameOf(value: unknown): string | undefined {
+    if (typeof value !== 'function') return undefined
+    const errors = workTargetOf(this.#start.target)?.errors
+    const isClass = /^class\b|\[native code\]/.test(Function.prototype.toString.call(value)) && 'prototype' in value
+    if (isClass && errors !== undefined && !Object.values(errors).includes(value)) return undefined
+    const name = [...this.#named].find(([, each]) => each === value)?.[0] ?? `${value.name} ${this.#named.size}`
+    this.#named.set(name, value)
+    return name
+  }
+
+  #intercept(identity: StepIdentity, request: StepRequest): StepRequest {
+    this.#isUntouched = false
+    const replacement = this.#family.replacementOf(identity.name)
+    if (request.type === 'step')
+      return { ...request, body: (context) => this.#runBody(replacement ?? request.body, context) }
+    if (request.type === 'call' || request.type === 'start')
+      this.#childTargets.set(stepKey(this.key, identity, this.#generation), replacement ?? (request.target as Target))
+    return request
+  }
+
+  async #runBody(body: BodyRequest['body'], context: StepContext): Promise<unknown> {
+    const release = this.#hold()
+    const call = (): unknown => {
+      const result = body(context)
+      if (!isHanging(result)) return result
+      release()
+      return new Promise((_, reject) =>
+        context.signal.addEventListener('abort', () => reject(context.signal.reason as Error)),
+      )
+    }
+    try {
+      return await (this.#family.aroundBody === undefined ? call() : this.#family.aroundBody(this, context, call))
+    } finally {
+      release()
+    }
+  }
+
+  /** Returns false if the run has crashed instead of recording them all. */
+  #record(entries: readonly Entry[]): boolean {
+    const { runs, time } = this.#family
+    for (const entry of entries) {
+      this.journal.push(entry)
+      this.inbox.delete(arrivalOf(entry) ?? '')
+      if (entry.kind === 'cancelled') for (const key of entry.children) runs.get(key)?.cancel('cancelled')
+      if (entry.kind === 'child' && !runs.has(entry.key)) {
+        const { key, value: input, settings, type } = entry
+        const target = this.#childTargets.get(key) as Target
+        void new MemoryRun(this.#family, { key, target, input, settings, parent: type === 'call' ? this : undefined })
+      }
+      const isOutcome = entry.kind === 'done' || entry.kind === 'failed'
+      if (!isOutcome || this.#family.crashesAfter?.(stepKey(this.key, entry, this.#generation)) !== true) continue
+      // The replayer is in the middle of a turn.
+      const release = time.hold()
+      this.#replayer?.close()
+      queueMicrotask(() => {
+        this.crash()
+        release()
+      })
+      return false
+    }
+    return true
+  }
+
+  #onEnd(end: ReplayEnd): void {
+    this.#leave()
+    this.#warmLength = end.kind === 'suspended' && end.isWarm === true ? this.journal.length : undefined
+    if (end.kind === 'suspended') {
+      this.suspension = { ...end, entries: [] }
+      if (awaitsAny(this.suspension, this.inbox.values())) this.#executeSoon()
+      else if (end.wakeAtMs !== undefined) this.#wakeAt(end.wakeAtMs)
+    } else if (end.kind === 'continued') {
+      this.#call = { target: this.#named.get(end.functionName) as Target, input: end.value }
+      this.#generation++
+      this.#failures = 0
+      this.#isUntouched = true
+      this.journal = []
+      this.#wakeAt(0)
+    } else if (end.kind === 'cold' || end.kind === 'stopped') this.#executeSoon()
+    else this.#end(end)
+  }
+
+  #end(end: Outcome): void {
+    const { nowMs } = this.#family.time
+    const { retries } = this.#start.settings ?? {}
+    const row = { ...(retries && { retries }), failures: { count: this.#failures, error: undefined } }
+    const next = this.#cancelReason === undefined ? afterFailure(row, end, nowMs)?.state : undefined
+    if (next?.kind === 'waiting') {
+      this.#failures++
+      if (end.entries.at(-1)?.kind === 'threw') this.journal.push({ kind: 'retried', atMs: nowMs })
+      return this.#wakeAt(next.wakeAtMs ?? nowMs)
+    }
+    this.outcome = end
+    const { key } = this
+    const isFailure = end.kind !== 'done'
+    this.#start.parent?.deliver({ kind: 'child', id: `child/${key}`, key, isFailure, value: end.value, atMs: nowMs })
+  }
+
+  #tell(message: ToReplayer): void {
+    this.#replayer?.onMessage(encodeMessage(message))
+  }
+}

@@ -1,0 +1,200 @@
+/** One durable function under a test, with its children, in a time of their own. */
+import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
+import { decode } from '../base/codec/codec.ts'
+import { checkDuration, checkOptionNames } from '../base/options.ts'
+import { type JobOptions, jobSettingsOf } from '../platform/job-options.ts'
+import { stepsOfJournal } from '../services/durable/runs/inspect.ts'
+import type { StepDescription } from '../services/durable/types.ts'
+import type { System } from '../services/system.ts'
+import { encodeAs } from '../store/request.ts'
+import { type Family, MemoryRun, type Target } from './memory-run.ts'
+import { type Replacement, replacementFinder } from './replacements.ts'
+import { TestTime } from './test-time.ts'
+
+/** A function that sleeps and wakes this often within one call is taken to be endless. */
+const timersMax = 20_000
+const { now } = Date
+
+const noSystem = new Proxy(
+  {},
+  {
+    get(_, name) {
+      if (typeof name === 'symbol' || name === 'then') return undefined
+      const message = `A step has used system.${name}, but the test has none: pass the option system, or replace the step.`
+      throw new CardumenError('option-invalid', message)
+    },
+  },
+)
+
+/** The options of `testRun`. */
+export interface TestRunOptions extends Pick<JobOptions, 'attempts' | 'backoff'> {
+  /** Replaces the bodies and the children that have these names, also within children. A name may end in `*`. */
+  readonly steps?: Readonly<Record<string, Replacement>> | undefined
+  /** What steps get as `system`: a real one, or an object with the methods that they use. By default, using it throws. */
+  readonly system?: object | undefined
+  /** The key of the run. Default "test". */
+  readonly key?: string | undefined
+  readonly deadlineMs?: number | undefined
+}
+
+export const testRunOptionNames: readonly string[] = ['steps', 'system', 'key', 'deadlineMs', 'attempts', 'backoff']
+
+/** A run under a test. Its time passes only in `result` and `skip`, and only while none of its code runs. */
+export interface TestRun<Result = unknown> {
+  readonly key: string
+  /** The time that has been skipped. */
+  readonly elapsedMs: number
+  /** The recorded steps, as in `describe`. */
+  readonly steps: readonly StepDescription[]
+  /**
+   * Skips time until the run has ended, and returns or throws what `result` of a real run does.
+   * @throws CardumenError `run-stopped` if it waits for a message that was not sent, or does not end.
+   */
+  result(): Promise<Result>
+  /** Lets this much time pass, and resolves when the run only waits, or has ended. Default 0. */
+  skip(durationMs?: number): Promise<void>
+  /** Stores a message, now. @param options - `to` is the key of a child, such as "test/shipping". */
+  send(name: string, value?: unknown, options?: { readonly to?: string }): void
+  /** Cancels the run when it next waits. `result` then skips through its cleanup. */
+  cancel(): Promise<void>
+}
+
+/**
+ * Starts a durable function on this thread, with no system and no state folder.
+ * @param target - a function of a module, or of a work.
+ * @throws CardumenError `option-invalid`, `cannot-travel`.
+ */
+export function testRun<Args extends readonly unknown[], Result>(
+  target: (...args: Args) => Result,
+  ...[args, options = {}]: [] extends Args
+    ? [args?: NoInfer<Args>, options?: TestRunOptions]
+    : [args: NoInfer<Args>, options?: TestRunOptions]
+): TestRun<Awaited<Result>> {
+  checkOptionNames('testRun', options, testRunOptionNames)
+  return new FamilyRun(target, args, options) as TestRun<Awaited<Result>>
+}
+
+export class FamilyRun implements TestRun {
+  readonly root: MemoryRun
+  readonly #family: Family
+  readonly #startedAtMs: number
+  #sent = 0
+
+  constructor(
+    target: unknown,
+    args: readonly unknown[] = [],
+    { steps = {}, system = noSystem, key = 'test', deadlineMs = Infinity, attempts, backoff }: TestRunOptions,
+    hooks: Pick<Family, 'aroundBody' | 'crashesAfter'> = {},
+  ) {
+    if (typeof target !== 'function' || 'start' in target)
+      throw invalidOption(
+        'The function to test',
+        typeof target === 'function' ? 'a client' : target,
+        'the function itself, such as orders.order',
+      )
+    if (!Array.isArray(args)) throw invalidOption('The second argument', args, "a list of the function's arguments")
+    checkDuration('deadlineMs', deadlineMs)
+    this.#startedAtMs = now()
+    const time = new TestTime(this.#startedAtMs)
+    this.#family = {
+      time,
+      system: system as System,
+      runs: new Map(),
+      replacementOf: replacementFinder(steps),
+      ...hooks,
+    }
+    const settings = jobSettingsOf<string>({ attempts, backoff }, invalidOption)
+    this.root = new MemoryRun(this.#family, { key, target: target as Target, input: encodeAs('args', args), settings })
+    if (deadlineMs !== Infinity) time.clock.after(deadlineMs, () => this.root.cancel('timed-out'))
+  }
+
+  get key(): string {
+    return this.root.key
+  }
+
+  get elapsedMs(): number {
+    return this.#family.time.nowMs - this.#startedAtMs
+  }
+
+  get steps(): readonly StepDescription[] {
+    return stepsOfJournal(this.root.journal)
+  }
+
+  /** Those of the children too. */
+  get allSteps(): readonly StepDescription[] {
+    return [...this.#family.runs.values()].flatMap(({ journal }) => stepsOfJournal(journal))
+  }
+
+  async result(): Promise<unknown> {
+    await this.#pass(Infinity, () => this.root.outcome !== undefined)
+    const { outcome } = this.root
+    if (outcome === undefined) throw this.#stuck('waits, and no time will end that')
+    if (outcome.kind === 'done') return decode(outcome.value)
+    throw decode(outcome.value)
+  }
+
+  async skip(durationMs = 0): Promise<void> {
+    if (!(durationMs >= 0 && durationMs < Infinity))
+      throw invalidOption('The time to skip', durationMs, 'a number of milliseconds')
+    const untilMs = this.#family.time.nowMs + durationMs
+    await this.#pass(untilMs, () => false)
+    this.#family.time.nowMs = Math.max(untilMs, this.#family.time.nowMs)
+  }
+
+  send(name: string, value?: unknown, { to = this.key }: { readonly to?: string } = {}): void {
+    const { runs, time } = this.#family
+    const run = runs.get(to)
+    if (run === undefined)
+      throw new CardumenError(
+        'run-unknown',
+        `The test has no run "${to}" yet; it has "${[...runs.keys()].join('", "')}".`,
+        {
+          hint: 'Await run.skip() first, so that the child has been started.',
+        },
+      )
+    if (run.outcome !== undefined)
+      throw new CardumenError('run-ended', `The run "${to}" has ended, and takes no more messages.`)
+    run.deliver({
+      kind: 'message',
+      id: `m${this.#sent++}`,
+      name,
+      value: encodeAs(`${name}: value`, value),
+      atMs: time.nowMs,
+    })
+  }
+
+  async cancel(): Promise<void> {
+    await this.skip()
+    this.root.cancel('cancelled')
+    await this.skip()
+  }
+
+  /** Aborts what still runs, such as a child that was only started. */
+  close(): void {
+    for (const run of this.#family.runs.values()) run.close()
+  }
+
+  async #pass(untilMs: number, isOver: () => boolean): Promise<void> {
+    const { time } = this.#family
+    for (let timers = 0; ; timers++) {
+      await time.idle()
+      if (isOver() || !time.fireNext(untilMs)) return
+      if (timers === timersMax) throw this.#stuck(`has not ended after ${timersMax} sleeps and timeouts`)
+    }
+  }
+
+  #stuck(fact: string): CardumenError {
+    const waits = [...this.#family.runs.values()].flatMap(({ key, journal, outcome }) =>
+      outcome === undefined
+        ? stepsOfJournal(journal)
+            .filter(({ state, type }) => state === 'pending' && type !== 'call')
+            .slice(-3)
+            .map(({ type, name }) => `${type === 'step' ? type : `step.${type}`} "${name}" of "${key}"`)
+        : [],
+    )
+    const where = waits.length === 0 ? 'a step that hangs, or something that is not a step' : waits.join(', ')
+    return new CardumenError('run-stopped', `The run "${this.key}" ${fact}. It is at ${where}.`, {
+      hint: 'Send its message with run.send before you await the result, or let a limited time pass with run.skip.',
+    })
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * The time of a test. It stands still while code runs, and jumps to the next timer when nothing does.
+ *
+ * A test runner may fake the global timers, so the real ones are taken when this module loads.
+ */
+import timers from 'node:timers'
+import { instant } from '../base/identifiers.ts'
+import type { Clock } from '../platform/clock.ts'
+
+const { setImmediate: soon } = timers
+
+interface Timer {
+  readonly atMs: number
+  readonly run: () => void
+}
+
+export class TestTime {
+  readonly clock: Clock
+  nowMs: number
+  readonly #timers = new Set<Timer>()
+  readonly #onIdle: (() => void)[] = []
+  #busyCount = 0
+
+  constructor(nowMs: number) {
+    this.nowMs = nowMs
+    this.clock = {
+      now: () => instant(this.nowMs),
+      wallMs: () => this.nowMs,
+      after: (delayMs, run) => {
+        const timer = { atMs: this.nowMs + Math.max(0, delayMs), run }
+        this.#timers.add(timer)
+        return () => void this.#timers.delete(timer)
+      },
+      soon: (run) => {
+        const release = this.hold()
+        soon(() => {
+          run()
+          release()
+        })
+      },
+    }
+  }
+
+  /** Time stands still until the returned function is called. Calling that twice is harmless. */
+  hold(): () => void {
+    let isHeld = true
+    this.#busyCount++
+    return () => {
+      if (!isHeld) return
+      isHeld = false
+      // What was released may have resolved promises, whose reactions hold the time again.
+      if (--this.#busyCount === 0) soon(() => this.#tellIfIdle())
+    }
+  }
+
+  /** Resolves when no code runs. */
+  idle(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onIdle.push(resolve)
+      soon(() => this.#tellIfIdle())
+    })
+  }
+
+  /** Jumps to the next timer and fires it. Returns false, and stays, if there is none up to that time. */
+  fireNext(untilMs = Infinity): boolean {
+    let next: Timer | undefined
+    for (const timer of this.#timers) if (timer.atMs <= untilMs && timer.atMs < (next?.atMs ?? Infinity)) next = timer
+    if (next === undefined) return false
+    this.#timers.delete(next)
+    this.nowMs = Math.max(this.nowMs, next.atMs)
+    next.run()
+    return true
+  }
+
+  #tellIfIdle(): void {
+    if (this.#busyCount === 0) for (const resolve of this.#onIdle.splice(0)) resolve()
+  }
+}

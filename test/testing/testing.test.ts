@@ -1,0 +1,177 @@
+/** `cardumen/testing`, as the test of a user's function uses it. */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
+import { describe, it } from 'node:test'
+import { type CardumenError, defineWork, step } from 'cardumen'
+import { checkCrashes, type CrashReport, hang, testRun } from 'cardumen/testing'
+import { z } from 'zod'
+
+const dayMs = 86_400_000
+class Declined extends Error {}
+
+const ship = async (id: string) => `${id} to ${await step.receive('address', z.string())}`
+
+async function order(id: string) {
+  try {
+    const receipt = await step('charge', (): string => assert.fail('the real one'), { attempts: 3, timeoutMs: 5_000 })
+    for (;;) {
+      const answer = await Promise.race([step.receive('approved', z.boolean()), step.sleep('a day', dayMs)])
+      if (answer !== undefined) return `${receipt}, ${await step.call('ship', ship, id)}`
+      await step('remind', () => undefined)
+    }
+  } catch (error) {
+    await step('refund', () => 'refunded')
+    throw error
+  }
+}
+
+const charge = ({ key }: { key: string }) => `receipt ${key}`
+
+describe('a run under a test', () => {
+  it('skips its sleeps, takes messages when they are sent, and has its steps replaced', async () => {
+    const run = testRun(order, ['42'], { key: 'k', steps: { 'char*': charge } })
+    await run.skip(2.5 * dayMs)
+    run.send('approved', true)
+    await run.skip()
+    run.send('address', 'Lima', { to: 'k/ship' })
+    assert.equal(await run.result(), 'receipt k/charge, 42 to Lima')
+    assert.deepEqual([run.elapsedMs, run.steps.filter(({ name }) => name === 'remind').length], [2.5 * dayMs, 2])
+  })
+
+  it('has a child replaced, does real input and output, and is not disturbed by fake timers', async (test) => {
+    test.mock.timers.enable()
+    const steps = { charge: async () => (await readFile(import.meta.filename)).length > 0, ship: (id: string) => id }
+    const run = testRun(order, ['42'], { steps })
+    run.send('approved', true)
+    assert.equal(await run.result(), 'true, 42')
+  })
+
+  it('lets a step that hangs time out, and the run be cancelled or miss its deadline', async () => {
+    const steps = { charge: hang }
+    const late = testRun(order, ['42'], { steps })
+    await assert.rejects(late.result(), { code: 'handler-failed', message: /Attempt 3 .* 5000 ms/ })
+    assert.equal(late.elapsedMs, 15_300)
+    const cancelled = testRun(order, ['42'], { steps })
+    await cancelled.cancel()
+    await assert.rejects(cancelled.result(), { code: 'cancelled' })
+    assert.partialDeepStrictEqual(cancelled.steps, [{ name: 'refund', result: 'refunded' }])
+    await assert.rejects(testRun(order, ['42'], { steps: { charge }, deadlineMs: dayMs }).result(), {
+      code: 'timed-out',
+    })
+  })
+
+  it('has attempts, continues as a new run, and knows only the errors that its work was given', async () => {
+    const count = async (left: number): Promise<number> =>
+      left > 0 ? await step.continueAs(count, left - 1) : step.run.attempt < 2 ? assert.fail() : step.run.attempt
+    assert.equal(await testRun(count, [3], { attempts: 2 }).result(), 2)
+    const pay = () =>
+      step('pay', () => Promise.reject(new Declined())).catch((error: unknown) => error instanceof Declined)
+    const targets = [pay, defineWork('a', { pay }).pay, defineWork('a', { pay }, { errors: { Declined } }).pay]
+    assert.deepEqual(await Promise.all(targets.map((target) => testRun(target).result())), [true, false, true])
+  })
+
+  it('gives its steps the system of the test, and says so if there is none', async () => {
+    const publish = () => step('tell', ({ system }) => system.name)
+    assert.equal(await testRun(publish, [], { system: { name: 'fake' } }).result(), 'fake')
+    await assert.rejects(testRun(publish).result(), { message: /system.name.*option system/ })
+  })
+
+  it('says what it waits for instead of hanging, and refuses bad input', async () => {
+    await assert.rejects(testRun(ship, ['42']).result(), {
+      code: 'run-stopped',
+      message: /step.receive "address" of "test"/,
+    })
+    assert.throws(() => testRun(ship, '42' as never), { message: /a list of the function's arguments/ })
+    assert.throws(() => testRun(ship, ['42'], { steps: { a: 1 as never } }), { message: /such as \(\) => value/ })
+    assert.throws(() => testRun(ship, ['42'], { step: {} } as never), { message: /no option "step"/ })
+    assert.throws(() => testRun(ship, ['42']).send('address', '', { to: 'test/x' }), { code: 'run-unknown' })
+  })
+})
+
+describe('a check with crashes', () => {
+  const reportOf = (check: Promise<unknown>): Promise<CrashReport & { message: string }> =>
+    check.then(
+      () => assert.fail('it found nothing'),
+      ({ cause, message }: CardumenError) => ({ ...(cause as CrashReport), message }),
+    )
+
+  it('crashes around every step, also of children, and names the bodies that ran twice', async () => {
+    const child = () => step('label', () => randomUUID())
+    const flow = async () => {
+      const [id] = await Promise.all([step('id', () => randomUUID()), step.sleep('rest', dayMs)])
+      return [id, await step.receive('go', z.number()), await step.call('child', child)]
+    }
+    const report = await checkCrashes(flow, [], { during: (run) => run.send('go', 1) })
+    assert.partialDeepStrictEqual(report, { crashes: 9, differences: [], nondeterminism: [] })
+    assert.deepEqual(report.repeated, ['test/id', 'test/child/label'])
+  })
+
+  it('finds an effect that is made twice, unless it has a key or is marked once', async () => {
+    let payments: string[] = []
+    const options = { beforeEach: () => void (payments = []), observe: () => payments.length }
+    const pay = (once: boolean) => step('pay', ({ key }) => void payments.push(key), { once })
+    const report = await reportOf(checkCrashes(pay, [false], options))
+    assert.deepEqual(report.differences, [{ crash: 'after the body of test/pay', result: undefined, observed: 2 }])
+    assert.match(report.message, /after the body of test\/pay, it returned undefined, and observe gave 2/)
+    assert.equal((await checkCrashes(pay, [true], options)).interrupted.length, 2)
+    const keyed = () => step('pay', ({ key }) => void (payments.includes(key) || payments.push(key)))
+    assert.deepEqual((await checkCrashes(keyed, [], options)).repeated, ['test/pay'])
+  })
+
+  let calls = 0
+  const unsteady: readonly (readonly [string, () => Promise<unknown>, RegExp])[] = [
+    [
+      'draws a number',
+      () =>
+        step(
+          'use',
+          (
+            (id) => () =>
+              id
+          )(Math.random()),
+        ),
+      /^Math.random\(\) at .*testing.test/,
+    ],
+    [
+      'reads the time',
+      () =>
+        step(
+          'use',
+          (
+            (at) => () =>
+              at
+          )(new Date()),
+        ),
+      /^new Date\(\) at /,
+    ],
+    [
+      'draws an id',
+      () =>
+        step(
+          'use',
+          (
+            (id) => () =>
+              id
+          )(randomUUID()),
+        ),
+      /^crypto.randomUUID\(\) at /,
+    ],
+    ['asks for other steps', () => step(`call ${calls++}`, () => 1), /now asks for step "call \d+" instead/],
+    [
+      'assigns in a body',
+      async () => {
+        let total = 0
+        await step('add', () => void (total += 5))
+        return total
+      },
+      /returned 0, where the first execution returned 5/,
+    ],
+  ]
+  for (const [what, target, expected] of unsteady)
+    it(`finds code between steps that ${what}`, async () => {
+      const { random } = Math
+      assert.match((await reportOf(checkCrashes(target))).nondeterminism[0] ?? '', expected)
+      assert.equal(Math.random, random)
+    })
+})
