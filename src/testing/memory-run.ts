@@ -243,7 +243,7 @@ export class MemoryRun {
       // The replayer is in the middle of a turn.
       const release = time.hold()
       this.#replayer?.close()
-      queueMicrotask(() => {
+      void Promise.resolve().then(() => {
         this.crash()
         release()
       })
