@@ -15,6 +15,9 @@ export type { Cancel, Clock } from './platform/clock.ts'
 export type { Random } from './base/random.ts'
 export { jobSignal, reportProgress } from './os/workers/current-job.ts'
 export { step } from './node/jobs/step.ts'
+export { emit } from './node/jobs/run-output.ts'
+export type { EventsOptions, LogLine, LogsOptions, RunEvent } from './services/durable/output/interface.ts'
+export type { LogLevel } from './platform/run-output.ts'
 export type {
   ChildOptions,
   CurrentRun,

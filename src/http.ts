@@ -1,5 +1,5 @@
 /**
- * The public entry point for HTTP: services as JSON, and files over WebDAV. No other entry point loads this one.
+ * The public entry point for HTTP: services as JSON, the events of runs, and files over WebDAV. No other entry point loads this one.
  */
 import './check-node.ts'
 
@@ -10,4 +10,5 @@ export { serveDav, type ServeDavOptions } from './http/dav/serve.ts'
 export type { AccessEntry } from './node/access-log.ts'
 export { type HttpHandler, httpHandler, type HttpOptions } from './http/handler.ts'
 export { type OpenApiDocument, openApiOf, type OpenApiOptions } from './http/open-api.ts'
+export { eventsResponse, sendEvents, type ServeEventsOptions } from './http/run-events.ts'
 export { type ServedHttp, serveHttp, type ServeHttpOptions } from './http/serve.ts'

@@ -11,6 +11,7 @@ import { AsyncScope, outsideRequests } from '../os/async-scope.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { SystemEnvironment } from '../services/wiring.ts'
 import { bundleProject, isConfined } from './bundles/bundle-variables.ts'
+import { captureConsole } from './jobs/run-output.ts'
 import { ProjectFiles } from './jobs/project-files.ts'
 import { hasProvider, registeredTracer } from './telemetry/registered-tracer.ts'
 import { workerThreads } from './jobs/workers.ts'
@@ -178,7 +179,10 @@ function hostEnvironment(stateFolder: string, engine: Engine, host?: string): Om
     bundleFiles: lazyBundleFiles({ stateFolder, projectFolder, contentFolder: contentFiles.path }),
     openLocalFile: async (path) => (await import('./platform/local-file.ts')).openLocalFile(path),
     workers: workerThreads,
-    runAsJob: (job, work) => currentJob.run(job, work),
+    runAsJob(job, work) {
+      captureConsole()
+      currentJob.run(job, work)
+    },
     processes: processesOf(stateFolder, host !== undefined),
     // Confined code counts as a host of its own, so that the modules which it sends are confined here too.
     project: new ProjectFiles(projectFolder, isConfined() ? `${host} (confined)` : host),

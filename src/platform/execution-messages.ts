@@ -12,6 +12,7 @@
 import { CardumenError } from '../base/cardumen-error.ts'
 import { decode, encode } from '../base/codec/codec.ts'
 import type { Arrival, CancelReason, Entry, RunHistory, StepIdentity } from './journal.ts'
+import type { OutputItem } from './run-output.ts'
 
 export type ToReplayer =
   | { readonly kind: 'recorded' | 'claimed' | 'drain' }
@@ -32,6 +33,7 @@ export interface Timing {
 export type FromReplayer =
   | { readonly kind: 'begun' | 'claim' | 'cancelling' }
   | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
+  | { readonly kind: 'output'; readonly item: OutputItem }
   | Timing
   | { readonly kind: 'trouble'; readonly trouble: string | undefined }
   | { readonly kind: 'timed'; readonly id: string }
@@ -51,8 +53,8 @@ export function decodeMessage(bytes: Uint8Array): unknown {
 /** By position, since the names of the fields would cost more than a short job. */
 export function argumentsOf(run: RunHistory, cancel: CancelReason | undefined): readonly unknown[] {
   const { key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, isUntouched } = run
-  const usual = [key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, cancel, isUntouched]
-  usual.push(run.executionId, run.isAwaited, run.generation, run.resumes, run.attempt)
+  const usual: unknown[] = [key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, cancel, isUntouched]
+  usual.push(run.executionId, run.isAwaited, run.generation, run.resumes, run.attempt, run.earlierEvents)
   return usual
 }
 
@@ -73,6 +75,7 @@ export function historyOf(args: readonly unknown[]): RunHistory {
     generation: args[11],
     resumes: args[12],
     attempt: args[13],
+    earlierEvents: args[14],
   } as RunHistory
 }
 

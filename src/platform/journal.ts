@@ -8,6 +8,7 @@
  * Every `value` is encoded, and the owner does not decode it. Where something failed, it is an encoded Error.
  */
 import type { FoundCode } from './project.ts'
+import type { EarlierEvents, OutputItem } from './run-output.ts'
 import type { TraceContext } from './tracer.ts'
 import type { JobFailure } from './workers.ts'
 import type { JobSettings } from './job-options.ts'
@@ -106,6 +107,8 @@ export interface RunHistory {
   readonly executionId?: number | undefined
   /** The execution whose function a thread has kept. `journal` then has only the entries that came after it. */
   readonly resumes?: number | undefined
+  /** Set if the run has any output. */
+  readonly earlierEvents?: EarlierEvents | undefined
   /** A larger result fails its step or run with `too-large`. */
   readonly valueBytesMax: number
 }
@@ -165,6 +168,8 @@ export type ExecutionEnd =
 export interface ExecutionEvents {
   /** Append these, then call `recorded`. No other batch comes before that, but `onEnd` may. */
   onEntries(entries: readonly Entry[]): void
+  /** Store this no later than the entries that follow it. */
+  onOutput?(item: OutputItem): void
   /** An unclaimed run has reached its first step. */
   onClaimNeeded?(): void
   /** The run stands still for this reason; undefined when it no longer does. */

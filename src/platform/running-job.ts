@@ -10,6 +10,7 @@ import { itemsOf } from '../base/generator-call.ts'
 import { type Signal, type SignalSource, signalSource } from '../base/signal.ts'
 import { asError, fieldOf, isThenable } from '../base/thrown.ts'
 import type { Cancel } from './clock.ts'
+import type { HasOutput } from './run-output.ts'
 
 /** `found` comes before an item of a job whose generator has imported files that its caller must compare. */
 export type OutputKind = 'item' | 'progress' | 'found'
@@ -40,6 +41,8 @@ export const turnMsMax = 5
 export class RunningJob {
   /** Set if `stream` failed because an item could not be sent, and not because the generator threw. */
   hasUnsendableItem = false
+  /** Set if the job executes a durable run, which then takes its progress. */
+  run: HasOutput | undefined
   #output: JobOutput | undefined
   #source: SignalSource | undefined
   #isCancelled = false
@@ -118,6 +121,7 @@ export class RunningJob {
   }
 
   report(value: unknown): void {
+    if (this.run !== undefined) return this.run.output.report(value)
     if (this.#output === undefined) return
     const { clock } = this.#output
     const nowMs = clock.now()

@@ -44,6 +44,7 @@ import { type JobTerms, termsReader } from './job-terms.ts'
 import { LoadedCode } from '../../os/workers/loaded-code.ts'
 import { type ProgramFunction, ProgramModule } from '../../os/workers/program-module.ts'
 import { ProjectFiles } from './project-files.ts'
+import { captureConsole } from './run-output.ts'
 import { catchStrayFaults } from './stray-faults.ts'
 import { registeredTracer } from '../telemetry/registered-tracer.ts'
 import { settle, workLoop } from '../../os/workers/work-loop.ts'
@@ -332,6 +333,8 @@ function execute(job: ThreadJob, module: ProgramModule, target: ProgramFunction,
     },
   })
   job.replayer = replayer
+  job.running.run = replayer
+  captureConsole()
   if (job.earlyMessage !== undefined) replayer.onMessage(job.earlyMessage)
   currentJob.run(job.running, () =>
     span === undefined ? replayer.start(target) : span.run(() => replayer.start(target)),

@@ -14,6 +14,7 @@ import {
   stepTracerKey,
 } from '../../services/durable/replay/step.ts'
 import { within } from '../../platform/tracer.ts'
+import { log } from './run-output.ts'
 
 const scope = (sharedByCopies[stepScopeKey] ??= new AsyncLocalStorage<Step | BodyScope>())
 
@@ -22,6 +23,7 @@ export const step: Step = (name, body, options) =>
   inRun(name, (own) => own(name, typeof body === 'function' ? bound(own, name, body) : body, options))
 step.run = undefined as never
 Object.defineProperty(step, 'run', { get: currentRun, enumerable: false })
+step.log = log
 step.sleep = (name, durationMs) => inRun(name, (own) => own.sleep(name, durationMs))
 step.receive = (name, schema, options) => inRun(name, (own) => own.receive(name, schema, options))
 step.receiveAny = (name, schemas, options) => inRun(name, (own) => own.receiveAny(name, schemas, options))

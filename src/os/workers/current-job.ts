@@ -12,8 +12,8 @@ export function jobSignal(): AbortSignal | undefined {
 }
 
 /**
- * Sends a value to the `onProgress` of the current function's caller, and does nothing if there is none. Reports in
- * quick succession may be skipped, but never the latest one.
+ * Sends a value to the `onProgress` of the current function's caller, and does nothing if there is none. In a durable
+ * run, `describe` shows it. Reports in quick succession may be skipped, but never the latest one.
  * @throws CardumenError `cannot-travel`
  */
 export function reportProgress(progress: unknown): void {

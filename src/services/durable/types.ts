@@ -4,6 +4,7 @@ import type { Signal } from '../../base/signal.ts'
 import type { JobOptions } from '../../platform/job-options.ts'
 import type { StepType } from '../../platform/journal.ts'
 import type { Callable, RemoteCallOptions, RemoteFunction, RemoteModule } from '../compute/client.ts'
+import type { EventsOptions, LogLine, LogsOptions, RunEvent } from './output/interface.ts'
 
 /** These limit how long the caller waits. They never affect the run. */
 export interface RunCallOptions {
@@ -87,6 +88,13 @@ export interface RunHandle<Result = unknown> {
   retry(options?: RetryOptions): Promise<boolean>
   /** @throws CardumenError `state-damaged` or `state-newer` if the run's own row cannot be read. */
   describe(options?: DescribeOptions): Promise<RunDescription>
+  /**
+   * Yields what the run emits, in order, and ends after its last event when the run has ended, in whichever way.
+   * @throws CardumenError `run-stopped`; `compacted` if the events that follow `after` are no longer kept.
+   */
+  events<Value = unknown>(options?: EventsOptions): AsyncIterable<RunEvent<Value>>
+  /** Yields the last lines that the run has printed with `step.log` and `console`, oldest first. */
+  logs(options?: LogsOptions): AsyncIterable<LogLine>
 }
 
 /** The handle that `start` returns. */
@@ -150,6 +158,8 @@ export interface RunDescription extends RunSummary {
   /** How often it has gone on with `step.continueAs`, and the latest such call. `steps` are those of that call. */
   readonly continued?: { readonly count: number; readonly functionName: string; readonly input: unknown }
   readonly result?: unknown
+  /** What it has last given to `reportProgress`. While it runs, this is up to a second old. */
+  readonly progress?: unknown
   /** Before the run's end, the error of its last attempt. */
   readonly error?: unknown
   /** The hash of each version of the code that has worked on it, in order. */

@@ -369,6 +369,7 @@ export class VirtualWorker implements JobWorker {
       abortJob: () => job.running.cancel(),
       onEnd: (end) => this.#finish(job, okAnswer(end)),
     })
+    job.running.run = job.replayer
     for (const [told, message] of this.#told) if (told === job) job.replayer.onMessage(message)
     return job.replayer
   }

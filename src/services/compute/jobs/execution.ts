@@ -177,6 +177,8 @@ export class JobExecution implements Execution, PoolRun {
       case 'entries':
         for (const entry of message.entries) this.#noteOnceStep(entry)
         return this.#events.onEntries(message.entries)
+      case 'output':
+        return this.#events.onOutput?.(message.item)
       case 'trouble':
         return this.#events.onTrouble?.(message.trouble)
       case 'timing':

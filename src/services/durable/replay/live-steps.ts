@@ -12,6 +12,8 @@ import type { TraceContext } from '../../../platform/tracer.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import type { Arrival, RunHistory, StepEntry, StepIdentity } from '../../../platform/journal.ts'
 import { attemptTimedOut, type FromReplayer, type Timing } from '../../../platform/execution-messages.ts'
+import type { HasOutput } from '../../../platform/run-output.ts'
+import type { Origin } from './output-writer.ts'
 import type { Entrant } from './races.ts'
 import {
   type BodyRequest,
@@ -43,6 +45,8 @@ type Message = Extract<Arrival, { kind: 'message' }>
 export type Outcome = Extract<StepEntry, { kind: 'done' | 'failed' }>
 
 interface Activity {
+  readonly step: PendingStep
+  readonly run: HasOutput
   /** Created on first use, since many bodies never ask for their signal. */
   source?: SignalSource
   cancelTimer?: Cancel
@@ -66,8 +70,16 @@ class BodyContext implements StepContext {
       return (this[activityKey].source ??= signalSource()).signal
     },
   }
+  static readonly #emit = {
+    enumerable: true,
+    configurable: true,
+    get(this: BodyContext): StepContext['emit'] {
+      return (value) => this[activityKey].run.output.emit(value, this)
+    },
+  }
   readonly key: string
   readonly attempt: number
+  declare readonly emit: StepContext['emit']
   readonly system: System
   declare readonly signal: Signal
   declare readonly [activityKey]: Activity
@@ -78,6 +90,7 @@ class BodyContext implements StepContext {
     this.attempt = attempt
     Object.defineProperty(this, activityKey, { value: activity, configurable: true })
     Object.defineProperty(this, 'signal', BodyContext.#signal)
+    Object.defineProperty(this, 'emit', BodyContext.#emit)
   }
 }
 
@@ -86,6 +99,9 @@ export interface LiveContext {
   readonly system: System
   readonly writer: JournalWriter
   readonly errors: StepErrors
+  readonly run: HasOutput
+  /** An attempt is about to begin. */
+  onAttempt(step: StepIdentity): void
   traceContext(): TraceContext | undefined
   send(message: FromReplayer): void
   /** A running step has ended. */
@@ -218,6 +234,12 @@ export class LiveSteps {
     return activity.hasReturned !== true
   }
 
+  /** @param context - that of a body. */
+  originOf(context: object): Origin {
+    const { [activityKey]: activity, attempt } = context as BodyContext
+    return { step: activity.step.identity, attempt, isOver: this.running.get(activity.step) !== activity }
+  }
+
   /** @throws CardumenError `cannot-travel` or `too-large` */
   encode(value: unknown, subject: () => string, executed: Executed): Uint8Array {
     let bytes: Uint8Array
@@ -249,6 +271,7 @@ export class LiveSteps {
   async #attempt(step: PendingStep, request: BodyRequest, attempt: number): Promise<void> {
     const activity = this.#start(step)
     const { body, timeoutMs } = request
+    this.#context.onAttempt(step.identity)
     if (timeoutMs !== undefined) {
       const timing: Timing = {
         kind: 'timing',
@@ -349,7 +372,7 @@ export class LiveSteps {
   }
 
   #start(step: PendingStep): Activity {
-    const activity = {}
+    const activity = { step, run: this.#context.run }
     this.waiting.delete(step)
     this.running.set(step, activity)
     return activity

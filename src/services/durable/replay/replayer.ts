@@ -14,7 +14,7 @@
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
-import { messageOf } from '../../../base/thrown.ts'
+import { messageOf, textOf } from '../../../base/thrown.ts'
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import { overtimeMs } from '../../../platform/running-job.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
@@ -36,10 +36,11 @@ import {
   historyOf,
   type ToReplayer,
 } from '../../../platform/execution-messages.ts'
+import { OutputWriter, type Position } from './output-writer.ts'
 import { hasLost, Lineage, mayHaveLost, unwatched } from './races.ts'
 import { type KnownClasses, StepErrors } from './step-errors.ts'
 import { type Call, labelOf, stepOver, type StepRequest } from './step-requests.ts'
-import { sharedByCopies, type Step, type StepContext, stepScopeKey } from './step.ts'
+import { sharedByCopies, type Step, type StepContext, stepOutputKey, stepScopeKey } from './step.ts'
 import type { WarmRuns } from './warm-runs.ts'
 import type { System } from '../../system.ts'
 
@@ -101,6 +102,9 @@ export class Replayer {
   /** The step of the latest outcome, if that was a failure. */
   #justFailed: StepIdentity | undefined
   #returned: Returned | undefined
+  #output: OutputWriter | undefined
+  /** What the function got last; undefined if that was replayed. */
+  #position: Position | undefined
   #cancelReason: CancelReason | undefined
   /** Set once the function has been cancelled. */
   #cleanup: Cleanup | undefined
@@ -138,16 +142,32 @@ export class Replayer {
       traceContext: () => this.#thread.traceContext,
       writer: this.#writer,
       errors: this.#errors,
+      run: this,
+      onAttempt: (step) => this.#output?.onBegin(step),
       send,
       onChange: () => this.#turnSoon(),
     })
     this.step = stepOver({
       run: { key: history.key, attempt: history.attempt ?? 1 },
       ask: (name, request) => this.#ask(name, request),
+      log: (...values) => this.output.print('log', values.map(textOf).join(' '), undefined),
       continueAs: (continuation) => this.#onReturned({ continuation }),
       exportNameOf: (target) => this.#thread.exportNameOf(target),
       encode: (value, subject) => this.#live.encode(value, () => subject, 'no'),
     })
+    ;(this.step as Step & { [stepOutputKey]?: Replayer })[stepOutputKey] = this
+  }
+
+  /** Created on first use, since most runs have none. */
+  get output(): OutputWriter {
+    return (this.#output ??= new OutputWriter({
+      clock: this.#thread.clock,
+      generation: this.#history.generation,
+      position: () => this.#position,
+      originOf: (attempt) => this.#live.originOf(attempt),
+      hasRunningSteps: () => this.#live.running.size > 0,
+      send: (item, isUrgent) => this.#send({ kind: 'output', item }, isUrgent),
+    }))
   }
 
   #adopt(history: RunHistory, thread: ReplayThread): void {
@@ -162,6 +182,7 @@ export class Replayer {
     this.#writer.inherit(history.journal)
     this.#inheritedLength = this.#writer.length
     this.#live.setInbox(history.inbox)
+    if (history.earlierEvents !== undefined) this.output.inherit(history.earlierEvents)
   }
 
   /** Calls the function before it returns, unless an earlier execution has. */
@@ -211,6 +232,7 @@ export class Replayer {
 
   /** Stops without a message. The function's pending steps never settle, so none of its `finally` blocks runs. */
   close(): void {
+    this.#output?.flush()
     this.#isEnded = true
     this.#cancelTimer?.()
     this.#cleanup?.cancelTimer()
@@ -223,12 +245,19 @@ export class Replayer {
     const call = (): unknown => target(...(decode(this.#history.input) as unknown[]))
     const scope = sharedByCopies[stepScopeKey]
     this.#isCalled = true
+    if (!this.#history.journal.some((entry) => 'type' in entry)) this.#moveTo('start')
     try {
       if (isGeneratorFunction(target)) throw new TypeError('A generator cannot be a durable function.')
       this.#onReturned({ result: await (scope === undefined ? call() : scope.run(this.step, call)) })
     } catch (error) {
       this.#onReturned({ error })
     }
+  }
+
+  /** The function gets here for the first time, as far as the journal knows. For a body, its attempt was the beginning. */
+  #moveTo(position: Position): void {
+    this.#position = position
+    if (typeof position === 'string' || position.type !== 'step') this.#output?.onBegin(position)
   }
 
   #onReturned(returned: Returned): void {
@@ -316,6 +345,7 @@ export class Replayer {
     for (;;) {
       const entry = this.#backlog.take(this.#pending)
       if (entry === undefined) return false
+      this.#position = undefined
       if (entry.kind === 'cancelled') {
         this.#rejectPending(entry.reason)
         return true
@@ -342,6 +372,7 @@ export class Replayer {
       }
       this.#live.onDelivered(step, outcome)
       this.#writer.append(outcome)
+      this.#moveTo(step.identity)
       this.#settle(step, outcome)
       return true
     }
@@ -384,6 +415,7 @@ export class Replayer {
       reason,
       children: this.#awaitedChildren(),
     })
+    this.#moveTo('cancelled')
     this.#rejectPending(reason)
     return true
   }
@@ -641,8 +673,8 @@ export class Replayer {
     this.#thread.onEnd(end)
   }
 
-  #send(message: FromReplayer): void {
-    if (!this.#isEnded) this.#thread.send(encodeMessage(message), message.kind === 'timing')
+  #send(message: FromReplayer, isUrgent = message.kind === 'timing'): void {
+    if (!this.#isEnded) this.#thread.send(encodeMessage(message), isUrgent)
   }
 }
 

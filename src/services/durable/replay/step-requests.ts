@@ -66,6 +66,7 @@ export type StepRequest =
 export interface StepTaker {
   readonly run: CurrentRun
   ask(name: string, request: StepRequest): Promise<unknown>
+  log(this: void, ...values: readonly unknown[]): void
   continueAs(call: Call): void
   exportNameOf(target: unknown): string | undefined
   encode(value: unknown, subject: string): Uint8Array
@@ -103,6 +104,7 @@ export function stepOver(taker: StepTaker): Step {
     return { call: child('call'), start: child('start') }
   }
   // V8 takes a function literal that is assigned to a property for long-lived, and would keep each execution with it.
+  step.log = taker.log
   step.sleep = sleep
   step.receive = receive
   step.receiveAny = receiveAny

@@ -3,6 +3,7 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Signal } from '../../../base/signal.ts'
+import type { HasOutput, RunOutput } from '../../../platform/run-output.ts'
 import type { Tracer } from '../../../platform/tracer.ts'
 import type { Backoff, JobOptions } from '../../../platform/job-options.ts'
 import type { System } from '../../system.ts'
@@ -15,6 +16,8 @@ export interface StepContext {
   readonly signal: Signal
   /** Counts from 1. An attempt that was cut off is repeated under the same number. */
   readonly attempt: number
+  /** Adds a value to the events of the run. Readers drop it if this step begins again. @throws CardumenError `cannot-travel`, `too-large`. */
+  readonly emit: (value: unknown) => void
   /** The system of the member that executes the run. Closing it does nothing. */
   readonly system: System
 }
@@ -63,6 +66,8 @@ export interface Step {
   <Result>(name: string, body: (context: StepContext) => Result, options?: StepOptions): Promise<Awaited<Result>>
   /** The run of this function or body. @throws CardumenError `not-durable` outside of a run. */
   run: CurrentRun
+  /** Like `console.log`, but silent in a replay. `run.logs` has the line. */
+  log(...values: readonly unknown[]): void
   /** Waits without holding a thread or a process. */
   sleep(name: string, durationMs: number): Promise<void>
   /** Takes the oldest message of this name. Throws `input-refused` if it does not match the schema. */
@@ -126,6 +131,14 @@ export interface SystemScope {
 
 export const systemScopeKey: unique symbol = Symbol.for('cardumen.job.system')
 export const stepScopeKey: unique symbol = Symbol.for('cardumen.step')
+/** The property of a run's `step` that leads to its output. */
+export const stepOutputKey: unique symbol = Symbol.for('cardumen.step.output')
+
+/** Undefined if an earlier release executes the run. */
+export function outputOf(step: Step | undefined): RunOutput | undefined {
+  return (step as { readonly [stepOutputKey]?: HasOutput } | undefined)?.[stepOutputKey]?.output
+}
+
 /** The tracer of a thread that executes runs. */
 export const stepTracerKey: unique symbol = Symbol.for('cardumen.step.tracer')
 

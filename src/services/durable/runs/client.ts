@@ -12,6 +12,8 @@ import { checkOneOf, warnOfUnknownOptions } from '../../../base/options.ts'
 import { runSpan, type Span, within } from '../../../platform/tracer.ts'
 import { workNameOf } from '../../../platform/work-targets.ts'
 import type { RemoteTarget } from '../../compute/client.ts'
+import type { EventsOptions, RunEvent } from '../output/interface.ts'
+import { readEvents, readLog } from '../output/reader.ts'
 import { firstRow, startOf } from './changes.ts'
 import { removeDamagedRun } from './damaged-rows.ts'
 import { Endings, type FinalState } from './endings.ts'
@@ -27,6 +29,7 @@ import {
   runOf,
   runPrefix,
   type RunRow,
+  stoppedRun,
   type StoredRun,
 } from './rows.ts'
 import { type FirstOwner, type Runners, takesQueue } from './runners.ts'
@@ -168,6 +171,9 @@ export class DurableClient implements Runs {
           }),
         )
       },
+      events: <Value>(options: EventsOptions = {}) =>
+        readEvents(parts.member, this.#endings, key, options) as AsyncIterable<RunEvent<Value>>,
+      logs: (options = {}) => readLog(parts.member, this.#endings, key, options),
       retry: (options = {}) => this.#retry(key, options),
       describe: (options = {}) => {
         warnOfUnknownOptions('describe', options, ['stepsLimit', 'stepsAfter', 'signal', 'timeoutMs'])
@@ -193,10 +199,7 @@ export class DurableClient implements Runs {
       const onGivenUp = told === undefined ? this.#parts.warnings?.onAwaited(key) : undefined
       const end = told ?? (await this.#endings.wait(key, progress.signal, runId).finally(onGivenUp))
       if (end.kind !== 'stopped') return { kind: end.kind, bytes: await contents.load(end.value) }
-      throw new CardumenError('run-stopped', end.message, {
-        executed: 'unknown',
-        hint: '"cardumen work runs --stuck" shows how to continue it.',
-      })
+      throw stoppedRun(end.message)
     })
     if (kind === 'done') return decode(bytes)
     throw showCallSite(decode(bytes))

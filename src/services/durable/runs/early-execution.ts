@@ -1,9 +1,12 @@
-/** The execution of a job that began before its run was claimed. It keeps its end until an owner takes it over. */
+/** The execution of a job that began before its run was claimed. It keeps its output and its end until an owner takes it over. */
 import type { Execute, Execution, ExecutionEnd, ExecutionEvents, ExecutionRequest } from '../../../platform/journal.ts'
+import { PendingOutput } from '../output/pending-output.ts'
 
 export class EarlyExecution {
   /** Undefined if the member had no room. */
   readonly execution: Execution | undefined
+  /** Undefined if there is none. */
+  output: PendingOutput | undefined
   #end: ExecutionEnd | undefined
   #owner: ExecutionEvents | undefined
   #hasReachedStep = false
@@ -18,6 +21,10 @@ export class EarlyExecution {
       },
       onTrouble: (trouble) => this.#owner?.onTrouble?.(trouble),
       onEntries: (entries) => this.#owner?.onEntries(entries),
+      onOutput: (item) => {
+        if (this.#owner === undefined) (this.output ??= new PendingOutput()).add(item)
+        else this.#owner.onOutput?.(item)
+      },
       onEnd: (end) => {
         this.#end = end
         if (this.#owner === undefined) onEvent(end)
@@ -35,6 +42,8 @@ export class EarlyExecution {
 
   handTo(owner: ExecutionEvents): Execution | undefined {
     this.#owner = owner
+    for (const item of this.output?.parts().flat() ?? []) owner.onOutput?.(item)
+    this.output = undefined
     if (this.#end !== undefined) owner.onEnd(this.#end)
     else if (this.#hasReachedStep) owner.onClaimNeeded?.()
     return this.execution

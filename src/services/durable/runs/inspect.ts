@@ -4,6 +4,7 @@ import { pagesOf } from '../../../kernel/engine-rows.ts'
 import { objectOf, optional, text } from '../../../kernel/schemas.ts'
 import { type Engine, type Entry, keyBytesMax, type Listing } from '../../../platform/engine.ts'
 import { type RowTable, valueOf } from '../../../store/rows.ts'
+import { readHead } from '../output/rows.ts'
 import { modulePrefix } from './interface.ts'
 import { unreadOf } from './messages.ts'
 import { purgeRuns } from './retention.ts'
@@ -70,10 +71,11 @@ export async function inspectRun(
   problemOf: ProblemOf,
 ): Promise<{ readonly description: RunDescription; readonly page: StepPage }> {
   const run = await existingRun(engine, key)
-  const [trouble, page, inbox] = await Promise.all([
+  const [trouble, page, inbox, head] = await Promise.all([
     troubleOf(engine, run, problemOf),
     readSteps(engine, run, range),
     readableInbox(engine, key),
+    run.row.hasOutput && readHead(engine, key).catch(unlessUnreadable),
   ])
   const problem = trouble.problem ?? page.problem ?? inbox.problem
   const isAsked = inbox.items.some(({ kind }) => kind === 'cancel')
@@ -81,6 +83,7 @@ export async function inspectRun(
   const description = {
     ...descriptionOf(run, problem, inbox.items),
     ...trouble,
+    ...(head?.progress !== undefined && { progress: shown(head.progress) }),
     steps: page.steps,
     ...(page.cursor !== undefined && { stepsCursor: page.cursor }),
     isCancelling,

@@ -14,6 +14,7 @@ import { sleep } from '../../../kernel/sleep.ts'
 import type { ExecutionEnd } from '../../../platform/journal.ts'
 import { type Entry, operationsPerTransactionMax } from '../../../platform/engine.ts'
 import { contentBytesMax, inlineBytesMax } from '../../contents/interface.ts'
+import { firstHead, withItems } from '../output/rows.ts'
 import { type Batch, batchOf, batchPrefixOf, endOfBatch } from './queue-rows.ts'
 import { type RunChange, together, updateOf } from './changes.ts'
 import { afterFailure, commitBytesMax } from './decisions.ts'
@@ -141,8 +142,9 @@ export class JobBatch {
     this.#table.unclaimed++
   }
 
-  /** A job that has had an owner may have a journal or a request to cancel. One that was lost may need a trial. */
-  #needsOwner({ versions, losses, parent, deadlineAtMs }: RunRow): boolean {
+  /** A job that has had an owner may have a journal, output or a request to cancel. One that was lost may need a trial. */
+  #needsOwner({ versions, losses, parent, deadlineAtMs, hasOutput }: RunRow): boolean {
+    if (hasOutput === true) return true
     const isLate = deadlineAtMs !== undefined && deadlineAtMs <= this.#context.member.clock.wallMs()
     return versions.length > 0 || losses > 0 || parent?.awaits === true || isLate
   }
@@ -176,13 +178,19 @@ export class JobBatch {
     if (!this.#unclaimed.has(run)) return
     const isPlain = (end?.kind === 'done' || end?.kind === 'failed') && end.entries.length === 0 && !end.unfinished
     if (!isPlain || end.value.length > inlineBytesMax) return this.#claim(run, code)
+    const output = this.#unclaimed.get(run)?.output?.parts()
+    if (output !== undefined && output.length > 1) return this.#claim(run, code)
     const { kind, value } = end
     const atMs = this.#context.member.clock.wallMs()
     const fields =
       kind === 'done'
         ? { state: { kind, atMs, value }, versions: [code.digest] }
         : (afterFailure(run.row, end, atMs) ?? { state: { kind, atMs, value } })
-    this.#record(updateOf(run, fields))
+    if (output === undefined) this.#record(updateOf(run, fields))
+    else {
+      const { writes } = withItems(run.key, firstHead, output.flat(), [])
+      this.#record(together(updateOf(run, { ...fields, hasOutput: true }), { conditions: [], then: writes }))
+    }
     this.#remove(run)
   }
 

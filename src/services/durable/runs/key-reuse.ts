@@ -80,6 +80,7 @@ export async function isPending(engine: Engine, { key, row }: StoredRun): Promis
   if (state.kind !== 'ready' && state.kind !== 'waiting') return false
   if (!isUntouched(row) || versions.length + tail.length + losses > 0 || (failures ?? continuation) !== undefined)
     return false
+  if (row.hasOutput === true) return false
   if (job === undefined || state.kind === 'waiting') return true
   for await (const { entries } of pagesOf(engine, queuePrefixOf(job.queue, 'batch'))) {
     const batches = await Promise.all(entries.map((mark) => engine.get(batchKeyOf(mark.key))))

@@ -100,7 +100,7 @@ export class OwnedRun {
     this.#early = early
     this.#context = context
     this.#key = run.key
-    this.#record = new RunRecord(context, run)
+    this.#record = new RunRecord(context, run, () => this.#wake?.())
   }
 
   /**
@@ -120,6 +120,7 @@ export class OwnedRun {
       else await this.#setAside([], { state: postponedState(this.#nowMs + postponeMs, error.message) })
     } finally {
       record.owned.forget()
+      record.output?.close()
       this.#leaveTrial()
     }
     return hasEnded(record.row.state) ? record.row.state : undefined
@@ -277,6 +278,7 @@ export class OwnedRun {
       threadLosses: memberLossesOf(row) > 0 ? 0 : row.losses,
       executionId,
       resumes: warm?.executionId,
+      earlierEvents: record.output && (await record.output.earlierEvents()),
     }
   }
 
@@ -300,6 +302,7 @@ export class OwnedRun {
         reported.trouble = { trouble }
         this.#wake?.()
       },
+      onOutput: (item) => record.addOutput(item),
       onEntries: (entries) => {
         reported.entries = entries
         this.#wake?.()
@@ -339,7 +342,8 @@ export class OwnedRun {
           const state = { kind: 'running', owner: member.address, ...reported.trouble } as const
           reported.trouble = undefined
           await record.update({ state })
-        } else await new Promise<void>((resolve) => (this.#wake = resolve))
+        } else if (record.output?.isDue === true) await record.output.flush()
+        else await new Promise<void>((resolve) => (this.#wake = resolve))
       }
     } finally {
       signal.removeEventListener('abort', abandon)

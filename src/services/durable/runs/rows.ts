@@ -131,6 +131,8 @@ export interface RunRow extends RunSpec {
   readonly failures?: { readonly count: number; readonly error: Uint8Array | undefined } | undefined
   /** Written before the first body begins, which has no record until it has ended. */
   readonly hasSteps?: true | undefined
+  /** It has events, a log or progress (`../output/rows.ts`). */
+  readonly hasOutput?: true
   /** The call that `step.continueAs` has put in the place of the one in `RunSpec`. */
   readonly continuation?: Continuation
   /** What its function left unfinished when it returned, as a sentence. */
@@ -423,6 +425,13 @@ export async function existingRun(engine: Engine, key: string): Promise<StoredRu
   const run = await readRun(engine, key)
   if (run === undefined) throw unknownRun()
   return run
+}
+
+export function stoppedRun(message: string): CardumenError {
+  return new CardumenError('run-stopped', message, {
+    executed: 'unknown',
+    hint: '"cardumen work runs --stuck" shows how to continue it.',
+  })
 }
 
 export function unknownRun(): CardumenError {

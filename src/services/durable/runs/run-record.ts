@@ -9,8 +9,10 @@ import type { Signal } from '../../../base/signal.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Owned } from '../../../kernel/ownership.ts'
 import type { Arrival, Entry, ReplayEnd, RunHistory } from '../../../platform/journal.ts'
+import type { OutputItem } from '../../../platform/run-output.ts'
 import { encodeRow } from '../../../store/rows.ts'
 import { inlineBytesMax, type StoredValue } from '../../contents/interface.ts'
+import { OutputRecord } from '../output/output-record.ts'
 import { noChange, outOfQueue, type RunChange, together, writesOf } from './changes.ts'
 import { appended, arrivalOf, commitsOf } from './decisions.ts'
 import { awaitedChildren, cancellationOfChild, reportToParent, type RunStores, startOfChild } from './children.ts'
@@ -57,15 +59,21 @@ export class RunRecord {
   isCancelAsked = false
   /** The digest of the code whose entries are appended. */
   version = ''
+  /** Undefined while the run has none. */
+  output: OutputRecord | undefined
   readonly #context: RecordContext
   readonly #key: string
+  readonly #onOutputDue: () => void
   #row: RunRow
 
-  constructor(context: RecordContext, { key, row, revision }: StoredRun) {
+  /** @param onOutputDue - called when `output.isDue` has become true. */
+  constructor(context: RecordContext, { key, row, revision }: StoredRun, onOutputDue: () => void) {
     this.owned = context.member.ownership.adopt(runKeyOf(key), revision)
     this.#context = context
     this.#key = key
     this.#row = row
+    this.#onOutputDue = onOutputDue
+    if (row.hasOutput === true) this.output = this.#openOutput()
   }
 
   get row(): RunRow {
@@ -88,6 +96,11 @@ export class RunRecord {
       const { input } = this.#row.continuation ?? this.#row
       return { input: after === undefined ? await contents.load(input) : new Uint8Array(0), journal }
     })
+  }
+
+  /** Unlike the other methods, this may be called at any time. */
+  addOutput(item: OutputItem): void {
+    ;(this.output ??= this.#openOutput()).add(item)
   }
 
   /** Returns the items that are new. */
@@ -141,6 +154,7 @@ export class RunRecord {
     marked: (row: RunRow) => RunRow,
   ): Promise<void> {
     if (entries.length > 0) await this.write(entries)
+    if (this.output !== undefined) await this.output.flush()
     const [key, before] = [this.#key, this.#row]
     const generation = (before.continuation?.generation ?? 0) + 1
     const holder = holderKeyOf(key, generation)
@@ -192,22 +206,45 @@ export class RunRecord {
     const member = this.#context.member.id
     for (const entry of entries)
       stored.push({ member, ...(isStoredAsItIs(entry) ? entry : await this.#prepare(entry)) })
+    const output = this.output && (await this.output.shareOf(entries))
     const isProgress = entries.length > 0 || parting?.state.kind === 'done'
     const grown = isProgress ? appended(this.#key, this.#row, stored, this.version) : { row: this.#row, writes: [] }
-    const row = parting === undefined ? grown.row : { ...grown.row, ...parting, ...this.#placeAfter(parting) }
+    let row = parting === undefined ? grown.row : { ...grown.row, ...parting, ...this.#placeAfter(parting) }
+    if (output !== undefined && output.writes.length > 0) row = { ...row, hasOutput: true }
     const needsQuiet = row.state.kind === 'waiting' || row.state.kind === 'stopped'
     const own: RunChange = {
       conditions: needsQuiet ? [{ kind: 'absent', key: this.#bellKey }] : [],
-      then: [...writesOf(this.#key, this.#row, row), ...grown.writes],
+      then: [...writesOf(this.#key, this.#row, row), ...grown.writes, ...(output?.writes ?? [])],
     }
     const hasFamily = row.parent !== undefined || entries.some(({ kind }) => kind === 'child')
     const attempt = (): Promise<boolean> =>
       hasFamily ? this.#withFamily(own, entries, row).then((change) => this.#commit(change)) : this.#commit(own)
     // Any other condition that fails is about a parent or child that has changed since it was read.
-    while (!(await this.#retryInBackground(attempt))) if (needsQuiet) return false
+    while (!(await this.#retryInBackground(attempt)))
+      if (needsQuiet) {
+        await output?.storeAlone()
+        return false
+      }
     this.#row = row
+    output?.onCommitted()
     for (const entry of entries) this.inbox.delete(arrivalOf(entry) ?? '')
     return true
+  }
+
+  #openOutput(): OutputRecord {
+    return new OutputRecord({
+      engine: this.#context.engine,
+      clock: this.#context.member.clock,
+      key: this.#key,
+      row: () => this.#row,
+      read: (work) => this.#retryInBackground(work),
+      commit: async (then) => {
+        const change = { conditions: [], then }
+        if (this.#row.hasOutput === true) await this.#retryInBackground(() => this.#commit(change))
+        else await this.update({ hasOutput: true }, change)
+      },
+      onDue: this.#onOutputDue,
+    })
   }
 
   /** A job that is given up in the middle of its cleanup does not wait in its queue again. */

@@ -131,6 +131,7 @@ export class WorkExecutor {
       },
     })
     job.replayer = replayer
+    job.running.run = replayer
     const start = (): void => withSystem(this.#system, () => replayer.start(target as () => unknown))
     this.#runAsJob(job.running, span === undefined ? start : () => span.run(start))
   }

@@ -1,0 +1,193 @@
+/**
+ * Serves the events of a run as server-sent events, from a Fetch handler or a Node handler.
+ *
+ *     id: 7        data: {"step":"ask","value":"Hello"}
+ *     id: 8        event: drop   data: {"step":"ask"}
+ *     id: end      event: end    data: {"state":"done","result":"Hello"}
+ *
+ * An EventSource reconnects whenever a stream ends, with the last id. For `end` it gets 204, which stops it.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { invalidOption, isCardumenError, recoverWith } from '../base/cardumen-error.ts'
+import type { ErrorCode } from '../base/error-codes.ts'
+import { checkOptionNames } from '../base/options.ts'
+import { visible } from '../base/safe-text.ts'
+import { linkedSignal } from '../base/signal.ts'
+import { plain } from '../node/plain-value.ts'
+import type { RunHandle } from '../services/durable/types.ts'
+import { drained, mediaTypes } from './answers.ts'
+import { statusOf } from './failure.ts'
+
+/** The options of `eventsResponse` and `sendEvents`. */
+export interface ServeEventsOptions {
+  /** A quiet stream carries a comment this often, so that proxies keep it open. Default 15,000. */
+  readonly heartbeatMs?: number | undefined
+  /** Whether the last event has the result of a run that is done. Default true. */
+  readonly withResult?: boolean | undefined
+  /** Ends the stream, for example when the server shuts down. The client then reconnects. */
+  readonly signal?: AbortSignal | undefined
+}
+
+interface Answer {
+  readonly status: number
+  readonly headers: Readonly<Record<string, string>>
+  readonly text?: string
+  frames?(this: void, signal: AbortSignal): AsyncGenerator<string, void>
+}
+
+const endId = 'end'
+const heartbeat = ':\n\n'
+const heartbeatMsMax = 3_600_000
+const noStore = { 'cache-control': 'no-store, no-transform' }
+const streamHeaders = { ...noStore, 'content-type': `${mediaTypes.events}; charset=utf-8`, 'x-accel-buffering': 'no' }
+const statuses: Partial<Record<ErrorCode, number>> = { 'run-unknown': 404, compacted: 410 }
+
+/**
+ * Answers a request of the Fetch API, as in Hono or Next.js, with the events of the run. Check first that the client
+ * may see them.
+ */
+export async function eventsResponse(
+  run: RunHandle,
+  request: Request,
+  options: ServeEventsOptions = {},
+): Promise<Response> {
+  const { status, headers, text = null, frames } = await answerTo(run, request.headers.get('last-event-id'), options)
+  if (frames === undefined || request.method === 'HEAD')
+    return new Response(request.method === 'HEAD' ? null : text, { status, headers })
+  const left = linkedSignal(request.signal, options.signal)
+  const stream = frames(left.signal)
+  // A generator that no client pulls from would never see the signal.
+  left.signal.addEventListener('abort', () => void stream.return())
+  let isCancelled = false
+  const body = new ReadableStream<Uint8Array>({
+    async pull(controller) {
+      const { done, value } = await stream.next()
+      if (isCancelled) return
+      if (done !== true) return controller.enqueue(Buffer.from(value))
+      controller.close()
+      left.abort()
+    },
+    cancel() {
+      isCancelled = true
+      left.abort()
+    },
+  })
+  return new Response(body, { status, headers })
+}
+
+/**
+ * Answers a request of `node:http`, as in Express or NestJS, with the events of the run. Check first that the client may
+ * see them. Resolves when the answer has ended or the client has left.
+ */
+export async function sendEvents(
+  run: RunHandle,
+  request: IncomingMessage,
+  response: ServerResponse,
+  options: ServeEventsOptions = {},
+): Promise<void> {
+  const { status, headers, text, frames } = await answerTo(run, request.headers['last-event-id']?.toString(), options)
+  if (response.destroyed || response.writableEnded) return
+  response.writeHead(status, headers)
+  if (frames === undefined || request.method === 'HEAD') return void response.end(text)
+  using left = linkedSignal(options.signal)
+  response.once('close', () => left.abort())
+  try {
+    for await (const frame of frames(left.signal))
+      if (!response.write(frame)) await drained(response, left.signal).catch(() => left.abort())
+  } finally {
+    response.end()
+  }
+}
+
+async function answerTo(
+  run: RunHandle,
+  after: string | null | undefined,
+  options: ServeEventsOptions,
+): Promise<Answer> {
+  checkOptionNames('a stream of events', options, ['heartbeatMs', 'withResult', 'signal'])
+  const { heartbeatMs = 15_000, withResult = true } = options
+  if (!(typeof heartbeatMs === 'number' && heartbeatMs >= 1 && heartbeatMs <= heartbeatMsMax))
+    throw invalidOption('heartbeatMs', heartbeatMs, `a number of milliseconds from 1 to ${heartbeatMsMax}`)
+  if (after === endId) return { status: 204, headers: noStore }
+  try {
+    // The status must not wait for the first event.
+    for await (const _ of run.events({ after, follow: false })) break
+  } catch (error) {
+    if (!isCardumenError(error)) throw error
+    const status = statuses[error.code] ?? statusOf(error)
+    // An EventSource gives up at any status but 200, and reconnects after an empty stream.
+    if (status === 503 || status === 504) return { status: 200, headers: streamHeaders, text: heartbeat }
+    const headers = { ...noStore, 'content-type': mediaTypes.json }
+    return { status, headers, text: `${JSON.stringify({ code: error.code })}\n` }
+  }
+  return {
+    status: 200,
+    headers: streamHeaders,
+    frames: (signal) => withHeartbeats((own) => framesOf(run, after, withResult, own), heartbeatMs, signal),
+  }
+}
+
+/** Without the last event if reading fails, so that the client reconnects. */
+async function* framesOf(
+  run: RunHandle,
+  after: string | null | undefined,
+  withResult: boolean,
+  signal: AbortSignal,
+): AsyncGenerator<string, void> {
+  try {
+    try {
+      for await (const { kind, offset, step, value } of run.events({ after, signal }))
+        yield kind === 'drop' ? frameOf(offset, { step }, kind) : frameOf(offset, { step, value: plain(value, false) })
+    } catch (error) {
+      recoverWith(undefined, 'run-stopped')(error)
+    }
+    const { state, endedAtMs } = await run.describe({ stepsLimit: 0, signal })
+    // The run may have been retried meanwhile.
+    if (endedAtMs === undefined && state !== 'stopped') return
+    const result = state === 'done' && withResult ? plain(await run.result({ signal }), false) : undefined
+    yield frameOf(endId, { state, result }, 'end')
+  } catch (error) {
+    if (!isCardumenError(error)) throw error
+  }
+}
+
+/** JSON has no line breaks of its own, so no value can end its frame or forge another. */
+function frameOf(id: number | string, data: object, event?: string): string {
+  return `id: ${id}\n${event === undefined ? '' : `event: ${event}\n`}data: ${visible(JSON.stringify(data))}\n\n`
+}
+
+/** Begins with a heartbeat, which makes servers and proxies send the headers. */
+async function* withHeartbeats(
+  open: (signal: AbortSignal) => AsyncGenerator<string, void>,
+  heartbeatMs: number,
+  signal: AbortSignal,
+): AsyncGenerator<string, void> {
+  yield heartbeat
+  using reading = linkedSignal(signal)
+  const frames = open(reading.signal)
+  let wake = (): void => {}
+  const timer = setInterval(() => wake(), heartbeatMs)
+  try {
+    for (;;) {
+      const next = frames.next()
+      const progress = { isSettled: false }
+      const onSettled = (): void => {
+        progress.isSettled = true
+        wake()
+      }
+      next.then(onSettled, onSettled)
+      while (!progress.isSettled) {
+        await new Promise<void>((resolve) => (wake = resolve))
+        if (!progress.isSettled) yield heartbeat
+      }
+      const { done, value } = await next
+      if (done === true) return
+      timer.refresh()
+      yield value
+    }
+  } finally {
+    clearInterval(timer)
+    reading.abort()
+    await frames.return()
+  }
+}

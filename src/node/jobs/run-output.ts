@@ -1,0 +1,79 @@
+/**
+ * `emit`, `step.log`, and the copying of what `console` prints into the log of the current run.
+ *
+ * Node publishes the arguments of `console` on diagnostics channels. So nothing is patched, and all output goes where it
+ * went before.
+ */
+import { subscribe } from 'node:diagnostics_channel'
+import { format, stripVTControlCharacters } from 'node:util'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { attempt } from '../../base/thrown.ts'
+import { currentJob } from '../../os/workers/current-job.ts'
+import type { LogLevel, RunOutput } from '../../platform/run-output.ts'
+import { outputOf, sharedByCopies, stepScopeKey } from '../../services/durable/replay/step.ts'
+
+const levels: readonly LogLevel[] = ['debug', 'log', 'info', 'warn', 'error']
+const captureKey: unique symbol = Symbol.for('cardumen.console')
+/** Shared by all copies of the package, so that a line is copied once. */
+const capture = ((globalThis as { [captureKey]?: { isSubscribed: boolean; isPaused: boolean } })[captureKey] ??= {
+  isSubscribed: false,
+  isPaused: false,
+})
+
+interface Source {
+  readonly output: RunOutput
+  /** The context of the current step's body. */
+  readonly body: object | undefined
+}
+
+/**
+ * Adds a value to the events of the current durable run, which `run.events` reads. It returns at once; the event is
+ * stored within a moment, and no later than the outcome of its step.
+ * @throws CardumenError `not-durable` outside of a run; `cannot-travel`, `too-large`.
+ */
+export function emit(value: unknown): void {
+  const source = currentSource()
+  if (source === undefined)
+    throw new CardumenError('not-durable', 'emit was called outside of a durable run: call the function with start.')
+  source.output.emit(value, source.body)
+}
+
+export function log(...values: readonly unknown[]): void {
+  const source = currentSource()
+  if (source?.output.isReplaying === true && source.body === undefined) return
+  copy('log', values)
+  withoutCapture(() => console.log(...values))
+}
+
+/** Call this before a thread executes a run. */
+export function captureConsole(): void {
+  if (capture.isSubscribed) return
+  capture.isSubscribed = true
+  for (const level of levels) subscribe(`console.${level}`, (values) => copy(level, values as unknown[]))
+}
+
+/** If the values cannot be formatted, `console` itself throws. */
+function copy(level: LogLevel, values: readonly unknown[]): void {
+  const source = capture.isPaused ? undefined : currentSource()
+  if (source === undefined) return
+  const text = attempt(() => withoutCapture(() => format(...values)))
+  if (text !== undefined) source.output.print(level, stripVTControlCharacters(text), source.body)
+}
+
+function withoutCapture<Result>(work: () => Result): Result {
+  const { isPaused } = capture
+  capture.isPaused = true
+  try {
+    return work()
+  } finally {
+    capture.isPaused = isPaused
+  }
+}
+
+/** A job has no scope if its module has not imported the package. */
+function currentSource(): Source | undefined {
+  const scope = sharedByCopies[stepScopeKey]?.getStore()
+  const [step, body] = typeof scope === 'object' ? [scope.step, scope.context] : [scope, undefined]
+  const output = typeof step === 'function' ? outputOf(step) : currentJob.current()?.run?.output
+  return output && { output, body }
+}

@@ -1,0 +1,77 @@
+/**
+ * What a run tells besides its outcome: events, lines of its log, and progress. A thread sends each item to the run's
+ * owner as it comes, on the channel of the journal's entries, so the owner has it before any later entry.
+ */
+import type { StepIdentity } from './journal.ts'
+
+export const eventBytesMax = 262_144
+/** For the events of a run since it began or last continued. Those that were dropped count too. */
+export const eventsBytesMax = 16_777_216
+/** The owner keeps this much of the end of a run's log. */
+export const logBytesMax = 1_048_576
+
+/** The method of `console` that has printed a line. `step.log` counts as `log`. */
+export type LogLevel = 'debug' | 'log' | 'info' | 'warn' | 'error'
+
+/** `step` is from `stepTagOf`. Items are stored: fields may be added, never renamed. */
+export type EventItem = { readonly step: string; readonly atMs: number } & (
+  | { readonly kind: 'event'; readonly value: Uint8Array }
+  | { readonly kind: 'drop' }
+)
+
+export interface LineItem {
+  readonly kind: 'line'
+  readonly atMs: number
+  readonly level: LogLevel
+  readonly text: string
+  /** Both are missing for the code between steps. */
+  readonly step?: string
+  readonly attempt?: number
+}
+
+export type OutputItem = EventItem | LineItem | { readonly kind: 'progress'; readonly value: Uint8Array }
+
+/** What an execution needs to know of the events of earlier ones. */
+export interface EarlierEvents {
+  /** The steps that have events and may begin again; `all` if they were too many to list. */
+  readonly open: readonly string[] | 'all'
+  /** How much of `eventsBytesMax` is used. */
+  readonly usedBytes: number
+}
+
+/** Takes the output of a run's code. `attempt` is the context of the body that it comes from, if it comes from one. */
+export interface RunOutput {
+  /** Whether the code between steps has been here in an earlier execution. */
+  readonly isReplaying: boolean
+  /** @throws CardumenError `cannot-travel`, `too-large`. */
+  emit(value: unknown, attempt: object | undefined): void
+  print(level: LogLevel, text: string, attempt: object | undefined): void
+  report(progress: unknown): void
+}
+
+/** A getter, since most runs have no output and need no object for it. */
+export interface HasOutput {
+  readonly output: RunOutput
+}
+
+/** Tells a step from all others of its run: `ask`, `ask#2` for the second of that name, `ask@2` after `step.continueAs`. */
+export function stepTagOf({ name, occurrence }: Omit<StepIdentity, 'type'>, generation = 0): string {
+  const count = occurrence > 0 || /[#@]/.test(name) ? `#${occurrence + 1}` : ''
+  return generation === 0 ? name + count : `${name}${count}@${generation + 1}`
+}
+
+/** The name in a tag. */
+export function stepNameOf(tag: string): string {
+  return tag.replace(/(#\d+)?(@\d+)?$/, '')
+}
+
+/** The tag of the code before a function's first step, and so of all that a job without steps emits. */
+export function startTagOf(generation: number | undefined): string {
+  return stepTagOf({ name: '', occurrence: 0 }, generation)
+}
+
+/** About what the item takes in a row. */
+export function outputBytesOf(item: OutputItem): number {
+  const contentBytes = 'value' in item ? item.value.length : 'text' in item ? item.text.length : 0
+  return 48 + contentBytes + ('step' in item ? item.step.length : 0)
+}

@@ -1,0 +1,191 @@
+/**
+ * The output of a run on its thread: says which step each item belongs to, applies the limits, and sends it to the owner.
+ *
+ * An event between steps belongs to the step whose outcome the function got last. It reaches the owner before that
+ * outcome does. So either the outcome is recorded, with the event, and a replay passes in silence; or the step begins
+ * again, and the event is dropped with the step's own.
+ */
+import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { encode } from '../../../base/codec/codec.ts'
+import { redacted } from '../../../base/safe-text.ts'
+import { attempt as tried, messageOf } from '../../../base/thrown.ts'
+import type { Cancel, Clock } from '../../../platform/clock.ts'
+import type { StepIdentity } from '../../../platform/journal.ts'
+import {
+  type EarlierEvents,
+  eventBytesMax,
+  eventsBytesMax,
+  type LineItem,
+  type LogLevel,
+  outputBytesOf,
+  type OutputItem,
+  type RunOutput,
+  startTagOf,
+  stepTagOf,
+} from '../../../platform/run-output.ts'
+
+/** Code that computes never returns to its event loop, so items leave at once, but not more often than this. */
+const urgentEveryMs = 50
+const progressBytesMax = 4_096
+const lineCharactersMax = 8_192
+const logBytesPerSecondMax = 262_144
+
+/** Where the code between steps is: at its start, after the outcome of a step, or after a cancellation. */
+export type Position = 'start' | StepIdentity | 'cancelled'
+
+export interface Origin {
+  readonly step: StepIdentity
+  readonly attempt: number
+  /** The attempt has ended or timed out, and another may have begun. */
+  readonly isOver: boolean
+}
+
+export interface OutputContext {
+  readonly clock: Clock
+  readonly generation: number | undefined
+  /** Undefined in a replay. */
+  position(): Position | undefined
+  originOf(attempt: object): Origin
+  hasRunningSteps(): boolean
+  send(item: OutputItem, isUrgent: boolean): void
+}
+
+export class OutputWriter implements RunOutput {
+  readonly #context: OutputContext
+  #open = new Set<string>()
+  #isAllOpen = false
+  #usedBytes = 0
+  #urgentAtMs = -Infinity
+  #reportedAtMs = -Infinity
+  #heldReport: { value: unknown; readonly cancel: Cancel } | undefined
+  /** The log's current second. */
+  readonly #second = { startMs: -Infinity, sizeBytes: 0, linesLeftOut: 0 }
+
+  constructor(context: OutputContext) {
+    this.#context = context
+  }
+
+  get isReplaying(): boolean {
+    return this.#context.position() === undefined
+  }
+
+  inherit({ open, usedBytes }: EarlierEvents): void {
+    this.#isAllOpen = open === 'all'
+    this.#open = new Set(open === 'all' ? [] : open)
+    this.#usedBytes = usedBytes
+  }
+
+  /** Call this before code runs for the position, whether or not that code will emit. */
+  onBegin(position: Position): void {
+    const step = this.#tagOf(position)
+    if (this.#open.delete(step) || this.#isAllOpen) this.#send({ kind: 'drop', step, atMs: this.#wallMs })
+  }
+
+  emit(value: unknown, attempt: object | undefined): void {
+    const origin = attempt && this.#context.originOf(attempt)
+    const position = origin?.step ?? this.#context.position()
+    // A replay must throw where the first execution did.
+    const bytes = encodedEvent(value)
+    if (position === undefined || origin?.isOver === true) return
+    const item = { kind: 'event', step: this.#tagOf(position), atMs: this.#wallMs, value: bytes } as const
+    const usedBytes = this.#usedBytes + outputBytesOf(item)
+    if (usedBytes > eventsBytesMax)
+      throw new CardumenError(
+        'too-large',
+        `emit: the events of this run have reached the limit of ${eventsBytesMax} bytes. Emit less, or let it go on with step.continueAs.`,
+      )
+    this.#usedBytes = usedBytes
+    this.#open.add(item.step)
+    this.#send(item)
+  }
+
+  print(level: LogLevel, whole: string, attempt: object | undefined): void {
+    if (attempt === undefined && this.isReplaying) return
+    const second = this.#second
+    const nowMs = this.#context.clock.now()
+    if (nowMs - second.startMs >= 1_000) {
+      this.#noteLinesLeftOut()
+      second.startMs = nowMs
+      second.sizeBytes = 0
+    }
+    if (second.sizeBytes >= logBytesPerSecondMax) return void second.linesLeftOut++
+    const origin = attempt && this.#context.originOf(attempt)
+    const source = origin && { step: this.#tagOf(origin.step), attempt: origin.attempt }
+    const item: LineItem = { kind: 'line', atMs: this.#wallMs, level, text: shortened(redacted(whole)), ...source }
+    second.sizeBytes += outputBytesOf(item)
+    this.#send(item)
+  }
+
+  report(value: unknown): void {
+    const { clock } = this.#context
+    if (this.isReplaying && !this.#context.hasRunningSteps()) return
+    if (clock.now() - this.#reportedAtMs >= urgentEveryMs) this.#sendReport(value)
+    else if (this.#heldReport !== undefined) this.#heldReport.value = value
+    else this.#heldReport = { value, cancel: clock.after(urgentEveryMs, () => this.#sendHeldReport()) }
+  }
+
+  /** Call this before the execution ends. */
+  flush(): void {
+    this.#sendHeldReport()
+    this.#noteLinesLeftOut()
+  }
+
+  #sendHeldReport(): void {
+    if (this.#heldReport !== undefined) this.#sendReport(this.#heldReport.value)
+  }
+
+  /** Never throws: a report that cannot be shown must not fail the work that it is about. */
+  #sendReport(progress: unknown): void {
+    this.#heldReport?.cancel()
+    this.#heldReport = undefined
+    this.#reportedAtMs = this.#context.clock.now()
+    let value = tried(() => encode(progress)) ?? encode('[a value that cannot be sent]')
+    if (value.length > progressBytesMax) value = encode(`[${value.length} bytes; the limit is ${progressBytesMax}]`)
+    this.#send({ kind: 'progress', value }, true)
+  }
+
+  #noteLinesLeftOut(): void {
+    const count = this.#second.linesLeftOut
+    if (count === 0) return
+    this.#second.linesLeftOut = 0
+    const text = `[${count} lines were left out: the log takes ${logBytesPerSecondMax} bytes a second]`
+    this.#send({ kind: 'line', atMs: this.#wallMs, level: 'warn', text })
+  }
+
+  #send(item: OutputItem, isUrgent = false): void {
+    const nowMs = this.#context.clock.now()
+    const isDue = nowMs - this.#urgentAtMs >= urgentEveryMs
+    if (isDue && item.kind !== 'drop') this.#urgentAtMs = nowMs
+    this.#context.send(item, isUrgent || isDue)
+  }
+
+  #tagOf(position: Position): string {
+    const { generation } = this.#context
+    if (typeof position === 'object') return stepTagOf(position, generation)
+    return (position === 'start' ? '' : '#cancelled') + startTagOf(generation)
+  }
+
+  get #wallMs(): number {
+    return this.#context.clock.wallMs()
+  }
+}
+
+function encodedEvent(value: unknown): Uint8Array {
+  let bytes: Uint8Array
+  try {
+    bytes = encode(value)
+  } catch (error) {
+    const code = isCardumenError(error) ? error.code : 'cannot-travel'
+    throw new CardumenError(code, `emit: ${messageOf(error).replace(/^\$/, 'value')}`)
+  }
+  if (bytes.length <= eventBytesMax) return bytes
+  throw new CardumenError(
+    'too-large',
+    `emit: ${bytes.length} bytes are over the limit of ${eventBytesMax} for an event. Store the data elsewhere and emit its name.`,
+  )
+}
+
+function shortened(text: string): string {
+  const more = text.length - lineCharactersMax
+  return (more > 0 ? `${text.slice(0, lineCharactersMax)}… [${more} more characters]` : text).toWellFormed()
+}
