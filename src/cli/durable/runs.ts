@@ -21,18 +21,23 @@ import { type Column, tableOf } from '../shell/table.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { duration } from '../../admin/units.ts'
 import { change, changeSome } from './run-changes.ts'
+import { printEvents, printLog } from './run-output.ts'
 
 type Options = OptionsOf<typeof inputs>
 
 const tableRowsDefault = 100
 const rowsPerPage = 1_000
+const notWithOutput = ['retry', 'cancel', 'purge', 'limit']
 const inputs = [
   argument('[key]', 'the key of one run'),
   option('--state <state>', 'only runs in this state').choices(runStates),
   option('--function <name>', 'only runs of this function'),
   option('--prefix <text>', 'only runs whose key begins with this'),
   option('--stuck', 'only runs that are stopped or damaged, that no live member can take, or that await such a run'),
-  option('--after <key>', 'continue a list after this key, or the steps of one run after this cursor'),
+  option(
+    '--after <key>',
+    'continue a list after this key, or the steps of one run after this cursor, or its events or logs after this offset',
+  ),
   option(
     '-n, --limit <n>',
     `at most this many runs (default: ${tableRowsDefault} in a table, else all), or steps of one run`,
@@ -52,8 +57,12 @@ const inputs = [
     'limit',
   ]),
   timeOption('--older-than <time>', 'with --purge: only runs that ended at least this long ago'),
+  option('--events', 'print what one run has emitted').conflicts(notWithOutput),
+  option('--logs', 'print the lines that one run has printed').conflicts(['events', ...notWithOutput]),
+  option('--step <name>', 'with --logs: only the lines of this step'),
+  option('-f, --follow', 'with --events or --logs: wait for more until the run ends'),
   passwordOption,
-  option('--json', 'print JSON, one line per run'),
+  option('--json', 'print JSON, one line per run, event or line'),
 ]
 
 export const runsCommand = defineCommand({
@@ -65,6 +74,7 @@ export const runsCommand = defineCommand({
   examples: [
     ['cardumen work runs --stuck', 'the runs that need you'],
     ['cardumen work runs order-42', 'one run and its steps'],
+    ['cardumen work runs order-42 --logs --step charge', 'what one step has printed'],
     ['cardumen work runs order-42 --cancel', 'cancel it'],
     ['cardumen work runs --state failed --retry', 'retry all that have failed'],
     ['cardumen work runs --purge --older-than 1d', 'make room in etcd'],
@@ -74,6 +84,10 @@ export const runsCommand = defineCommand({
   async run(options, key: string | undefined) {
     checkUsage(options, key)
     if (options.purge) return await (await import('./purge-runs.ts')).purge(options, filterOf(options), key)
+    if (key !== undefined && (options.events ?? options.logs)) {
+      await using system = await joinExisting(options)
+      return await (options.events ? printEvents : printLog)(system.runs.get(key), options)
+    }
     if (options.retry ?? options.cancel) {
       await using system = await joinExisting(options)
       if (key === undefined) return await changeAll(system.runs, options)
@@ -100,6 +114,10 @@ function filterOf({ state, function: functionName, prefix, after }: Options): Ru
 
 function checkUsage(options: Options, key: string | undefined): void {
   const hasFilter = [options.state, options.function, options.prefix, options.stuck].some(Boolean)
+  const wantsOutput = options.events ?? options.logs
+  if (wantsOutput && key === undefined) throw usageError('--events and --logs need the key of a run.')
+  if (options.follow && !wantsOutput) throw usageError('--follow needs --events or --logs.')
+  if (options.step !== undefined && !options.logs) throw usageError('--step needs --logs.')
   if (options.force && !options.cancel) throw usageError('--force needs --cancel.')
   if (options.skipUnasked && !options.retry) throw usageError('--skip-unasked needs --retry.')
   if ((options.olderThan ?? options.passwordFile) !== undefined && !options.purge)
@@ -170,6 +188,7 @@ async function show(
     function: `${run.functionName} in ${run.module}`,
     state: run.isCancelling ? `${run.state}, asked to cancel` : run.state,
     problem: run.problem,
+    progress: valueText(run.progress),
     member: run.member,
     parent: run.parent,
     group: run.group,

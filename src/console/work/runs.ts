@@ -218,7 +218,7 @@ async function errorsOf(engine: Engine, runs: readonly Match[]): Promise<Map<str
 }
 
 function detailsOf({ description, page: { start, count, memberBefore } }: Inspected) {
-  const { input, result, error, steps: rows, messages, problem, ...run } = description
+  const { input, progress, result, error, steps: rows, messages, problem, ...run } = description
   const position = {
     number: start / rowsPerPage + 1,
     pages: Math.ceil(count / rowsPerPage),
@@ -231,6 +231,7 @@ function detailsOf({ description, page: { start, count, memberBefore } }: Inspec
     ...run,
     problem: problemText(problem),
     input: longText(input),
+    progress: longText(progress),
     result: longText(result),
     error: longText(error),
     messageCount: messages.length,

@@ -1,0 +1,240 @@
+/** Events, logs and progress of runs, in a simulated world: `m1` and `m3` may serve the work, and `m2` reads. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { defineWork, emit, type RunEvent, type RunHandle, step, type System } from 'cardumen'
+import { simulate, type World } from 'cardumen/simulate'
+import { z } from 'zod'
+import { headKeyOf } from '../../src/services/durable/output/rows.ts'
+import { slow } from '../support/effort.ts'
+
+type Director = (world: World, system: System) => Promise<void>
+
+function play(name: string, director: Director, options = {}): void {
+  it(name, options, async () => {
+    await simulate({ members: 3, seeds: 1, faults: [], shrink: false, program: () => undefined }, (world) =>
+      world.on('m2', (system) => director(world, system)),
+    )
+  })
+}
+
+/** Serves the function on `m1`, and starts it. */
+async function start(world: World, system: System, main: () => unknown, options = {}): Promise<RunHandle> {
+  const work = defineWork('work', { main })
+  await world.on('m1', (other) => other.serve(work))
+  return await system
+    .open(work)
+    .main.with({ key: 'k', ...options })
+    .start()
+}
+
+async function told(events: AsyncIterable<RunEvent>): Promise<string[]> {
+  return (await Array.fromAsync(events)).map(({ kind, step: tag, value }) =>
+    kind === 'drop' ? `drop ${tag}` : `${tag}: ${String(value)}`,
+  )
+}
+
+async function rowsOf(system: System): Promise<string[]> {
+  return (await system.internals.member.engine.list('durable/journal/')).entries.map(({ key }) => key)
+}
+
+describe('the events of a run', () => {
+  play('come while it runs, in order, and share their commits', async (world, system) => {
+    const run = await start(world, system, () =>
+      step('talk', async (context) => {
+        for (let n = 0; n < 1_000; n++) {
+          ;(n % 2 === 0 ? emit : context.emit)(n)
+          await world.sleep(1)
+        }
+      }),
+    )
+    const values: number[] = []
+    for await (const event of run.events<number>()) {
+      if (values.length === 0) assert.equal((await run.describe()).state, 'running')
+      assert.ok(event.kind === 'event' && event.offset === values.push(event.value))
+    }
+    assert.deepEqual(values, [...Array.from({ length: 1_000 }).keys()])
+    assert.ok((await rowsOf(system)).length <= 8)
+    assert.deepEqual(await told(run.events({ after: '998' })), ['talk: 998', 'talk: 999'])
+    assert.deepEqual(await told(run.events({ after: 1_000 })), [])
+  })
+
+  play('of a step that begins again after a crash are dropped, for every kind of reader', async (world, system) => {
+    let takes = 0
+    const main = async (): Promise<void> => {
+      emit('start')
+      await step('ask', () => emit('kept'))
+      emit('between')
+      await step('ask', async () => {
+        emit(`take ${++takes}`)
+        if (takes === 1) await new Promise(() => undefined)
+      })
+    }
+    const run = await start(world, system, main)
+    const live = told(run.events())
+    for await (const { value } of run.events()) if (value === 'take 1') break
+    world.crash('m1')
+    await world.on('m3', (other) => other.serve(defineWork('work', { main })))
+    const kept = [': start', 'ask: kept', 'ask: between']
+    assert.deepEqual(await live, [...kept, 'ask#2: take 1', 'drop ask#2', 'ask#2: take 2'])
+    assert.deepEqual(await told(run.events({ after: 4 })), ['drop ask#2', 'ask#2: take 2'])
+    assert.deepEqual(await told(run.events()), [...kept, 'ask#2: take 2'])
+  })
+
+  play('of an attempt are dropped by a silent one, and ignored once it has timed out', async (world, system) => {
+    const run = await start(world, system, () =>
+      step(
+        'ask',
+        async ({ attempt }) => {
+          if (attempt === 1) emit('early')
+          await world.sleep(attempt === 1 ? 1_500 : 900)
+          if (attempt === 1) emit('late')
+        },
+        { attempts: 2, timeoutMs: 1_000 },
+      ),
+    )
+    assert.deepEqual(await told(run.events()), ['ask: early', 'drop ask'])
+  })
+
+  for (const [kind, options] of Object.entries({ run: {}, 'queued job': { queue: '/queues/q' } }))
+    play(`of a ${kind} without steps stay when it fails, until it is retried`, async (world, system) => {
+      let calls = 0
+      const main = (): void => {
+        emit(++calls)
+        assert.ok(calls > 2)
+      }
+      const run = await start(world, system, main, { attempts: 2, ...options })
+      await assert.rejects(run.result())
+      assert.deepEqual(await told(run.events()), [': 2'])
+      await run.retry()
+      assert.deepEqual(await told(run.events({ after: 3 })), ['drop ', ': 3'])
+    })
+
+  play('between steps are emitted once, however often the run is replayed', async (world, system) => {
+    const run = await start(world, system, async () => {
+      const answer = step.receive('go', z.boolean())
+      await step.sleep('nap', 2_000)
+      emit('waiting')
+      await answer
+      emit('over')
+    })
+    await world.sleep(5_000)
+    await run.send('go', true)
+    assert.deepEqual(await told(run.events()), ['nap: waiting', 'go: over'])
+  })
+
+  play('go with the run, and a run that emits nothing has no rows for them', async (world, system) => {
+    let calls = 0
+    const main = (): unknown => step('ask', () => void (++calls === 1 && emit('first')))
+    const first = await start(world, system, main)
+    assert.deepEqual(await told(first.events()), ['ask: first'])
+    const second = await start(world, system, main, { replace: 'ended' })
+    assert.deepEqual(await told(second.events()), [])
+    assert.deepEqual(await rowsOf(system), [])
+    await assert.rejects(told(second.events({ after: 1 })), { code: 'option-invalid', message: /at most 0/ })
+    calls = 0
+    await (await start(world, system, main, { key: 'short', retentionMs: 0 })).result()
+    await world.sleep(30_000)
+    assert.deepEqual(await rowsOf(system), [])
+  })
+
+  play('continue behind a damaged head', async (world, system) => {
+    const run = await start(world, system, async () => {
+      await step('one', () => emit(1))
+      await step.receive('go', z.boolean())
+      await step('two', () => emit(2))
+    })
+    await world.sleep(1_000)
+    await system.internals.member.engine.put(headKeyOf('k'), Uint8Array.of(0xc1))
+    assert.deepEqual(await told(run.events({ follow: false })), ['one: 1'])
+    await run.send('go', true)
+    assert.deepEqual(await told(run.events()), ['one: 1', 'two: 2'])
+  })
+
+  play('refuse what cannot be stored, and their reader bad options', async (world, system) => {
+    const run = await start(world, system, async () => {
+      assert.throws(() => emit({ call() {} }), { code: 'cannot-travel', message: /^emit: value\.call/ })
+      assert.throws(() => emit('x'.repeat(300_000)), { code: 'too-large' })
+      await step.receive('go', z.boolean())
+    })
+    assert.throws(() => emit(1), { code: 'not-durable' })
+    for (const options of [{ after: -1 }, { after: '1e3' }, { after: 0.5 }, { follow: 1 }, { from: 1 }, { signal: 1 }])
+      await assert.rejects(told(run.events(options as never)), { code: 'option-invalid' })
+    await assert.rejects(told(system.runs.get('other').events()), { code: 'run-unknown' })
+    const stop = new AbortController()
+    const reading = assert.rejects(told(run.events({ signal: stop.signal })), { code: 'cancelled' })
+    await world.sleep(1_000)
+    stop.abort()
+    await reading
+    await run.send('go', true)
+    await run.result()
+  })
+
+  play(
+    'are limited in each generation, and those of earlier ones make room',
+    async (world, system) => {
+      const block = new Uint8Array(250_000)
+      const main = async (round = 0): Promise<unknown> => {
+        await step('fill', () => {
+          for (let n = 0; n < 67; n++) emit(block)
+          assert.throws(() => emit(block), { code: 'too-large', message: /continueAs/ })
+        })
+        return round === 2 || (await step.continueAs(main, round + 1))
+      }
+      const run = await start(world, system, main)
+      await run.result()
+      const events = await Array.fromAsync(run.events(), ({ step: tag }) => tag)
+      assert.ok(events.length <= 1.25 * 67 + 2)
+      assert.equal(events.filter((tag) => tag === 'fill@3').length, 67)
+      await assert.rejects(told(run.events({ after: 1 })), { code: 'compacted' })
+    },
+    slow,
+  )
+})
+
+describe('the log of a run', () => {
+  it('has each line of step.log once, by step and attempt, and safe to show', async (test) => {
+    const printed = test.mock.method(console, 'log', () => undefined)
+    await simulate({ members: 2, seeds: 1, faults: [], shrink: false, program: () => undefined }, (world) =>
+      world.on('m2', async (system) => {
+        const run = await start(world, system, async () => {
+          step.log('began with %d', 1)
+          await step.sleep('nap', 2_000)
+          const body = ({ attempt }: { attempt: number }): void => {
+            step.log('postgres://ana:secret@db\r', { attempt })
+            assert.equal(attempt, 2)
+          }
+          await step('ask', body, { attempts: 2 })
+        })
+        const lines = await Array.fromAsync(run.logs({ follow: true }), (line) => [line.step, line.attempt, line.text])
+        assert.deepEqual(lines, [
+          [undefined, undefined, 'began with 1'],
+          ['ask', 1, 'postgres://ana:…@db\\r { attempt: 1 }'],
+          ['ask', 2, 'postgres://ana:…@db\\r { attempt: 2 }'],
+        ])
+        assert.equal((await Array.fromAsync(run.logs({ step: 'ask' }))).length, 2)
+        assert.equal(printed.mock.callCount(), 3)
+      }),
+    )
+  })
+
+  it('keeps its end, and says how much of a flood it has left out', async (test) => {
+    test.mock.method(console, 'log', () => undefined)
+    await simulate({ members: 2, seeds: 1, faults: [], shrink: false, program: () => undefined }, (world) =>
+      world.on('m2', async (system) => {
+        const run = await start(world, system, () =>
+          step('flood', async () => {
+            for (let round = 0; round < 8; round++) {
+              await world.sleep(1_000)
+              for (let n = 0; n < 40; n++) step.log('x '.repeat(5_000))
+            }
+          }),
+        )
+        await run.result()
+        const texts = await Array.fromAsync(run.logs(), ({ text }) => text)
+        assert.ok(texts.join('').length < 1_500_000)
+        assert.match(texts.at(-2) ?? '', /… \[1808 more characters]$/)
+        assert.match(texts.at(-1) ?? '', /^\[8 lines were left out/)
+      }),
+    )
+  })
+})
