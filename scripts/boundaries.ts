@@ -19,9 +19,15 @@ export function boundaryViolations(root: string): readonly string[] {
   return [...sources.flatMap(violationsIn), ...mutualImports(sources), ...configurationViolations(root, files)]
 }
 
+/** Steps and handlers get the `System` that runs them, so that type is recursive. Services may import it, as a type only. */
+function checkedImportsOf(file: SourceFile): readonly string[] {
+  const namesSystem = file.path.startsWith('src/services/') && /^import type \{ System \} from/m.test(file.text)
+  return importsOf(file).filter((target) => !namesSystem || target !== 'src/services/system.ts')
+}
+
 /** The linter finds cycles of values; this also counts types and dynamic imports. */
 function mutualImports(files: readonly SourceFile[]): readonly string[] {
-  const imports = new Map(files.map((file) => [file.path, new Set(importsOf(file))]))
+  const imports = new Map(files.map((file) => [file.path, new Set(checkedImportsOf(file))]))
   return [...imports].flatMap(([path, targets]) =>
     [...targets]
       .filter((target) => path.startsWith('src/') && path !== target && imports.get(target)?.has(path) === true)
@@ -31,7 +37,7 @@ function mutualImports(files: readonly SourceFile[]): readonly string[] {
 
 function violationsIn(file: SourceFile): readonly string[] {
   const layer = layerOf(file.path)
-  const complaints = importsOf(file).map((target) =>
+  const complaints = checkedImportsOf(file).map((target) =>
     layer === undefined ? outsideComplaint(file.path, target) : layerComplaint(layer, file.path, target),
   )
   return complaints.filter((each) => each !== undefined).map((complaint) => `${file.path}: ${complaint}`)

@@ -40,7 +40,8 @@ const retiredWords: readonly { readonly word: RegExp; readonly use: string; read
   {
     word: /\bparted\b/,
     use: 'left',
-    except: /^src\/(?:protocols|lab|scenarios|simulator\/runs)\/|^src\/(?:kernel\/member|services\/system)\.ts$/,
+    except:
+      /^src\/(?:protocols|lab|scenarios|simulator\/runs)\/|^src\/(?:kernel\/member|services\/(?:lent-)?system)\.ts$/,
   },
   // Rows and frames of groups have the fields `seat` and `seats`. The examples book and share real seats.
   {

@@ -8,6 +8,7 @@ import { measureObjects } from './objects.ts'
 import { measureRounds } from './rounds.ts'
 import { measureReplicas, measureTransactions } from './shared-objects.ts'
 import { measureSleepers } from './sleepers.ts'
+import { measureStepSystem } from './step-system.ts'
 import { measureStopped } from './stopped.ts'
 import { measureTakeOver } from './take-over.ts'
 import { measureTests } from './tests.ts'
@@ -28,6 +29,7 @@ export const durableSuite: Suite = inParts(
     topics: measureTopics,
     rounds: measureRounds,
     tests: measureTests,
+    'step-system': measureStepSystem,
     sleepers: measureSleepers,
     stopped: measureStopped,
     etcd: measureOnEtcd,

@@ -1,6 +1,6 @@
 /** The shop's mails. These functions are durable runs, on the threads of any member. A folder stands in for the mail server. */
 import { mkdir, writeFile } from 'node:fs/promises'
-import { join, type Planned, step } from 'cardumen'
+import { type Planned, step, type StepContext } from 'cardumen'
 import { Ledger, type Sale } from './contracts.ts'
 
 export function receipt(outbox: string, { id, account, product, cents }: Sale): Promise<void> {
@@ -14,9 +14,8 @@ export async function report(outbox: string, { plannedAtMs }: Planned): Promise<
   return text
 }
 
-async function readLedger() {
-  await using system = await join()
-  return await system.open(Ledger, '/shop/ledger').totals()
+function readLedger({ system }: StepContext) {
+  return system.open(Ledger, '/shop/ledger').totals()
 }
 
 /** A mail may be sent again after a crash. Its id makes that harmless, as an idempotency key does at a real provider. */

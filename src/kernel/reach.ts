@@ -32,6 +32,8 @@ export interface ReachOptions {
 export class Reach {
   /** Reports a member that was marked or unmarked. */
   readonly changed: Listeners<Address>
+  /** For the member of a job's thread: its owner, which starts servers in its place, since a job may block the thread. */
+  delegate: string | undefined
   readonly #substitutesChanged: Listeners<void>
   readonly #options: ReachOptions
   #cancelRelink: Cancel | undefined

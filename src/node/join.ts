@@ -2,6 +2,7 @@
  * `join` for real processes: it connects the kernel to an engine, sockets, threads and processes, and gives the program its
  * `System`, the same class that programs under simulation get. etcd and TLS are loaded only where they are used.
  */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import * as nodeModule from 'node:module'
 import { availableParallelism, freemem, hostname, userInfo } from 'node:os'
 import { warnOfUnknownOptions } from '../base/options.ts'
@@ -14,8 +15,14 @@ import { bundleProject, isConfined } from './bundles/bundle-variables.ts'
 import { captureConsole } from './jobs/run-output.ts'
 import { ProjectFiles } from './jobs/project-files.ts'
 import { hasProvider, registeredTracer } from './telemetry/registered-tracer.ts'
-import { workerThreads } from './jobs/workers.ts'
-import type { Capability } from '../kernel/capabilities/capability.ts'
+import { type JobThread, jobThreadKey, threadGlobals } from './jobs/job-thread.ts'
+import { ThreadMember } from './jobs/thread-member.ts'
+import { type Owner, workerThreadsOf } from './jobs/workers.ts'
+import { CardumenError } from '../base/cardumen-error.ts'
+import { guardedCalls } from '../os/guarded-calls.ts'
+import { sharedByCopies, systemScopeKey } from '../services/durable/replay/step.ts'
+import { borrowed, lent } from '../services/lent-system.ts'
+import { Capability } from '../kernel/capabilities/capability.ts'
 import { Member } from '../kernel/member.ts'
 import type { Tags } from '../kernel/membership.ts'
 import type { Engine } from '../platform/engine.ts'
@@ -35,7 +42,15 @@ import type { HostFile } from './hosts/host-file.ts'
 import { childProcesses } from './programs/processes.ts'
 import { openSocketFolder } from '../os/socket-folder.ts'
 import { UnixTcpNetwork } from './platform/unix-tcp-network.ts'
-import { isEnrolled, projectFolderOf, stateFolderOf, type SystemLocation, variablesFor } from './state-folder.ts'
+import {
+  isEnrolled,
+  locationAt,
+  locationOf,
+  projectFolderOf,
+  stateFolderOf,
+  type SystemLocation,
+  variablesFor,
+} from './state-folder.ts'
 
 /** Late enough not to delay the first calls. */
 const cacheFlushDelayMs = 500
@@ -51,6 +66,11 @@ const optionNames = [
   'leaseTtlMs',
 ] as const
 const hostCallScope = new AsyncScope<object>()
+const systemScope = (sharedByCopies[systemScopeKey] ??= new AsyncLocalStorage<System>())
+const jobThread = threadGlobals[jobThreadKey]
+const threadMember = jobThread && new ThreadMember(jobThread, (...args) => outsideRequests(() => joinNow(...args)))
+const threadSystem = threadMember && lent(() => threadMember.system)
+if (jobThread !== undefined && threadMember !== undefined) jobThread.system ??= () => threadMember.system
 
 /** The options of `join`. */
 export interface JoinOptions extends SystemLocation {
@@ -77,16 +97,57 @@ export interface JoinOptions extends SystemLocation {
 }
 
 /**
- * Makes this process a member of the system, and creates the system if there is none yet.
+ * Makes this process a member of the system, and creates the system if there is none yet. In a step or a job, it borrows
+ * the member that is there already, unless the options ask for a different one.
  * @throws CardumenError `name-taken`, `name-invalid`, `state-unwritable`, `state-newer`, `state-damaged`, `disk-full`, `cancelled`,
  * `capability-invalid` (in the capabilities that the process was started with); with etcd also `engine-failed` and `engine-refused`.
  */
-export function join(options: JoinOptions = {}): Promise<System> {
+export async function join(options: JoinOptions = {}): Promise<System> {
   warnOfUnknownOptions('join', options, optionNames)
-  return outsideRequests(() => joinNow(options))
+  const scoped = systemScope.getStore()
+  const { signal } = options
+  const isPlain = optionNames.every((name) => name === 'signal' || options[name] === undefined)
+  if (scoped === undefined || !isPlain) guardedCalls.join()
+  if (scoped !== undefined && (isPlain || agree(options, locationAt(scoped.stateFolder))))
+    return await borrow(() => scoped, signal)
+  if (threadMember !== undefined && (isPlain || agree(options, threadMember.options)))
+    return await borrow(() => threadMember.joined(), signal)
+  return await outsideRequests(() => joinNow(options))
 }
 
-async function joinNow(options: JoinOptions): Promise<System> {
+/**
+ * The system of the member that runs the current job, like `system` in a step. Closing it does nothing.
+ * @throws CardumenError `not-durable` outside of a job.
+ */
+export function jobSystem(): System {
+  const system = systemScope.getStore() ?? threadSystem
+  if (system !== undefined) return system
+  throw new CardumenError('not-durable', 'jobSystem() was called outside of a job or a run: use join() there.')
+}
+
+/** Whether a member that has joined with the options `own` is what `given` asks for. */
+function agree(given: JoinOptions, own: JoinOptions): boolean {
+  const others = optionNames.filter((name) => name !== 'home' && name !== 'system' && name !== 'signal')
+  if (others.some((name) => given[name] !== undefined && given[name] !== own[name])) return false
+  return stateFolderOf({ ...own, ...locationOf(given) }) === stateFolderOf(own)
+}
+
+/** The signal ends only this borrower's wait. */
+async function borrow(lender: () => System | Promise<System>, signal: Signal | undefined): Promise<System> {
+  if (signal === undefined) return borrowed(await lender())
+  if (signal.aborted) throw joiningCancelled(signal)
+  const { promise, reject } = Promise.withResolvers<never>()
+  const onAbort = (): void => reject(joiningCancelled(signal))
+  signal.addEventListener('abort', onAbort)
+  try {
+    return borrowed(await Promise.race([lender(), promise]))
+  } finally {
+    signal.removeEventListener('abort', onAbort)
+  }
+}
+
+/** @param thread - set for the member that the jobs of this thread share. */
+async function joinNow(options: JoinOptions, thread?: JobThread): Promise<System> {
   const folder = stateFolderOf(options)
   // If the system started this process, the variable is set, possibly empty, and contains all of its capabilities.
   const text = process.env[capabilitiesVariable]
@@ -125,9 +186,12 @@ async function joinNow(options: JoinOptions): Promise<System> {
     const isMetered = hasProvider('metrics') && options.tags?.['command'] === undefined
     const metrics = isMetered ? await import('./telemetry/open-telemetry-metrics.ts') : undefined
     const member = await Member.join(platform, options)
-    const system = await System.start(
+    member.reach.delegate = thread?.owner?.name
+    const workers = workerThreadsOf(ownerOf(() => system, options))
+    const onImported = thread?.owner && ((url: string): void => thread.onImported(url))
+    const system: System = await System.start(
       member,
-      { ...hostEnvironment(folder, engine, host?.name), Wiring, capabilities, copy },
+      { ...hostEnvironment(folder, engine, host?.name), Wiring, workers, onImported, capabilities, copy },
       options.signal,
     )
     metrics?.reportMetrics(system)
@@ -140,6 +204,22 @@ async function joinNow(options: JoinOptions): Promise<System> {
     throw signal?.aborted === true ? joiningCancelled(signal) : error
   } finally {
     signal?.removeEventListener('abort', onAbort)
+  }
+}
+
+function ownerOf(system: () => System, { engine, network, leaseTtlMs }: JoinOptions): Owner {
+  return {
+    describe: () => ({
+      name: system().name,
+      stateFolder: system().stateFolder,
+      options: {
+        ...(engine !== undefined && { engine }),
+        ...(network && { network }),
+        ...(leaseTtlMs !== undefined && { leaseTtlMs }),
+      },
+      capabilities: Object.entries(system().environment).map(([name, each]) => [name, Capability.toText(each)]),
+    }),
+    onImported: (url) => system().internals.onImported(url),
   }
 }
 
@@ -170,7 +250,11 @@ function userName(): string {
 }
 
 /** @param host - the name of this host, if it is enrolled. */
-function hostEnvironment(stateFolder: string, engine: Engine, host?: string): Omit<SystemEnvironment, 'Wiring'> {
+function hostEnvironment(
+  stateFolder: string,
+  engine: Engine,
+  host?: string,
+): Omit<SystemEnvironment, 'Wiring' | 'workers'> {
   const contentFiles = new ContentFolder(stateFolder, engine.systemId)
   const projectFolder = bundleProject() ?? projectFolderOf(stateFolder)
   return {
@@ -178,7 +262,6 @@ function hostEnvironment(stateFolder: string, engine: Engine, host?: string): Om
     contentFiles,
     bundleFiles: lazyBundleFiles({ stateFolder, projectFolder, contentFolder: contentFiles.path }),
     openLocalFile: async (path) => (await import('./platform/local-file.ts')).openLocalFile(path),
-    workers: workerThreads,
     runAsJob(job, work) {
       captureConsole()
       currentJob.run(job, work)

@@ -20,6 +20,8 @@ export const jobsPerWorkerMax: number = 320 + executionsMax
 export interface Workers {
   /** Starts a thread. Jobs may be submitted immediately. */
   start(options: WorkerOptions, events: WorkerEvents): JobWorker
+  /** Resolves when the threads that were terminated have closed the members that their jobs shared. */
+  haveLeft?(): Promise<unknown>
 }
 
 export interface WorkerOptions {

@@ -379,7 +379,7 @@ export class System implements AsyncDisposable {
   import<Module>(module: string | { readonly href: string }, options?: ImportOptions): DurableModule<Module> {
     warnOfUnknownOptions('import', options, ['timeoutMs', 'idempotent', 'on', 'allocation', 'sendCode'])
     const imported = this.#wiring.jobs.importModule<Module>(module, options) as DurableModule<Module>
-    this.#wiring.runner.onImported(typeof module === 'string' ? module : module.href)
+    this.#wiring.onImported(typeof module === 'string' ? module : module.href)
     return imported
   }
 

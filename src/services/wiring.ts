@@ -52,7 +52,7 @@ import { ScheduleClient } from './durable/schedules/client.ts'
 import { ScheduleServer } from './durable/schedules/server.ts'
 import { removeTopic, Topics } from './coordination/topics/client.ts'
 import type { System } from './system.ts'
-import { lent } from './lending/view.ts'
+import { lent } from './lent-system.ts'
 
 /** What the member's machine provides in addition to the platform interfaces of the kernel. */
 export interface SystemEnvironment extends BundleEnvironment {
@@ -88,6 +88,8 @@ export interface SystemEnvironment extends BundleEnvironment {
   readonly copy?: string | undefined
   /** Left out on a host, which loads it at its first use of a group. */
   readonly Groups?: typeof Groups
+  /** Set for the member of a job's thread. Its owner executes the runs of what it imports, or threads would nest without end. */
+  readonly onImported?: ((url: string) => void) | undefined
   /** Shows people an error that no caller could catch. */
   warn(text: string): void
 }
@@ -228,6 +230,11 @@ export class Wiring {
     return (this.#waitQueues ??= new WaitQueues(this.member))
   }
 
+  onImported(url: string): void {
+    if (this.#machine.onImported === undefined) this.runner.onImported(url)
+    else this.#machine.onImported(url)
+  }
+
   openWork(work: Work): object {
     return workClient(this.runs, work)
   }
@@ -307,6 +314,7 @@ export class Wiring {
       ...this.#servers,
       this.jobs,
       ...this.#offers,
+      { close: async () => await this.#machine.workers.haveLeft?.() },
       this.faults,
       this.directories,
       this.presence,

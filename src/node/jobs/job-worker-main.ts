@@ -39,6 +39,8 @@ import { hostClock } from '../../os/clock.ts'
 import { currentJob } from '../../os/workers/current-job.ts'
 import { WarmRuns } from '../../services/durable/replay/warm-runs.ts'
 import { revealBlocker } from './blocker.ts'
+import { type JobThread, jobThreadKey, threadGlobals } from './job-thread.ts'
+import { lent } from '../../services/lent-system.ts'
 import { RequestReader } from './job-requests.ts'
 import { type JobTerms, termsReader } from './job-terms.ts'
 import { LoadedCode } from '../../os/workers/loaded-code.ts'
@@ -89,6 +91,23 @@ const warmReplayers = new WeakMap<RunningJob, Replayer>()
 const jobs: (ThreadJob | undefined)[] = []
 const answers: Parcel[] = []
 const arrived: Parcel[] = []
+/** For each copy of the package that has joined. */
+const leavers: (() => Promise<void>)[] = []
+const thread: JobThread = {
+  owner: (workerData as WorkerStart).owner,
+  onJoining(leave) {
+    leavers.push(leave)
+    send(parcel(0, fromWorker.joining))
+  },
+  onImported: (url) => send(parcel(0, fromWorker.imported, toUtf8(url))),
+}
+const system = lent(() => {
+  if (thread.system !== undefined) return thread.system()
+  throw new CardumenError(
+    'module-failed',
+    'This module uses a release of cardumen whose steps have no system: update it.',
+  )
+})
 /** Loaded for the first run. */
 let replayerClass: typeof Replayer | undefined
 /** Set once a preloaded module, or the module of a job, has registered a provider. */
@@ -114,6 +133,7 @@ const work = workLoop({
   },
 })
 
+threadGlobals[jobThreadKey] = thread
 setEnvironmentData(arenaKey, undefined)
 owner.on('message', onMessage)
 process.once('exit', flush)
@@ -131,6 +151,7 @@ function onMessage(message: ArrayBuffer): void {
     else if (one.label === toWorker.grant) jobs[one.id]?.running.grant()
     else if (one.label === toWorker.runMessage) onRunMessage(jobs[one.id], one.content)
     else if (one.label === toWorker.flushSpans) void flushSpans()
+    else if (one.label === toWorker.leave) void leaveSystem()
     else if (one.label === toWorker.ping) answers.push(parcel(0, fromWorker.pong))
     else arrived.push(one)
   }
@@ -149,6 +170,11 @@ function onRunMessage(job: ThreadJob | undefined, message: Uint8Array): void {
 async function flushSpans(): Promise<void> {
   await tracer?.flush()
   send(parcel(0, fromWorker.spansFlushed))
+}
+
+async function leaveSystem(): Promise<void> {
+  await Promise.allSettled(leavers.map((leave) => leave()))
+  send(parcel(0, fromWorker.left))
 }
 
 async function lookForTracer(): Promise<void> {
@@ -316,7 +342,7 @@ function execute(job: ThreadJob, module: ProgramModule, target: ProgramFunction,
   const { span } = job
   const replayer: Replayer = replayerClass.of(args, {
     warmRuns,
-    system: undefined as never,
+    system,
     clock: hostClock,
     traceContext: span?.context,
     exportNameOf: (wanted) => module.functionNames((value) => typeof value === 'function' && value === wanted)[0],

@@ -29,16 +29,31 @@ import { siblingModule } from '../../os/sibling-module.ts'
 import { findBlocker, newWaitingSlot } from './blocker.ts'
 import { flushMsMax, threadFlushes } from '../telemetry/span-flushes.ts'
 import { fromWorker, parcelsWorthSending, postParcels, toWorker } from '../../os/workers/worker-messages.ts'
-import type { WorkerStart } from '../../os/workers/worker-messages.ts'
+import type { ThreadOwner, WorkerStart } from '../../os/workers/worker-messages.ts'
 
-export const workerThreads: Workers = {
-  start: (options, events) => outsideRequests(() => new WorkerThread(options, events)),
+/** The member that starts the threads. */
+export interface Owner {
+  describe(): ThreadOwner
+  onImported(url: string): void
+}
+
+/** Threads without an owner: a job that needs a system joins the one of its process. */
+export const workerThreads: Workers = workerThreadsOf(undefined)
+
+export function workerThreadsOf(owner: Owner | undefined): Workers {
+  const leaving = new Set<Promise<void>>()
+  return {
+    start: (options, events) => outsideRequests(() => new WorkerThread(options, events, owner, leaving)),
+    haveLeft: () => Promise.all(leaving),
+  }
 }
 
 const statuses: readonly JobStatus[] = ['ok', 'failed', 'abandoned', 'withdrawn', 'outdated']
 const outputs: readonly OutputKind[] = ['item', 'progress', 'found']
 /** A timer that keeps throwing must not fill the log. */
 const faultsPrintedMax = 16
+/** How long a thread's member has to leave. A daemon that is stopped has 5 s to exit. */
+const leaveMsMax = 2_000
 
 class WorkerThread implements JobWorker {
   readonly #claims = newClaims(jobsPerWorkerMax)
@@ -47,18 +62,25 @@ class WorkerThread implements JobWorker {
   readonly #events: WorkerEvents
   readonly #worker: ProgramWorker
   readonly #name: string
+  readonly #owner: Owner | undefined
+  readonly #leaving: Set<Promise<void>>
   /** The processes that its jobs start. */
   readonly #tree = new ProcessTree()
   #unfinished = 0
   #faultsPrinted = 0
   #ping: 'starting' | 'sent' | 'answered' = 'starting'
   #isTracing = false
+  #hasMember = false
   #onFlushed: (() => void) | undefined
+  #onLeft: (() => void) | undefined
 
-  constructor(options: WorkerOptions, events: WorkerEvents) {
+  constructor(options: WorkerOptions, events: WorkerEvents, owner: Owner | undefined, leaving: Set<Promise<void>>) {
     this.#events = events
+    this.#owner = owner
+    this.#leaving = leaving
     const { name, member, memoryMegabytesMax, project, sentModule } = options
     const workerData: WorkerStart = {
+      owner: owner?.describe(),
       claims: this.#claims,
       waitingSlot: this.#waitingSlot,
       projectFolder: project?.folder ?? '/',
@@ -107,22 +129,33 @@ class WorkerThread implements JobWorker {
     void findBlocker(this.#worker.worker.threadId, this.#waitingSlot).then(onFound)
   }
 
-  /** A thread with unfinished jobs may be stuck, and they must not run on, so its spans are given up. */
+  /** A thread with unfinished jobs may be stuck, and they must not run on, so its spans and its member are given up. */
   terminate(): void {
-    if (this.#isTracing && this.#unfinished === 0) void this.#flushThenEnd()
-    else this.#worker.end()
+    if (this.#unfinished > 0 || !(this.#isTracing || this.#hasMember)) return this.#worker.end()
+    const flushed = this.#isTracing
+      ? this.#ask(toWorker.flushSpans, flushMsMax, threadFlushes, (resolve) => (this.#onFlushed = resolve))
+      : undefined
+    const left = this.#hasMember
+      ? this.#ask(toWorker.leave, leaveMsMax, this.#leaving, (resolve) => (this.#onLeft = resolve))
+      : undefined
+    void Promise.all([flushed, left]).then(() => this.#worker.end())
   }
 
-  async #flushThenEnd(): Promise<void> {
+  /** Resolves when the thread has answered, or the time is up. Until then the wait is in `waits`. */
+  async #ask(
+    label: number,
+    timeoutMs: number,
+    waits: Set<Promise<void>>,
+    keep: (resolve: () => void) => void,
+  ): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
-    const timer = setTimeout(resolve, flushMsMax)
-    this.#onFlushed = resolve
-    threadFlushes.add(promise)
-    this.#send(parcel(0, toWorker.flushSpans))
+    const timer = setTimeout(resolve, timeoutMs)
+    keep(resolve)
+    waits.add(promise)
+    this.#send(parcel(0, label))
     await promise
     clearTimeout(timer)
-    threadFlushes.delete(promise)
-    this.#worker.end()
+    waits.delete(promise)
   }
 
   #send(one: Parcel): void {
@@ -145,6 +178,9 @@ class WorkerThread implements JobWorker {
     if (label === fromWorker.runMessage) return this.#events.onRunMessage?.(id, content)
     if (label === fromWorker.tracing) return void (this.#isTracing = true)
     if (label === fromWorker.spansFlushed) return this.#onFlushed?.()
+    if (label === fromWorker.joining) return void (this.#hasMember = true)
+    if (label === fromWorker.left) return this.#onLeft?.()
+    if (label === fromWorker.imported) return this.#owner?.onImported(fromUtf8(content) ?? '')
     if (label === fromWorker.pong) return void (this.#ping = 'answered')
     if (label >= fromWorker.strayFault) return this.#onStrayFault(label, fromUtf8(content) ?? '')
     if (label >= fromWorker.item)
@@ -166,6 +202,7 @@ class WorkerThread implements JobWorker {
     if (reason === 'failed')
       process.stderr.write(`cardumen: thread "${this.#name}" ended with an error:\n${safeText(detail)}\n`)
     this.#onFlushed?.()
+    this.#onLeft?.()
     this.#tree.end()
     this.#events.onExit(reason, detail)
   }

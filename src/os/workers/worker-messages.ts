@@ -16,6 +16,8 @@ export const toWorker = {
   runMessage: 6,
   flushSpans: 7,
   ping: 8,
+  /** The thread will be ended, so its member should leave. */
+  leave: 9,
 } as const
 
 /** Worker to owner. Each job gets exactly one of the first five as its answer. `module` carries a URL in UTF-8. */
@@ -38,6 +40,11 @@ export const fromWorker = {
   /** These two carry a description in UTF-8. The first has failed a job, and the second had none to fail. */
   strayFault: 13,
   unownedFault: 14,
+  /** The thread has a member, so it should get `leave` before it is ended. */
+  joining: 15,
+  left: 16,
+  /** Its member has imported the module with this URL, in UTF-8. */
+  imported: 17,
 } as const
 
 /** This many parcels are worth a message, so they leave at once. Fewer wait for others until the end of the turn. */
@@ -59,7 +66,16 @@ export function postParcels(to: Pick<MessagePort, 'postMessage'>, parcels: Parce
  */
 export const arenaKey = 'cardumen.threads.arena'
 
+/** The member that a job's thread belongs to. The thread's own member joins the same system, with the same rights. */
+export interface ThreadOwner {
+  readonly name: string
+  readonly stateFolder: string
+  readonly options: { readonly engine?: string; readonly network?: 'unix' | 'tcp'; readonly leaseTtlMs?: number }
+  readonly capabilities: readonly (readonly [name: string, text: string])[]
+}
+
 export interface WorkerStart {
+  readonly owner: ThreadOwner | undefined
   readonly claims: Claims
   /** Says which job waits for a child process. */
   readonly waitingSlot: Int32Array<SharedArrayBuffer>

@@ -40,7 +40,7 @@ import { WarmRuns } from '../../services/durable/replay/warm-runs.ts'
 import { PartClock } from './part-clock.ts'
 import { listed, registeredUnder } from './registered.ts'
 import type { System } from '../../services/system.ts'
-import { lent } from '../../services/lending/view.ts'
+import { lent } from '../../services/lent-system.ts'
 
 /** Creates the exports of a simulated module, for each thread that loads it. */
 export type ModuleFactory = (surroundings: ModuleSurroundings) => ModuleExports | Promise<ModuleExports>

@@ -1,7 +1,7 @@
 /** The system as the handler of an object gets it. A call of its own object would wait for the handler, so it is refused. */
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import { viewOf } from '../../../base/view.ts'
 import { type CallOptions, clientOf, hasState, type Service } from '../../../kernel/service.ts'
-import { viewOf } from '../../lending/view.ts'
 import type { Resources, ResourceTarget } from '../../naming/resources/client.ts'
 import type { System } from '../../system.ts'
 import { operationsOf } from './operations.ts'

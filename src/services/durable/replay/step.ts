@@ -126,7 +126,7 @@ export interface StepScope {
 /** An AsyncLocalStorage. It holds the system of a job that has no real thread of its own: one by name, or a simulated one. */
 export interface SystemScope {
   run<Result>(system: System, work: () => Result): Result
-  current(): System | undefined
+  getStore(): System | undefined
 }
 
 export const systemScopeKey: unique symbol = Symbol.for('cardumen.job.system')

@@ -21,10 +21,11 @@ const pauseMsMin = 1_000
 const pauseMsMax = 30_000
 const witnessMsMax = 5_000
 
-/** False if this member has to serve the object itself: it is reachable, or no substitute answers. */
+/** False if this member has to serve the object itself: it is reachable and has no delegate, or no substitute answers. */
 export async function askSubstitute(member: Member, capability: Capability): Promise<boolean> {
   const heard = member.reach.substitutes().filter(({ state }) => state === 'live')
-  for (const { id } of heard.slice(0, substitutesAskedMax)) {
+  const delegates = member.members().filter(({ id }) => id === member.reach.delegate)
+  for (const { id } of [...delegates, ...heard.slice(0, substitutesAskedMax)]) {
     try {
       await member.open(MemberService, memberServiceName(id)).ensureServed(capability, { timeoutMs: answerMsMax })
       return true

@@ -100,7 +100,9 @@ export class DirectoryHost implements AsyncDisposable {
 
   async #start(): Promise<void> {
     try {
-      if (this.#member.reach.isUnreachable() && (await askSubstitute(this.#member, await this.root()))) return
+      const { reach } = this.#member
+      const mayDefer = reach.isUnreachable() || reach.delegate !== undefined
+      if (mayDefer && (await askSubstitute(this.#member, await this.root()))) return
       const server = await DirectoryServer.start(this.#member)
       if (this.#isClosed) await server.close()
       else this.#server = server

@@ -5,6 +5,8 @@
  * hashes and the synchronous forms of compression depend only on their arguments and stay allowed. The entries are
  * functions, and classes if creating an instance already reaches out.
  */
+import { guardedCalls } from '../../../os/guarded-calls.ts'
+
 export interface Refusal {
   /** As written in code: `Date.now`, `node:fs`. */
   readonly name: string
@@ -22,6 +24,7 @@ const talking = 'a service of the system (system.serve and system.open), over th
 const disk = 'the disk of the virtual member (life.disk)'
 const programs = 'system.run(module) or system.import(module), with the program that the world has under that name'
 const synchronous = 'the synchronous form, since real threads answer in any order'
+const joining = 'the system that the world gives to the program, or join() without options in a step or a job'
 const machine = 'values that the scenario gives to the program: a virtual member has no machine'
 
 const builtins: readonly (readonly [module: string, instead: string, keys?: readonly string[]])[] = [
@@ -78,6 +81,7 @@ function globalRefusals(): readonly Refusal[] {
     { name: '', instead: waiting, holder: globalThis, keys: ['setTimeout', 'setInterval', 'setImmediate'] },
     { name: '', instead: talking, holder: globalThis, keys: ['fetch', 'WebSocket', 'EventSource', 'BroadcastChannel'] },
     { name: '', instead: 'promises', holder: globalThis, keys: ['MessageChannel'] },
+    { name: '', instead: joining, holder: guardedCalls, keys: ['join'] },
     { name: 'Date', instead: time, holder: Date, keys: ['now'] },
     { name: 'Math', instead: chance, holder: Math, keys: ['random'] },
     {

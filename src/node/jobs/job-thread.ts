@@ -1,0 +1,21 @@
+/**
+ * What a job's thread tells the code that it loads. It is global and holds plain data, because a daemon and the module
+ * that it runs may use different copies of the package. The thread's member is joined by the module's copy, whose
+ * classes the module uses.
+ */
+import type { ThreadOwner } from '../../os/workers/worker-messages.ts'
+import type { System } from '../../services/system.ts'
+
+export interface JobThread {
+  /** Undefined for confined code, which joins with what its process was given. */
+  readonly owner: ThreadOwner | undefined
+  /** Has the thread call `leave` before it ends in an orderly way. */
+  onJoining(leave: () => Promise<void>): void
+  /** Has the owner execute the runs of this module. */
+  onImported(url: string): void
+  /** Set by the first copy of the package that the thread's modules import. */
+  system?: () => System
+}
+
+export const jobThreadKey: unique symbol = Symbol.for('cardumen.job.thread')
+export const threadGlobals = globalThis as { [jobThreadKey]?: JobThread }

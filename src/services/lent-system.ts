@@ -1,0 +1,181 @@
+/** The system for code that uses a member without owning it: steps, jobs and the handlers of objects. */
+import { checkWait } from '../base/options.ts'
+import { linkedSignal, type Signal, signalSource } from '../base/signal.ts'
+import { viewOf } from '../base/view.ts'
+import type { CloseOptions } from '../kernel/closing-time.ts'
+import { type Ending, endErrors, refusalAfter } from '../kernel/ending.ts'
+import type { AcquireUnitsOptions, Hold, SystemSemaphore } from './coordination/locks/interface.ts'
+import type { System } from './system.ts'
+import type { Capability } from '../kernel/capabilities/capability.ts'
+import type { Group } from './coordination/groups/interface.ts'
+
+/** The system as a step, a job or a handler gets it. Its member belongs to others, so nothing here ends it. */
+export function lent(system: () => System): System {
+  const close = (): Promise<void> => Promise.resolve()
+  return viewOf(system, { close, [Symbol.asyncDispose]: close, stop: () => undefined, onStop: () => undefined })
+}
+
+/** The system as `join` returns it in a job. Closing it releases what was taken through it, and leaves the member. */
+export function borrowed(system: System): System {
+  const loan = new Loan()
+  const close = (options?: CloseOptions): Promise<void> => loan.close(options)
+  const closing = (held: { close(options?: CloseOptions): Promise<void> }, options?: CloseOptions): Promise<void> =>
+    held.close(options)
+  let onStop = (options: CloseOptions): void => void close(options).catch(() => undefined)
+  const onMemberLeft: System['onMemberLeft'] = (listener) => loan.listen(system.onMemberLeft(listener))
+  let ended: Promise<Ending> | undefined
+  return viewOf(() => system, {
+    close,
+    [Symbol.asyncDispose]: () => close(),
+    onStop: (listener) => void (onStop = listener),
+    stop: (options) => onStop({ ...options }),
+    get ended() {
+      return (ended ??= Promise.race([system.ended, loan.ended]))
+    },
+    lock: (target) => loan.lock(system.lock(target)),
+    semaphore: (target, units) => loan.lock(system.semaphore(target, units)),
+    serve: ((...args: Parameters<System['serve']>) =>
+      loan.take('serve', () => system.serve(...args), closing)) as System['serve'],
+    accept: (service, onArrival) => loan.take('accept', () => system.accept(service, onArrival), closing),
+    offerRun: (options) => loan.take('offerRun', () => system.offerRun(options), closing),
+    group<Message, State>(target: string | Capability): Group<Message, State> {
+      const group = system.group<Message, State>(target)
+      return {
+        ...group,
+        join: (options) =>
+          loan.take(
+            'group.join',
+            () => group.join(options),
+            (joined, given) => joined.leave(given),
+          ),
+      }
+    },
+    lead: (target, options, work) => loan.wait('lead', options, (given) => system.lead(target, given, work)),
+    run: async (module, options) => await system.run(module, loan.ofProgram(options)),
+    exec: async (file, options) => await system.exec(file, loan.ofProgram(options)),
+    subscribe: (topic, options) => loan.loop(options, (given) => system.subscribe(topic, given)),
+    readTopic: (topic, options = {}) => loan.loop(options, (given) => system.readTopic(topic, given)),
+    watchLeader: (target, options) => loan.loop({ ...options }, (given) => system.watchLeader(target, given)),
+    onMemberLeft,
+    onMemberParted: onMemberLeft,
+    onMemberJoined: (listener) => loan.listen(system.onMemberJoined(listener)),
+  })
+}
+
+type Release = (options?: CloseOptions) => unknown
+type Cancellable = { readonly signal?: Signal | undefined }
+
+/** What one borrower holds. */
+class Loan {
+  readonly #closing = signalSource()
+  readonly #releases = new Set<Release>()
+  readonly #holds = new Set<Hold>()
+  readonly #ending = Promise.withResolvers<Ending>()
+  #closed: Promise<void> | undefined
+
+  get ended(): Promise<Ending> {
+    return this.#ending.promise
+  }
+
+  /** Releases everything even if some of it fails, and throws the first error at the end. */
+  close(options?: CloseOptions): Promise<void> {
+    return (this.#closed ??= this.#close(options))
+  }
+
+  async take<Held>(
+    subject: string,
+    take: () => Promise<Held>,
+    release: (held: Held, options?: CloseOptions) => Promise<void>,
+  ): Promise<Held> {
+    this.#checkIsOpen(subject)
+    const held = await take()
+    if (this.#closing.signal.aborted) await release(held)
+    this.#checkIsOpen(subject)
+    this.#releases.add((options) => release(held, options))
+    return held
+  }
+
+  /** Gives the work a signal that also aborts when the loan closes. */
+  async wait<Options extends Cancellable, Result>(
+    subject: string,
+    options: Options,
+    work: (options: Options) => Promise<Result>,
+  ): Promise<Result> {
+    this.#checkIsOpen(subject)
+    using source = this.#linkedTo(options)
+    return await work({ ...options, signal: source.signal })
+  }
+
+  lock(lock: SystemSemaphore): SystemSemaphore {
+    const tracked =
+      (method: 'holdAsync' | 'acquireAsync') =>
+      async (options: AcquireUnitsOptions = {}): Promise<Hold> => {
+        const hold = await this.wait(method, options, (given) => lock[method](given)).catch((error: unknown) => {
+          this.#checkIsOpen(method)
+          throw error
+        })
+        if (this.#closing.signal.aborted) hold.release()
+        this.#checkIsOpen(method)
+        this.#holds.add(hold)
+        hold.signal.addEventListener('abort', () => this.#holds.delete(hold))
+        return hold
+      }
+    return viewOf(() => lock, { holdAsync: tracked('holdAsync'), acquireAsync: tracked('acquireAsync') })
+  }
+
+  loop<Options extends Cancellable, Items extends AsyncIterable<unknown>>(
+    options: Options,
+    open: (options: Options) => Items,
+  ): Items {
+    const source = this.#linkedTo(options)
+    const items = open({ ...options, signal: source.signal })
+    const releases = this.#releases
+    // A loop that is left suspended would keep its message from other consumers.
+    const release = (): Promise<unknown> => followed.return()
+    const followed = (async function* (): AsyncGenerator<unknown, void> {
+      releases.add(release)
+      try {
+        yield* items
+      } finally {
+        releases.delete(release)
+        source.abort()
+      }
+    })()
+    return Object.assign(followed, items)
+  }
+
+  /** Unless a program is detached, it ends with the member that started it. */
+  ofProgram<Options extends Cancellable & { readonly detached?: boolean }>(options: Options | undefined): Options {
+    if (options?.detached === true) return options
+    const signal = options?.signal === undefined ? this.#closing.signal : this.#linkedTo(options).signal
+    return { ...options, signal } as Options
+  }
+
+  listen(stop: () => void): () => void {
+    const release = (): void => {
+      this.#releases.delete(release)
+      stop()
+    }
+    this.#releases.add(release)
+    return release
+  }
+
+  async #close(options: CloseOptions | undefined): Promise<void> {
+    this.#closing.abort()
+    const outcomes = await Promise.allSettled([...this.#releases].map(async (release) => await release(options)))
+    // Handlers that were still running have had their locks until now.
+    await Promise.allSettled([...this.#holds].map(async (hold) => await hold[Symbol.asyncDispose]()))
+    this.#releases.clear()
+    this.#ending.resolve('left')
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
+  }
+
+  #linkedTo(options: Cancellable | undefined): ReturnType<typeof linkedSignal> {
+    checkWait({ signal: options?.signal })
+    return linkedSignal(this.#closing.signal, options?.signal)
+  }
+
+  #checkIsOpen(subject: string): void {
+    if (this.#closing.signal.aborted) throw refusalAfter(endErrors.left, subject)
+  }
+}
