@@ -9,6 +9,7 @@ import { argumentsOf, cancellationOf, decodeMessage, encodeMessage } from '../pl
 import type { FromReplayer, ToReplayer } from '../platform/execution-messages.ts'
 import type { JobSettings } from '../platform/job-options.ts'
 import type { Arrival, CancelReason, Entry, ReplayEnd, StepIdentity } from '../platform/journal.ts'
+import type { EventItem, OutputItem } from '../platform/run-output.ts'
 import { RunningJob } from '../platform/running-job.ts'
 import { workTargetOf } from '../platform/work-targets.ts'
 import { contentBytesMax } from '../services/contents/interface.ts'
@@ -47,6 +48,8 @@ export class MemoryRun {
   readonly key: string
   journal: Entry[] = []
   readonly inbox = new Map<string, Arrival>()
+  /** Those that a reader has not been told to drop. */
+  events: Extract<EventItem, { kind: 'event' }>[] = []
   outcome: Outcome | undefined
   /** What it waits for, while it is not executed. */
   suspension: Suspension | undefined
@@ -160,6 +163,7 @@ export class MemoryRun {
       valueBytesMax: contentBytesMax,
       generation: this.#generation,
       attempt: this.#failures + 1,
+      earlierEvents: this.events.length === 0 ? undefined : { open: 'all' as const, usedBytes: 0 },
       resumes: this.#warmLength === undefined ? undefined : this.#executionId,
       executionId: ++this.#executionId,
     }
@@ -178,6 +182,7 @@ export class MemoryRun {
       },
       send: (bytes) => {
         const message = decodeMessage(bytes) as FromReplayer
+        if (message.kind === 'output') this.#onOutput(message.item)
         if (message.kind === 'entries' && this.#record(message.entries)) this.#tell({ kind: 'recorded' })
       },
       abortJob: () => job.cancel(),
@@ -186,6 +191,11 @@ export class MemoryRun {
     this.#replayer = replayer
     this.#job = job
     currentJob.run(job, () => withSystem(this.#family.system, () => replayer.start(this.#call.target)))
+  }
+
+  #onOutput(item: OutputItem): void {
+    if (item.kind === 'event') this.events.push(item)
+    else if (item.kind === 'drop') this.events = this.events.filter(({ step }) => step !== item.step)
   }
 
   /** A work knows only the classes that it was given. Of a module, the test cannot see what it exports. */

@@ -46,6 +46,8 @@ export interface TestRun<Result = unknown> {
   readonly elapsedMs: number
   /** The recorded steps, as in `describe`. */
   readonly steps: readonly StepDescription[]
+  /** The values that it has emitted, without those of attempts that were repeated. */
+  readonly events: readonly unknown[]
   /**
    * Skips time until the run has ended, and returns or throws what `result` of a real run does.
    * @throws CardumenError `run-stopped` if it waits for a message that was not sent, or does not end.
@@ -118,6 +120,10 @@ export class FamilyRun implements TestRun {
 
   get steps(): readonly StepDescription[] {
     return stepsOfJournal(this.root.journal)
+  }
+
+  get events(): readonly unknown[] {
+    return this.root.events.map(({ value }) => decode(value))
   }
 
   /** Those of the children too. */

@@ -71,6 +71,21 @@ describe('a run under a test', () => {
     assert.deepEqual(await Promise.all(targets.map((target) => testRun(target).result())), [true, false, true])
   })
 
+  it('has the events of its last attempts', async () => {
+    const run = testRun(() =>
+      step(
+        'ask',
+        ({ attempt, emit }) => {
+          emit(`word ${attempt}`)
+          assert.equal(attempt, 2)
+        },
+        { attempts: 2 },
+      ),
+    )
+    await run.result()
+    assert.deepEqual(run.events, ['word 2'])
+  })
+
   it('gives its steps the system of the test, and says so if there is none', async () => {
     const publish = () => step('tell', ({ system }) => system.name)
     assert.equal(await testRun(publish, [], { system: { name: 'fake' } }).result(), 'fake')

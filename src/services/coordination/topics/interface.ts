@@ -48,7 +48,7 @@ export interface SubscribeOptions {
 }
 
 /** What `system.subscribe` returns: the messages for one loop. */
-export interface SubscribedMessages<Output> extends AsyncGenerator<Output, void> {
+export type SubscribedMessages<Output> = AsyncGenerator<Output, void> & {
   /**
    * Restarts the time limit of the message that the loop's body has, by default with the loop's `timeLimitMs`.
    * Resolves to false if the body has no message, or if it has been taken back for another consumer.
