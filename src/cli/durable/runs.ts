@@ -164,7 +164,7 @@ async function list(runs: Pick<Runs, 'list'>, options: Options): Promise<void> {
         ? page.map((run) => JSON.stringify(run)).join('\n')
         : tableOf(runColumns, page, { hasHeading }),
     )
-    for (const run of page) if (run.problem !== undefined) advice.add(adviceFor(run, 'KEY'))
+    for (const run of page) if (isStuck(run)) advice.add(adviceFor(run, 'KEY'))
     hasHeading = false
     await outputDrained()
   }
@@ -213,7 +213,12 @@ async function show(
     print(tableOf(stepColumns, steps, { hasHeading: false }))
     stepsAfter = stepsCursor
   }
-  if (run.problem !== undefined) note(adviceFor(run, shellWord(run.key)))
+  if (isStuck(run)) note(adviceFor(run, shellWord(run.key)))
+}
+
+/** The problem of a run that has ended only says what it has left over. */
+function isStuck({ problem, endedAtMs }: RunSummary): boolean {
+  return problem !== undefined && endedAtMs === undefined
 }
 
 function adviceFor({ state, stuckChild, functionName }: RunSummary, key: string): string {
@@ -229,7 +234,7 @@ function adviceFor({ state, stuckChild, functionName }: RunSummary, key: string)
           `or give it up: ${command} --cancel`,
         ]
       : [
-          'To continue a run that no member can take:',
+          'If no member can take the run:',
           'start a member that has its code: cardumen up',
           `or move it to the code on this host: ${command} --retry`,
           `or give it up: ${command} --cancel --force`,

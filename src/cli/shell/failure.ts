@@ -69,7 +69,8 @@ const nextSteps: Partial<Record<ErrorCode, string>> = {
   'process-unknown': '"cardumen ps" lists the running programs.',
   'right-missing': 'Ask for a capability with that right; "cardumen cap show" prints what yours grants.',
   'root-absent': 'The program that starts this process must give it a root directory.',
-  'state-damaged': 'Restore a backup with "cardumen restore FILE", or choose another state folder with --home.',
+  'state-damaged':
+    '"cardumen doctor" shows what is damaged. Single rows of durable work can be removed with "cardumen work damaged"; otherwise restore a backup with "cardumen restore FILE", or choose another state folder with --home.',
   'state-newer': 'Upgrade cardumen, or choose another state folder with --home.',
   'state-unwritable': 'Choose another state folder with --home or CARDUMEN_HOME.',
   'system-absent': 'Start one: cardumen up',

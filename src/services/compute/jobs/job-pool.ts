@@ -403,7 +403,7 @@ export class JobPool {
       return
     }
     if (hadBegun && job.run === undefined && !job.isAbandoned) this.#suspects.onCallLost(job.request)
-    const message = `The worker thread that ${hadBegun ? 'ran' : 'was to run'} the job ${exitText(reason, this.#options)} and was replaced. ${detail}`
+    const message = `The worker thread that ${hadBegun ? 'ran' : 'was to run'} the job ${exitText(reason, this.#options)} and was replaced${detail === '' ? '.' : `: ${detail}`}`
     this.#end(job, 'failed', encodeFailure({ code: 'worker-exited', executed: hadBegun ? 'unknown' : 'no', message }))
   }
 
