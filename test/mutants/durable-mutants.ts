@@ -140,7 +140,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-loser-takes-message',
     breaks: 'A receive that has lost a race takes the next message.',
     file: 'src/services/durable/replay/replayer.ts',
-    find: '!hasLost(entrant) || this.#lineage.blindRaces > 0',
+    find: '!hasLost(entrant) || mayBeRaced(entrant)',
     replace: 'true',
   },
   {

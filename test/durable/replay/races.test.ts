@@ -44,6 +44,7 @@ async function resultWithVoteAt(main: Main, atMs: number): Promise<unknown> {
 const ways: Readonly<Record<string, Main>> = {
   directly: inRounds(() => Promise.race([vote(), nap()])),
   'with any': inRounds(() => Promise.any(new Set<Promise<unknown>>([nap(), vote()]))),
+  'from an iterator': inRounds(() => Promise.race(new Set<Promise<unknown>>([vote(), nap()]).values())),
   'through then': inRounds(() => Promise.race([vote().then((got) => got), nap().then(() => undefined)])),
   'inside a function': inRounds(() => Promise.race([wrapped(), nap()])),
   'after another step of that function': inRounds(() => Promise.race([step('ask', () => 0).then(vote), nap()])),
@@ -58,6 +59,18 @@ const ways: Readonly<Record<string, Main>> = {
   'again and again inside a function': hoisted(wrapped, (made) => made),
   'again and again through then': hoisted(vote, (made) => made.then((got) => got)),
   'again and again through both': hoisted(wrapped, (made) => made.then((got) => got)),
+  'again through a promise that was derived before it lost': async () => {
+    const loser = vote()
+    const derived = loser.then((got) => got)
+    return (await Promise.race([loser, nap()])) ?? (await Promise.race([derived, step.sleep('long', 900)]))
+  },
+  'before a race with an older promise': async (work) => {
+    const limit = step.sleep('long', 900).then(() => 'late')
+    await step('open', () => 0)
+    return await inRounds(async () => (await Promise.race([vote(), nap()])) ?? (await Promise.race([nap(), limit])))(
+      work,
+    )
+  },
   'and awaited later, beside a listener': async () => {
     void step.receive('stop', z.number())
     const late = wrapped()
@@ -66,7 +79,7 @@ const ways: Readonly<Record<string, Main>> = {
   },
   'and awaited later in a way that cannot be seen': async () => {
     const late = vote()
-    const all = Promise.all([late, 0])
+    const all = Promise.all([late, Promise.resolve(0)])
     await Promise.race([late, nap()])
     return (await all)[0]
   },
@@ -81,6 +94,54 @@ describe('a message reaches the function if its receive is raced', () => {
   for (const [way, main] of Object.entries(ways))
     it(way, async () => {
       for (const atMs of [50, 150, 250]) assert.equal(await resultWithVoteAt(main, atMs), 7, `sent at ${atMs} ms`)
+    })
+})
+
+describe('a loop gets every message of two names if it races them', () => {
+  const yes = (): Promise<number> => step.receive('yes', z.number())
+  const no = (): Promise<number> => step.receive('no', z.number())
+  const inside = async (ask: () => Promise<unknown>): Promise<unknown> => await ask()
+  const limit = (): Promise<unknown> => step.sleep('limit', 9_000).then(() => 'late')
+  /** Each prepares a loop, and returns its round. */
+  const loops: Readonly<Record<string, () => Promise<() => Promise<unknown>>>> = {
+    async 'against a limit from before the loop'() {
+      const late = limit()
+      await step('open', () => 0)
+      return () => Promise.race([yes(), no(), late])
+    },
+    async 'inside functions, like their limit'() {
+      await step('open', () => 0)
+      let late: Promise<unknown> | undefined
+      return () => Promise.race([inside(yes), inside(no), (late ??= inside(limit))])
+    },
+    async 'by hand'() {
+      await step('open', () => 0)
+      return () =>
+        new Promise((resolve, reject) => {
+          for (const ask of [yes, no]) ask().then((got) => resolve(got), reject)
+        })
+    },
+    async 'after both have lost together'() {
+      await Promise.race([Promise.all([yes(), no()]), step.sleep('short', 1)])
+      return () => Promise.race([yes(), no()])
+    },
+  }
+  for (const [way, prepare] of Object.entries(loops))
+    it(way, async () => {
+      const names = ['yes', 'no', 'no', 'yes']
+      const run = new VirtualRun(async () => {
+        const round = await prepare()
+        const got: unknown[] = []
+        while (got.length < names.length) got.push(await round())
+        return got
+      })
+      let end = await run.executeFor(10)
+      for (const [index, name] of names.entries()) {
+        await run.executeFor(10)
+        run.inbox.push({ kind: 'message', id: `${index}`, name, atMs: 20 * (index + 1), value: encode(index) })
+        end = await run.executeFor(10)
+      }
+      assert.deepEqual(resultOf(end), [0, 1, 2, 3])
     })
 })
 
@@ -114,6 +175,16 @@ describe('a race', () => {
       run.inbox.push({ kind: 'child', id: 'a', key: 'run/part', isFailure: false, value: encode(7), atMs })
       assert.equal(resultOf(await run.finish()), atMs < 100 ? 7 : undefined)
     }
+  })
+
+  it('does not report a limit that was set before it', async () => {
+    const run = new VirtualRun(async () => {
+      const limit = nap().then(() => 'late')
+      await step('open', () => 0)
+      return await Promise.race([step('work', () => 'done'), limit])
+    })
+    const end = await run.finish()
+    assert.ok(end?.kind === 'done' && end.unfinished === undefined)
   })
 
   it('lets the run end without its losers, and reports none of them', async () => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { z } from 'zod'
 import type { CardumenError } from '../../../src/base/cardumen-error.ts'
-import { encode } from '../../../src/base/codec/codec.ts'
+import { decode, encode } from '../../../src/base/codec/codec.ts'
 import type { Arrival } from '../../../src/platform/journal.ts'
 import type { StepContext } from '../../../src/services/durable/replay/step.ts'
 import { step } from '../../../src/node/jobs/step.ts'
@@ -229,6 +229,27 @@ describe('a cancelled run', () => {
     })
     const { message } = errorOf(await run.finish({ deadlineAtMs: 25 }))
     assert.match(message, /missed its deadline. It was ended at step.sleep "tick" \(number 4\)/)
+  })
+
+  it('says so if its cleanup fails', async () => {
+    const cleanups = {
+      'was cancelled.': () => step('refund', () => 0),
+      'Its function then failed at step "refund": refused': () => step('refund', refuse),
+      'Its function then threw: refused': refuse,
+    }
+    for (const [ending, cleanUp] of Object.entries(cleanups)) {
+      const run = new VirtualRun(() =>
+        step.receive('vote', z.number()).catch(async (error: unknown) => {
+          await cleanUp()
+          throw error
+        }),
+      )
+      await run.finish()
+      const end = await run.finish({ cancel: 'cancelled' })
+      assert.ok(end?.kind === 'cancelled')
+      const text = (decode(end.value) as Error).message
+      assert.ok(text.endsWith(ending), text)
+    }
   })
 
   it('lets a step that is not cancellable end, with all its attempts, and begins no other', async () => {

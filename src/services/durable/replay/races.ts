@@ -9,8 +9,12 @@
  * step, but has asked for it just before the call: n such inputs stand for the last n steps. Steps before those may be
  * part of an input too, or not. What the function asks for in reaction to a hidden step is part of the same input.
  *
+ * Where it cannot be told whether a `receive` is still awaited, it is in doubt. It then takes a message only if no
+ * `receive` that is certainly awaited wants one of that name.
+ *
  * None of this is recorded: it only decides which outcomes come next, and a replay takes those from the journal.
  */
+import type { StepIdentity } from '../../../platform/journal.ts'
 
 /** One input of races, or all the hidden ones of a race. */
 interface Branch {
@@ -19,6 +23,10 @@ interface Branch {
   races: number
   /** The function has used it again outside of a race, as in `await loser`. */
   isKept: boolean
+  /** The inputs that it stands for and that have not settled. */
+  readonly open: Set<Promise<unknown>>
+  /** Its latest race has only some of them, and it is not known which steps belong to those. */
+  isPartial: boolean
 }
 
 interface Position {
@@ -31,6 +39,13 @@ export interface Entrant {
   readonly lineage: Lineage
   readonly promise: Promise<unknown>
   positions: readonly Position[]
+  /** How the function first used it outside of a race. Not known for bodies. */
+  use: 'then' | 'other' | undefined
+  /** Shared by the steps that were asked for together: one whose outcome went to a `then`, as in a race made by hand. */
+  readonly cohort: { winner?: Entrant }
+  readonly name: string
+  /** The promise of one of its `then` calls has been an input of a race. */
+  wasRaced?: boolean
 }
 
 const positionsMax = 8
@@ -39,8 +54,11 @@ const entrantKey = Symbol('cardumen step')
 type Input = Promise<unknown> & { [entrantKey]?: Entrant }
 
 const branches = new WeakMap<object, Branch>()
+/** The step whose `then` has returned a promise. */
+const origins = new WeakMap<object, Entrant>()
 /** The steps asked for since the last microtask. Those of one race are a list. */
 let recent: (Entrant | Entrant[])[] = []
+let cohort: Entrant['cohort'] = {}
 let isOwnUse = false
 let isWrapped = false
 
@@ -56,9 +74,10 @@ export class Lineage {
     for (const name of ['race', 'any'] as const) wrap(name)
   }
 
-  onAsked(promise: Input): Entrant {
-    const entrant = { lineage: this, promise, positions: this.positions }
+  onAsked(promise: Input, { type, name }: StepIdentity): Entrant {
+    const entrant: Entrant = { lineage: this, promise, positions: this.positions, use: undefined, cohort, name }
     promise[entrantKey] = entrant
+    if (type !== 'step') watch(promise)
     if (recent.push(entrant) === 1) void Promise.resolve().then(forgetRecent)
     return entrant
   }
@@ -66,6 +85,7 @@ export class Lineage {
   /** The function is about to get the outcome of this step, or its cancellation. */
   onOutcome(entrant?: Entrant): void {
     const positions = entrant?.positions ?? nowhere
+    if (entrant?.use === 'then') entrant.cohort.winner ??= entrant
     // Code that reacts to a loser may be the main branch, which has awaited it in a way that cannot be seen.
     this.positions =
       positions.length === 0
@@ -84,12 +104,29 @@ export function mayHaveLost({ positions }: Entrant): boolean {
   return positions.some(({ branch }) => isLost(branch))
 }
 
+/** Whether an open race may wait for this loser, through a promise that the function had derived from it. */
+export function mayBeRaced({ lineage, use }: Entrant): boolean {
+  return lineage.blindRaces > 0 && use !== undefined
+}
+
+export function isInDoubt(entrant: Entrant): boolean {
+  const {
+    positions,
+    use,
+    name,
+    cohort: { winner },
+  } = entrant
+  if (positions.length === 0) return use === 'then' && winner !== undefined && winner.name !== name
+  return mayHaveLost(entrant) || positions.some(({ branch }) => branch.isPartial && !branch.isKept)
+}
+
 function isLost({ races, isKept }: Branch): boolean {
   return races === 0 && !isKept
 }
 
 function forgetRecent(): void {
   recent = []
+  cohort = {}
 }
 
 /** `await`, `then` and every combinator read a promise's constructor. With this prototype, its timing stays the same. */
@@ -99,17 +136,31 @@ const watched = Object.create(Promise.prototype, {
       if (isOwnUse) return Promise
       const [branch, entrant] = [branches.get(this), this[entrantKey]]
       if (branch !== undefined) branch.isKept = true
+      noteUse(this, 'other')
       if (entrant !== undefined && hasLost(entrant)) entrant.positions = nowhere
       return Promise
+    },
+  },
+  then: {
+    value(this: Input, ...handlers: Parameters<Input['then']>): unknown {
+      if (!isOwnUse) noteUse(this, 'then')
+      const derived = Promise.prototype.then.apply(this, handlers)
+      if (this[entrantKey] !== undefined) origins.set(derived, this[entrantKey])
+      return derived
     },
   },
   // Code often silences a loser, without waiting for it.
   catch: {
     value(this: Input, onRejected: () => unknown): unknown {
+      noteUse(this, 'other')
       return unwatched(() => this.then(undefined, onRejected))
     },
   },
 }) as object
+
+function noteUse({ [entrantKey]: entrant }: Input, use: Entrant['use']): void {
+  if (entrant !== undefined) entrant.use ??= use
+}
 
 function watch(promise: Input): void {
   if (Object.getPrototypeOf(promise) === Promise.prototype) Reflect.setPrototypeOf(promise, watched)
@@ -129,23 +180,33 @@ function wrap(name: 'race' | 'any'): void {
   const original = Reflect.get(Promise, name) as (this: unknown, inputs: unknown) => Promise<unknown>
   const wrappers = {
     [name](this: unknown, inputs: unknown): Promise<unknown> {
-      const promises = (Array.isArray(inputs) || inputs instanceof Set ? [...inputs] : []).filter(
-        (input): input is Input => input instanceof Promise,
-      )
-      if (recent.length === 0 && !promises.some((input) => entrantKey in input || branches.has(input)))
-        return original.call(this, inputs)
-      const race = unwatched(() => original.call(this, inputs))
-      enter(promises, race)
+      const promises: Input[] = []
+      const race = unwatched(() => original.call(this, isIterable(inputs) ? collecting(inputs, promises) : inputs))
+      if (recent.length > 0 || promises.some((input) => entrantKey in input || branches.has(input)))
+        enter(promises, race)
       return race
     },
   }
   Reflect.set(Promise, name, wrappers[name])
 }
 
+function isIterable(value: unknown): value is Iterable<unknown> {
+  return typeof (value as Partial<Iterable<unknown>> | null | undefined)?.[Symbol.iterator] === 'function'
+}
+
+/** An iterator can be read only once, so its promises are collected while the race reads it. */
+function* collecting(inputs: Iterable<unknown>, promises: Input[]): Iterable<unknown> {
+  for (const input of inputs) {
+    if (input instanceof Promise) promises.push(input)
+    yield input
+  }
+}
+
 function enter(inputs: readonly Input[], race: Promise<unknown>): void {
   const known = new Set(inputs.flatMap((input) => input[entrantKey] ?? []))
   const hidden = inputs.filter((input) => !(entrantKey in input) && !branches.has(input))
   const { fresh, inside, near, isBlind } = takeRecent(known, hidden.length)
+  for (const origin of hidden.flatMap((input) => origins.get(input) ?? [])) origin.wasRaced = true
   for (const entrant of known) {
     const branch = branches.get(entrant.promise) ?? branchOf([entrant.promise], entrant.lineage)
     entrant.positions = hasLost(entrant) ? nowhere : entrant.positions.filter((position) => position.branch !== branch)
@@ -161,6 +222,8 @@ function enter(inputs: readonly Input[], race: Promise<unknown>): void {
   const entered = [...new Set(inputs.flatMap((input) => branches.get(input) ?? []))]
   const lineage = entered[0]?.lineage
   if (lineage === undefined) return
+  const all = new Set(inputs)
+  for (const branch of entered) branch.isPartial = [...branch.open].some((input) => !all.has(input))
   const outside = lineage.positions
   const count = (change: number): void => {
     for (const branch of entered) branch.races += change
@@ -192,8 +255,10 @@ function takeRecent(
 }
 
 function branchOf(inputs: readonly Input[], lineage: Lineage): Branch {
-  const branch = { lineage, races: 0, isKept: false }
+  const branch = { lineage, races: 0, isKept: false, open: new Set(inputs), isPartial: false }
   for (const input of inputs) {
+    const onSettled = (): boolean => branch.open.delete(input)
+    if (inputs.length > 1) void unwatched(() => input.then(onSettled, onSettled))
     branches.set(input, branch)
     watch(input)
   }

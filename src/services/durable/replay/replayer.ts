@@ -11,7 +11,7 @@
  * For the same reason a cancellation may reject the pending steps at once: no step of the cleanup begins until the bodies
  * and children that were cancelled have ended.
  */
-import { CardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
 import { messageOf, textOf } from '../../../base/thrown.ts'
@@ -37,7 +37,7 @@ import {
   type ToReplayer,
 } from '../../../platform/execution-messages.ts'
 import { OutputWriter, type Position } from './output-writer.ts'
-import { hasLost, Lineage, mayHaveLost, unwatched } from './races.ts'
+import { hasLost, isInDoubt, Lineage, mayBeRaced, mayHaveLost, unwatched } from './races.ts'
 import { type KnownClasses, StepErrors } from './step-errors.ts'
 import { type Call, labelOf, stepOver, type StepRequest } from './step-requests.ts'
 import { sharedByCopies, type Step, type StepContext, stepOutputKey, stepScopeKey } from './step.ts'
@@ -276,7 +276,7 @@ export class Replayer {
       id: idOf(identity),
       identity,
       request: this.#thread.intercept?.(identity, request) ?? request,
-      entrant: this.#lineage.onAsked(promise),
+      entrant: this.#lineage.onAsked(promise, identity),
       resolve,
       reject(error) {
         // The function may await the step later, or never.
@@ -330,12 +330,18 @@ export class Replayer {
     return false
   }
 
-  /** A `receive` that has lost a race takes no message, unless the function has nothing else to wait for. */
+  /** A `receive` that has lost a race takes no message, unless the function has nothing else to wait for. One in doubt comes last. */
   #listenerTest(): (step: PendingStep) => boolean {
     if (this.#isOver || (this.#cancelReason !== undefined && this.#cleanup === undefined)) return () => false
     let isAnyAwaited: boolean | undefined
-    return ({ entrant }) => {
-      if (!hasLost(entrant) || this.#lineage.blindRaces > 0) return true
+    let wanted: ReadonlySet<string> | undefined
+    return (asked) => {
+      const { entrant } = asked
+      if (asked.request.type === 'receive' && isInDoubt(entrant)) {
+        wanted ??= new Set([...this.#pending.values()].filter((step) => !isInDoubt(step.entrant)).flatMap(messagesOf))
+        if (messagesOf(asked).some((name) => wanted?.has(name))) return false
+      }
+      if (!hasLost(entrant) || mayBeRaced(entrant)) return true
       return !(isAnyAwaited ??= [...this.#pending.values()].some((step) => !hasLost(step.entrant)))
     }
   }
@@ -544,9 +550,7 @@ export class Replayer {
 
   #suspend(wakeAtMs: number): void {
     const isShielding = this.#cancelReason !== undefined && this.#cleanup === undefined
-    const messages = [...this.#live.waiting]
-      .filter(this.#listenerTest())
-      .flatMap(({ request }) => (request.type === 'receive' ? [...request.schemas.keys()] : []))
+    const messages = [...this.#live.waiting].filter(this.#listenerTest()).flatMap(messagesOf)
     this.#end({
       kind: 'suspended',
       entries: this.#writer.takeUnsent(),
@@ -583,7 +587,7 @@ export class Replayer {
       const isNeeded = this.#history.isAwaited === true || this.#live.stoppingChildren.length > 0
       if (code.length > 0 && cleanup.stopping !== 'due' && !isNeeded)
         return this.#endCancelled(`It ended while ${listOf(code)} was still running, which ignores its signal.`)
-      return this.#isStopping() ? this.#advance() : this.#endCancelled(cleanup.remark)
+      return this.#isStopping() ? this.#advance() : this.#endCancelled(cleanup.remark ?? this.#cleanupFailure())
     }
     // A run that the function has started starts even if the function has failed.
     for (const step of this.#live.waiting)
@@ -605,6 +609,15 @@ export class Replayer {
     )
   }
 
+  /** The run ends with its cancellation whatever the function throws, which must not hide that work was not undone. */
+  #cleanupFailure(): string | undefined {
+    if (this.#returned === undefined || !('error' in this.#returned) || this.#occurrences.size === 0) return undefined
+    const { error } = this.#returned
+    const step = this.#errors.stepThatCaused(error)
+    if (step !== undefined) return `Its function then failed at ${labelOf(step)}: ${messageOf(error)}`
+    return isCardumenError(error, this.#cancelReason) ? undefined : `Its function then threw: ${messageOf(error)}`
+  }
+
   /** A `receive` is left out: it drops nothing, since the messages that were not read are reported. */
   #unfinished(): string | undefined {
     if (this.#pending.size === 0 && this.#failedLate === undefined) return undefined
@@ -613,7 +626,7 @@ export class Replayer {
     for (const { identity, entrant } of this.#pending.values()) {
       const { type } = identity
       if (type === 'receive' || type === 'start' || (type === 'step' ? hasLost : mayHaveLost)(entrant)) continue
-      labels.push(`${labelOf(identity)}, which ${fates[type]}`)
+      if (entrant.wasRaced !== true) labels.push(`${labelOf(identity)}, which ${fates[type]}`)
     }
     return labels.length === 0 ? undefined : `Its function returned without awaiting ${listOf(labels, '; ')}.`
   }
@@ -681,6 +694,10 @@ export class Replayer {
 /** A cancellation waits until such a step has ended. */
 function isShielded({ request }: PendingStep): boolean {
   return request.type === 'step' && !request.cancellable
+}
+
+function messagesOf({ request }: PendingStep): string[] {
+  return request.type === 'receive' ? [...request.schemas.keys()] : []
 }
 
 function listOf(labels: readonly string[], separator = ', '): string {
