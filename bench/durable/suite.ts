@@ -1,6 +1,7 @@
 /** Suite `durable`: work that outlives its process, on the SQLite engine, synced. */
 import { inParts, type Suite } from '../harness/suite.ts'
 import { measureOnEtcd } from './etcd.ts'
+import { measureEvents } from './events.ts'
 import { measureFunctions } from './functions.ts'
 import { measureJobs, measureWaitingJobs } from './jobs.ts'
 import { measureLocks } from './locks.ts'
@@ -30,6 +31,7 @@ export const durableSuite: Suite = inParts(
     rounds: measureRounds,
     tests: measureTests,
     'step-system': measureStepSystem,
+    events: measureEvents,
     sleepers: measureSleepers,
     stopped: measureStopped,
     etcd: measureOnEtcd,

@@ -20,6 +20,7 @@ import { locateScenario } from './protocols/locate.ts'
 import { locksScenario } from './coordination/locks.ts'
 import { movingScenario } from './kernel/moving.ts'
 import { namesScenario } from './kernel/names.ts'
+import { eventsScenario } from './durable/events.ts'
 import { neighboursScenario } from './durable/neighbours.ts'
 import { queuesScenario } from './durable/queues.ts'
 import { objectsScenario } from './durable/objects.ts'
@@ -56,6 +57,7 @@ export const productScenarios: readonly Scenario[] = [
   durableScenario(),
   queuesScenario(),
   neighboursScenario(),
+  eventsScenario(),
   schedulesScenario(),
   standstillScenario(),
   topicsScenario(),

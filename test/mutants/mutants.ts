@@ -4,6 +4,7 @@
 import { capabilityMutants } from './capability-mutants.ts'
 import { directoryMutants } from './directory-mutants.ts'
 import { durableMutants } from './durable-mutants.ts'
+import { eventMutants } from './event-mutants.ts'
 import { fileMutants } from './file-mutants.ts'
 import { groupMutants } from './group-mutants.ts'
 import { hostMutants } from './host-mutants.ts'
@@ -30,6 +31,7 @@ export const mutants: readonly Mutant[] = [
   ...queueMutants,
   ...standstillMutants,
   ...neighbourMutants,
+  ...eventMutants,
   ...scheduleMutants,
   ...leaderMutants,
   ...lockMutants,

@@ -1,0 +1,103 @@
+/** The events of a run as server-sent events, from a Fetch handler and from a Node handler. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { after, describe, it } from 'node:test'
+import { defineWork, emit, join, type RunHandle, step } from 'cardumen'
+import { eventsResponse, sendEvents } from 'cardumen/http'
+import { z } from 'zod'
+import { temporaryFolder } from '../support/temporary-folder.ts'
+import { until } from '../support/until.ts'
+
+const home = temporaryFolder('events')
+const system = await join({ home: home.path })
+const talks = defineWork('talks', {
+  async talk() {
+    emit('one\n\ndata: forged\r\u2028')
+    await step.receive('go', z.boolean())
+    return new Set(['said'])
+  },
+  fail: () =>
+    step(
+      'ask',
+      ({ attempt }) => {
+        emit(attempt)
+        throw new Error('a secret')
+      },
+      { attempts: 2, backoff: { initialMs: 1 } },
+    ),
+})
+await system.serve(talks)
+const client = system.open(talks)
+const options = { heartbeatMs: 20 }
+let readers = 0
+
+/** Counts the readers that are open. */
+function counted(key: string): RunHandle {
+  const run = system.runs.get(key)
+  async function* events(given: never): AsyncGenerator<never> {
+    readers++
+    try {
+      yield* run.events(given) as AsyncIterable<never>
+    } finally {
+      readers--
+    }
+  }
+  return { ...run, events }
+}
+
+const server = createServer((request, response) => {
+  void sendEvents(counted(request.url?.slice(1) ?? ''), request, response, options)
+})
+await once(server.listen(0, '127.0.0.1'), 'listening')
+after(async () => {
+  server.close().closeAllConnections()
+  await system.close()
+  home[Symbol.dispose]()
+})
+
+const handlers = {
+  Fetch: (key: string, init: RequestInit) => eventsResponse(counted(key), new Request('http://localhost/', init), options),
+  Node: (key: string, init: RequestInit) => fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/${key}`, init),
+}
+
+for (const [name, handler] of Object.entries(handlers))
+  describe(`a ${name} handler`, () => {
+    const get = (key: string, id?: string): Promise<Response> =>
+      handler(key, { headers: id === undefined ? {} : { 'last-event-id': id } })
+    const framesOf = async (response: Response): Promise<string> => (await response.text()).replaceAll(/^:\n\n/gm, '')
+
+    it('streams events as text, beats while the run is quiet, and frees the reader of a client that leaves', async () => {
+      const run = await client.talk.start()
+      const response = await get(run.key)
+      assert.equal(response.headers.get('content-type'), 'text/event-stream; charset=utf-8')
+      let text = ''
+      for await (const piece of response.body ?? []) {
+        text += Buffer.from(piece).toString()
+        if (text.endsWith('}\n\n:\n\n:\n\n') || /}\n\n(:\n\n){3}/.test(text)) break
+      }
+      assert.ok(text.includes('id: 1\ndata: {"step":"","value":"one\\n\\ndata: forged\\r\\u2028"}\n\n'), text)
+      await until(() => readers === 0, 'the reader is closed')
+
+      const resumed = await get(run.key, '1')
+      await run.send('go', true)
+      assert.equal(await framesOf(resumed), 'id: end\nevent: end\ndata: {"state":"done","result":["said"]}\n\n')
+      assert.equal((await get(run.key, 'end')).status, 204)
+    })
+
+    it('passes a drop on, and tells only that a run has failed', async () => {
+      const run = await client.fail.start()
+      await assert.rejects(run.result())
+      assert.equal(
+        await framesOf(await get(run.key, '1')),
+        'id: 2\nevent: drop\ndata: {"step":"ask"}\n\nid: 3\ndata: {"step":"ask","value":2}\n\nid: end\nevent: end\ndata: {"state":"failed"}\n\n',
+      )
+      for (const [key, id, status] of [
+        ['unknown', undefined, 404],
+        [run.key, 'x', 400],
+        [run.key, '4', 400],
+      ] as const)
+        assert.equal((await get(key, id)).status, status)
+    })
+  })
