@@ -58,7 +58,7 @@ export const errorCodes = {
   'invitation-invalid': 'The text is not a valid invitation to a gateway: it may be cut off or mistyped.',
   'quota-exceeded': 'The partner has used up the calls or bytes that its grant allows for now.',
   // Engine
-  compacted: 'The revision to watch from is older than what the engine keeps.',
+  compacted: 'The revision to watch from, or the offset to read events after, is older than what is kept.',
   'lease-lost': 'The lease has ended.',
   'transaction-too-large': 'A transaction has over 128 operations, or too many objects or bytes.',
   'value-too-large': 'A value is over 1 MiB, or a key over 4 KiB.',

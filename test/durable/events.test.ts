@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { defineWork, emit, type RunEvent, type RunHandle, step, type System } from 'cardumen'
 import { simulate, type World } from 'cardumen/simulate'
+import { testRun } from 'cardumen/testing'
 import { z } from 'zod'
 import { headKeyOf } from '../../src/services/durable/output/rows.ts'
 import { slow } from '../support/effort.ts'
@@ -137,6 +138,26 @@ describe('the events of a run', () => {
     assert.deepEqual(await rowsOf(system), [])
   })
 
+  play('follow a pending run to its successor, and end with a cancellation or with the reader', async (world, system) => {
+    const main = (): Promise<unknown> => step('ask', ({ signal }) => new Promise((resolve) => {
+      emit('asked')
+      signal.addEventListener('abort', resolve)
+    }))
+    const run = await start(world, system, main, { delayMs: 60_000 })
+    const reading = told(run.events())
+    const leaving = world.on('m3', async (other) => {
+      const events = assert.rejects(told(other.runs.get('k').events()), { code: 'closed' })
+      await world.sleep(500)
+      await other.close()
+      await events
+    })
+    await leaving
+    await start(world, system, main, { replace: 'pending' })
+    await world.sleep(1_000)
+    await run.cancel()
+    assert.deepEqual(await reading, ['ask: asked'])
+  })
+
   play('continue behind a damaged head', async (world, system) => {
     const run = await start(world, system, async () => {
       await step('one', () => emit(1))
@@ -189,6 +210,18 @@ describe('the events of a run', () => {
     },
     slow,
   )
+})
+
+it('a test sees the events of the attempts that count', async () => {
+  const run = testRun(async () => {
+    emit('start')
+    await step('ask', ({ attempt }) => {
+ emit(attempt)
+ assert.equal(attempt, 2)
+}, { attempts: 2 })
+  })
+  await run.result()
+  assert.deepEqual(run.events, ['start', 2])
 })
 
 describe('the log of a run', () => {

@@ -75,7 +75,7 @@ for (const [name, handler] of Object.entries(handlers))
       let text = ''
       for await (const piece of response.body ?? []) {
         text += Buffer.from(piece).toString()
-        if (text.endsWith('}\n\n:\n\n:\n\n') || /}\n\n(:\n\n){3}/.test(text)) break
+        if (/}\n\n(:\n\n){3}/.test(text)) break
       }
       assert.ok(text.includes('id: 1\ndata: {"step":"","value":"one\\n\\ndata: forged\\r\\u2028"}\n\n'), text)
       await until(() => readers === 0, 'the reader is closed')

@@ -108,6 +108,7 @@ class StreamReader<Item> {
   readonly #signal: Signal | undefined
   /** Which of the runs with this key it reads. */
   #runId: string | undefined
+  #isAwaitingEnd = false
   /** Makes it read again. A spurious call is harmless. */
   #wake = (): void => {}
 
@@ -135,8 +136,9 @@ class StreamReader<Item> {
       yield page
       if (page.hasMore) continue
       if (!follows || hasEnded(page.row.state) || page.row.state.kind === 'stopped') return
-      if (!isWatching) this.#watch(reading.signal)
+      if (!isWatching) void this.#watchHead(reading.signal)
       isWatching = true
+      if (!this.#isAwaitingEnd) void this.#awaitEnd(reading.signal)
       await woken
     }
   }
@@ -189,19 +191,26 @@ class StreamReader<Item> {
     return page
   }
 
-  /** The errors of both loops are left to the next read. The wait for the end also keeps the process alive. */
-  #watch(signal: Signal): void {
+  /** The errors of this wait and the next are left to the read that follows. */
+  async #watchHead(signal: Signal): Promise<void> {
     const member = this.#member
     const wake = (): void => this.#wake()
-    const repeat = async (wait: () => Promise<unknown>): Promise<void> => {
-      while (!signal.aborted) {
-        await wait().catch((error: unknown) => signal.aborted || ignoreCardumenError(error))
-        wake()
-        await sleep(member.clock, retryDelayMs, signal).catch(() => undefined)
-      }
+    while (!signal.aborted && member.endError === undefined) {
+      const follower = { onListing: wake, onChange: wake }
+      await watchFromNow(member.engine, headKeyOf(this.#key), signal, follower).catch(ignoreCardumenError)
+      wake()
+      await sleep(member.clock, retryDelayMs, signal, { background: true }).catch(() => undefined)
     }
-    void repeat(() => watchFromNow(member.engine, headKeyOf(this.#key), signal, { onListing: wake, onChange: wake }))
-    void repeat(() => this.#endings.wait(this.#key, signal, this.#runId))
+  }
+
+  /** Keeps the process alive. */
+  async #awaitEnd(signal: Signal): Promise<void> {
+    this.#isAwaitingEnd = true
+    await this.#endings
+      .wait(this.#key, signal, this.#runId)
+      .catch(() => sleep(this.#member.clock, retryDelayMs, signal).catch(() => undefined))
+    this.#isAwaitingEnd = false
+    this.#wake()
   }
 }
 
