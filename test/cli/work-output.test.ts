@@ -19,7 +19,10 @@ it('shows the lines, events and progress of a run, wherever its function is', sl
     await until(async () => (await run.describe()).state === 'waiting', 'the run waits')
     console.debug('This line belongs to no run.')
     await run.send('go', true)
-    assert.match(await workRuns(key, '--logs', '--follow'), /^\S+ {2}log +- {2}begun\n\S+ {2}debug {2}ask {2}asking the model\n$/)
+    assert.match(
+      await workRuns(key, '--logs', '--follow'),
+      /^\S+ {2}log +- {2}begun\n\S+ {2}debug {2}ask {2}asking the model\n$/,
+    )
     assert.deepEqual((await run.describe()).progress, { done: 10_000 })
 
     const job = await functions.job.with({ queue: '/queues/jobs' }).start()
@@ -28,7 +31,10 @@ it('shows the lines, events and progress of a run, wherever its function is', sl
     assert.equal((await job.describe()).progress, '[a value that cannot be sent]')
   }
   assert.equal(await workRuns('file', '--events'), '1  ask  "one\\ntwo"\n')
-  assert.match(await workRuns('file', '--logs', '--step', 'ask', '--json'), /^{"offset":2,.*"step":"ask","attempt":1,.*}\n$/)
+  assert.match(
+    await workRuns('file', '--logs', '--step', 'ask', '--json'),
+    /^{"offset":2,.*"step":"ask","attempt":1,.*}\n$/,
+  )
   assert.match(await workRuns('file'), /^progress {2}{"done":10000}$/m)
   assert.equal((await box.run(['work', 'runs', '--logs'])).code, 2)
 })

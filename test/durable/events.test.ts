@@ -138,25 +138,33 @@ describe('the events of a run', () => {
     assert.deepEqual(await rowsOf(system), [])
   })
 
-  play('follow a pending run to its successor, and end with a cancellation or with the reader', async (world, system) => {
-    const main = (): Promise<unknown> => step('ask', ({ signal }) => new Promise((resolve) => {
-      emit('asked')
-      signal.addEventListener('abort', resolve)
-    }))
-    const run = await start(world, system, main, { delayMs: 60_000 })
-    const reading = told(run.events())
-    const leaving = world.on('m3', async (other) => {
-      const events = assert.rejects(told(other.runs.get('k').events()), { code: 'closed' })
-      await world.sleep(500)
-      await other.close()
-      await events
-    })
-    await leaving
-    await start(world, system, main, { replace: 'pending' })
-    await world.sleep(1_000)
-    await run.cancel()
-    assert.deepEqual(await reading, ['ask: asked'])
-  })
+  play(
+    'follow a pending run to its successor, and end with a cancellation or with the reader',
+    async (world, system) => {
+      const main = (): Promise<unknown> =>
+        step(
+          'ask',
+          ({ signal }) =>
+            new Promise((resolve) => {
+              emit('asked')
+              signal.addEventListener('abort', resolve)
+            }),
+        )
+      const run = await start(world, system, main, { delayMs: 60_000 })
+      const reading = told(run.events())
+      const leaving = world.on('m3', async (other) => {
+        const events = assert.rejects(told(other.runs.get('k').events()), { code: 'closed' })
+        await world.sleep(500)
+        await other.close()
+        await events
+      })
+      await leaving
+      await start(world, system, main, { replace: 'pending' })
+      await world.sleep(1_000)
+      await run.cancel()
+      assert.deepEqual(await reading, ['ask: asked'])
+    },
+  )
 
   play('continue behind a damaged head', async (world, system) => {
     const run = await start(world, system, async () => {
@@ -215,10 +223,14 @@ describe('the events of a run', () => {
 it('a test sees the events of the attempts that count', async () => {
   const run = testRun(async () => {
     emit('start')
-    await step('ask', ({ attempt }) => {
- emit(attempt)
- assert.equal(attempt, 2)
-}, { attempts: 2 })
+    await step(
+      'ask',
+      ({ attempt }) => {
+        emit(attempt)
+        assert.equal(attempt, 2)
+      },
+      { attempts: 2 },
+    )
   })
   await run.result()
   assert.deepEqual(run.events, ['start', 2])

@@ -58,8 +58,10 @@ after(async () => {
 })
 
 const handlers = {
-  Fetch: (key: string, init: RequestInit) => eventsResponse(counted(key), new Request('http://localhost/', init), options),
-  Node: (key: string, init: RequestInit) => fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/${key}`, init),
+  Fetch: (key: string, init: RequestInit) =>
+    eventsResponse(counted(key), new Request('http://localhost/', init), options),
+  Node: (key: string, init: RequestInit) =>
+    fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/${key}`, init),
 }
 
 for (const [name, handler] of Object.entries(handlers))

@@ -132,7 +132,9 @@ class EventsRun extends SystemRun {
 
   #check(key: string, reader: string, recorded: Tokens, events: readonly RunEvent<string>[]): void {
     for (const step of new Set([...Object.keys(recorded), ...events.map((event) => event.step)])) {
-      const held = events.flatMap((event) => (event.step === step && event.kind === 'event' ? [event.value] : [])).join(' ')
+      const held = events
+        .flatMap((event) => (event.step === step && event.kind === 'event' ? [event.value] : []))
+        .join(' ')
       const wanted = recorded[step]?.join(' ')
       const text = `${reader} holds [${held}] for the step "${step}" of ${key}, which has recorded [${wanted}]`
       this.world.expect(held === wanted, 'events-of-recorded-take', text)
@@ -142,6 +144,7 @@ class EventsRun extends SystemRun {
 
 function afterDrops(events: readonly RunEvent<string>[]): RunEvent<string>[] {
   let held: RunEvent<string>[] = []
-  for (const event of events) held = event.kind === 'drop' ? held.filter(({ step }) => step !== event.step) : [...held, event]
+  for (const event of events)
+    held = event.kind === 'drop' ? held.filter(({ step }) => step !== event.step) : [...held, event]
   return held
 }
