@@ -13,10 +13,10 @@ export { jobSystem, join, type JoinOptions } from './node/join.ts'
 export { type AuditReader, type RevokeOptions, System } from './services/system.ts'
 export type { Cancel, Clock } from './platform/clock.ts'
 export type { Random } from './base/random.ts'
-export { jobSignal, reportProgress } from './os/workers/current-job.ts'
+export { jobSignal } from './os/workers/current-job.ts'
 export { step } from './node/jobs/step.ts'
-export { emit } from './node/jobs/run-output.ts'
-export type { EventsOptions, LogLine, LogsOptions, RunEvent } from './services/durable/output/interface.ts'
+export { emit, reportProgress } from './node/jobs/run-output.ts'
+export type { EventsOptions, LogLine, LogsOptions, RunEvent } from './services/durable/types.ts'
 export type { LogLevel } from './platform/run-output.ts'
 export type {
   ChildOptions,

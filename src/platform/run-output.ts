@@ -2,7 +2,6 @@
  * What a run tells besides its outcome: events, lines of its log, and progress. A thread sends each item to the run's
  * owner as it comes, on the channel of the journal's entries, so the owner has it before any later entry.
  */
-import type { StepIdentity } from './journal.ts'
 
 export const eventBytesMax = 262_144
 /** For the events of a run since it began or last continued. Those that were dropped count too. */
@@ -55,7 +54,10 @@ export interface HasOutput {
 }
 
 /** Tells a step from all others of its run: `ask`, `ask#2` for the second of that name, `ask@2` after `step.continueAs`. */
-export function stepTagOf({ name, occurrence }: Omit<StepIdentity, 'type'>, generation = 0): string {
+export function stepTagOf(
+  { name, occurrence }: { readonly name: string; readonly occurrence: number },
+  generation = 0,
+): string {
   const count = occurrence > 0 || /[#@]/.test(name) ? `#${occurrence + 1}` : ''
   return generation === 0 ? name + count : `${name}${count}@${generation + 1}`
 }

@@ -1,11 +1,11 @@
 /** Events, logs and progress of runs, in a simulated world: `m1` and `m3` may serve the work, and `m2` reads. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { defineWork, emit, type RunEvent, type RunHandle, step, type System } from 'cardumen'
+import { defineWork, emit, reportProgress, type RunEvent, type RunHandle, step, type System } from 'cardumen'
 import { simulate, type World } from 'cardumen/simulate'
 import { testRun } from 'cardumen/testing'
 import { z } from 'zod'
-import { headKeyOf } from '../../src/services/durable/output/rows.ts'
+import { headKeyOf } from '../../src/services/durable/runs/output-rows.ts'
 import { slow } from '../support/effort.ts'
 
 type Director = (world: World, system: System) => Promise<void>
@@ -235,6 +235,26 @@ it('a test sees the events of the attempts that count', async () => {
   await run.result()
   assert.deepEqual(run.events, ['start', 2])
 })
+
+play(
+  'the progress of a run shows while it runs, costs few commits, and does not go back in a replay',
+  async (world, system) => {
+    const run = await start(world, system, async () => {
+      reportProgress(0)
+      await step('count', async () => {
+        for (let done = 1; done <= 300; done++) await world.sleep(10).then(() => reportProgress(done))
+      })
+      await step.sleep('nap', 2_000)
+    })
+    const seen = new Set<unknown>()
+    for (let polls = 0; polls < 40; polls++)
+      await world.sleep(100).then(async () => seen.add((await run.describe()).progress))
+    seen.delete(undefined)
+    assert.ok(seen.size >= 3 && seen.size <= 5, [...seen].join())
+    await run.result()
+    assert.equal((await run.describe()).progress, 300)
+  },
+)
 
 describe('the log of a run', () => {
   it('has each line of step.log once, by step and attempt, and safe to show', async (test) => {

@@ -1,5 +1,5 @@
 /**
- * `emit`, `step.log`, and the copying of what `console` prints into the log of the current run.
+ * `emit`, `reportProgress`, `step.log`, and the copying of what `console` prints into the log of the current run.
  *
  * Node publishes the arguments of `console` on diagnostics channels. So nothing is patched, and all output goes where it
  * went before.
@@ -36,6 +36,16 @@ export function emit(value: unknown): void {
   if (source === undefined)
     throw new CardumenError('not-durable', 'emit was called outside of a durable run: call the function with start.')
   source.output.emit(value, source.body)
+}
+
+/**
+ * Sends a value to the `onProgress` of the current function's caller, and does nothing if there is none. In a durable
+ * run, `describe` shows it. Reports in quick succession may be skipped, but never the latest one.
+ * @throws CardumenError `cannot-travel`, but not in a durable run.
+ */
+export function reportProgress(progress: unknown): void {
+  // A run has no current job in a simulation, or in another copy of the package.
+  ;(currentJob.current() ?? currentSource()?.output)?.report(progress)
 }
 
 export function log(...values: readonly unknown[]): void {

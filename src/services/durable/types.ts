@@ -3,8 +3,8 @@ import type { IfGenerator } from '../../base/generator-call.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { JobOptions } from '../../platform/job-options.ts'
 import type { StepType } from '../../platform/journal.ts'
+import type { LogLevel } from '../../platform/run-output.ts'
 import type { Callable, RemoteCallOptions, RemoteFunction, RemoteModule } from '../compute/client.ts'
-import type { EventsOptions, LogLine, LogsOptions, RunEvent } from './output/interface.ts'
 
 /** These limit how long the caller waits. They never affect the run. */
 export interface RunCallOptions {
@@ -272,4 +272,41 @@ export interface Startable<Function extends Callable> {
   start(...args: Parameters<Function>): Promise<StartedRun<Awaited<ReturnType<Function>>>>
   /** For a start, `signal` and `timeoutMs` only limit the wait until the run is stored. */
   with(options: RemoteCallOptions & StartOptions): DurableFunction<Function>
+}
+
+/** The options of `RunHandle.events`. */
+export interface EventsOptions {
+  /** Continues after this offset. The text of a `Last-Event-ID` header will do. Default: from the oldest that is kept. */
+  readonly after?: number | string | null | undefined
+  /** Whether it waits for more until the run ends. Default: true for `events`, and false for `logs`. */
+  readonly follow?: boolean | undefined
+  /** Ends the reading with `cancelled`. */
+  readonly signal?: Signal | undefined
+}
+
+/** The options of `RunHandle.logs`. */
+export interface LogsOptions extends EventsOptions {
+  /** Only the lines of the steps with this name, or of one of them, such as `ask#2`. */
+  readonly step?: string | undefined
+}
+
+/** A value that a run has emitted, or the notice that a step begins again: forget the earlier events with its `step`. */
+export type RunEvent<Value = unknown> = {
+  /** Grows from one to the next. Pass the last as `after` to continue. */
+  readonly offset: number
+  /** Tells the step from all others of the run: `ask`, or `ask#2` for the second of that name. Empty before the first step. */
+  readonly step: string
+  readonly atMs: number
+} & ({ readonly kind: 'event'; readonly value: Value } | { readonly kind: 'drop'; readonly value?: undefined })
+
+/** What one call of `step.log` or of `console` has printed in a run. */
+export interface LogLine {
+  readonly offset: number
+  readonly atMs: number
+  /** The step as in `RunEvent`, and its attempt. Both are missing outside of a step's body. */
+  readonly step?: string
+  readonly attempt?: number
+  readonly level: LogLevel
+  /** Without the secrets of Cardumen, and without control characters other than line feeds and tabs. */
+  readonly text: string
 }

@@ -12,8 +12,7 @@ import { checkOneOf, warnOfUnknownOptions } from '../../../base/options.ts'
 import { runSpan, type Span, within } from '../../../platform/tracer.ts'
 import { workNameOf } from '../../../platform/work-targets.ts'
 import type { RemoteTarget } from '../../compute/client.ts'
-import type { EventsOptions, RunEvent } from '../output/interface.ts'
-import { readEvents, readLog } from '../output/reader.ts'
+import { readEvents, readLog } from './output-reader.ts'
 import { firstRow, startOf } from './changes.ts'
 import { removeDamagedRun } from './damaged-rows.ts'
 import { Endings, type FinalState } from './endings.ts'
@@ -38,8 +37,10 @@ import { cancelRun, retryRun } from './cancel-and-retry.ts'
 import { describeRun, storedProblemOf, summariesOf } from './inspect.ts'
 import type { StuckWarnings } from './stuck-warnings.ts'
 import type {
+  EventsOptions,
   RetryOptions,
   RunCallOptions,
+  RunEvent,
   RunFilter,
   RunHandle,
   Runs,

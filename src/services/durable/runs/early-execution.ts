@@ -1,6 +1,6 @@
 /** The execution of a job that began before its run was claimed. It keeps its output and its end until an owner takes it over. */
 import type { Execute, Execution, ExecutionEnd, ExecutionEvents, ExecutionRequest } from '../../../platform/journal.ts'
-import { PendingOutput } from '../output/pending-output.ts'
+import { PendingOutput } from './pending-output.ts'
 
 export class EarlyExecution {
   /** Undefined if the member had no room. */

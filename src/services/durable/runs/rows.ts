@@ -131,7 +131,7 @@ export interface RunRow extends RunSpec {
   readonly failures?: { readonly count: number; readonly error: Uint8Array | undefined } | undefined
   /** Written before the first body begins, which has no record until it has ended. */
   readonly hasSteps?: true | undefined
-  /** It has events, a log or progress (`../output/rows.ts`). */
+  /** It has events, a log or progress (`output-rows.ts`). */
   readonly hasOutput?: true
   /** The call that `step.continueAs` has put in the place of the one in `RunSpec`. */
   readonly continuation?: Continuation

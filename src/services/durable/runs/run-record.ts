@@ -12,7 +12,7 @@ import type { Arrival, Entry, ReplayEnd, RunHistory } from '../../../platform/jo
 import type { OutputItem } from '../../../platform/run-output.ts'
 import { encodeRow } from '../../../store/rows.ts'
 import { inlineBytesMax, type StoredValue } from '../../contents/interface.ts'
-import { OutputRecord } from '../output/output-record.ts'
+import { OutputRecord } from './output-record.ts'
 import { noChange, outOfQueue, type RunChange, together, writesOf } from './changes.ts'
 import { appended, arrivalOf, commitsOf } from './decisions.ts'
 import { awaitedChildren, cancellationOfChild, reportToParent, type RunStores, startOfChild } from './children.ts'

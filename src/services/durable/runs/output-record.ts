@@ -10,7 +10,7 @@ import type { Engine, Operation } from '../../../platform/engine.ts'
 import type { Entry } from '../../../platform/journal.ts'
 import { type EarlierEvents, eventsBytesMax, logBytesMax, type OutputItem } from '../../../platform/run-output.ts'
 import { recoverWith } from '../../../base/cardumen-error.ts'
-import type { RunRow } from '../runs/rows.ts'
+import type { RunRow } from './rows.ts'
 import { PendingOutput } from './pending-output.ts'
 import {
   type Extent,
@@ -24,7 +24,7 @@ import {
   streamPrefixOf,
   streams,
   withItems,
-} from './rows.ts'
+} from './output-rows.ts'
 
 /** How long an item waits at least, and how long after the last commit that was made only for output. */
 const eventPace = { holdMs: 0, everyMs: 200 }

@@ -14,7 +14,7 @@ import type { Engine, Entry, Operation } from '../../../platform/engine.ts'
 import type { Entry as JournalEntry } from '../../../platform/journal.ts'
 import { outputBytesOf, type OutputItem, startTagOf, stepTagOf } from '../../../platform/run-output.ts'
 import { decodeRow, encodeRow, type Row } from '../../../store/rows.ts'
-import { journalPrefixOf } from '../runs/rows.ts'
+import { journalPrefixOf } from './rows.ts'
 
 /** These keep the head small. */
 const openStepsMax = 256

@@ -14,7 +14,7 @@ import type { Entry } from '../../../platform/engine.ts'
 import { type EventItem, type LineItem, stepNameOf } from '../../../platform/run-output.ts'
 import { throwIfCancelled } from '../../../platform/running-job.ts'
 import { request } from '../../../store/request.ts'
-import type { Endings } from '../runs/endings.ts'
+import type { Endings } from './endings.ts'
 import {
   existingRun,
   hasEnded,
@@ -24,9 +24,18 @@ import {
   stoppedRun,
   unknownRun,
   unlessUnreadable,
-} from '../runs/rows.ts'
-import type { EventsOptions, LogLine, LogsOptions, RunEvent } from './interface.ts'
-import { chunkKeyOf, type Head, headKeyOf, headOf, itemsOf, lastOffsetOf, type Stream, streamPrefixOf } from './rows.ts'
+} from './rows.ts'
+import type { EventsOptions, LogLine, LogsOptions, RunEvent } from '../types.ts'
+import {
+  chunkKeyOf,
+  type Head,
+  headKeyOf,
+  headOf,
+  itemsOf,
+  lastOffsetOf,
+  type Stream,
+  streamPrefixOf,
+} from './output-rows.ts'
 
 const rowsPerPage = 32
 const retryDelayMs = 200
