@@ -140,8 +140,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-loser-takes-message',
     breaks: 'A receive that has lost a race takes the next message.',
     file: 'src/services/durable/replay/replayer.ts',
-    find: '!hasLost(entrant) || mayBeRaced(entrant)',
-    replace: 'true',
+    find: 'let isAnyAwaited: boolean | undefined',
+    replace: 'if (!this.#isEnded) return () => true; let isAnyAwaited: boolean | undefined',
   },
   {
     name: 'durable-unawaited-step-dropped',
