@@ -19,3 +19,11 @@ export function boundProperty(owner: object, key: string | symbol): unknown {
     if (Reflect.getOwnPropertyDescriptor(each, key)?.value === value) return value.bind(owner)
   return value
 }
+
+/** The property under which a proxy gives the object that it stands for. */
+export const originalKey: unique symbol = Symbol('original')
+
+/** For code that knows objects by their identity. Any other value is returned as it is. */
+export function originalOf(value: unknown): unknown {
+  return typeof value === 'function' ? (Reflect.get(value, originalKey) ?? value) : value
+}

@@ -19,6 +19,7 @@ interface Shop {
   crash(): void
   loop(): void
   inThread(): number
+  joins(): string[]
 }
 
 const shopText = `import { execFileSync } from 'node:child_process'
@@ -36,6 +37,11 @@ export async function inThread() {
   const thread = new Thread(new URL('./rate.ts', import.meta.url), 'twice', { args: [2] })
   thread.start()
   return await thread.join()
+}
+export async function joins() {
+  const { jobSystem, join } = await import('cardumen')
+  const uses = [join({ name: 'own' }), join(), jobSystem().lock('/lock').holdAsync()]
+  return await Promise.all(uses.map((use) => use.then(() => 'done', (error) => error.code)))
 }
 const outcomeOf = (attempt) => { try { attempt(); return 'done' } catch (error) { return error.code } }
 export const attempts = (outside) => ({
@@ -104,6 +110,10 @@ describe('a module that is sent to another host', slowWithEtcd, () => {
     await assertEveryWay('1 confined')
     assert.deepEqual([archives(), unpacked()], first)
     assert.equal(first.flat().length, 2)
+  })
+
+  it('cannot join as a job, not through the member of its thread either', async () => {
+    assert.deepEqual(await shop().joins(), ['ERR_ACCESS_DENIED', 'ERR_ACCESS_DENIED', 'ERR_ACCESS_DENIED'])
   })
 
   it('is not sent if its caller says so', async () => {

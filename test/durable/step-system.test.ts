@@ -6,8 +6,10 @@ import { describe, it } from 'node:test'
 import { defineService, defineTopic, defineWork, jobSystem, join, type JoinOptions, step, System } from 'cardumen'
 import { simulate, type World } from 'cardumen/simulate'
 import { z } from 'zod'
+import { slowWithEtcd } from '../engines/fixtures/etcd.ts'
 import { slow } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
+import { Shop as Members } from './fixtures/shop.ts'
 import * as users from './fixtures/system-users.ts'
 
 const { Echo, Ledger } = users
@@ -181,4 +183,13 @@ describe('on a job thread', slow, () => {
     assert.deepEqual((await remote.describeJoined()).given, [])
     await assert.rejects((await remote.book.start(1)).result(), /no root directory/)
   })
+})
+
+it('the member of a thread joins the etcd that its owner has named, and leaves with it', slowWithEtcd, async () => {
+  await using members = await Members.on('etcd')
+  const system = await members.join()
+  const remote = system.import<typeof users>(new URL('./fixtures/system-users.ts', import.meta.url))
+  assert.equal(await remote.enqueueLater(), true)
+  await system.close()
+  assert.equal((await members.join()).members().length, 1)
 })

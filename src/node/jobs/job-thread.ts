@@ -7,7 +7,7 @@ import type { ThreadOwner } from '../../os/workers/worker-messages.ts'
 import type { System } from '../../services/system.ts'
 
 export interface JobThread {
-  /** Undefined for confined code, which joins with what its process was given. */
+  /** Undefined for confined code, which must not get the rights of the member that runs it. */
   readonly owner: ThreadOwner | undefined
   /** Has the thread call `leave` before it ends in an orderly way. */
   onJoining(leave: () => Promise<void>): void

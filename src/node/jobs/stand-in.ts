@@ -6,7 +6,7 @@
  */
 import { AsyncResource } from 'node:async_hooks'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { boundProperty } from '../../base/view.ts'
+import { boundProperty, originalKey } from '../../base/view.ts'
 
 /** Returns the real value, or throws what prevented it. Call it only after the arrival. */
 type Real = () => unknown
@@ -42,7 +42,7 @@ export function standInsFor(coming: Promise<object>): (key: string | symbol) => 
   function property(real: Real, key: string | symbol): unknown {
     if (key === 'then' || key === 'catch' || key === 'finally')
       return (...handlers: unknown[]) => (boundProperty(awaited(real), key) as Callable)(...handlers)
-    if (waiting === undefined) return boundProperty(Object(real()) as object, key)
+    if (waiting === undefined) return key === originalKey ? real() : boundProperty(Object(real()) as object, key)
     if (key === Symbol.asyncIterator)
       return async function* (): AsyncGenerator {
         return yield* (await awaited(real)) as AsyncIterable<unknown>
@@ -75,7 +75,7 @@ export function standInsFor(coming: Promise<object>): (key: string | symbol) => 
 
 /** Replaces the stand-ins in an argument. A value that has none is returned as it is. */
 function realOf(value: unknown, depth = 0): unknown {
-  if (typeof value === 'function') return reals.get(value)?.() ?? value
+  if (typeof value === 'function') return reals.has(value) ? reals.get(value)?.() : value
   if (typeof value !== 'object' || value === null || depth === argumentDepthMax) return value
   if (!Array.isArray(value) && Object.getPrototypeOf(value) !== Object.prototype) return value
   const changed = Object.entries(value).flatMap(([key, each]: [string, unknown]) => {

@@ -26,6 +26,7 @@ import {
   settingKeyOf,
   unfinishedStates,
 } from './rows.ts'
+import { originalOf } from '../../../base/view.ts'
 
 const enqueue = { rights: rights.create, operation: 'enqueue' }
 const steer = { rights: rights.modify, operation: 'steer' }
@@ -77,7 +78,7 @@ export class Queues {
 
   /** Checks that this process may add jobs, and makes sure that the queue gets an owner. */
   async idOf(target: Queue | ResourceTarget, options: RunCallOptions = {}): Promise<string> {
-    const find = this.#finders.get(target as object)
+    const find = this.#finders.get(originalOf(target) as object)
     return (await (find?.(enqueue, options) ?? this.#findDeclared(target as ResourceTarget, enqueue, options))).id
   }
 
