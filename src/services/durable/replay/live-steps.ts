@@ -71,7 +71,6 @@ class BodyContext implements StepContext {
     },
   }
   static readonly #emit = {
-    enumerable: true,
     configurable: true,
     get(this: BodyContext): StepContext['emit'] {
       return (value) => this[activityKey].run.output.emit(value, this)
@@ -80,15 +79,16 @@ class BodyContext implements StepContext {
   readonly key: string
   readonly attempt: number
   declare readonly emit: StepContext['emit']
-  readonly system: System
+  declare readonly system: System
   declare readonly signal: Signal
   declare readonly [activityKey]: Activity
 
   constructor(key: string, attempt: number, activity: Activity, system: System) {
-    this.system = system
     this.key = key
     this.attempt = attempt
     Object.defineProperty(this, activityKey, { value: activity, configurable: true })
+    // Programs store and send copies of the context without its signal, so a copy gets nothing else that cannot travel.
+    Object.defineProperty(this, 'system', { value: system, configurable: true })
     Object.defineProperty(this, 'signal', BodyContext.#signal)
     Object.defineProperty(this, 'emit', BodyContext.#emit)
   }
