@@ -225,10 +225,10 @@ describe('a cancelled run', () => {
 
   it('ends, and says why, if it catches every error and goes round again', async () => {
     const run = new VirtualRun(async () => {
-      for (;;) await step.sleep('tick', 10).catch(codeOf)
+      for (let round = 1; ; round++) await step.sleep(`tick ${round}`, 10).catch(codeOf)
     })
     const { message } = errorOf(await run.finish({ deadlineAtMs: 25 }))
-    assert.match(message, /missed its deadline. It was ended at step.sleep "tick" \(number 4\)/)
+    assert.match(message, /missed its deadline. It was ended at step.sleep "tick 4"/)
   })
 
   it('says so if its cleanup fails', async () => {

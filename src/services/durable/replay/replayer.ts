@@ -51,6 +51,7 @@ const lingerMsMax = 1_000
 const wallClockReadMs = 60_000
 /** If cancelled code ignores its signal for this long, the run says so, or ends without it if nothing depends on it. */
 const stopMsMax = 5_000
+const repetitionsReported = 10
 const labelsShownMax = 3
 
 export interface ReplayThread extends KnownClasses {
@@ -77,6 +78,7 @@ interface Cleanup {
   /** The names of the steps that were rejected, and the first of them that the function has asked for again. */
   readonly names: ReadonlySet<string>
   repeated?: StepIdentity
+  repetitions: number
   /** Set if the run ends although its function has not. */
   isCutShort?: boolean
   remark?: string
@@ -270,7 +272,7 @@ export class Replayer {
     this.#occurrences.set(name, occurrence + 1)
     const identity = { type: request.type, name, occurrence }
     if (request.type === 'step' && request.once) (this.#onceSteps ??= new WeakSet()).add(identity)
-    if (this.#cleanup?.names.has(name) === true) this.#cleanup.repeated ??= identity
+    if (this.#cleanup?.names.has(stemOf(name)) === true) this.#onRepeated(this.#cleanup, identity)
     const { promise, resolve, reject } = Promise.withResolvers<unknown>()
     const step: PendingStep = {
       id: idOf(identity),
@@ -440,7 +442,8 @@ export class Replayer {
   #beginCleanup(names: readonly string[]): Cleanup {
     this.#cleanup?.cancelTimer()
     const cleanup: Cleanup = {
-      names: new Set(names),
+      names: new Set(names.map(stemOf)),
+      repetitions: 0,
       stopping: 'due',
       cancelTimer: this.#thread.clock.after(stopMsMax, () => {
         if (cleanup.stopping === 'due') cleanup.stopping = 'overdue'
@@ -449,6 +452,14 @@ export class Replayer {
     }
     this.#send({ kind: 'cancelling' })
     return (this.#cleanup = cleanup)
+  }
+
+  /** A loop without a wait cannot be told from a cleanup of many items, so it is only reported. */
+  #onRepeated(cleanup: Cleanup, identity: StepIdentity): void {
+    cleanup.repeated ??= identity
+    if (++cleanup.repetitions !== repetitionsReported) return
+    const trouble = `It was cancelled, but asks for ${labelOf(identity)} again and again: throw the error on, or cancel the run with force.`
+    this.#send({ kind: 'trouble', trouble })
   }
 
   /** Ends the run as soon as the cancelled code has stopped, and takes no more steps. */
@@ -698,6 +709,11 @@ function isShielded({ request }: PendingStep): boolean {
 
 function messagesOf({ request }: PendingStep): string[] {
   return request.type === 'receive' ? [...request.schemas.keys()] : []
+}
+
+/** The rounds of a loop often differ only in a number. */
+function stemOf(name: string): string {
+  return name.replace(/\d+/g, '0')
 }
 
 function listOf(labels: readonly string[], separator = ', '): string {
