@@ -15,6 +15,7 @@ export type { Cancel, Clock } from './platform/clock.ts'
 export type { Random } from './base/random.ts'
 export { jobSignal } from './os/workers/current-job.ts'
 export { step } from './node/jobs/step.ts'
+export { NonRetryableError, RetryAfterError } from './services/durable/replay/retry-errors.ts'
 export { emit, reportProgress } from './node/jobs/run-output.ts'
 export type { EventsOptions, LogLine, LogsOptions, RunEvent } from './services/durable/types.ts'
 export type { LogLevel } from './platform/run-output.ts'
@@ -25,7 +26,9 @@ export type {
   ReceiveOptions,
   Step,
   StepContext,
+  StepMapOptions,
   StepOptions,
+  TokenOptions,
 } from './services/durable/replay/step.ts'
 export {
   defineWork,
@@ -190,6 +193,10 @@ export type {
   StartedRun,
   StartOptions,
   StepDescription,
+  Debounce,
+  ForkOptions,
+  StartMessage,
+  Throttle,
 } from './services/durable/types.ts'
 export type {
   MissedInstants,

@@ -12,3 +12,4 @@ export { type HttpHandler, httpHandler, type HttpOptions } from './http/handler.
 export { type OpenApiDocument, openApiOf, type OpenApiOptions } from './http/open-api.ts'
 export { eventsResponse, sendEvents, type ServeEventsOptions } from './http/run-events.ts'
 export { type ServedHttp, serveHttp, type ServeHttpOptions } from './http/serve.ts'
+export { type TokenHandler, tokenHandler, type TokenHandlerOptions } from './http/token-handler.ts'

@@ -4,6 +4,8 @@ import type { CardumenError } from '../base/cardumen-error.ts'
 /** A hundred years. */
 const durationMsMax = 3_155_760_000_000
 const groupCharactersMax = 200
+export const tagsMax = 10
+export const tagCharactersMax = 200
 
 /** The pauses between attempts: the first, how it grows, and its limit. */
 export interface Backoff {
@@ -24,9 +26,19 @@ export interface JobOptions {
   readonly attempts?: number | undefined
   /** The pause between attempts. By default it starts at 100 ms and doubles up to a minute. */
   readonly backoff?: Backoff | undefined
+  /** Up to 10 texts of 1 to 200 characters, such as "tenant:acme", by which `runs.list` finds the run. */
+  readonly tags?: readonly string[] | undefined
 }
 
-export const jobOptionNames: readonly string[] = ['queue', 'group', 'priority', 'delayMs', 'attempts', 'backoff']
+export const jobOptionNames: readonly string[] = [
+  'queue',
+  'group',
+  'priority',
+  'delayMs',
+  'attempts',
+  'backoff',
+  'tags',
+]
 
 export interface Retries extends Required<Backoff> {
   readonly attempts: number
@@ -38,6 +50,7 @@ export interface JobSettings<Queue = string> {
   readonly job?: { readonly queue: Queue; readonly group: string; readonly priority: 0 | 1 | 2 | 3 } | undefined
   readonly delayMs?: number | undefined
   readonly retries?: Retries | undefined
+  readonly tags?: readonly string[] | undefined
 }
 
 export type Refusal = (option: string, value: unknown, expected: string) => CardumenError
@@ -54,11 +67,13 @@ export function jobSettingsOf<Queue>(
   if (![0, 1, 2, 3].includes(priority)) throw invalid('priority', priority, '0 (the highest), 1, 2 or 3')
   checkDelay('delayMs', delayMs, invalid)
   const retries = retriesOf(options, invalid)
-  return {
+  const settings = {
     job: queue === undefined ? undefined : { queue, group: group ?? '', priority },
     delayMs: delayMs > 0 ? delayMs : undefined,
     retries: retries.attempts > 1 ? retries : undefined,
   }
+  const tags = options.tags === undefined ? [] : checkedTags(options.tags, invalid)
+  return tags.length === 0 ? settings : { ...settings, tags }
 }
 
 export function retriesOf({ attempts = 1, backoff = {} }: JobOptions, invalid: Refusal): Retries {
@@ -88,6 +103,13 @@ export function checkOptions(options: object, known: readonly string[], invalid:
 export function checkDelay(option: string, valueMs: number, invalid: Refusal): void {
   if (!Number.isFinite(valueMs) || valueMs < 0 || valueMs > durationMsMax)
     throw invalid(option, valueMs, 'a number of milliseconds, from 0 to a hundred years')
+}
+
+function checkedTags(tags: readonly string[], invalid: Refusal): readonly string[] {
+  const isTag = (tag: unknown): boolean =>
+    typeof tag === 'string' && tag !== '' && tag.length <= tagCharactersMax && tag.isWellFormed()
+  if (Array.isArray(tags) && tags.length <= tagsMax && Array.from(tags).every(isTag)) return [...new Set<string>(tags)]
+  throw invalid('tags', 'not valid', `a list of at most ${tagsMax} texts, each of 1 to ${tagCharactersMax} characters`)
 }
 
 function checkGroup(group: unknown, invalid: Refusal): void {

@@ -55,8 +55,10 @@ export type StepEntry = StepIdentity & { readonly atMs: number } & (
         readonly attempt: number
         readonly value: Uint8Array
         readonly arrival?: string
+        /** The value is a secret token with this id. With this entry the owner makes the token valid. */
+        readonly token?: string
       }
-    /** The function failed with the error of this step, so a retry begins here. */
+    /** The function failed with the error of this step, so a retry begins here. Several in a row failed together. */
     | { readonly kind: 'threw' }
   )
 
@@ -77,7 +79,7 @@ export type Entry =
 
 /** An item of a run's inbox. Delivering an `id` twice to one execution is harmless. */
 export type Arrival = { readonly id: string; readonly value: Uint8Array } & (
-  | { readonly kind: 'message'; readonly name: string; readonly atMs: number }
+  | { readonly kind: 'message'; readonly name: string; readonly atMs: number; readonly startsRun?: true }
   | { readonly kind: 'child'; readonly key: string; readonly isFailure: boolean; readonly atMs?: number }
 )
 
@@ -133,6 +135,8 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly value: Uint8Array
       /** The function threw, and another attempt would repeat no step that is marked `once`. */
       readonly mayRepeat?: boolean
+      /** The error has asked for this pause before that attempt. */
+      readonly pauseMs?: number | undefined
       /** The steps that the function has not awaited and that did not succeed, as a sentence. */
       readonly unfinished?: string | undefined
     }

@@ -12,7 +12,15 @@ import { retryCall } from './retry.ts'
 
 const timeoutMsDefault = 30_000
 /** These are decided from the run's rows, which show that no earlier attempt had an effect. */
-const refusals: ReadonlySet<ErrorCode> = new Set(['run-exists', 'run-unknown', 'run-ended', 'capacity-reached'])
+const refusals: ReadonlySet<ErrorCode> = new Set([
+  'run-exists',
+  'run-unknown',
+  'run-ended',
+  'capacity-reached',
+  'callback-unknown',
+  'callback-used',
+  'callback-expired',
+])
 const isWorthAnother = (error: CardumenError): boolean => isTemporaryFor('request', error)
 
 /** These limit how long the caller waits. They never affect the work itself. */

@@ -2,6 +2,7 @@
  * The owner of a run in a test. It keeps journal and inbox in memory, and does with the replayer's reports what
  * `src/services/durable/runs/owned-run.ts` does with them in the engine.
  */
+import { randomBytes } from 'node:crypto'
 import { encode } from '../base/codec/codec.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { Cancel } from '../platform/clock.ts'
@@ -174,6 +175,7 @@ export class MemoryRun {
       clock: this.#family.time.clock,
       system: this.#family.system,
       warmRuns: this.#warmRuns,
+      crypto: { randomBytes: (sizeBytes) => randomBytes(sizeBytes) },
       exportNameOf: (value) => this.#nameOf(value),
       exportNamed: (name) => this.#named.get(name),
       intercept: (identity, request) => {

@@ -9,6 +9,7 @@ import type { System } from '../services/system.ts'
 import { encodeAs } from '../store/request.ts'
 import { type Family, MemoryRun, type Target } from './memory-run.ts'
 import { type Replacement, replacementFinder } from './replacements.ts'
+import { parseToken, tokenRefusal } from '../services/durable/replay/token-text.ts'
 import { TestTime } from './test-time.ts'
 
 /** A function that sleeps and wakes this often within one call is taken to be endless. */
@@ -59,6 +60,8 @@ export interface TestRun<Result = unknown> {
   send(name: string, value?: unknown, options?: { readonly to?: string }): void
   /** Cancels the run when it next waits. `result` then skips through its cleanup. */
   cancel(): Promise<void>
+  /** Answers a token of `step.createToken`, as `runs.completeToken` does. */
+  completeToken(token: string, value?: unknown): void
 }
 
 /**
@@ -80,6 +83,7 @@ export class FamilyRun implements TestRun {
   readonly root: MemoryRun
   readonly #family: Family
   readonly #startedAtMs: number
+  readonly #completed = new Set<string>()
   #sent = 0
 
   constructor(
@@ -167,6 +171,15 @@ export class FamilyRun implements TestRun {
       value: encodeAs(`${name}: value`, value),
       atMs: time.nowMs,
     })
+  }
+
+  completeToken(text: string, value?: unknown): void {
+    const token = parseToken(text)
+    if (token === undefined || !this.#family.runs.has(token.runKey)) throw tokenRefusal('callback-unknown')
+    if (this.#completed.has(token.id)) throw tokenRefusal('callback-used')
+    if (token.expiresAtMs <= this.#family.time.nowMs) throw tokenRefusal('callback-expired')
+    this.send(token.messageName, value, { to: token.runKey })
+    this.#completed.add(token.id)
   }
 
   async cancel(): Promise<void> {

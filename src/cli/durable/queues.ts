@@ -100,11 +100,12 @@ const columns: readonly Column<QueueDescription>[] = [
   {
     title: 'LIMITS',
     isProse: true,
-    cell: ({ concurrency, perGroup, rate, keepSlot }) =>
+    cell: ({ concurrency, perGroup, rate, ratePerGroup, keepSlot }) =>
       [
         concurrency && `${concurrency} at once`,
         perGroup && `${perGroup} per group`,
         rate && `${rate.calls} per ${rate.perMs} ms`,
+        ratePerGroup && `${ratePerGroup.calls} per ${ratePerGroup.perMs} ms and group`,
         keepSlot && 'waiting jobs keep their slots',
       ]
         .filter(Boolean)

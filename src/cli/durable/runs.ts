@@ -32,6 +32,7 @@ const inputs = [
   argument('[key]', 'the key of one run'),
   option('--state <state>', 'only runs in this state').choices(runStates),
   option('--function <name>', 'only runs of this function'),
+  option('--tag <tag>', 'only runs with this tag'),
   option('--prefix <text>', 'only runs whose key begins with this'),
   option('--stuck', 'only runs that are stopped or damaged, that no live member can take, or that await such a run'),
   option(
@@ -50,6 +51,13 @@ const inputs = [
   option('--skip-unasked', 'with --retry: the code may leave out steps that were recorded'),
   option('--cancel', 'cancel runs, and let them clean up'),
   option('--force', 'with --cancel: end them at once, without their code; remove those that are damaged'),
+  option('--fork <step>', 'start a new run that has the records before this step').conflicts([
+    'retry',
+    'cancel',
+    'purge',
+  ]),
+  option('--occurrence <n>', 'with --fork: which of the steps with that name (default: 1)', wholeNumber(1, 1e9)),
+  option('--new-key <key>', 'with --fork: the key of the new run'),
   option('--purge', 'remove ended runs before their retention is over').conflicts([
     'retry',
     'cancel',
@@ -76,6 +84,7 @@ export const runsCommand = defineCommand({
     ['cardumen work runs order-42', 'one run and its steps'],
     ['cardumen work runs order-42 --logs --step charge', 'what one step has printed'],
     ['cardumen work runs order-42 --cancel', 'cancel it'],
+    ['cardumen work runs order-42 --fork ship', 'do it again from the step "ship", as a new run'],
     ['cardumen work runs --state failed --retry', 'retry all that have failed'],
     ['cardumen work runs --purge --older-than 1d', 'make room in etcd'],
   ],
@@ -88,6 +97,7 @@ export const runsCommand = defineCommand({
       await using system = await joinExisting(options)
       return await (options.events ? printEvents : printLog)(system.runs.get(key), options)
     }
+    if (options.fork !== undefined) return await fork(options, key, options.fork)
     if (options.retry ?? options.cancel) {
       await using system = await joinExisting(options)
       if (key === undefined) return await changeAll(system.runs, options)
@@ -100,6 +110,13 @@ export const runsCommand = defineCommand({
   },
 })
 
+async function fork(options: Options, key: string | undefined, step: string): Promise<void> {
+  if (key === undefined) throw usageError('--fork needs the key of a run.')
+  await using system = await joinExisting(options)
+  const run = await system.runs.get(key).fork(step, { key: options.newKey, occurrence: options.occurrence })
+  print(options.json === true ? JSON.stringify({ key: run.key, forkedFrom: key, isNew: run.isNew }) : run.key)
+}
+
 async function readWhileFull(options: Options, key: string | undefined): Promise<void> {
   const { describeRun, listRuns } = await import('../../services/durable/runs/inspect.ts')
   await using engine = await openExisting(options)
@@ -108,23 +125,25 @@ async function readWhileFull(options: Options, key: string | undefined): Promise
   note('etcd is out of space, so no run can continue. "cardumen work runs --purge" makes room.')
 }
 
-function filterOf({ state, function: functionName, prefix, after }: Options): RunFilter {
-  return { state, functionName, prefix, after }
+function filterOf({ state, function: functionName, tag, prefix, after }: Options): RunFilter {
+  return { state, functionName, tag, prefix, after }
 }
 
 function checkUsage(options: Options, key: string | undefined): void {
-  const hasFilter = [options.state, options.function, options.prefix, options.stuck].some(Boolean)
+  const hasFilter = [options.state, options.function, options.tag, options.prefix, options.stuck].some(Boolean)
   const wantsOutput = options.events ?? options.logs
   if (wantsOutput && key === undefined) throw usageError('--events and --logs need the key of a run.')
   if (options.follow && !wantsOutput) throw usageError('--follow needs --events or --logs.')
   if (options.step !== undefined && !options.logs) throw usageError('--step needs --logs.')
   if (options.force && !options.cancel) throw usageError('--force needs --cancel.')
+  if ((options.occurrence ?? options.newKey) !== undefined && options.fork === undefined)
+    throw usageError('--occurrence and --new-key need --fork.')
   if (options.skipUnasked && !options.retry) throw usageError('--skip-unasked needs --retry.')
   if ((options.olderThan ?? options.passwordFile) !== undefined && !options.purge)
     throw usageError('--older-than and --password-file need --purge.')
   if (options.purge && !['done', 'failed', 'cancelled'].includes(options.state ?? 'done'))
     throw usageError(`A run that is ${options.state} cannot be purged, since it has not ended.`, 'Cancel it first.')
-  const isChange = [options.retry, options.cancel, options.purge].some(Boolean)
+  const isChange = [options.retry, options.cancel, options.purge, options.fork].some(Boolean)
   const isPaged = (options.after ?? options.limit) !== undefined
   if (key !== undefined && (hasFilter || (isPaged && isChange) || options.olderThan !== undefined))
     throw usageError('Give either a key or the options of a list, not both.')
@@ -191,6 +210,8 @@ async function show(
     progress: valueText(run.progress),
     member: run.member,
     parent: run.parent,
+    'fork of': run.forkedFrom,
+    tags: run.tags?.join(', '),
     group: run.group,
     priority: run.priority?.toString(),
     attempt: run.attempt?.toString(),

@@ -4,7 +4,16 @@ import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { changeQuietly, unlessRemoved } from '../../admin/run-changes.ts'
 import { objectOf, oneOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
 import type { Engine } from '../../platform/engine.ts'
-import { errorsOfRuns, holdupBy, type IndexedRun, inspectRun, runTable } from '../../services/durable/runs/inspect.ts'
+import {
+  errorsOfRuns,
+  holdupBy,
+  type IndexedRun,
+  indexedRunOf,
+  inspectRun,
+  pageOfRuns,
+  type RunPage,
+  runTable,
+} from '../../services/durable/runs/inspect.ts'
 import { runStates, type RunSummary } from '../../services/durable/types.ts'
 import { change, type ConsoleContext, query } from '../operation.ts'
 import { CostlyAnswer, pageOf, rowsPerPage, scan } from './listing.ts'
@@ -25,6 +34,7 @@ const filterSchema = objectOf({
   state: optional(oneOf('stuck', ...runStates)),
   prefix: optional(idText),
   functionName: optional(idText),
+  tag: optional(idText),
   member: optional(idText),
   queue: optional(text(64)),
 })
@@ -157,14 +167,14 @@ class RunFinder {
     return index
   }
 
-  /** Applies all of the filter but its state. A prefix also reaches runs that are too old for the index. */
-  async find(index: RunIndex, { prefix = '', functionName, member, queue }: RunFilter) {
+  /** Applies all of the filter but its state. A prefix or a tag also reaches runs that are too old for the index. */
+  async find(index: RunIndex, { prefix = '', functionName, tag, member, queue }: RunFilter) {
     const { system } = this.#context
     const isIncomplete = index.cutStates.length > 0 || index.progress !== undefined
-    const stored =
-      prefix !== '' && isIncomplete
-        ? await scan(system.internals.member.engine, runTable(prefix), runsOfPrefixMax)
-        : undefined
+    const { engine } = system.internals.member
+    let stored: { readonly rows: readonly IndexedRun[]; readonly isCut: boolean } | undefined
+    if (isIncomplete && tag !== undefined) stored = await runsWithTag(engine, tag, prefix)
+    else if (isIncomplete && prefix !== '') stored = await scan(engine, runTable(prefix), runsOfPrefixMax)
     const older = stored?.rows.filter(({ summary }) => !index.get(summary.key))
     const problems = new Map<string, string | undefined>()
     const all = new Map<string, Match>()
@@ -179,6 +189,7 @@ class RunFinder {
       (run) =>
         run.summary.key.startsWith(prefix) &&
         run.summary.functionName === (functionName ?? run.summary.functionName) &&
+        (tag === undefined || run.summary.tags?.includes(tag) === true) &&
         run.queue === (queue ?? run.queue) &&
         (member === undefined || run.members.includes(member)),
     )
@@ -190,6 +201,21 @@ class RunFinder {
     clearTimeout(this.#current?.idle)
     this.#current = undefined
   }
+}
+
+async function runsWithTag(
+  engine: Engine,
+  tag: string,
+  prefix: string,
+): Promise<{ rows: IndexedRun[]; isCut: boolean }> {
+  const rows: IndexedRun[] = []
+  let after: string | undefined = ''
+  while (after !== undefined && rows.length < runsOfPrefixMax) {
+    const { entries, last }: RunPage = await pageOfRuns(engine, { tag, prefix, after })
+    rows.push(...entries.map((entry) => indexedRunOf(entry)))
+    after = last
+  }
+  return { rows, isCut: after !== undefined }
 }
 
 /** Passes problems up to the runs that await them. Unlike `describe`, this reads no journal. */

@@ -13,6 +13,7 @@ import {
   stepScopeKey,
   stepTracerKey,
 } from '../../services/durable/replay/step.ts'
+import { itemStepName } from '../../services/durable/replay/step-map.ts'
 import { within } from '../../platform/tracer.ts'
 import { log } from './run-output.ts'
 
@@ -27,6 +28,11 @@ step.log = log
 step.sleep = (name, durationMs) => inRun(name, (own) => own.sleep(name, durationMs))
 step.receive = (name, schema, options) => inRun(name, (own) => own.receive(name, schema, options))
 step.receiveAny = (name, schemas, options) => inRun(name, (own) => own.receiveAny(name, schemas, options))
+step.createToken = (name, options) => inRun(name, (own) => own.createToken(name, options))
+step.waitForToken = (name, token, schema, options) =>
+  inRun(name, (own) => own.waitForToken(name, token, schema, options))
+step.map = (name, items, body, options) =>
+  inRun(name, (own) => own.map(name, items, typeof body === 'function' ? boundToItems(own, name, body) : body, options))
 step.continueAs = (target, ...args) => inRun('continueAs', (own) => own.continueAs(target, ...args))
 step.call = (name, target, ...args) => inRun(name, (own) => own.call(name, target, ...args))
 step.start = (name, target, ...args) => inRun(name, (own) => own.start(name, target, ...args))
@@ -61,6 +67,16 @@ function bound<Result>(
   const asker = new AsyncResource('cardumen step')
   return (context) =>
     asker.runInAsyncScope(() => scope.run(new BodyScope(name, context, own), () => attempt(name, body, context)))
+}
+
+function boundToItems<Item, Result>(
+  own: Step,
+  name: string,
+  body: (item: Item, context: StepContext, index: number) => Result,
+): typeof body {
+  const asker = new AsyncResource('cardumen step')
+  return (item, context, index) =>
+    asker.runInAsyncScope(() => bound(own, itemStepName(name, index), () => body(item, context, index))(context))
 }
 
 /** Each attempt has a span. A step that is replayed has none, because its body does not run. */

@@ -337,7 +337,17 @@ export class RunClient implements CallSites {
 
 /** Calls the functions of one module with the options of its import or of one `with`. */
 const callOptionNames = ['signal', 'timeoutMs', 'idempotent', 'on', 'allocation', 'sendCode', 'onProgress'] as const
-const withOptionNames = [...callOptionNames, 'key', 'replace', 'deadlineMs', 'retentionMs', ...jobOptionNames]
+const withOptionNames = [
+  ...callOptionNames,
+  'key',
+  'replace',
+  'deadlineMs',
+  'retentionMs',
+  'message',
+  'debounce',
+  'throttle',
+  ...jobOptionNames,
+]
 
 class ModuleCaller implements FunctionCaller {
   readonly #client: RunClient
@@ -347,6 +357,8 @@ class ModuleCaller implements FunctionCaller {
   readonly #own: RemoteCallOptions
   readonly #plans = new Map<string, CallPlan>()
   readonly #callOptions: CallOptions
+  /** An option that only a start can honour. */
+  readonly #startOption: string | undefined
 
   constructor(client: RunClient, module: string, code: Code, imported: ImportOptions, own: RemoteCallOptions = {}) {
     this.#client = client
@@ -354,6 +366,7 @@ class ModuleCaller implements FunctionCaller {
     this.#code = code
     this.#imported = imported
     this.#own = own
+    this.#startOption = ['message', 'debounce', 'throttle'].find((name) => Reflect.get(own, name) !== undefined)
     this.#callOptions = callOptionsOf(this.#timeoutMs, own.signal)
   }
 
@@ -400,6 +413,11 @@ class ModuleCaller implements FunctionCaller {
     const { queue, delayMs, attempts } = this.#own as JobOptions & { readonly queue?: unknown }
     if (queue !== undefined || delayMs !== undefined || attempts !== undefined) {
       const message = `${plan.functionName}: a plain call would ignore queue, delayMs and attempts; use with({ … }).start(…).`
+      return Promise.reject(new CardumenError('option-invalid', message))
+    }
+    const unfit = this.#startOption
+    if (unfit !== undefined) {
+      const message = `${plan.functionName}: a plain call would ignore ${unfit}; use with({ … }).start(…).`
       return Promise.reject(new CardumenError('option-invalid', message))
     }
     if (plan.allocation !== undefined && !allocations.includes(plan.allocation))

@@ -31,6 +31,49 @@ export interface StartOptions extends JobOptions {
   readonly deadlineMs?: number | undefined
   /** How long the run and its key are kept after its end. Default seven days; may be Infinity. */
   readonly retentionMs?: number | undefined
+  /**
+   * Goes to the run that has the `key`, whatever its arguments, or starts the run and is its first message. With it,
+   * `replace` defaults to `'ended'`.
+   */
+  readonly message?: StartMessage | undefined
+  /** The run begins when the starts with this key have paused, with the arguments of the last. */
+  readonly debounce?: Debounce | undefined
+  /** At most one run of this key is due in each period. The starts in between share the next, with the arguments of the last. */
+  readonly throttle?: Throttle | undefined
+}
+
+/** The message that a start brings. */
+export interface StartMessage {
+  readonly name: string
+  readonly value?: unknown
+  /** Only the first message with this key counts for a run. */
+  readonly key?: string | undefined
+}
+
+/** Which starts are throttled together, and how. */
+export interface Throttle {
+  /** 1 to 200 characters. Each function has its own keys. */
+  readonly key: string
+  /** The least time between two runs. */
+  readonly periodMs: number
+}
+
+/** Which starts are debounced together, and how. */
+export interface Debounce {
+  /** 1 to 200 characters. Each function has its own keys. */
+  readonly key: string
+  /** The run is due this long after the last start. */
+  readonly periodMs: number
+  /** But no later than this long after the first. Default Infinity. */
+  readonly maxWaitMs?: number | undefined
+}
+
+/** The options of `RunHandle.fork`. */
+export interface ForkOptions extends RunCallOptions {
+  /** The key of the new run. The same fork with the same key twice is one run. Default: a new key. */
+  readonly key?: string | undefined
+  /** Which of the steps with that name, counted from 1. Default 1. */
+  readonly occurrence?: number | undefined
 }
 
 /** `pending`: it has not begun, and its callers get `cancelled`. `failed`: also if it was cancelled. `ended`: in any way. */
@@ -86,6 +129,12 @@ export interface RunHandle<Result = unknown> {
    * makes this host's copy of the module the current version.
    */
   retry(options?: RetryOptions): Promise<boolean>
+  /**
+   * Starts a new run with the records of the steps that had ended before this one, which is executed again, like all later
+   * ones. This run stays as it is.
+   * @throws CardumenError `step-unknown`, `run-exists`.
+   */
+  fork(step: string, options?: ForkOptions): Promise<StartedRun<Result>>
   /** @throws CardumenError `state-damaged` or `state-newer` if the run's own row cannot be read. */
   describe(options?: DescribeOptions): Promise<RunDescription>
   /**
@@ -109,12 +158,19 @@ export interface Runs {
   get<Result = unknown>(key: string): RunHandle<Result>
   /** In the order of the keys. Reads a page at a time; `timeoutMs` applies to each. */
   list(filter?: RunFilter): AsyncIterable<RunSummary>
+  /**
+   * Stores the answer to a token of `step.createToken`, whether or not its run waits for it yet.
+   * @throws CardumenError `callback-unknown`, `callback-used`, `callback-expired`, `run-ended`.
+   */
+  completeToken(token: string, value?: unknown, options?: RunCallOptions): Promise<void>
 }
 
 /** Selects the runs that `runs.list` yields. */
 export interface RunFilter extends RunCallOptions {
   readonly state?: RunState | undefined
   readonly functionName?: string | undefined
+  /** Only runs with this tag. They are found by an index. */
+  readonly tag?: string | undefined
   /** Only keys that begin with this. */
   readonly prefix?: string | undefined
   /** Only keys after this one, to continue an earlier listing. */
@@ -140,6 +196,9 @@ export interface RunSummary {
   readonly member?: string
   /** The key of the run that started it. */
   readonly parent?: string
+  readonly tags?: readonly string[]
+  /** The key of the run of which it is a fork. */
+  readonly forkedFrom?: string
   /** Set for a queued job. */
   readonly group?: string
   readonly priority?: number
@@ -201,6 +260,8 @@ export interface QueueOptions {
   readonly perGroup?: number | undefined
   /** At most `calls` jobs are started within any `perMs` milliseconds. */
   readonly rate?: { readonly calls: number; readonly perMs: number } | undefined
+  /** The same for each group. Does not apply to jobs without a group. */
+  readonly ratePerGroup?: { readonly calls: number; readonly perMs: number } | undefined
   /**
    * A job that has begun counts for `concurrency` and `perGroup` until its end, also while it sleeps, waits or backs off.
    * Jobs that its steps add to the same queue belong to its slot. Default false.

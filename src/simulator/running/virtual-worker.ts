@@ -361,6 +361,7 @@ export class VirtualWorker implements JobWorker {
   #replayerFor(job: ThreadJob, exports: ModuleExports, args: readonly unknown[]): Replayer {
     job.replayer = Replayer.of(args, {
       warmRuns: this.#warmRuns,
+      crypto: { randomBytes: (length) => Uint8Array.from({ length }, () => this.#options.random.below(256)) },
       system: this.#system,
       clock: this.#clock,
       exportNameOf: (target) => functionsOf(exports).find((name) => exports[name] === target),

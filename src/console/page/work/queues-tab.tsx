@@ -31,6 +31,7 @@ const t = words(
     concurrency: 'At once',
     perGroup: 'Per group',
     rate: 'Rate',
+    ratePerGroup: 'Rate per group',
     keepSlot: 'Waiting jobs',
     keep: 'keep their slots',
     jobs: 'Show, retry or cancel its jobs',
@@ -49,6 +50,7 @@ const t = words(
     concurrency: 'A la vez',
     perGroup: 'Por grupo',
     rate: 'Ritmo',
+    ratePerGroup: 'Ritmo por grupo',
     keepSlot: 'Tareas en espera',
     keep: 'conservan su plaza',
     jobs: 'Ver, reintentar o cancelar sus tareas',
@@ -103,6 +105,10 @@ export function QueuesTab(): JSX.Element {
                 [t.perGroup, queue.perGroup],
                 [t.keepSlot, queue.keepSlot === true ? t.keep : undefined],
                 [t.rate, queue.rate && `${number(queue.rate.calls)} / ${duration(queue.rate.perMs)}`],
+                [
+                  t.ratePerGroup,
+                  queue.ratePerGroup && `${number(queue.ratePerGroup.calls)} / ${duration(queue.ratePerGroup.perMs)}`,
+                ],
               ]}
             />
             {queue.cutStates.length > 0 && <p class="quiet">{t.cut}</p>}

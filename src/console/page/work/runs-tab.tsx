@@ -22,6 +22,7 @@ const t = {
       plural: (state: string) => state,
       keyBegins: 'Key begins with',
       queue: 'Queue',
+      tag: 'Tag',
       oneQueue: 'only the jobs of one queue',
       showAll: 'show all',
       note: 'Note',
@@ -38,6 +39,7 @@ const t = {
       plural: (state: string) => (state.startsWith('en ') ? state : `${state}s`),
       keyBegins: 'La clave empieza por',
       queue: 'Cola',
+      tag: 'Etiqueta',
       oneQueue: 'solo las tareas de una cola',
       showAll: 'ver todas',
       note: 'Nota',
@@ -58,6 +60,7 @@ export function RunsTab(): JSX.Element {
     state: states.find((state) => state === parameter('state')),
     prefix: parameter('prefix'),
     functionName: parameter('function'),
+    tag: parameter('tag'),
     member: parameter('member'),
     queue: parameter('queue'),
   }
@@ -73,6 +76,7 @@ export function RunsTab(): JSX.Element {
         <div class="tools">
           <Filter kind="runs" title={t.keyBegins} />
           <Filter kind="runs" name="function" title={terms.function} />
+          <Filter kind="runs" name="tag" title={t.tag} />
           {filter.queue !== undefined && (
             <span>
               {t.oneQueue} (<Link to={{ queue: '', page: '' }}>{t.showAll}</Link>)
@@ -155,6 +159,7 @@ function ChangeAll(props: {
           [terms.state, filter.state && t.states[filter.state]],
           [t.keyBegins, filter.prefix],
           [terms.function, filter.functionName],
+          [t.tag, filter.tag],
           [terms.member, filter.member],
           [t.queue, filter.queue && t.oneQueue],
         ]}

@@ -95,7 +95,9 @@ export class Invocation implements ChangeContext<unknown> {
       this.#checkMayChange('start')
       const plan = this.#parts.starts.plan(fn, args)
       // A start that may replace a waiting run writes up to five times as many rows.
-      const weights = [...this.#plans, plan].map(({ replace }) => (replace?.includes('pending') === true ? 5 : 1))
+      const weights = [...this.#plans, plan].map(
+        ({ replace, settings }) => (replace?.includes('pending') === true ? 5 : 1) + (settings.tags?.length ?? 0) / 2,
+      )
       if (weights.reduce((sum, weight) => sum + weight, 0) > startsPerCallMax)
         throw new CardumenError(
           'transaction-too-large',

@@ -16,6 +16,8 @@ import { checkTarget, type Resources, type ResourceTarget, type ResourceUse } fr
 import type { Resource } from '../../naming/resources/interface.ts'
 import { queuePrefixOf } from '../runs/queue-rows.ts'
 import type { FailedJob, Queue, QueueCounts, QueueDescription, QueueOptions } from '../types.ts'
+import { forgetGroupStarts } from './group-rates.ts'
+import type { Rate } from './rate.ts'
 import {
   entriesOf,
   ownerKeyOf,
@@ -108,6 +110,7 @@ export class Queues {
         throw new CardumenError('queue-not-empty', `The queue still has ${state} jobs.`, {
           hint: 'Let them end, or cancel them with "cardumen work queues PATH --cancel".',
         })
+    await forgetGroupStarts(this.#parts.member, id, 0)
     const keys = (['limits', 'paused', 'starts'] as const).map((name) => settingKeyOf(id, name))
     await engine.transact({ then: [...keys, registryPrefix + id].map((key) => ({ kind: 'delete', key })) })
   }
@@ -286,19 +289,22 @@ const unlessRemoved = recoverWith(false, 'run-unknown', 'state-damaged', 'state-
 
 /** Leaves out what is unlimited. */
 function checkedLimits(options: QueueOptions): QueueOptions {
-  checkOptionNames('queue', options, ['concurrency', 'perGroup', 'rate', 'keepSlot'])
-  const { concurrency = Infinity, perGroup = Infinity, rate, keepSlot } = options
+  checkOptionNames('queue', options, ['concurrency', 'perGroup', 'rate', 'ratePerGroup', 'keepSlot'])
+  const { concurrency = Infinity, perGroup = Infinity, rate, ratePerGroup, keepSlot } = options
   checkFlag('keepSlot', keepSlot)
-  if (rate !== undefined && Object(rate) !== rate) throw invalidOption('rate', rate, '{ calls, perMs }')
-  if (rate !== undefined) checkOptionNames('rate', rate, ['calls', 'perMs'])
   return {
     ...(concurrency !== Infinity && { concurrency: checkedCount('concurrency', concurrency) }),
     ...(perGroup !== Infinity && { perGroup: checkedCount('perGroup', perGroup) }),
-    ...(rate && {
-      rate: { calls: checkedCount('rate.calls', rate.calls), perMs: checkedCount('rate.perMs', rate.perMs) },
-    }),
+    ...(rate !== undefined && { rate: checkedRate('rate', rate) }),
+    ...(ratePerGroup !== undefined && { ratePerGroup: checkedRate('ratePerGroup', ratePerGroup) }),
     ...(keepSlot === true && { keepSlot }),
   }
+}
+
+function checkedRate(name: string, rate: Rate): Rate {
+  if (Object(rate) !== rate) throw invalidOption(name, rate, '{ calls, perMs }')
+  checkOptionNames(name, rate, ['calls', 'perMs'])
+  return { calls: checkedCount(`${name}.calls`, rate.calls), perMs: checkedCount(`${name}.perMs`, rate.perMs) }
 }
 
 function checkedCount(name: string, count: number): number {

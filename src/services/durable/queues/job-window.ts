@@ -12,7 +12,7 @@ import { compareCodePoints } from '../../../base/text.ts'
 import { beyond, quotedAt, type ReadyJob } from './rows.ts'
 
 export interface WindowBounds {
-  /** Not counting groups at their limit, of which there are no more than running jobs. */
+  /** Not counting groups at their limit, of which there are no more than running jobs and paused groups. */
   readonly groupsMax: number
   /** A group gets its share of these when it is read, within the next two bounds. */
   readonly jobsShared: number

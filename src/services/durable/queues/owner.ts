@@ -11,13 +11,14 @@ import type { Signal } from '../../../base/signal.ts'
 import { attempt } from '../../../base/thrown.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Owned } from '../../../kernel/ownership.ts'
-import { timerMsMax } from '../../../kernel/sleep.ts'
+import { sleep, timerMsMax } from '../../../kernel/sleep.ts'
 import { type Operation, type WatchBatch } from '../../../platform/engine.ts'
 import { DueIndex } from '../../../store/due-index.ts'
 import { pause } from '../../../store/retry.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import {
   afterMemberLoss,
+  delayedState,
   type KnownRunner,
   readRun,
   runnerKeyOf,
@@ -30,7 +31,8 @@ import {
 } from '../runs/client.ts'
 import { type Batch, endOfBatch, jobKeyOf, queuePrefixOf } from '../runs/queue-rows.ts'
 import type { Read } from './job-window.ts'
-import { QueueState } from './queue-state.ts'
+import { forgetGroupStarts, GroupRates } from './group-rates.ts'
+import { QueueState, ungrouped } from './queue-state.ts'
 import { nextStartAtMs, onOtherClock, type Starts, startsLeft, withStarts } from './rate.ts'
 import {
   beyond,
@@ -52,6 +54,9 @@ const runnerJobsMax = 1_024
 const restMs = 250
 /** The watch is not read further while this many changes wait for the loop. */
 const backlogChangesMax = 8_192
+/** With a rate for each group, every job may cost a read, so a plan looks at this many before they are handed out. */
+const ratedJobsPerPlanMax = 256
+const groupSweepMsMin = 60_000
 const empty = new Uint8Array(0)
 
 interface NewBatch {
@@ -125,6 +130,8 @@ class Owner {
   readonly #restsUntilMs = new Map<Address, number>()
   /** The runs that keep a slot, and whose own rows are watched for their end. */
   readonly #awaited = new Set<string>()
+  readonly #groupRates: GroupRates
+  #isSweeping = false
   #backlogChanges = 0
   #starts: Starts
   #batchesMade = 0
@@ -137,6 +144,7 @@ class Owner {
     this.#parts = parts
     this.#state = state
     this.#starts = starts
+    this.#groupRates = new GroupRates(parts.member, parts.id)
   }
 
   async run(): Promise<void> {
@@ -178,6 +186,7 @@ class Owner {
       if (refused.length > 0) await repairJobRows(this.#parts.member.engine, refused)
       if (this.#state.leftKept.length > 0) await this.#releaseFinished()
       if (this.#state.released.length > 0) await this.#deleteReleased()
+      if (this.#state.limits.ratePerGroup !== undefined && !this.#isSweeping) void this.#sweepGroupStarts()
       await this.#takeBackLost()
       const nowMs = this.#parts.member.clock.now()
       const batches = await this.#plan(nowMs)
@@ -199,7 +208,9 @@ class Owner {
     const { clock } = this.#parts.member
     const { rate } = this.#state.limits
     const isSpent = rate !== undefined && startsLeft(this.#starts, rate, plannedAtMs) === 0
-    const untilMs = isSpent ? nextStartAtMs(this.#starts, rate, plannedAtMs) : Math.min(...this.#restsUntilMs.values())
+    const untilMs = isSpent
+      ? nextStartAtMs(this.#starts, rate, plannedAtMs)
+      : Math.min(this.#state.resumesAtMs, ...this.#restsUntilMs.values())
     const waitMs = Math.min(timerMsMax, Math.max(1, Math.ceil(untilMs - clock.now())))
     const cancel = untilMs === Infinity ? undefined : clock.after(waitMs, this.#onNews, { background: true })
     await new Promise<void>((resolve) => (this.#wakeLoop = resolve))
@@ -208,16 +219,31 @@ class Owner {
 
   async #plan(nowMs: number): Promise<readonly NewBatch[]> {
     const state = this.#state
-    const { rate } = state.limits
+    const { rate, ratePerGroup } = state.limits
+    state.resumeGroups(nowMs)
+    const postponed: (readonly [ReadyJob, number])[] = []
+    let ratedCount = 0
     const takers = this.#takers(nowMs)
     const canRun = (module: string): boolean => takers.some((taker) => this.#roomOf(taker, module) > 0)
     const batches: NewBatch[] = []
     for (let left = rate === undefined ? Infinity : startsLeft(this.#starts, rate, nowMs); left > 0; ) {
+      if (ratedCount === ratedJobsPerPlanMax) {
+        this.#hasNews = true
+        break
+      }
       const work = state.next(canRun)
       if (work === undefined) break
       if (work.kind === 'reads') {
         await this.#read(work.reads)
         continue
+      }
+      if (ratePerGroup !== undefined && state.groupOf(work.job) !== ungrouped) {
+        ratedCount++
+        const untilMs = await this.#groupRates.take(state.groupOf(work.job), ratePerGroup, nowMs)
+        if (untilMs !== undefined) {
+          if (!state.pauseGroupOf(work.job, untilMs)) postponed.push([work.job, untilMs])
+          continue
+        }
       }
       const batch = this.#batchFor(work.module, takers)
       if (batch.jobs.push(work.job) === 1) batches.push(batch)
@@ -226,7 +252,34 @@ class Owner {
       if (kept !== undefined) batch.kept.push(kept)
       left--
     }
+    if (postponed.length > 0) await Promise.all(postponed.map(([job, untilMs]) => this.#postpone(job, untilMs)))
+    if (ratePerGroup !== undefined && batches.length === 0) this.#groupRates.onHandedOut([], ratePerGroup)
     return batches
+  }
+
+  /** The job of a group that has used up its rate waits in the engine if there is no room for the group in memory. */
+  async #postpone(job: ReadyJob, untilMs: number): Promise<void> {
+    const { engine, clock } = this.#parts.member
+    const run = await readRun(engine, runOfJobKey(job.key)).catch(unlessUnreadable)
+    if (run === undefined || jobKeyOf(run.key, run.row) !== job.key)
+      return void (await repairJobRows(engine, [job.key]))
+    const state = delayedState(run.row, clock.wallMs() + Math.max(0, untilMs - clock.now()))
+    if ((await engine.transact(updateOf(run, { state }))).succeeded) return
+    this.#state.giveBack(job)
+    this.#hasNews = true
+  }
+
+  /** Goes on until the queue has no rate for its groups, and their rows are gone. */
+  async #sweepGroupStarts(): Promise<void> {
+    const { member, id, signal } = this.#parts
+    this.#isSweeping = true
+    for (let perMs = Infinity; perMs > 0 && !signal.aborted; ) {
+      perMs = this.#state.limits.ratePerGroup?.perMs ?? 0
+      await forgetGroupStarts(member, id, perMs).catch(ignoreCardumenError)
+      const pauseMs = Math.min(timerMsMax, Math.max(perMs, groupSweepMsMin))
+      if (perMs > 0) await sleep(member.clock, pauseMs, signal, { background: true }).catch(() => undefined)
+    }
+    this.#isSweeping = false
   }
 
   async #read(reads: readonly Read[]): Promise<void> {
@@ -282,7 +335,8 @@ class Owner {
       id,
       signal,
     } = this.#parts
-    const { rate } = this.#state.limits
+    const { rate, ratePerGroup } = this.#state.limits
+    const groupsOf = ({ jobs }: NewBatch): string[] => jobs.map((job) => this.#state.groupOf(job))
     const startsWith = (some: readonly NewBatch[]): Starts =>
       rate === undefined
         ? []
@@ -294,7 +348,14 @@ class Owner {
           )
     const value = rate && encodeRow(onOtherClock(startsWith(batches), clock.now(), clock.wallMs()))
     const also: Operation[] = value === undefined ? [] : [{ kind: 'put', key: settingKeyOf(id, 'starts'), value }]
-    const written = await Promise.all(batches.map((batch) => this.#write(batch, also)))
+    const writesWith = (batch: NewBatch): readonly Operation[] =>
+      ratePerGroup === undefined ? also : [...also, ...this.#groupRates.writesOf(groupsOf(batch), ratePerGroup)]
+    const written = await Promise.all(batches.map((batch) => this.#write(batch, writesWith(batch))))
+    if (ratePerGroup !== undefined) {
+      this.#groupRates.onHandedOut(batches.filter((_, index) => written[index]).flatMap(groupsOf), ratePerGroup)
+      // A group may have been paused for starts that did not take place.
+      if (written.includes(false)) this.#state.resumeGroups(Infinity)
+    }
     this.#starts = startsWith(batches.filter((_, index) => written[index]))
     this.#rotation++
     // A job that is retried, or began before slots were kept, may have descendants in the windows.

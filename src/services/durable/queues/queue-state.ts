@@ -16,7 +16,8 @@ import { JobWindow, type Line, type Read, type WindowBounds, windowBounds } from
 import { KeptSlots } from './kept-slots.ts'
 import { keptKeyOf, quotedAt, type ReadyJob, runOfJobKey, settingKeyOf, unfinishedStates } from './rows.ts'
 
-const ungrouped = JSON.stringify(noGroup)
+export const ungrouped = JSON.stringify(noGroup)
+const spentGroupsPerWindowGroup = 4
 
 interface Source {
   readonly module: string
@@ -48,6 +49,8 @@ export class QueueState {
   readonly #slots = new Map<string, { readonly group: string; readonly batch: Map<string, ReadyJob> | undefined }>()
   readonly #slotsOfGroup = new Map<string, number>()
   readonly #kept = new KeptSlots()
+  /** The groups that have used up their rate, and until when. */
+  readonly #spentUntilMs = new Map<string, number>()
   #revision: Revision
   #isPaused = false
 
@@ -96,6 +99,7 @@ export class QueueState {
       else this.#free(key)
     } else if (key === settingKeyOf(this.#id, 'limits')) {
       this.limits = isPut ? decodeRow(change) : {}
+      this.resumeGroups(Infinity)
       for (const group of [...this.#slotsOfGroup.keys(), ...this.#kept.groups()]) this.#onGroupFree(group)
     } else if (key === settingKeyOf(this.#id, 'paused')) this.#isPaused = isPut
   }
@@ -160,6 +164,36 @@ export class QueueState {
     }
   }
 
+  /** Takes back a job from `next`, and passes over its group until then. False if too many groups wait like that already. */
+  pauseGroupOf(job: ReadyJob, untilMs: number): boolean {
+    if (this.#spentUntilMs.size >= spentGroupsPerWindowGroup * this.#bounds.groupsMax) return false
+    this.#spentUntilMs.set(this.groupOf(job), untilMs)
+    this.giveBack(job)
+    return true
+  }
+
+  giveBack(job: ReadyJob): void {
+    this.#addReady(job)
+  }
+
+  /** Ends the pauses that are over by this time. */
+  resumeGroups(nowMs: number): void {
+    for (const [group, untilMs] of this.#spentUntilMs) {
+      if (untilMs > nowMs) continue
+      this.#spentUntilMs.delete(group)
+      this.#onGroupFree(group)
+    }
+  }
+
+  /** When the first pause of a group ends. */
+  get resumesAtMs(): number {
+    return Math.min(...this.#spentUntilMs.values())
+  }
+
+  groupOf({ key }: ReadyJob): string {
+    return this.windowOf(key).groupOf(key)
+  }
+
   /** Its remaining jobs go back to their positions. */
   endBatch(mark: string): void {
     for (const job of this.batches.get(mark)?.values() ?? []) {
@@ -205,6 +239,7 @@ export class QueueState {
     this.#runsAtLimit(group) || (group !== ungrouped && this.#kept.countOf(group) >= (this.limits.perGroup ?? Infinity))
 
   #runsAtLimit(group: string): boolean {
+    if (this.#spentUntilMs.has(group)) return true
     return group !== ungrouped && (this.#slotsOfGroup.get(group) ?? 0) >= (this.limits.perGroup ?? Infinity)
   }
 

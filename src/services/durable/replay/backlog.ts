@@ -9,7 +9,7 @@ import type { Entry, StepEntry, StepIdentity } from '../../../platform/journal.t
 
 export type Replayable = Exclude<Entry, { kind: 'retried' | 'threw' }>
 
-interface Recorded {
+export interface Recorded {
   readonly id: string
   /** Empty for a cancellation. */
   readonly name: string
@@ -116,14 +116,15 @@ export function isCoveredByRetry(journal: readonly Entry[], step: StepIdentity):
 }
 
 /** Leaves out the failures and cancellations that have been retried. */
-function recordsInForce(journal: readonly Entry[]): Recorded[] {
+export function recordsInForce(journal: readonly Entry[]): Recorded[] {
   let records: Recorded[] = []
-  let thrownId: string | undefined
+  let thrownIds: string[] = []
   for (const [position, entry] of journal.entries()) {
-    if (entry.kind === 'threw') thrownId = idOf(entry)
+    if (entry.kind === 'threw') thrownIds.push(idOf(entry))
     else if (entry.kind === 'retried') {
-      records = afterRetry(records, thrownId ?? cancellationId, entry.skipsUnasked === true)
-      thrownId = undefined
+      for (const id of thrownIds.length > 0 ? thrownIds : [cancellationId])
+        records = afterRetry(records, id, entry.skipsUnasked === true)
+      thrownIds = []
     } else {
       const [id, name] = entry.kind === 'cancelled' ? [cancellationId, ''] : [idOf(entry), entry.name]
       records.push({ id, name, entry, position, isOptional: false, isTaken: false })

@@ -23,6 +23,8 @@ import {
   type StepRequest,
   stepKey,
 } from './step-requests.ts'
+import { retryAdviceOf } from './retry-errors.ts'
+import { parseToken, type Token } from './token-text.ts'
 import type { StepErrors } from './step-errors.ts'
 import type { StepContext } from './step.ts'
 import type { System } from '../../system.ts'
@@ -292,16 +294,18 @@ export class LiveSteps {
         new BodyContext(stepKey(this.#key, step.identity, this.#generation), attempt, activity, this.#context.system),
       )
       activity.hasReturned = this.#stop(step, activity)
-      if (activity.hasReturned) this.#succeed(step, result, { attempt })
+      if (activity.hasReturned)
+        this.#succeed(step, result, request.isToken ? { attempt, token: parseToken(result)?.id ?? '' } : { attempt })
     } catch (error) {
       if (this.#stop(step, activity)) this.#onAttemptFailed(step, request, attempt, error)
     }
   }
 
   #onAttemptFailed(step: PendingStep, request: BodyRequest, attempt: number, error: unknown): void {
-    if (attempt >= request.attempts) return this.#fail(step, error, { attempt })
     const atMs = this.#context.clock.wallMs()
-    const untilMs = Math.ceil(atMs + request.pauseMsAfter(attempt))
+    const advice = retryAdviceOf(error, atMs)
+    if (attempt >= request.attempts || advice === 'never') return this.#fail(step, error, { attempt })
+    const untilMs = Math.ceil(atMs + (advice ?? request.pauseMsAfter(attempt)))
     const value = encode(this.#context.errors.recordOf(error))
     this.#record(step, { kind: 'attempt', ...step.identity, atMs, attempt, untilMs, value })
     this.waiting.add(step)
@@ -314,15 +318,35 @@ export class LiveSteps {
       kept.isTaken = true
       return void this.#accept(step, request, kept.message)
     }
+    if (request.token !== undefined) return this.#awaitToken(step, request.token, request.timeoutMs, nowMs)
     if (step.latest === undefined) this.#begin(step, nowMs, request.timeoutMs)
     if (dueMsOf(step) > nowMs) return
     const names = [...request.schemas.keys()].join('" or "')
     this.#fail(step, new CardumenError('timed-out', `No message "${names}" came within ${request.timeoutMs} ms.`))
   }
 
-  async #accept(step: PendingStep, { schemas, isAny }: ReceiveRequest, { id, name, value }: Message): Promise<void> {
+  #awaitToken(step: PendingStep, token: Token, timeoutMs: number | undefined, nowMs: number): void {
+    if (token.runKey !== this.#key) {
+      const message = `The token of ${labelOf(step.identity)} belongs to the run "${token.runKey}". A run can wait only for its own tokens, so fork it at the step that creates the token.`
+      return this.#fail(step, new CardumenError('option-invalid', message))
+    }
+    const waitMs = Math.min(timeoutMs ?? Infinity, token.expiresAtMs - nowMs)
+    if (step.latest === undefined) this.#begin(step, nowMs, waitMs === Infinity ? undefined : waitMs)
+    if (dueMsOf(step) > nowMs) return
+    this.#fail(
+      step,
+      new CardumenError('timed-out', `The token of ${labelOf(step.identity)} was not completed in time.`),
+    )
+  }
+
+  async #accept(
+    step: PendingStep,
+    { schemas, isAny, token }: ReceiveRequest,
+    { id, name, value }: Message,
+  ): Promise<void> {
     const activity = this.#start(step)
-    const refusal = { code: 'input-refused', executed: 'no', subject: `send("${name}")` } as const
+    const subject = token === undefined ? `send("${name}")` : `The answer to "${step.identity.name}"`
+    const refusal = { code: 'input-refused', executed: 'no', subject } as const
     try {
       await checked(schemas.get(name), decode(value), refusal, (accepted) => {
         if (this.#stop(step, activity))
@@ -415,7 +439,7 @@ export class LiveSteps {
   }
 }
 
-type Details = Partial<Pick<Outcome, 'attempt' | 'arrival'>>
+type Details = Partial<Pick<Outcome, 'attempt' | 'arrival' | 'token'>>
 
 /** When a waiting step can continue without an arrival. A body that only waits for a commit is due already. */
 export function dueMsOf({ latest, request }: PendingStep): number {

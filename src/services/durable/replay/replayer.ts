@@ -12,10 +12,12 @@
  * and children that were cancelled have ended.
  */
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { randomBytes } from '@noble/hashes/utils.js'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
 import { messageOf, textOf } from '../../../base/thrown.ts'
 import type { Cancel, Clock } from '../../../platform/clock.ts'
+import type { Crypto } from '../../../platform/crypto.ts'
 import { overtimeMs } from '../../../platform/running-job.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
 import { Backlog, idOf, isCoveredByRetry } from './backlog.ts'
@@ -38,6 +40,8 @@ import {
 } from '../../../platform/execution-messages.ts'
 import { OutputWriter, type Position } from './output-writer.ts'
 import { hasLost, isInDoubt, Lineage, mayBeRaced, mayHaveLost, unwatched } from './races.ts'
+import { retryAdviceOf } from './retry-errors.ts'
+import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
 import { type KnownClasses, StepErrors } from './step-errors.ts'
 import { type Call, labelOf, stepOver, type StepRequest } from './step-requests.ts'
 import { sharedByCopies, type Step, type StepContext, stepOutputKey, stepScopeKey } from './step.ts'
@@ -58,6 +62,8 @@ export interface ReplayThread extends KnownClasses {
   readonly clock: Clock
   /** What the bodies of steps get. */
   readonly system: System
+  /** For the secrets of tokens. Default: the host's Web Crypto. */
+  readonly crypto?: Pick<Crypto, 'randomBytes'>
   readonly warmRuns?: WarmRuns<Replayer>
   /** The span of this execution. */
   readonly traceContext?: TraceContext | undefined
@@ -114,6 +120,7 @@ export class Replayer {
   #failedLate: StepIdentity[] | undefined
   #cancelTimer: Cancel | undefined
   #onceSteps: WeakSet<StepIdentity> | undefined
+  #askedCount = 0
   #isUnclaimed = false
   #isJobAborted = false
   #isCalled = false
@@ -153,6 +160,9 @@ export class Replayer {
       run: { key: history.key, attempt: history.attempt ?? 1 },
       ask: (name, request) => this.#ask(name, request),
       log: (...values) => this.output.print('log', values.map(textOf).join(' '), undefined),
+      askedCount: () => this.#askedCount,
+      onFailedTogether: (first, others) => this.#errors.onFailedTogether(first, others),
+      drawToken: (lifeMs) => this.#drawToken(lifeMs),
       continueAs: (continuation) => this.#onReturned({ continuation }),
       exportNameOf: (target) => this.#thread.exportNameOf(target),
       encode: (value, subject) => this.#live.encode(value, () => subject, 'no'),
@@ -262,6 +272,11 @@ export class Replayer {
     if (typeof position === 'string' || position.type !== 'step') this.#output?.onBegin(position)
   }
 
+  #drawToken(lifeMs: number): string {
+    const { clock, crypto = { randomBytes } } = this.#thread
+    return tokenTextOf(this.#history.key, clock.wallMs() + lifeMs, crypto.randomBytes(tokenSecretBytes))
+  }
+
   #onReturned(returned: Returned): void {
     this.#returned ??= returned
     this.#turnSoon()
@@ -270,6 +285,7 @@ export class Replayer {
   #ask(name: string, request: StepRequest): Promise<unknown> {
     const occurrence = this.#occurrences.get(name) ?? 0
     this.#occurrences.set(name, occurrence + 1)
+    this.#askedCount++
     const identity = { type: request.type, name, occurrence }
     if (request.type === 'step' && request.once) (this.#onceSteps ??= new WeakSet()).add(identity)
     if (this.#cleanup?.names.has(stemOf(name)) === true) this.#onRepeated(this.#cleanup, identity)
@@ -648,7 +664,8 @@ export class Replayer {
     const isOnlyReplayed = this.#writer.length === this.#inheritedLength
     const cause = this.#errors.stepThatCaused(error)
     const step = cause ?? this.#justFailed
-    if (step !== undefined) this.#writer.append({ kind: 'threw', ...step, atMs })
+    for (const each of step === undefined ? [] : [...this.#errors.companionsOf(step), step])
+      this.#writer.append({ kind: 'threw', ...each, atMs })
     if (isOnlyReplayed && cause !== undefined && isCoveredByRetry(journal, cause)) {
       this.#writer.append({ kind: 'retried', atMs })
       return this.#suspend(0)
@@ -658,8 +675,11 @@ export class Replayer {
       new CardumenError('handler-failed', message, { executed: 'yes', cause: this.#errors.recordOf(error) }),
     )
     // Repeating a call would retry its run, whatever step that failed at.
-    const mayRepeat = step === undefined || (step.type !== 'call' && this.#onceSteps?.has(step) !== true)
-    this.#end({ kind: 'failed', entries: this.#writer.takeUnsent(), value, mayRepeat })
+    const isRepeatable = step === undefined || (step.type !== 'call' && this.#onceSteps?.has(step) !== true)
+    const advice = retryAdviceOf(error, atMs)
+    const mayRepeat = isRepeatable && advice !== 'never'
+    const pause = typeof advice === 'number' ? { pauseMs: advice } : {}
+    this.#end({ kind: 'failed', entries: this.#writer.takeUnsent(), value, mayRepeat, ...pause })
   }
 
   #diverge(unasked: StepIdentity): void {

@@ -11,12 +11,14 @@ import { errorNotes } from '../../../base/codec/tagged.ts'
 import { asError, attempt, fieldOf, isError } from '../../../base/thrown.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
 import { copyOfThrown, defineField, type Path } from './error-copy.ts'
+import { retryErrorClasses, retryErrorNameOf } from './retry-errors.ts'
 
 const causesMax = 8
 /** `fetch` throws it, and the codec does not know it. No export has this name. */
 const domExceptionName = 'globalThis.DOMException'
 // oxlint-disable-next-line no-restricted-globals -- only the prototype of this class is used
 const { DOMException: domException } = globalThis as { DOMException?: unknown }
+const builtInClasses = new Map<string, unknown>([[domExceptionName, domException], ...retryErrorClasses])
 
 /** The classes that a function can recognise, by names that are the same in every execution. */
 export interface KnownClasses {
@@ -43,6 +45,7 @@ export class StepErrors {
   readonly #known: KnownClasses
   #stepOfObject: WeakMap<object, StepIdentity> | undefined
   #stepOfPrimitive: Map<unknown, StepIdentity> | undefined
+  #companions: WeakMap<StepIdentity, readonly StepIdentity[]> | undefined
 
   constructor(known: KnownClasses) {
     this.#known = known
@@ -53,7 +56,7 @@ export class StepErrors {
     const { copy, originals } = copyOfThrown(thrown)
     const names = new Map<unknown, string | undefined>([[domException, domExceptionName]])
     for (const each of new Set(originals.flatMap(({ classes }) => classes)))
-      if (!names.has(each)) names.set(each, this.#known.exportNameOf(each))
+      if (!names.has(each)) names.set(each, retryErrorNameOf(each) ?? this.#known.exportNameOf(each))
     const marks = originals
       .map((original) => ({ ...original, classes: original.classes.flatMap((each) => names.get(each) ?? []) }))
       .filter(({ classes, hidden, isHeaders }) => classes.length > 0 || hidden.length > 0 || isHeaders)
@@ -82,6 +85,17 @@ export class StepErrors {
     return step ?? (cause === undefined || depth + 1 === causesMax ? undefined : this.stepThatCaused(cause, depth + 1))
   }
 
+  /** The steps that threw `others` are repeated whenever a retry repeats the one that threw `first`. */
+  onFailedTogether(first: unknown, others: readonly unknown[]): void {
+    const step = this.stepThatCaused(first)
+    const companions = others.flatMap((other) => this.stepThatCaused(other) ?? [])
+    if (step !== undefined) (this.#companions ??= new WeakMap()).set(step, companions)
+  }
+
+  companionsOf(step: StepIdentity): readonly StepIdentity[] {
+    return this.#companions?.get(step) ?? []
+  }
+
   #revived(record: Error): unknown {
     const bytes = errorNotes.get(record)
     if (bytes === undefined) return record
@@ -102,7 +116,7 @@ export class StepErrors {
     for (const key of hidden) if (Object.hasOwn(part, key)) defineField(part, key, fieldOf(part, key), false)
     if (isHeaders) addHeaderMethods(part)
     const prototype = classes
-      .map((name) => (name === domExceptionName ? domException : attempt(() => this.#known.exportNamed(name))))
+      .map((name) => builtInClasses.get(name) ?? attempt(() => this.#known.exportNamed(name)))
       .map((each) => (typeof each === 'function' ? fieldOf(each, 'prototype') : undefined))
       .find(isObject)
     if (prototype !== undefined) Object.setPrototypeOf(part, prototype)

@@ -19,7 +19,9 @@ import {
 } from '../../../platform/job-options.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
 import { workTargetOf } from '../../../platform/work-targets.ts'
-import type { ChildOptions, CurrentRun, ReceiveOptions, Step, StepContext, StepOptions } from './step.ts'
+import type { ChildOptions, CurrentRun, ReceiveOptions, Step, StepContext, StepOptions, TokenOptions } from './step.ts'
+import { type Mapper, mapSteps } from './step-map.ts'
+import { parseToken, type Token } from './token-text.ts'
 
 const nameLengthMax = 256
 /** The usual limit for idempotency keys. */
@@ -31,6 +33,8 @@ export interface BodyRequest {
   readonly attempts: number
   readonly timeoutMs: number | undefined
   readonly once: boolean
+  /** Its result is a token. */
+  readonly isToken?: true
   readonly cancellable: boolean
   pauseMsAfter(attempt: number): number
 }
@@ -41,6 +45,8 @@ export interface ReceiveRequest {
   readonly schemas: ReadonlyMap<string, StandardSchemaV1>
   /** The result names the message. */
   readonly isAny: boolean
+  /** Set if the message is the answer to this token. */
+  readonly token?: Token
   readonly timeoutMs: number | undefined
 }
 
@@ -68,6 +74,10 @@ export interface StepTaker {
   ask(name: string, request: StepRequest): Promise<unknown>
   log(this: void, ...values: readonly unknown[]): void
   continueAs(call: Call): void
+  askedCount(): number
+  onFailedTogether(this: void, first: unknown, others: readonly unknown[]): void
+  /** `lifeMs` may be Infinity. */
+  drawToken(lifeMs: number): string
   exportNameOf(target: unknown): string | undefined
   encode(value: unknown, subject: string): Uint8Array
 }
@@ -103,12 +113,20 @@ export function stepOver(taker: StepTaker): Step {
         }))
     return { call: child('call'), start: child('start') }
   }
+  const map: Step['map'] = (name, items, body, options) =>
+    mapSteps(mapperOf(name, step, taker), name, items, body, options ?? {}) as Promise<never>
+  const createToken: Step['createToken'] = (name, options) => ask(name, () => tokenRequest(name, options ?? {}, taker))
+  const waitForToken: Step['waitForToken'] = (name, token, schema, options) =>
+    ask(name, () => tokenWaitRequest(name, token, schema, options ?? {}))
   // V8 takes a function literal that is assigned to a property for long-lived, and would keep each execution with it.
   step.log = taker.log
   step.sleep = sleep
   step.receive = receive
   step.receiveAny = receiveAny
   step.continueAs = continueAs
+  step.map = map
+  step.createToken = createToken
+  step.waitForToken = waitForToken
   step.call = call
   step.start = start
   step.with = withOptions
@@ -156,6 +174,38 @@ function bodyRequest(name: string, body: BodyRequest['body'], options: StepOptio
     timeoutMs,
     pauseMsAfter: (attempt) => pauseMsAfter(retries, attempt),
   }
+}
+
+function mapperOf(name: string, step: Step, taker: StepTaker): Mapper {
+  return {
+    askedCount: taker.askedCount(),
+    invalid: refusalOf(name),
+    check(lastName, options) {
+      for (const each of [name, lastName]) checkName(each)
+      bodyRequest(name, () => undefined, options)
+    },
+    step,
+    onFailedTogether: taker.onFailedTogether,
+  }
+}
+
+function tokenRequest(name: string, options: TokenOptions, taker: StepTaker): BodyRequest {
+  const invalid = refusalOf(name)
+  checkOptions(options, ['expiresInMs'], invalid)
+  const { expiresInMs = Infinity } = options
+  if (expiresInMs !== Infinity) checkDelay('expiresInMs', expiresInMs, invalid)
+  return { ...bodyRequest(name, () => taker.drawToken(expiresInMs), {}), isToken: true }
+}
+
+function tokenWaitRequest(
+  name: string,
+  text: string,
+  schema: StandardSchemaV1,
+  options: ReceiveOptions,
+): ReceiveRequest {
+  const token = parseToken(text)
+  if (token === undefined) throw refusalOf(name)('The token', 'not valid', 'the result of step.createToken')
+  return { ...receiveRequest(name, new Map([[token.messageName, schema]]), false, options), token }
 }
 
 /** A negative duration is a time that has passed. */

@@ -36,6 +36,18 @@ export interface StepOptions {
   readonly cancellable?: boolean | undefined
 }
 
+/** The options of `step.map`. Those of a step apply to each item. */
+export interface StepMapOptions extends StepOptions {
+  /** How many items are under way at the same time: 1 to 1,000. Default 10. */
+  readonly concurrency?: number | undefined
+}
+
+/** The options of `step.createToken`. */
+export interface TokenOptions {
+  /** After this time the token is refused, and the wait for it throws `timed-out`. Default: it lasts as long as its run. */
+  readonly expiresInMs?: number | undefined
+}
+
 /** The options of `step.receive`. */
 export interface ReceiveOptions {
   /** Without a message in this time, the step throws `timed-out`. */
@@ -78,6 +90,25 @@ export interface Step {
     schemas: Schemas,
     options?: ReceiveOptions,
   ): Promise<Received<Schemas>>
+  /**
+   * Runs `body` for each item, as the steps `name.0`, `name.1` and so on, and returns the results in the order of the items.
+   * When one fails, no more begin; those under way finish, and then the first error is thrown.
+   */
+  map<Item, Result>(
+    name: string,
+    items: Iterable<Item>,
+    body: (item: Item, context: StepContext, index: number) => Result,
+    options?: StepMapOptions,
+  ): Promise<Awaited<Result>[]>
+  /** Returns a secret text for a URL, with which `runs.completeToken` or `tokenHandler` answers this run once. */
+  createToken(name: string, options?: TokenOptions): Promise<string>
+  /** Returns the answer to a token of this run, also one that came earlier. Otherwise it is like `receive`. */
+  waitForToken<Value>(
+    name: string,
+    token: string,
+    schema: StandardSchemaV1<unknown, Value>,
+    options?: ReceiveOptions,
+  ): Promise<Value>
   /** Starts a run of a function that this run's module exports, and returns its result. */
   call<Args extends readonly unknown[], Result>(
     name: string,

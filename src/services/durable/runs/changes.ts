@@ -23,6 +23,7 @@ import {
   type RunSpec,
   type StoredRun,
   type StoredState,
+  tagKeysOf,
 } from './rows.ts'
 
 export interface RunChange {
@@ -75,6 +76,11 @@ export function isSameCall(left: RunSpec, right: RunSpec): boolean {
 /** Writes a run's row and keeps its index rows in step. */
 export function writesOf(key: string, before: RunRow | undefined, after: RunRow): Operation[] {
   const writes: Operation[] = [{ kind: 'put', key: runKeyOf(key), value: encodeRun(after) }]
+  if (before?.tags !== after.tags) {
+    const [had, has] = [tagKeysOf(key, before), tagKeysOf(key, after)]
+    for (const each of had) if (!has.includes(each)) writes.push({ kind: 'delete', key: each })
+    for (const each of has) if (!had.includes(each)) writes.push({ kind: 'put', key: each, value: empty })
+  }
   if (before?.state === after.state) return writes
   const [left, entered] = [before && jobKeyOf(key, before), jobKeyOf(key, after)]
   if (left !== undefined && left !== entered) writes.push({ kind: 'delete', key: left })

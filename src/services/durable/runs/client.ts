@@ -5,10 +5,11 @@
  * through a member that can execute the run, which saves a commit and two watches. Its errors are ignored, because
  * the engine has the answer.
  */
-import { CardumenError, ignoreCardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, ignoreCardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
 import { showCallSite } from '../../../base/call-site.ts'
 import { decode } from '../../../base/codec/codec.ts'
-import { checkOneOf, warnOfUnknownOptions } from '../../../base/options.ts'
+import { checkCount, checkOneOf, checkOptionNames, warnOfUnknownOptions } from '../../../base/options.ts'
+import { tagCharactersMax } from '../../../platform/job-options.ts'
 import { runSpan, type Span, within } from '../../../platform/tracer.ts'
 import { workNameOf } from '../../../platform/work-targets.ts'
 import type { RemoteTarget } from '../../compute/client.ts'
@@ -17,8 +18,20 @@ import { firstRow, startOf } from './changes.ts'
 import { removeDamagedRun } from './damaged-rows.ts'
 import { Endings, type FinalState } from './endings.ts'
 import { Enqueuer } from './enqueuer.ts'
-import { storeMessage } from './messages.ts'
-import { checkText, encodeAs, type Request, request, warnOfRequestOptions } from '../../../store/request.ts'
+import { forkRun } from './fork.ts'
+import { type Message, storeMessage } from './messages.ts'
+import { startWithMessage } from './start-with-message.ts'
+import { completeToken } from './tokens.ts'
+import { startTriggered, type Trigger, triggerOf } from './triggers.ts'
+import { parseToken, tokenRefusal } from '../replay/token-text.ts'
+import {
+  checkText,
+  encodeAs,
+  type Request,
+  request,
+  warnOfRequestOptions,
+  type WriteGuard,
+} from '../../../store/request.ts'
 import {
   existingRun,
   hasEnded,
@@ -26,18 +39,18 @@ import {
   isUnreadable,
   runKeyOf,
   runOf,
-  runPrefix,
   type RunRow,
   stoppedRun,
   type StoredRun,
 } from './rows.ts'
 import { type FirstOwner, type Runners, takesQueue } from './runners.ts'
-import { type PlannedStart, type Started, type StartParts, Starts } from './starts.ts'
+import { checkNewKey, type PlannedStart, type Started, type StartParts, Starts } from './starts.ts'
 import { cancelRun, retryRun } from './cancel-and-retry.ts'
-import { describeRun, storedProblemOf, summariesOf } from './inspect.ts'
+import { describeRun, pageOfRuns, type RunPage, storedProblemOf, summariesOf } from './inspect.ts'
 import type { StuckWarnings } from './stuck-warnings.ts'
 import type {
   EventsOptions,
+  ForkOptions,
   RetryOptions,
   RunCallOptions,
   RunEvent,
@@ -47,6 +60,8 @@ import type {
   RunSummary,
   SendOptions,
   StartedRun,
+  StartMessage,
+  StartOptions,
 } from '../types.ts'
 import { runStates } from '../types.ts'
 
@@ -66,7 +81,6 @@ export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
 const nameCharactersMax = 256
 /** Half of the calls that can be in flight to one member, so that waiting for results holds up no other call. */
 const outcomeCallsMax = 512
-const runsPerPage = 200
 
 export interface DurableParts extends StartParts {
   readonly runners: Runners
@@ -82,7 +96,7 @@ export class DurableClient implements Runs {
   readonly #enqueuer: Enqueuer
   readonly #parts: DurableParts
   readonly #endings: Endings
-  /** The last message that is being sent to each run. The next one waits for it, so that they keep their order. */
+  /** The last message that is being sent to each run, or trigger of each key. The next one waits for it, so that they keep their order. */
   readonly #sending = new Map<string, Promise<unknown>>()
   #outcomeCalls = 0
 
@@ -100,9 +114,43 @@ export class DurableClient implements Runs {
 
   async #start(target: RemoteTarget, args: readonly unknown[], span?: Span): Promise<StartedRun> {
     const plan = this.starts.planOf(target, args)
+    const options: StartOptions & RunCallOptions = target.options
+    const trigger = triggerOf(options)
+    if (trigger !== undefined) return await this.#trigger(plan, trigger, span)
     span?.set('cardumen.run.key', plan.key)
-    const { isNew, runId, firstOwner } = isJob(plan.settings) ? await this.#enqueue(plan) : await this.#startNow(plan)
+    // The short cut through a member knows nothing of tags.
+    const isStoredFirst = isJob(plan.settings) || plan.settings.tags !== undefined
+    const { isNew, runId, firstOwner } = await (options.message !== undefined
+      ? this.#startWith(plan, options.message)
+      : isStoredFirst
+        ? this.#enqueue(plan)
+        : this.#startNow(plan))
     return Object.assign(this.#handleOf(plan.key, firstOwner, runId), { isNew })
+  }
+
+  async #trigger(plan: PlannedStart, trigger: Trigger, span: Span | undefined): Promise<StartedRun> {
+    const { signal, timeoutMs, url, functionName } = plan
+    const asked = { subject: `${trigger.kind} ${JSON.stringify(trigger.key)}`, signal, timeoutMs }
+    // No key of a run begins with "/".
+    const key = await this.#inOrder(`/${url} ${functionName} ${trigger.key}`, asked, (progress) =>
+      startTriggered({ ...this.#parts, starts: this.starts }, plan, trigger, progress),
+    )
+    span?.set('cardumen.run.key', key)
+    return Object.assign(this.#handleOf(key, undefined), { isNew: key === plan.key })
+  }
+
+  #startWith(plan: PlannedStart, given: StartMessage): Promise<StartedOn> {
+    if (Object(given) !== given) throw invalidOption('message', given, '{ name, value }')
+    checkOptionNames('message', given, ['name', 'value', 'key'])
+    if (plan.isKeyDrawn || plan.replace?.includes('pending') === true)
+      throw new CardumenError(
+        'option-invalid',
+        'The option "message" needs the option "key", and replaces no pending run.',
+      )
+    const message = this.#messageOf(given)
+    return this.#inOrder(plan.key, about('start', plan.key, plan), (progress) =>
+      startWithMessage({ ...this.#parts, starts: this.starts }, plan, message, progress),
+    )
   }
 
   async #enqueue(plan: PlannedStart): Promise<StartedOn> {
@@ -139,17 +187,36 @@ export class DurableClient implements Runs {
     return this.#handleOf(key, undefined) as RunHandle<Result>
   }
 
+  async completeToken(text: string, value?: unknown, options: RunCallOptions = {}): Promise<void> {
+    warnOfRequestOptions('completeToken', options)
+    const token = parseToken(text)
+    if (token === undefined) throw tokenRefusal('callback-unknown')
+    const answer = { key: this.starts.drawKey(), bytes: encodeAs('completeToken: value', value) }
+    await request(this.#parts.member, { ...options, subject: 'complete token' }, (progress) =>
+      completeToken(this.#parts, token, answer, progress),
+    )
+  }
+
   async *list(filter: RunFilter = {}): AsyncGenerator<RunSummary> {
     const { member } = this.#parts
-    warnOfUnknownOptions('runs.list', filter, ['state', 'functionName', 'prefix', 'after', 'signal', 'timeoutMs'])
-    const { state, prefix = '' } = filter
+    warnOfUnknownOptions('runs.list', filter, [
+      'state',
+      'functionName',
+      'tag',
+      'prefix',
+      'after',
+      'signal',
+      'timeoutMs',
+    ])
+    const { state, tag } = filter
+    if (tag !== undefined) checkText('The tag', tag, tagCharactersMax)
     if (state !== undefined) checkOneOf('state', state, runStates)
-    for (let after: string | undefined = runKeyOf(filter.after ?? ''); after !== undefined; ) {
-      const range: { after: string; entriesMax: number } = { after, entriesMax: runsPerPage }
+    for (let after: string | undefined = filter.after ?? ''; after !== undefined; ) {
+      const range: RunFilter = { ...filter, after }
       const page = await request(member, { ...filter, subject: 'list of runs' }, async () => {
-        const { entries, more } = await member.engine.list(runPrefix + prefix, range)
+        const { entries, last }: RunPage = await pageOfRuns(member.engine, range)
         const summaries = await summariesOf(member.engine, entries, filter, (row) => this.problemOf(row))
-        return { summaries, last: more ? entries.at(-1)?.key : undefined }
+        return { summaries, last }
       })
       yield* page.summaries
       after = page.last
@@ -176,6 +243,7 @@ export class DurableClient implements Runs {
         readEvents(parts.member, this.#endings, key, options) as AsyncIterable<RunEvent<Value>>,
       logs: (options = {}) => readLog(parts.member, this.#endings, key, options),
       retry: (options = {}) => this.#retry(key, options),
+      fork: (step, options = {}) => this.#fork(key, step, options),
       describe: (options = {}) => {
         warnOfUnknownOptions('describe', options, ['stepsLimit', 'stepsAfter', 'signal', 'timeoutMs'])
         return request(parts.member, about('describe', key, options), () =>
@@ -224,23 +292,52 @@ export class DurableClient implements Runs {
 
   async #send(key: string, name: string, value: unknown, options: SendOptions): Promise<void> {
     warnOfUnknownOptions('send', options, ['key', 'signal', 'timeoutMs'])
+    const message = this.#messageOf({ name, value, key: options.key })
+    await this.#inOrder(key, about('send to', key, options), (progress) =>
+      storeMessage(this.#parts, key, message, progress),
+    )
+  }
+
+  #messageOf({ name, value, key }: StartMessage): Message {
     checkText('The name of the message', name, nameCharactersMax)
-    const message = { key: options.key ?? this.starts.drawKey(), name, bytes: encodeAs(`${name}: value`, value) }
+    const message = { key: key ?? this.starts.drawKey(), name, bytes: encodeAs(`${name}: value`, value) }
     checkText('The key of the message', message.key, nameCharactersMax)
+    return message
+  }
+
+  async #inOrder<Answer>(
+    key: string,
+    asked: Request,
+    write: (progress: WriteGuard) => Promise<Answer>,
+  ): Promise<Answer> {
     const earlier = this.#sending.get(key)
-    const sent = request(this.#parts.member, about('send to', key, options), async (progress) => {
+    const sent = request(this.#parts.member, asked, async (progress) => {
       await earlier
-      await storeMessage(this.#parts, key, message, progress)
+      return await write(progress)
     })
     const sending: Promise<unknown> = Promise.allSettled([earlier, sent]).then(
       () => this.#sending.get(key) === sending && this.#sending.delete(key),
     )
     this.#sending.set(key, sending)
     try {
-      await sent
+      return await sent
     } catch (error) {
       throw showCallSite(error)
     }
+  }
+
+  async #fork(source: string, step: string, options: ForkOptions): Promise<StartedRun> {
+    checkOptionNames('fork', options, ['key', 'occurrence', 'signal', 'timeoutMs'])
+    checkText('The name of the step', step, nameCharactersMax)
+    const startId = this.starts.drawKey()
+    const { key = startId, occurrence = 1 } = options
+    checkNewKey(key)
+    checkCount('occurrence', occurrence, 1)
+    const fork = { key, startId, from: { key: source, step, occurrence: occurrence - 1 } }
+    const { isNew, runId } = await request(this.#parts.member, about('fork', source, options), (progress) =>
+      forkRun(this.#parts, fork, progress),
+    )
+    return Object.assign(this.#handleOf(key, undefined, runId), { isNew })
   }
 
   #retry(key: string, options: RetryOptions): Promise<boolean> {

@@ -14,10 +14,12 @@ import {
   inboxPrefixOf,
   outcomeIdOf,
   pageKeyOf,
+  runIdOf,
   type RunRow,
   type StoredEntry,
   type StoredState,
 } from './rows.ts'
+import { tokenWriteOf } from './tokens.ts'
 import { memberLossesOf, memberLossesUnsuspected } from './trials.ts'
 
 /** The tail is written again at every step, so beyond this size it becomes a page. */
@@ -63,8 +65,8 @@ export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
     }
     part.push(entry)
     sizeBytes += bytesOf(entry)
-    if (entry.kind === 'child') operations += operationsPerChild
-    else if (arrivalOf(entry) !== undefined) operations++
+    if (entry.kind === 'child') operations += operationsPerChild + (entry.settings?.tags?.length ?? 0)
+    else if (arrivalOf(entry) !== undefined || 'token' in entry) operations++
   }
   return parts
 }
@@ -78,10 +80,15 @@ export function appended(
 ): { readonly row: RunRow; readonly writes: readonly Operation[] } {
   const writes: Operation[] = []
   let { pages, received, versions } = before
+  let marks: Partial<RunRow> | undefined
   let tail = [...before.tail, ...entries]
   if (versions.at(-1) !== version)
     versions = [...(versions.length < repeatedVersionsMax ? versions : new Set(versions)), version]
   for (const entry of entries) {
+    if (entry.kind === 'done' && entry.token !== undefined) {
+      writes.push(tokenWriteOf(key, entry.token, { kind: 'open', runId: runIdOf(before) }))
+      marks = { hasTokens: true }
+    }
     const arrival = arrivalOf(entry)
     if (arrival === undefined) continue
     writes.push({ kind: 'delete', key: inboxPrefixOf(key) + arrival })
@@ -91,7 +98,7 @@ export function appended(
     for (const page of pagesOf(tail)) writes.push({ kind: 'put', key: pageKeyOf(key, pages++), value: encodeRow(page) })
     tail = []
   }
-  return { row: { ...before, versions, pages, tail, received, losses: 0 }, writes }
+  return { row: { ...before, ...marks, versions, pages, tail, received, losses: 0 }, writes }
 }
 
 function pagesOf(entries: readonly StoredEntry[]): StoredEntry[][] {
@@ -197,13 +204,13 @@ export function afterLoadFailure(
 /** The wait for the run's next attempt, if it gets one. */
 export function afterFailure(
   row: Pick<RunRow, 'failures' | 'retries' | 'deadlineAtMs'>,
-  { mayRepeat, value }: Outcome,
+  { mayRepeat, pauseMs, value }: Outcome,
   nowMs: number,
 ): Pick<RunRow, 'state' | 'failures' | 'losses'> | undefined {
   const count = (row.failures?.count ?? 0) + 1
   if (mayRepeat !== true || row.retries === undefined || count >= row.retries.attempts) return undefined
   const failures = { count, error: value.length > inlineBytesMax ? undefined : value }
-  return { state: delayedState(row, nowMs + pauseMsAfter(row.retries, count)), failures, losses: 0 }
+  return { state: delayedState(row, nowMs + (pauseMs ?? pauseMsAfter(row.retries, count))), failures, losses: 0 }
 }
 
 function bytesOf(entry: StoredEntry): number {

@@ -4,6 +4,7 @@
  */
 import { type CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { type Entry, operationsPerTransactionMax } from '../../../platform/engine.ts'
+import { tagsMax } from '../../../platform/job-options.ts'
 import { inlineBytesMax } from '../../contents/interface.ts'
 import { firstRow, type RunChange, startOf, together } from './changes.ts'
 import { commitBytesMax } from './decisions.ts'
@@ -126,10 +127,11 @@ export class Enqueuer {
   }
 }
 
-/** A job has its own row, one in the index, and one for its deadline. */
-function operationsOf({ replace, deadlineMs }: PlannedStart): number {
-  if (replace?.includes('pending') === true) return operationsPerReplacementMax
-  return deadlineMs === Infinity ? 2 : 3
+/** A job has its own row, one in the index, one for its deadline and one for each tag. The run that it replaces may have others. */
+function operationsOf({ replace, deadlineMs, settings }: PlannedStart): number {
+  const tags = settings.tags?.length ?? 0
+  if (replace?.includes('pending') === true) return operationsPerReplacementMax + tagsMax + tags
+  return (deadlineMs === Infinity ? 2 : 3) + tags
 }
 
 function fits({ first, plans, sizeBytes, operations }: Gathered, plan: PlannedStart): boolean {

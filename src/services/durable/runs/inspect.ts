@@ -1,10 +1,12 @@
 /** What tools may read of runs, and their purge. It needs only the engine, so it also works when that is too full to join. */
+import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import { objectOf, optional, text } from '../../../kernel/schemas.ts'
-import { type Engine, type Entry, keyBytesMax, type Listing } from '../../../platform/engine.ts'
+import { type Engine, type Entry, keyBytesMax } from '../../../platform/engine.ts'
 import { type RowTable, valueOf } from '../../../store/rows.ts'
 import { readHead } from './output-rows.ts'
+import { repairIndexRows } from './index-repair.ts'
 import { modulePrefix } from './interface.ts'
 import { unreadOf } from './messages.ts'
 import { purgeRuns } from './retention.ts'
@@ -26,6 +28,7 @@ import {
   type RunRow,
   type StoredEntry,
   type StoredRun,
+  tagPrefixOf,
   unlessUnreadable,
 } from './rows.ts'
 import { readSteps, shown, type StepPage, type StepRange } from './step-pages.ts'
@@ -42,9 +45,10 @@ const runsPerPage = 128
 const purgeAttempts = 3
 
 function matches(
-  { state, functionName }: RunFilter,
-  row: { readonly state: Pick<RunRow['state'], 'kind'>; readonly functionName: string },
+  { state, functionName, tag }: RunFilter,
+  row: Pick<RunRow, 'functionName' | 'tags'> & { readonly state: Pick<RunRow['state'], 'kind'> },
 ): boolean {
+  if (tag !== undefined && row.tags?.includes(tag) !== true) return false
   return (state ?? row.state.kind) === row.state.kind && (functionName ?? row.functionName) === row.functionName
 }
 
@@ -173,14 +177,37 @@ export async function* purgeMatching(
 }
 
 async function* pagesOfRuns(engine: Engine, filter: RunFilter): AsyncGenerator<readonly Entry[]> {
-  for (let after: string | undefined = runKeyOf(filter.after ?? ''); after !== undefined; ) {
-    const { entries, more }: Listing = await engine.list(runPrefix + (filter.prefix ?? ''), {
-      after,
-      entriesMax: runsPerPage,
-    })
+  for (let after: string | undefined = filter.after ?? ''; after !== undefined; ) {
+    const { entries, last }: RunPage = await pageOfRuns(engine, { ...filter, after })
     yield entries
-    after = more ? entries.at(-1)?.key : undefined
+    after = last
   }
+}
+
+export interface RunPage {
+  readonly entries: readonly Entry[]
+  /** The key of the last run that was looked at, if more follow. */
+  readonly last: string | undefined
+}
+
+/** The first rows by `tag`, `prefix` and `after`. A tag's index may lead to runs that no longer have it. */
+export async function pageOfRuns(engine: Engine, { tag, prefix = '', after = '' }: RunFilter): Promise<RunPage> {
+  const table = tag === undefined ? runPrefix : tagPrefixOf(tag)
+  const { entries, more } = await engine.list(table + prefix, { after: table + after, entriesMax: runsPerPage })
+  const keys = entries.map(({ key }) => key.slice(table.length))
+  const last = more ? keys.at(-1) : undefined
+  if (tag === undefined || keys.length === 0) return { entries, last }
+  const runs = await readRunEntries(engine, keys)
+  // An earlier release removes a run without these rows, as does the removal of a damaged run.
+  const found = new Set(runs.map(keyOfRun))
+  const gone = keys.filter((key) => !found.has(key))
+  if (gone.length > 0)
+    await repairIndexRows(
+      engine,
+      gone,
+      gone.map((key) => table + key),
+    ).catch(ignoreCardumenError)
+  return { entries: runs, last }
 }
 
 const membersPerRunMax = 4
@@ -310,6 +337,8 @@ function summaryOf({ key, row }: StoredRun, problem: string | undefined): RunSum
     ...(state.kind === 'running' && { member: memberOf(state.owner) }),
     ...(deadlineAtMs !== undefined && { deadlineAtMs }),
     ...(parent !== undefined && { parent: parent.key }),
+    ...(row.tags !== undefined && { tags: row.tags }),
+    ...(row.forkedFrom !== undefined && { forkedFrom: row.forkedFrom.key }),
     ...(job !== undefined && { priority: job.priority, ...(job.group !== '' && { group: job.group }) }),
     ...(retries !== undefined && { attempt: (failures?.count ?? 0) + 1 }),
     ...(problem !== undefined && { problem }),

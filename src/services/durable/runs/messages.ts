@@ -12,7 +12,7 @@ import type { Engine } from '../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import type { Contents } from '../../contents/client.ts'
 import { contentBytesMax, heldConditions, inlineBytesMax } from '../../contents/interface.ts'
-import { deliveryOf, type RunChange, together } from './changes.ts'
+import { deliveryOf, noChange, type RunChange, together } from './changes.ts'
 import type { WriteGuard } from '../../../store/request.ts'
 import { existingRun, hasEnded, inboxPrefixOf, readInbox, scoped, type StoredRun } from './rows.ts'
 
@@ -24,6 +24,13 @@ export interface Message {
   readonly key: string
   readonly name: string
   readonly bytes: Uint8Array
+  /** It would have started a new run if this one had ended (`start-with-message.ts`). */
+  readonly startsRun?: boolean
+}
+
+export interface MessageParts {
+  readonly member: Member
+  readonly contents: Contents
 }
 
 export function sentPrefixOf(key: string): string {
@@ -58,39 +65,60 @@ export async function recountOf(engine: Engine, { key, row }: StoredRun): Promis
   return { conditions: [], then: [{ kind: 'put', key: sentPrefixOf(key), value }] }
 }
 
+/** The change that gives a run its message with this number. */
+export async function deliveryOfMessage(
+  { member, contents }: MessageParts,
+  run: StoredRun,
+  { key, name, bytes, startsRun }: Message,
+  sent: number,
+): Promise<RunChange> {
+  const id = messageIdOf(sent)
+  const holder = inboxPrefixOf(run.key) + id
+  const value = await contents.store(bytes, holder)
+  const atMs = member.clock.wallMs()
+  const item = { kind: 'message', id, name, atMs, value, ...(startsRun === true && { startsRun }) } as const
+  return together(deliveryOf(run, item, atMs), {
+    conditions: heldConditions(value, holder),
+    then: [
+      { kind: 'put', key: sentPrefixOf(run.key) + key, value: new Uint8Array(0) },
+      { kind: 'put', key: sentPrefixOf(run.key), value: encodeRow({ sent: sent + 1 }) },
+    ],
+  })
+}
+
+export function messageIdOf(sent: number): string {
+  return `m${String(sent).padStart(9, '0')}`
+}
+
+/** @param admit - returns what is to be committed with the message, or why the run does not take it. */
 export async function storeMessage(
-  { member: { engine, clock }, contents }: { readonly member: Member; readonly contents: Contents },
+  parts: MessageParts,
   key: string,
   message: Message,
   progress: WriteGuard,
+  admit?: (run: StoredRun) => Promise<RunChange | Error>,
 ): Promise<void> {
+  const { engine } = parts.member
   const counterKey = sentPrefixOf(key)
   const receiptKey = counterKey + message.key
   for (;;) {
     const [run, counter] = await Promise.all([existingRun(engine, key), engine.get(counterKey)])
     const sent = counter === undefined ? 0 : (decodeRow(counter) as { readonly sent: number }).sent
-    const refusal = await refusalOf(engine, run, sent, message)
+    const also = admit === undefined ? noChange : await admit(run)
+    const refusal = 'conditions' in also ? await refusalOf(engine, run, sent, message) : also
     if (refusal !== undefined) {
       // An earlier attempt may be what ended the run or filled its inbox.
       if ((await engine.get(receiptKey)) !== undefined) return
       throw refusal
     }
-    const id = `m${String(sent).padStart(9, '0')}`
-    const holder = inboxPrefixOf(key) + id
-    const value = await contents.store(message.bytes, holder)
-    const atMs = clock.wallMs()
-    const change = together(deliveryOf(run, { kind: 'message', id, name: message.name, atMs, value }, atMs), {
+    const change = together(await deliveryOfMessage(parts, run, message, sent), also as RunChange, {
       conditions: [
-        ...heldConditions(value, holder),
         { kind: 'absent', key: receiptKey },
         counter === undefined
           ? { kind: 'absent', key: counterKey }
           : { kind: 'revision', key: counterKey, equals: counter.revision },
       ],
-      then: [
-        { kind: 'put', key: receiptKey, value: new Uint8Array(0) },
-        { kind: 'put', key: counterKey, value: encodeRow({ sent: sent + 1 }) },
-      ],
+      then: [],
     })
     const { succeeded, reads } = await progress.transact({ ...change, otherwise: [{ kind: 'get', key: receiptKey }] })
     if (succeeded || reads[0] !== undefined) return

@@ -37,6 +37,7 @@ import { type Parting, type RecordContext, RunRecord } from './run-record.ts'
 import type { RunnerMemory } from './runner-memory.ts'
 import type { WorkerLimits } from './runners.ts'
 import type { Slots } from './slots.ts'
+import { unreadStartsOf } from './start-with-message.ts'
 import { memberLossesOf, memberLossesUnsuspected, trialLeadMs, trialMsOf, type Trials } from './trials.ts'
 
 /** When a run is tried again that could not be executed for a reason that may pass. */
@@ -161,13 +162,9 @@ export class OwnedRun {
       case 'failed':
         return await this.#onFailed(end)
       case 'done':
-        await record.end(end.entries, end.kind, end.value, end.unfinished)
-        return this.#warnOfLeftovers(
-          end.unfinished,
-          record.inbox.size > 0 ? unreadOf(record.inbox.values()) : undefined,
-        )
+        return await this.#onDone(end, code)
       case 'cancelled':
-        return await record.end(end.entries, end.kind, end.value)
+        return void (await record.end(end.entries, end.kind, end.value))
       case 'continued':
         await record.continueAs(end, (row) => memory.marked(row, code))
         this.#isUntouched = true
@@ -362,10 +359,29 @@ export class OwnedRun {
     return execution
   }
 
+  /** Ends the run, or lets it begin again for a message that would have started it a moment later. */
+  async #onDone(end: Outcome, code: Code): Promise<void> {
+    const record = this.#record
+    for (let { entries } = end; ; entries = []) {
+      const unreadStarts = record.isCancelAsked ? undefined : unreadStartsOf(record.inbox, entries)
+      if (unreadStarts !== undefined && unreadStarts !== record.row.unreadStarts) {
+        const call = { functionName: record.row.functionName, value: await record.firstInput() }
+        await record.continueAs({ kind: 'continued', entries, ...call, unfinished: end.unfinished }, (row) =>
+          this.#context.memory.marked({ ...row, unreadStarts }, code),
+        )
+        this.#isUntouched = true
+        return
+      }
+      if (await record.end(entries, 'done', end.value, end.unfinished)) break
+      await this.#answerBell()
+    }
+    this.#warnOfLeftovers(end.unfinished, record.inbox.size > 0 ? unreadOf(record.inbox.values()) : undefined)
+  }
+
   async #onFailed(end: Outcome): Promise<void> {
     const record = this.#record
     const parting = record.isCancelAsked ? undefined : afterFailure(record.row, end, this.#nowMs)
-    if (parting === undefined) return await record.end(end.entries, 'failed', end.value)
+    if (parting === undefined) return void (await record.end(end.entries, 'failed', end.value))
     const repeatsStep = end.entries.at(-1)?.kind === 'threw'
     let entries: readonly Entry[] = repeatsStep ? [...end.entries, { kind: 'retried', atMs: this.#nowMs }] : end.entries
     for (; !record.isCancelAsked && !(await record.write(entries, parting)); entries = []) await record.answerBell()
@@ -420,9 +436,9 @@ export class OwnedRun {
     else if (!(await this.#record.write(entries, parting))) await this.#handBack()
   }
 
-  #endWithoutCode(entries: readonly Entry[], reason: CancelReason, remark?: string): Promise<void> {
+  async #endWithoutCode(entries: readonly Entry[], reason: CancelReason, remark?: string): Promise<void> {
     const value = encode(cancellationOf(this.#key, reason, remark))
-    return this.#record.end(entries, reason === 'cancelled' ? reason : 'failed', value)
+    await this.#record.end(entries, reason === 'cancelled' ? reason : 'failed', value)
   }
 
   get #cancelReason(): CancelReason | undefined {

@@ -119,7 +119,7 @@ async function removeAll(
   onFailed: (removals: readonly Removal[], error: unknown) => number | Promise<number>,
 ): Promise<number> {
   const found = await Promise.all(partPrefixesOf.map((prefixOf) => thoseWithRows(engine, runs, prefixOf)))
-  const withParts = new Set(found.flat())
+  const withParts = new Set([...found.flat(), ...runs.filter(({ row }) => (row.tags ?? row.trigger) !== undefined)])
   const counts = [...withParts].map(async (run) => {
     const removal = { run, keys: [...ownKeysOf(run), ...(await partKeysOf(engine, run.key))] }
     return await remove(engine, removal).then(Number, (error: unknown) => onFailed([removal], error))
@@ -172,10 +172,19 @@ export async function partKeysOf(engine: Engine, key: string): Promise<string[]>
   return keys
 }
 
+/** The row of a debounced or throttled key goes with the last of its runs. */
+async function forgetTrigger(engine: Engine, run: StoredRun, key: string): Promise<void> {
+  const entry = await engine.get(key)
+  if (entry === undefined || attempt(() => decodeRow(entry) as { readonly run?: string })?.run !== run.key) return
+  const conditions = [unchanged(run), { kind: 'revision', key, equals: entry.revision } as const]
+  await engine.transact({ conditions, then: [deletionOf(key)] })
+}
+
 /** The run's own row goes last, so that a new run with its key finds nothing of the old one. False if it has changed. */
 async function remove(engine: Engine, removal: Removal, last: readonly Operation[] = []): Promise<boolean> {
   let { run } = removal
   const keys = [...removal.keys]
+  if (run.row.trigger !== undefined) await forgetTrigger(engine, run, run.row.trigger)
   if (keys.length > deletionsAtOnce) {
     const { succeeded, revision } = await engine.transact(updateOf(run, { isBeingRemoved: true, pages: 0, tail: [] }))
     if (!succeeded) return false

@@ -16,6 +16,7 @@
  * A queued job also has a row in its queue (`queue-rows.ts`); while it is ready or waiting, it has only that.
  *
  *     durable/deadline/TIME/KEY         a second index row, for a run that may wait beyond its deadline (`deadlines.ts`)
+ *     durable/tag/"TAG"/KEY             empty; one for each tag, for as long as the run exists
  *     durable/ended/~aside/KEY          takes the place of the index rows of a run that cannot be read (`index-repair.ts`)
  *     durable/ended/~replaced.ID/KEY    the outcome of a run whose key another has taken (`key-reuse.ts`)
  *
@@ -108,6 +109,11 @@ export interface RunSpec {
   /** Infinity while the run is in the backlog of a schedule. */
   readonly delayMs?: number
   readonly retries?: Retries
+  readonly tags?: readonly string[]
+  /** The key of the row that leads later triggers to this run (`triggers.ts`). */
+  readonly trigger?: string
+  /** The run whose records it has begun with, and the step before which they end. */
+  readonly forkedFrom?: { readonly key: string; readonly step: string; readonly occurrence: number }
   /** The span that started the run. It is the parent of every execution, on whichever member. */
   readonly traceContext?: TraceContext | undefined
 }
@@ -139,6 +145,10 @@ export interface RunRow extends RunSpec {
   readonly unfinished?: string | undefined
   /** Takes the place of `job` while the run cleans up, for which it does not wait in its queue. */
   readonly formerJob?: JobPlacement | undefined
+  /** It has created tokens (`tokens.ts`). */
+  readonly hasTokens?: true
+  /** The unread messages of starts when its function last began (`start-with-message.ts`). */
+  readonly unreadStarts?: string
   /** Its retention is over and its journal is gone, so it cannot be retried. */
   readonly isBeingRemoved?: true
 }
@@ -235,7 +245,16 @@ export function deadlineKeyOf(key: string, row: RunRow): string | undefined {
 }
 
 export function indexKeysOf(key: string, row: RunRow): string[] {
-  return [indexKeyOf(key, row), jobKeyOf(key, row), deadlineKeyOf(key, row)].filter((each) => each !== undefined)
+  const keys = [indexKeyOf(key, row), jobKeyOf(key, row), deadlineKeyOf(key, row), ...tagKeysOf(key, row)]
+  return keys.filter((each) => each !== undefined)
+}
+
+export function tagPrefixOf(tag: string): string {
+  return scoped('durable/tag/', tag)
+}
+
+export function tagKeysOf(key: string, row: RunSpec | undefined): string[] {
+  return row?.tags?.map((tag) => tagPrefixOf(tag) + key) ?? []
 }
 
 /** The fields that every run or job has are stored by position, which halves its row. Others keep their names. */

@@ -35,6 +35,7 @@ import {
 import type { WarmPosition } from './runner-memory.ts'
 import { runnerKeyOf } from './runners.ts'
 import type { Starts } from './starts.ts'
+import { usedTokenKeys } from './tokens.ts'
 
 const cancellationsAtOnce = 64
 const deletionsAtOnce = 100
@@ -101,6 +102,11 @@ export class RunRecord {
   /** Unlike the other methods, this may be called at any time. */
   addOutput(item: OutputItem): void {
     ;(this.output ??= this.#openOutput()).add(item)
+  }
+
+  /** The arguments of the run's start. */
+  firstInput(): Promise<Uint8Array> {
+    return this.#retryInBackground(() => this.#context.contents.load(this.#row.input))
   }
 
   /** Returns the items that are new. */
@@ -175,6 +181,9 @@ export class RunRecord {
     })
     await this.update(row, { conditions: [], then: [{ kind: 'put', key: holder, value: encodeRow([]) }] })
     const unused = Array.from({ length: before.pages }, (_, page) => pageKeyOf(key, page))
+    if (this.#row.hasTokens === true)
+      for (const used of await this.#retryInBackground(() => usedTokenKeys(this.#context.engine, key)))
+        unused.push(used)
     if (generation > 1) unused.push(holderKeyOf(key, generation - 1))
     for (const { kind, id } of this.inbox.values())
       if (kind === 'child' && this.inbox.delete(id)) unused.push(inboxPrefixOf(key) + id)
@@ -187,18 +196,19 @@ export class RunRecord {
     }
   }
 
+  /** Returns false if a run that is done cannot end, because the bell has rung; the entries are appended even then. */
   async end(
     entries: readonly Entry[],
     kind: EndedState['kind'],
     result: Uint8Array,
     unfinished?: string,
-  ): Promise<void> {
+  ): Promise<boolean> {
     // A function that is gone, or no longer fits its journal, has not cancelled its children.
     if (kind === 'cancelled' && !entries.some((entry) => entry.kind === 'cancelled'))
       await this.#retryInBackground(() => this.#cancelAwaited())
     const value = result.length > inlineBytesMax ? await this.#store(result) : result
     const state = { kind, atMs: this.#context.member.clock.wallMs(), value }
-    await this.write(entries, unfinished === undefined ? { state } : { state, unfinished })
+    return await this.write(entries, unfinished === undefined ? { state } : { state, unfinished })
   }
 
   async #writePart(entries: readonly Entry[], parting?: Parting): Promise<boolean> {
@@ -211,7 +221,9 @@ export class RunRecord {
     const grown = isProgress ? appended(this.#key, this.#row, stored, this.version) : { row: this.#row, writes: [] }
     let row = parting === undefined ? grown.row : { ...grown.row, ...parting, ...this.#placeAfter(parting) }
     if (output !== undefined && output.writes.length > 0) row = { ...row, hasOutput: true }
-    const needsQuiet = row.state.kind === 'waiting' || row.state.kind === 'stopped'
+    // Only a run whose key was chosen can get the message of a start.
+    const mayBeginAgain = row.state.kind === 'done' && row.startId !== undefined
+    const needsQuiet = row.state.kind === 'waiting' || row.state.kind === 'stopped' || mayBeginAgain
     const own: RunChange = {
       conditions: needsQuiet ? [{ kind: 'absent', key: this.#bellKey }] : [],
       then: [...writesOf(this.#key, this.#row, row), ...grown.writes, ...(output?.writes ?? [])],

@@ -25,7 +25,18 @@ import type { Versions } from './versions.ts'
 const keyCharactersMax = 200
 const retentionDaysDefault = 7
 const retentionMsDefault = retentionDaysDefault * 86_400_000
-const optionNames = ['key', 'replace', 'deadlineMs', 'retentionMs', ...jobOptionNames, 'timeoutMs', 'signal']
+/** These need a transaction of their own. */
+const ownStartOptions = ['message', 'debounce', 'throttle'] as const
+const optionNames = [
+  'key',
+  'replace',
+  'deadlineMs',
+  'retentionMs',
+  ...jobOptionNames,
+  ...ownStartOptions,
+  'timeoutMs',
+  'signal',
+]
 const optionsOfWith = new Set([...optionNames, 'idempotent', 'on', 'allocation', 'onProgress'])
 
 interface Call {
@@ -94,8 +105,15 @@ export class Starts {
    */
   plan(target: unknown, args: readonly unknown[]): PlannedStart {
     const remote = (target as { readonly [targetKey]?: () => RemoteTarget } | undefined)?.[targetKey]
-    if (remote !== undefined) return this.planOf(remote(), args)
-    throw new CardumenError('option-invalid', 'Only a function of a module from system.import can be started as a run.')
+    if (remote === undefined)
+      throw new CardumenError(
+        'option-invalid',
+        'Only a function of a module from system.import can be started as a run.',
+      )
+    const found = remote()
+    const unfit = ownStartOptions.find((option) => Reflect.get(found.options, option) !== undefined)
+    if (unfit === undefined) return this.planOf(found, args)
+    throw new CardumenError('option-invalid', `A schedule or an object cannot start a run with the option "${unfit}".`)
   }
 
   planOf(target: RemoteTarget, args: readonly unknown[]): PlannedStart {
@@ -141,7 +159,7 @@ export class Starts {
   }
 
   /**
-   * See `changeFrom`. Reads nothing if the key was drawn. Unless it replaces a run that has not begun, the change has at
+   * See `changeFrom`. Reads nothing if the key was drawn. Unless it replaces a run that has not begun, the change has, besides its tags, at
    * most two operations: the index row of a deadline is written beforehand, since it does no harm without its run.
    */
   async changeOf(plan: PlannedStart, destination: Destination): Promise<RunChange> {
@@ -153,7 +171,7 @@ export class Starts {
   }
 
   /**
-   * At most two conditions and three operations; none if the key has a run of the same call. If a condition fails, call
+   * At most two conditions and three operations, plus one for each tag; none if the key has a run of the same call. If a condition fails, call
    * this again. One transaction must not have two changes for one key.
    * @param startId - lets a repeated attempt recognise its own run, even if the retention of that is over.
    * @throws CardumenError `run-exists`, and what the engine throws.
@@ -216,7 +234,7 @@ export class Starts {
     startedAtMs: number = this.#parts.member.clock.wallMs(),
     startId?: string,
   ): RunSpec {
-    const { module, functionName, deadlineMs, retentionMs, job, delayMs, retries } = template
+    const { module, functionName, deadlineMs, retentionMs, job, delayMs, retries, tags } = template
     const spec: { -readonly [Field in keyof RunSpec]: RunSpec[Field] } = {
       module,
       functionName,
@@ -230,6 +248,7 @@ export class Starts {
       spec.job = { queue: job.queue, group: job.group, priority: job.priority, order: this.#jobsAdded++ }
     if (delayMs !== undefined) spec.delayMs = delayMs
     if (retries !== undefined) spec.retries = retries
+    if (tags !== undefined) spec.tags = tags
     const traceContext = template.traceContext ?? this.#newTrace(template)
     if (traceContext !== undefined) spec.traceContext = traceContext
     return spec
@@ -259,9 +278,10 @@ export class Starts {
 
 export function templateFor(plan: PlannedStart, { module, queueId }: Destination): RunTemplate {
   const { functionName, input, deadlineMs, retentionMs, traceContext } = plan
-  const { job, delayMs, retries } = plan.settings
+  const { job, delayMs, retries, tags } = plan.settings
   const placed = job && { queue: queueId, group: job.group, priority: job.priority }
-  const template = { module, functionName, input, deadlineMs, retentionMs, job: placed, delayMs, retries }
+  const call = { module, functionName, input, deadlineMs, retentionMs, job: placed, delayMs, retries }
+  const template = tags === undefined ? call : { ...call, tags }
   return traceContext === undefined ? template : { ...template, traceContext }
 }
 
@@ -295,7 +315,7 @@ function checkOptionNames({ functionName, options }: RemoteTarget): void {
 }
 
 /** With "/" allowed, a step of one run could have the same key as a step of another. */
-function checkNewKey(key: string): void {
+export function checkNewKey(key: string): void {
   checkText('The key of the run', key, keyCharactersMax)
   if (!/[/\p{Cc}]/u.test(key)) return
   throw new CardumenError(

@@ -6,7 +6,7 @@
  * A cursor is such a reader's state at the beginning of a page of the journal.
  */
 import { invalidOption } from '../../../base/cardumen-error.ts'
-import { decode } from '../../../base/codec/codec.ts'
+import { decode, encode } from '../../../base/codec/codec.ts'
 import { checkCount } from '../../../base/options.ts'
 import { attempt } from '../../../base/thrown.ts'
 import type { Engine } from '../../../platform/engine.ts'
@@ -17,6 +17,7 @@ import type { DescribeOptions, StepDescription } from '../types.ts'
 
 /** Where more steps are open, a cursor points to an earlier page of the journal, and the next read takes longer. */
 const openStepsPerCursorMax = 16
+const hiddenToken = encode('[token]')
 
 /** The number of the first step to return, a page of the journal, the steps before that page, and those of them not done. */
 type Cursor = readonly [first: number, page: number, count: number, ...open: string[]]
@@ -132,7 +133,7 @@ function stepAfter(
     ...('untilMs' in entry && entry.untilMs !== undefined && { untilMs: entry.untilMs }),
     ...(before?.child !== undefined && { child: before.child, input: before.input }),
     ...(kind === 'child' && { child: entry.key, input: entry.value }),
-    ...(kind === 'done' && { result: entry.value }),
+    ...(kind === 'done' && { result: entry.token === undefined ? entry.value : hiddenToken }),
     ...((kind === 'failed' || kind === 'attempt') && { error: entry.value }),
   }
 }

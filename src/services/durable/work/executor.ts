@@ -120,6 +120,7 @@ export class WorkExecutor {
       clock,
       system: this.#system,
       warmRuns: this.#warmRuns,
+      crypto: this.#member.crypto,
       traceContext: span?.context,
       exportNameOf: (value) => this.#nameOf(value),
       exportNamed: (className) => this.#work[workKey].errors?.[className],

@@ -1,0 +1,78 @@
+/**
+ * `step.map`: one ordinary step for each item, of which only a few are pending at a time.
+ *
+ * The next item is asked for when an outcome is delivered, and a replay delivers them in the same order. Each step is
+ * named after its index, so its key does not depend on that order or on the concurrency.
+ */
+import { CardumenError } from '../../../base/cardumen-error.ts'
+import { checkOptions, type Refusal } from '../../../platform/job-options.ts'
+import { entriesMax } from '../../../platform/journal.ts'
+import type { StepContext, StepMapOptions, StepOptions } from './step.ts'
+
+const concurrencyDefault = 10
+/** Every turn of the replayer looks at all pending steps. */
+const concurrencyMax = 1_000
+
+export interface Mapper {
+  /** How many steps the function has asked for. Unlike the length of the journal, this is the same in a replay. */
+  readonly askedCount: number
+  readonly invalid: Refusal
+  /** @throws CardumenError if no step could have this name or these options. */
+  check(name: string, options: StepOptions): void
+  step(name: string, body: (context: StepContext) => unknown, options: StepOptions): Promise<unknown>
+  onFailedTogether(first: unknown, others: readonly unknown[]): void
+}
+
+export function itemStepName(name: string, index: number): string {
+  return `${name}.${index}`
+}
+
+export async function mapSteps<Item>(
+  mapper: Mapper,
+  name: string,
+  source: Iterable<Item>,
+  body: (item: Item, context: StepContext, index: number) => unknown,
+  options: StepMapOptions,
+): Promise<unknown[]> {
+  const { invalid } = mapper
+  if (typeof source !== 'object' || typeof source?.[Symbol.iterator] !== 'function')
+    throw invalid('The list of items', `of type ${typeof source}`, 'an array or another iterable')
+  if (typeof body !== 'function') throw invalid('The body', `of type ${typeof body}`, 'a function')
+  checkOptions(options, ['concurrency', 'attempts', 'backoff', 'timeoutMs', 'once'], invalid)
+  const { concurrency = concurrencyDefault, ...stepOptions } = options
+  if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > concurrencyMax)
+    throw invalid('concurrency', concurrency, `a whole number from 1 to ${concurrencyMax}`)
+  const itemsMax = Math.floor((entriesMax - 1 - mapper.askedCount) / (stepOptions.once === true ? 2 : 1))
+  const items: Item[] = []
+  for (const item of source) if (items.push(item) > itemsMax) throw tooMany(name, itemsMax)
+  mapper.check(itemStepName(name, Math.max(0, items.length - 1)), stepOptions)
+
+  const results: unknown[] = Array.from({ length: items.length })
+  const errors: unknown[] = []
+  let next = 0
+  const work = async (): Promise<void> => {
+    while (next < items.length && errors.length === 0) {
+      const index = next++
+      const run = (context: StepContext): unknown => body(items[index] as Item, context, index)
+      try {
+        results[index] = await mapper.step(itemStepName(name, index), run, stepOptions)
+      } catch (error) {
+        errors.push(error)
+      }
+    }
+  }
+  await Promise.all(Array.from({ length: Math.min(concurrency, items.length) }, work))
+  if (errors.length === 0) return results
+  if (stepOptions.once !== true) mapper.onFailedTogether(errors[0], errors.slice(1))
+  throw errors[0]
+}
+
+function tooMany(name: string, itemsMax: number): CardumenError {
+  return new CardumenError(
+    'too-large',
+    `step.map "${name}" has more than the ${itemsMax} items that its run can record.`,
+    {
+      hint: 'Let each item be a batch, or give parts of the list to children with step.call.',
+    },
+  )
+}

@@ -1,0 +1,47 @@
+/**
+ * The text of a token: the key of its run, when it expires, and a secret. So it leads to its run without an index.
+ * Everything but the run's own journal knows a token only by its id, a hash of all three.
+ */
+import { sha256 } from '@noble/hashes/sha2.js'
+import { fromBase64Url, toBase64Url } from '../../../base/base64url.ts'
+import { toHex } from '../../../base/bytes.ts'
+import { CardumenError } from '../../../base/cardumen-error.ts'
+import { fromUtf8, toUtf8 } from '../../../base/text.ts'
+
+export const tokenSecretBytes = 24
+const idBytes = 20
+const shape = /^([\w-]{2,1400})\.(never|[0-9]{1,15})\.[\w-]{32}$/
+
+export interface Token {
+  readonly id: string
+  readonly runKey: string
+  /** May be Infinity. */
+  readonly expiresAtMs: number
+  /** The name of the message that carries its answer. */
+  readonly messageName: string
+}
+
+export function tokenTextOf(runKey: string, expiresAtMs: number, secret: Uint8Array): string {
+  const expiry = expiresAtMs === Infinity ? 'never' : Math.ceil(expiresAtMs)
+  return `${toBase64Url(toUtf8(runKey))}.${expiry}.${toBase64Url(secret)}`
+}
+
+const refusals = {
+  'callback-unknown': 'The token is not valid: it is mistyped or cut off, or its run was removed.',
+  'callback-used': 'The token has been used already, and its first answer counts.',
+  'callback-expired': 'The token has expired.',
+}
+
+export function tokenRefusal(code: keyof typeof refusals): CardumenError {
+  return new CardumenError(code, refusals[code])
+}
+
+/** Undefined if the text does not have the form of a token. */
+export function parseToken(text: unknown): Token | undefined {
+  const parts = typeof text === 'string' ? shape.exec(text) : null
+  const keyBytes = fromBase64Url(parts?.[1] ?? '')
+  const runKey = keyBytes && fromUtf8(keyBytes)
+  if (parts === null || runKey === undefined) return undefined
+  const id = toHex(sha256(toUtf8(parts[0])).subarray(0, idBytes))
+  return { id, runKey, expiresAtMs: parts[2] === 'never' ? Infinity : Number(parts[2]), messageName: `token ${id}` }
+}
