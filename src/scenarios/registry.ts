@@ -4,6 +4,7 @@
 import type { Scenario } from '../simulator/scenario.ts'
 import { callMachineScenario } from './protocols/call-machine.ts'
 import { callsScenario } from './kernel/calls.ts'
+import { controlsScenario } from './durable/controls.ts'
 import { deathsScenario } from './kernel/deaths.ts'
 import { directoryWatchScenario } from './naming/directory-watch.ts'
 import { directoryScenario } from './naming/directory.ts'
@@ -60,6 +61,7 @@ export const productScenarios: readonly Scenario[] = [
   eventsScenario(),
   schedulesScenario(),
   standstillScenario(),
+  controlsScenario(),
   topicsScenario(),
   groupsScenario(),
   filesScenario(),

@@ -2,6 +2,7 @@
  * All planted bugs, in the order in which they are run. The list was fixed before it was first run.
  */
 import { capabilityMutants } from './capability-mutants.ts'
+import { controlMutants } from './control-mutants.ts'
 import { directoryMutants } from './directory-mutants.ts'
 import { durableMutants } from './durable-mutants.ts'
 import { eventMutants } from './event-mutants.ts'
@@ -30,6 +31,7 @@ export const mutants: readonly Mutant[] = [
   ...durableMutants,
   ...queueMutants,
   ...standstillMutants,
+  ...controlMutants,
   ...neighbourMutants,
   ...eventMutants,
   ...scheduleMutants,

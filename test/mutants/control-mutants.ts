@@ -1,0 +1,35 @@
+/** Planted bugs of tokens, starts with messages, triggers and the rates of groups; `mutant.ts` explains the fields. */
+import type { Mutant } from './mutant.ts'
+
+const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
+  {
+    name: 'controls-end-ignores-bell',
+    breaks: 'A run ends although the message of a start has just come.',
+    file: 'src/services/durable/runs/run-record.ts',
+    find: ' || mayBeginAgain',
+    replace: '',
+  },
+  {
+    name: 'controls-token-stays-open',
+    breaks: 'A token takes a second answer.',
+    file: 'src/services/durable/runs/tokens.ts',
+    find: "{ kind: 'used', runId }",
+    replace: "{ kind: 'open', runId }",
+  },
+  {
+    name: 'controls-trigger-joins-begun-run',
+    breaks: 'A trigger gives its arguments to a run that has begun.',
+    file: 'src/services/durable/runs/triggers.ts',
+    find: ' && (await isPending(engine, latest))',
+    replace: " && latest.row.state.kind !== 'done'",
+  },
+  {
+    name: 'controls-group-rate-forgotten',
+    breaks: 'A new owner gives every group its full rate.',
+    file: 'src/services/durable/queues/group-rates.ts',
+    find: '(await this.#read(group))',
+    replace: '[]',
+  },
+]
+
+export const controlMutants: readonly Mutant[] = bugs.map((bug) => ({ ...bug, scenarios: ['controls'] }))
