@@ -40,7 +40,7 @@ it('lists, filters, shows, retries and cancels runs', slow, async () => {
   await using box = new Sandbox()
   const system = await box.member('m1')
   const shop = system.import<Shop>(writeShop(box))
-  const order = await shop.order.with({ key: 'a' }).start(system.environment['root'])
+  const order = await shop.order.with({ key: 'a', tags: ['rush'] }).start(system.environment['root'])
   await assert.rejects((await shop.broken.with({ key: 'b' }).start()).result())
   await untilWaiting(order)
 
@@ -61,6 +61,8 @@ it('lists, filters, shows, retries and cancels runs', slow, async () => {
   await workRuns(box, 'a --cancel')
   await assert.rejects(order.result(), { code: 'cancelled' })
   assert.match(await workRuns(box, 'c', 1), /run-unknown/)
+  assert.equal(await workRuns(box, 'a --fork go --new-key c'), 'c\n')
+  assert.match(await workRuns(box, '--tag rush'), /^KEY.*\na +order .*\nc +order .*\n$/)
 })
 
 it('shows neither a secret nor a control character of an error', slow, async () => {

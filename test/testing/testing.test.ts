@@ -190,3 +190,20 @@ describe('a check with crashes', () => {
       assert.equal(Math.random, random)
     })
 })
+
+it('a test completes a token once, also with a crash at every step', async () => {
+  let sent = ''
+  const approve = async () => {
+    const token = await step.createToken('link')
+    await step('mail', () => void (sent = token))
+    return await step.waitForToken('answer', token, z.boolean())
+  }
+  const { expected } = await checkCrashes(approve, [], {
+    async during(run) {
+      await run.skip()
+      run.completeToken(sent, true)
+      assert.throws(() => run.completeToken(sent, false), { code: 'callback-used' })
+    },
+  })
+  assert.equal(expected.result, true)
+})

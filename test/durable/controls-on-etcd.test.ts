@@ -1,0 +1,30 @@
+/** The controls of runs on real job threads, and their largest transactions on a real etcd. */
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { join } from 'cardumen'
+import { slowWithEtcd } from '../engines/fixtures/etcd.ts'
+import { Machines } from '../hosts/enrolment/fixtures/machines.ts'
+
+it('etcd takes messages of starts, tokens, forks, triggers, tags and the rates of groups', slowWithEtcd, async () => {
+  await using machines = new Machines()
+  await using system = await join({ home: (await machines.init()).home })
+  const { controlled, echo } = system.import<typeof import('./fixtures/controlled.ts')>(
+    new URL('./fixtures/controlled.ts', import.meta.url),
+  )
+  const run = await controlled.with({ key: 'old', message: { name: 'hello', value: 'hi' } }).start()
+  assert.deepEqual(await run.result(), ['hi', 30, 'attempt 1', 'old/hook'])
+  assert.deepEqual(await (await run.fork('link', { key: 'new' })).result(), ['hi', 30, 'attempt 1', 'new/hook'])
+
+  const debounced = echo.with({ debounce: { key: 'k', periodMs: 0 } })
+  assert.equal(await (await Promise.all([debounced.start(1), debounced.start(2)]))[1].result(), 2)
+
+  const queue = system.queue('/queues/q', { ratePerGroup: { calls: 1, perMs: 60_000 } })
+  const tags = Array.from({ length: 10 }, (_, index) => `tag ${index}`)
+  await queue.pause()
+  const jobs = await Promise.all(
+    Array.from({ length: 150 }, (_, index) => echo.with({ queue, tags, group: `g${index}` }).start(index)),
+  )
+  await queue.resume()
+  await Promise.all(jobs.map((job) => job.result()))
+  assert.equal((await Array.fromAsync(system.runs.list({ tag: 'tag 9' }))).length, 150)
+})
