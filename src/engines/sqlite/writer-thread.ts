@@ -29,6 +29,9 @@ export interface WriterData {
   readonly openWaitMs: number
 }
 
+/** Deno's `parentPort` is only an emitter of events: it can be neither read at once nor closed. */
+const hasRealPort = typeof parentPort?.close === 'function'
+
 class WriterThread {
   readonly #port: MessagePort
   readonly #connection: Connection
@@ -165,6 +168,7 @@ class WriterThread {
 
   /** Takes the requests that arrived while waiting for the write lock, as far as they fit. */
   #takeLate(first: readonly RequestedTask[]): readonly RequestedTask[] {
+    if (!hasRealPort) return []
     for (let late = receiveMessageOnPort(this.#port); late !== undefined; late = receiveMessageOnPort(this.#port)) {
       this.#onRequests(late.message as readonly Request[])
     }
@@ -221,12 +225,17 @@ class WriterThread {
     this.#priority.close()
     closeLifeFile(this.#lifeHandle)
     this.#connection.close()
-    this.#port.close()
+    closePort(this.#port)
   }
 
   #report(report: Report): void {
     this.#port.postMessage(report)
   }
+}
+
+function closePort(port: MessagePort): void {
+  if (hasRealPort) port.close()
+  else port.unref()
 }
 
 function sizeOf(task: RequestedTask): number {
@@ -239,11 +248,11 @@ async function main(port: MessagePort, { folder, openWaitMs }: WriterData): Prom
   try {
     makeStateFolder(files)
     new WriterThread(port, await openState(files, openWaitMs), files)
-    // Saves the next processes compiling this thread's code again. Does nothing if the compile cache is off.
-    nodeModule.flushCompileCache()
+    // Saves the next processes compiling this thread's code again. Does nothing if the compile cache is off; Deno has none.
+    nodeModule.flushCompileCache?.()
   } catch (error) {
     port.postMessage({ kind: 'failed', failure: openFailureOf(error, files.database) } satisfies Report)
-    port.close()
+    closePort(port)
   }
 }
 

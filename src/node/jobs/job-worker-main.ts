@@ -301,7 +301,7 @@ function load(url: string): Promise<ProgramModule> {
     await lookForTracer()
     loaded.set(url, module)
     // Node writes the cache only when a thread ends, which is too late for the threads that start next.
-    nodeModule.flushCompileCache()
+    nodeModule.flushCompileCache?.()
     send(parcel(0, fromWorker.module, toUtf8(url)))
     return module
   })

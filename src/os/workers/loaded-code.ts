@@ -21,6 +21,8 @@ export class LoadedCode extends FileDigests {
   constructor(canChange = true) {
     super()
     if (!canChange) return
+    if (typeof nodeModule.registerHooks !== 'function')
+      throw new Error('This runtime has no module.registerHooks, which threads need. Use functions by name, or Node.')
     nodeModule.registerHooks({
       resolve: (specifier, context, next) => {
         const found = next(specifier, context)
