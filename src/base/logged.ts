@@ -15,6 +15,7 @@ export function loggedAs(text: string): PropertyDescriptorMap {
  * Returns an object that has a function of every name, because only the thread or member that loads the module knows
  * what it exports. `make` creates each function at its first use.
  * @param text - shown when the object is logged.
+ * @param make - returns undefined for a name that the object must not have.
  */
 export function functionsByName(text: string, make: (name: string) => unknown): object {
   const made = new Map<string, unknown>()

@@ -28,6 +28,8 @@ export function siblingModule(ofUrl: string | undefined, name: string): URL {
  */
 function bundledCopy(missing: string): CardumenError {
   return new CardumenError('module-failed', `${missing} is missing: Cardumen was bundled into this program.`, {
-    hint: 'Keep the package external, as by "esbuild --packages=external", and install it beside the program (docs/guides/operations/deploy.md).',
+    hint:
+      'Keep the package external, as by "esbuild --packages=external", and install all of it beside the program (docs/guides/operations/deploy.md). ' +
+      "In Next.js, set serverExternalPackages: ['cardumen'] (docs/guides/durable/frameworks.md).",
   })
 }

@@ -16,6 +16,29 @@ function play(name: string, director: (world: World, system: System) => Promise<
 class Declined extends Error {}
 
 describe('a work', () => {
+  play('has none of the hooks that NestJS calls on its providers', async (_, system) => {
+    const named = defineWork('orders')
+    const defined = defineWork('orders', { order() {}, onModuleInit() {} })
+    for (const provider of [named, defined, system.open(named), system.open(defined)]) {
+      assert.equal(typeof Reflect.get(provider, 'order'), 'function')
+      assert.equal(Reflect.get(provider, 'onModuleInit'), undefined)
+    }
+  })
+
+  play('is the hint for a module that a bundler has copied', async (_, system) => {
+    for (const url of [
+      'file:///app/.next/server/assets/flow.0q~k3_x.9a-1b.ts',
+      '/_next/static/media/flow.3f9a1c2e.ts',
+      'file:///app/dist/31d6cfe0d16ae931b73c.js',
+    ])
+      await assert.rejects(system.import<{ flow(): void }>(url).flow.start(), {
+        code: 'module-failed',
+        hint: /use functions by name/,
+      })
+    for (const url of ['file:///app/dist/flow.js', 'file:///app/server/assets/flow.workflow.ts'])
+      await system.import<{ flow(): void }>(url).flow.start()
+  })
+
   play('runs on the member that serves it, with its closures, and moves when that dies', async (world, system) => {
     const ran: string[] = []
     const ordersOn = (member: string) =>

@@ -16,6 +16,7 @@ import { type RemoteTarget, targetKey } from '../../compute/client.ts'
 import type { Contents } from '../../contents/client.ts'
 import type { StoredValue } from '../../contents/interface.ts'
 import { firstRow, isSameCall, noChange, type RunChange, startOf } from './changes.ts'
+import { refuseCopiedModule } from './copied-modules.ts'
 import { checkText, encodeAs } from '../../../store/request.ts'
 import { isOver, isPending, replaceablesOf, replacementOf, vacate } from './key-reuse.ts'
 import { deadlinePrefix, readRun, runIdOf, runKeyOf, type RunSpec, type StoredRun } from './rows.ts'
@@ -149,6 +150,7 @@ export class Starts {
   async destinationOf({ url, settings: { job }, signal, timeoutMs }: PlannedStart): Promise<Destination> {
     const { versions, queueIdOf } = this.#parts
     const queueId = job === undefined ? '' : await queueIdOf(job.queue, { signal, timeoutMs })
+    refuseCopiedModule(url)
     const module = versions.idOf(url)
     await versions.announce(module, url)
     return { module, queueId }

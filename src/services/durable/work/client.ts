@@ -4,7 +4,7 @@ import { functionsByName, unlessPrinted } from '../../../base/logged.ts'
 import { workModuleOf, workTargetKey } from '../../../platform/work-targets.ts'
 import { type RemoteTarget, targetKey } from '../../compute/client.ts'
 import type { DurableClient } from '../runs/client.ts'
-import { type Work, workKey } from './interface.ts'
+import { lifecycleHooks, type Work, workKey } from './interface.ts'
 
 export function workClient(runs: DurableClient, work: Work): object {
   const { name, functions } = work[workKey]
@@ -23,5 +23,7 @@ export function workClient(runs: DurableClient, work: Work): object {
       with: (more: RemoteTarget['options']) => functionOf(functionName, { ...options, ...more }),
     })
   }
-  return functionsByName(`client of work ${name}`, (functionName) => functionOf(functionName, {}))
+  return functionsByName(`client of work ${name}`, (functionName) =>
+    lifecycleHooks.has(functionName) ? undefined : functionOf(functionName, {}),
+  )
 }

@@ -15,6 +15,15 @@ import type { RunCallOptions, StartedRun, StartOptions } from '../types.ts'
 /** Under this key a work has its definition. It is global, because a bundler may copy the package. */
 export const workKey: unique symbol = Symbol.for('cardumen.work')
 
+/** NestJS calls these on every provider that has them. They are never functions of a work, or each boot would start runs. */
+export const lifecycleHooks: ReadonlySet<string> = new Set([
+  'onModuleInit',
+  'onApplicationBootstrap',
+  'onModuleDestroy',
+  'beforeApplicationShutdown',
+  'onApplicationShutdown',
+])
+
 /** What `defineWork` returns. It has the functions, for `step.call` and `step.start`. */
 export type Work<Functions = unknown> = {
   readonly [Name in keyof Functions as Functions[Name] extends Callable ? Name : never]: Functions[Name]
@@ -100,9 +109,12 @@ export function defineWork<Functions extends object>(
     })
   }
   if (functions === undefined)
-    return Object.create(functionsByName(`work ${name}`, tagged), {
-      [workKey]: { value: definition },
-    }) as Work<Functions>
+    return Object.create(
+      functionsByName(`work ${name}`, (each) => (lifecycleHooks.has(each) ? undefined : tagged(each))),
+      {
+        [workKey]: { value: definition },
+      },
+    ) as Work<Functions>
   const names = typeof functions === 'object' && functions !== null ? functionNamesOf(functions) : []
   if (names.length === 0 || names.includes('then'))
     throw invalidOption(
@@ -124,7 +136,7 @@ export function functionNamesOf(functions: object): string[] {
   for (let from: object | null = functions; from !== null; from = Reflect.getPrototypeOf(from)) {
     if (from !== functions && Reflect.getPrototypeOf(from) === null) break
     for (const [name, property] of Object.entries(Object.getOwnPropertyDescriptors(from)))
-      if (typeof property.value === 'function' && name !== 'constructor') names.add(name)
+      if (typeof property.value === 'function' && name !== 'constructor' && !lifecycleHooks.has(name)) names.add(name)
   }
   return [...names]
 }
