@@ -50,7 +50,8 @@ function pathsUnder(folder: string): readonly string[] {
   return entriesOf(folder).flatMap((entry) => {
     const path = join(folder, entry.name)
     if (entry.isDirectory()) return foldersLeftOut.has(entry.name) || entry.name.startsWith('.') ? [] : pathsUnder(path)
-    return entry.isFile() ? [path] : []
+    // Next.js writes this file into its project.
+    return entry.isFile() && entry.name !== 'next-env.d.ts' ? [path] : []
   })
 }
 

@@ -26,7 +26,7 @@ const namesByFolder: Readonly<Record<string, readonly string[]>> = {
   'test/members/telemetry': ['short-programs'],
   'test/naming/directory': ['killed'],
   'test/naming/resources': ['environment'],
-  'test/package': ['packed-tarball'],
+  'test/package': ['apps', 'packed-tarball'],
   'test/simulator': ['bad-commands', 'bad-input'],
   'test/threads': ['matrix'],
   'test/threads/processes': ['parents'],

@@ -1,4 +1,4 @@
-/** The program of the README does what it says, alone and with members. */
+/** The README's program with jobs does what it says, alone and with members. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { rmSync } from 'node:fs'

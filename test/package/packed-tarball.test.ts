@@ -22,8 +22,8 @@ const timeoutMs = 240_000
 
 const readme = readFileSync(join(root, 'README.md'), 'utf8')
 const programs = snippetsOf('README.md', readme)
-/** The first program, which others of these tests run as well. */
-const main = programs.find(({ isRun }) => isRun)
+/** The program with jobs, which others of these tests run as well. */
+const main = programs.find(({ isRun, code }) => isRun && code.includes('./job.ts'))
 const printed = printedBy(main?.code ?? '')
 
 /** Which process runs a job. */
@@ -236,7 +236,7 @@ describe('the packed tarball in an empty project', () => {
     assert.deepEqual(run(['sharing.ts']), { status: 0, stdout: '[ 1, 2 ] true false\n', stderr: '' })
   })
 
-  it('starts members by its command, which run the first program, and ends them', slow, () => {
+  it('starts members by its command, which run the jobs of a program, and ends them', slow, () => {
     try {
       const up = cardumen('up', '--members', '2')
       assert.match(up.stdout, /^m1 {2}pid \d+\nm2 {2}pid \d+\n2 members started\.\n$/, up.stderr)
@@ -298,6 +298,7 @@ describe('the packed tarball in an empty project', () => {
     const { stderr } = start('sh', ['-c', bundle], folder)
     assert.match(stderr, /Cardumen was bundled into this program/)
     assert.match(stderr, /--packages=external/)
+    assert.match(stderr, /serverExternalPackages/)
   })
 
   it('has types that a strict program compiles against', slow, () => {

@@ -25,7 +25,8 @@ describe('two hosts after init, token create and join', needsEtcd, () => {
 
   test("the README's program runs unchanged, with its jobs on the other host", async () => {
     const readme = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8')
-    const block = (name: string): string => readme.split(`\`\`\`ts ${name}\n`)[1]?.split('```')[0] ?? ''
+    const section = readme.slice(readme.indexOf('## Use every core'))
+    const block = (name: string): string => section.split(`\`\`\`ts ${name}\n`)[1]?.split('```')[0] ?? ''
     const mark =
       "void (await import('node:fs')).writeFileSync(new URL('./loaded', import.meta.url), String(process.pid))"
     for (const machine of [a, b]) machine.write('job.ts', block('job.ts') + mark)

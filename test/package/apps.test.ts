@@ -1,0 +1,199 @@
+/**
+ * The applications of `examples/apps`, each installed from its own lockfile and the packed tarball, built, and killed in the
+ * middle of a run. They run side by side, because installing mostly waits.
+ */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { json, text } from 'node:stream/consumers'
+import { describe, it } from 'node:test'
+import { assertUsable, launchBrowser, newPage, withBrowser } from '../console/fixtures/browser.ts'
+import { slow } from '../support/effort.ts'
+import { eventually } from '../support/eventually.ts'
+import { until } from '../support/until.ts'
+import { InstalledApp, mockServer, send, textAt } from './fixtures/installed-app.ts'
+
+describe('the example applications', { ...slow, concurrency: true }, () => {
+  it('Next.js builds, passes its Vitest tests, and continues an order after kill -9', async (test) => {
+    const app = await InstalledApp.install(test, 'nextjs')
+    if (app === undefined) return
+    const [, tested] = await Promise.all([app.run('npm run build && test ! -e .cardumen'), app.run('npm test')])
+    assert.match(tested, /Tests +3 passed/)
+    const command = ['node_modules/next/dist/bin/next', 'start', '--hostname', '127.0.0.1', '--port', '0']
+
+    const first = app.start(command)
+    await submit(await first.url(), 'Order', { item: 'tea' })
+    await eventually(async () => assert.match(await textAt(await first.url()), /order-\S+ is waiting/))
+    await first.kill('SIGKILL')
+
+    const second = app.start(command)
+    await submit(await second.url(), 'Packed')
+    assert.match(await textAt(await second.url()), /tea shipped with receipt order-\S+\/charge/)
+    assert.equal((first.output + second.output).match(/charged for tea/g)?.length, 1)
+  })
+
+  it('NestJS builds, passes its Jest test, continues an order after kill -9, and leaves on SIGTERM', async (test) => {
+    const app = await InstalledApp.install(test, 'nestjs')
+    if (app === undefined) return
+    assert.match(await app.run('npm test'), /Tests: +1 passed/)
+
+    const first = app.start(['build/main.js'])
+    let url = `${await first.url()}/orders`
+    assert.deepEqual(await send('PUT', `${url}/1`, { item: 'tea' }), [200, '{"isNew":true}'])
+    assert.equal((await send('PUT', `${url}/1`, { item: 'coffee' }))[0], 409)
+    assert.equal((await send('PUT', `${url}/2`))[0], 400)
+    assert.equal((await send('POST', `${url}/2/packed`))[0], 404)
+    await eventually(async () => assert.match(await textAt(`${url}/1`), /waiting/))
+    await first.kill('SIGKILL')
+
+    const second = app.start(['build/main.js'])
+    url = `${await second.url()}/orders`
+    await send('POST', `${url}/1/packed`)
+    await eventually(async () => assert.match(await textAt(`${url}/1`), /tea shipped with receipt order-1\/charge/))
+    assert.equal(await second.kill('SIGTERM'), 'SIGTERM')
+    assert.doesNotMatch(second.output, /charged|error|warn/i)
+    assert.equal((await app.run('npx cardumen work runs --json')).trim().split('\n').length, 1)
+  })
+
+  it('Hono', async (test) => {
+    const app = await InstalledApp.install(test, 'hono')
+    if (app === undefined) return
+    await app.checkTypes()
+
+    /** The verifier keeps requests for addresses that begin with "held" open, and never calls back by itself. */
+    const hooks = new Map<string, string>()
+    const held: (() => void)[] = []
+    const VERIFIER_URL = await mockServer(test, (request, response) => {
+      void json(request).then((body) => {
+        const { email, callbackUrl } = body as { email: string; callbackUrl: string }
+        hooks.set(email, new URL(callbackUrl).pathname)
+        if (email.startsWith('held')) held.push(() => void response.end())
+        else response.end()
+      })
+    })
+    let server = app.start(['main.ts'], { VERIFIER_URL })
+    let url = await server.url()
+    const signUp = (tenant: string, email: string, id: string = randomUUID()) =>
+      send('PUT', `${url}/signups/${id}`, { tenant, email })
+    const verify = async (email: string, isVerified = true) => {
+      await until(() => hooks.has(email))
+      return (await send('POST', `${url}${hooks.get(email)}`, { isVerified }))[0]
+    }
+
+    await test.test('refuses bad requests', async () => {
+      assert.equal(await textAt(`${url}/health`), 'ok')
+      assert.equal((await signUp('../acme', 'ana@example.com'))[0], 400)
+      assert.equal((await signUp('acme', 'ana@example.com', 'one'))[0], 400)
+      assert.equal((await signUp('acme', 'a'.repeat(5_000)))[0], 413)
+      assert.equal((await send('POST', `${url}/hooks/guessed`))[0], 404)
+      assert.equal((await fetch(`${url}/signups/${randomUUID()}/events`)).status, 404)
+    })
+
+    await test.test('lets a tenant at its limit hold up no other', async () => {
+      for (const number of [1, 2, 3]) await signUp('busy', `held${number}@example.com`)
+      await signUp('calm', 'calm@example.com')
+      await until(() => hooks.has('calm@example.com') && held.length >= 2)
+      assert.ok(!hooks.has('held3@example.com'))
+      await until(() => (held.splice(0).forEach((answer) => answer()), hooks.has('held3@example.com')))
+    })
+
+    await test.test('ends its streams on SIGTERM, and the next server takes the webhook once', async () => {
+      const id = randomUUID()
+      assert.deepEqual(await signUp('acme', 'ana@example.com', id), [202, '{"isNew":true}'])
+      assert.deepEqual(await signUp('acme', 'ana@example.com', id), [202, '{"isNew":false}'])
+      const stream = await fetch(`${url}/signups/${id}/events`)
+      await until(() => hooks.has('ana@example.com'))
+      assert.equal(await server.kill('SIGTERM'), 0)
+      assert.doesNotMatch(await stream.text(), /event: end/)
+      assert.equal(server.output, `Listening on ${url}\n`)
+
+      server = app.start(['main.ts'], { VERIFIER_URL })
+      url = await server.url()
+      assert.equal(await verify('ana@example.com'), 200)
+      assert.equal(await verify('ana@example.com'), 409)
+      assert.match(await textAt(`${url}/signups/${id}/events`), /"asked"[^]*"verified"[^]*"result":"active"/)
+      assert.equal(await textAt(`${url}/tenants/acme`), '{"users":1}')
+    })
+
+    await test.test('shows the progress in English and in Spanish, also after a reload', withBrowser, async () => {
+      await using browser = await launchBrowser()
+      for (const [locale, isVerified, asked, outcome] of [
+        ['en-GB', true, 'Verification requested', 'Your account is ready.'],
+        ['es-MX', false, 'Verificación solicitada', 'No hemos podido verificar tu identidad.'],
+      ] as const) {
+        const page = await newPage(browser, { locale })
+        await page.goto(url)
+        await page.fill('[name=email]', `${locale}@example.com`)
+        await page.click('button')
+        await page.locator('.done', { hasText: asked }).waitFor()
+        await page.reload()
+        await verify(`${locale}@example.com`, isVerified)
+        await page.getByText(outcome).waitFor()
+        if (isVerified) await assertUsable(page)
+      }
+    })
+
+    await test.test('exits, and says why, when it was stopped for longer than its lease', async () => {
+      const stopped = app.start(['main.ts'], { LEASE_MS: '3000' })
+      await stopped.url()
+      stopped.child.kill('SIGSTOP')
+      await eventually(async () => {
+        const { members } = JSON.parse(await app.run('node node_modules/.bin/cardumen status --json')) as {
+          members: { pid: number; state: string }[]
+        }
+        assert.ok(!members.some(({ pid }) => pid === stopped.child.pid))
+      })
+      assert.equal(await stopped.kill('SIGCONT'), 1)
+      assert.match(stopped.output, /Exiting: this server lost its lease/)
+    })
+  })
+
+  it('the agent drops the tokens from before kill -9, and refunds once, after the approval', async (test) => {
+    const app = await InstalledApp.install(test, 'agent')
+    if (app === undefined) return
+    await app.checkTypes()
+    const model = await app.start(['model.ts'], { MODEL_PORT: '0', TOKEN_MS: '0' }).url()
+    let answers = 0
+    const MODEL_URL = await mockServer(test, (request, response) => {
+      void text(request).then(async (body) => {
+        const answer = await (await fetch(model, { method: 'POST', body })).text()
+        // The second answer stalls after four tokens.
+        if (++answers === 2) response.write(`${answer.split('\n', 4).join('\n')}\n`)
+        else response.end(answer)
+      })
+    })
+
+    const first = app.start(['main.ts'], { MODEL_URL })
+    const PORT = new URL(await first.url()).port
+    const chat = app.start(['--experimental-eventsource', '--no-warnings', 'chat.ts'], { PORT })
+    await chat.printed(/All right\. Your parcel\n/)
+    await first.kill('SIGKILL')
+
+    const second = app.start(['main.ts'], { MODEL_URL, PORT })
+    await chat.printed(/Refund order 42\? \(yes\/no\)/)
+    assert.doesNotMatch(second.output, /refund/)
+    chat.child.stdin.write('yes\n')
+    assert.equal(await chat.ended, 0, chat.output)
+    assert.deepEqual(chat.output.slice(chat.output.lastIndexOf('> ')).trim().split('\n'), [
+      '> Where is order 42?',
+      'Very well. Let me look up order 42.',
+      'I see. Your parcel was lost, so I would like to refund it.',
+      'Refund order 42? (yes/no)',
+      'Very well. The money is on its way.',
+    ])
+    await second.printed(/refund of order 42/)
+    assert.equal(second.output.match(/refund of/g)?.length, 1)
+    assert.equal(answers, 4)
+  })
+})
+
+/** Submits the form with this button to its server action, as a browser without JavaScript does. */
+async function submit(url: string, button: string, fields: Readonly<Record<string, string>> = {}): Promise<void> {
+  const page = await textAt(url)
+  const form = page.split('<form').find((each) => each.includes(`<button>${button}<`)) ?? assert.fail(page)
+  const body = new FormData()
+  for (const [, name = '', value = ''] of form.matchAll(/type="hidden" name="([^"]+)"(?: value="([^"]*)")?/g))
+    body.set(name, value)
+  for (const [name, value] of Object.entries(fields)) body.set(name, value)
+  const response = await fetch(url, { method: 'POST', headers: { origin: url }, body })
+  assert.equal(response.status, 200, await response.text())
+}
