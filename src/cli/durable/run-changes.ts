@@ -28,7 +28,8 @@ export async function changeSome(runs: Runs, page: readonly Keyed[], options: Op
 /** One such run must not keep a command from the others. */
 export function noteIfUnreadable(error: unknown): undefined {
   if (!isCardumenError(error, 'state-damaged') && !isCardumenError(error, 'state-newer')) throw error
-  return void note(oneLine(error.message))
+  note(oneLine(error.message))
+  return undefined
 }
 
 export async function change(runs: Runs, key: string, options: Options): Promise<boolean> {

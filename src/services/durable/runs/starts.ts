@@ -210,7 +210,10 @@ export class Starts {
     // An earlier attempt of this very start has succeeded without its knowledge.
     if (isKeyDrawn === true || (startId !== undefined && startId === row.startId))
       return { isNew: true, runId: startId }
-    if (isOver(row, clock.wallMs(), replace)) return void (await vacate({ engine, contents }, existing, clock.wallMs()))
+    if (isOver(row, clock.wallMs(), replace)) {
+      await vacate({ engine, contents }, existing, clock.wallMs())
+      return undefined
+    }
     if (replace?.includes('pending') === true && (await isPending(engine, existing)))
       return { change: replacementOf(existing, spec, clock.wallMs()) }
     checkSameCall(row, spec, key)
