@@ -6,7 +6,10 @@
  * their text. Protocol machines do not throw: they report codes as data, and the kernel converts them to this class.
  */
 import type { ErrorCode } from './error-codes.ts'
-import { isInstance } from './thrown.ts'
+import { fieldOf } from './thrown.ts'
+
+/** It is global, because a bundler may give the routes of an application another copy of the package than its system. */
+const brandKey = Symbol.for('cardumen.error')
 
 /** Whether the operation that failed has run. */
 export type Executed = 'no' | 'yes' | 'unknown'
@@ -35,9 +38,12 @@ export class CardumenError extends Error {
   }
 }
 
-/** Whether a value is a `CardumenError`, with this code if one is given. */
+Object.defineProperty(CardumenError.prototype, brandKey, { value: true })
+
+/** Whether a value is a `CardumenError`, with this code if one is given. Unlike `instanceof`, it knows those of other copies of the package. */
 export function isCardumenError(error: unknown, code?: ErrorCode): error is CardumenError {
-  return isInstance(error, CardumenError) && (code === undefined || error.code === code)
+  if (typeof error !== 'object' || error === null || fieldOf(error, brandKey) !== true) return false
+  return code === undefined || (error as CardumenError).code === code
 }
 
 /** For background work, which ends with a CardumenError when its member does. Any other error is a bug. */
