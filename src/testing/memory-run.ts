@@ -49,6 +49,8 @@ export class MemoryRun {
   readonly key: string
   journal: Entry[] = []
   readonly inbox = new Map<string, Arrival>()
+  /** The tokens that it has created, also before `step.continueAs`. */
+  readonly tokens = new Set<unknown>()
   /** Those that a reader has not been told to drop. */
   events: Extract<EventItem, { kind: 'event' }>[] = []
   outcome: Outcome | undefined
@@ -178,6 +180,8 @@ export class MemoryRun {
       crypto: { randomBytes: (sizeBytes) => randomBytes(sizeBytes) },
       exportNameOf: (value) => this.#nameOf(value),
       exportNamed: (name) => this.#named.get(name),
+      dateMs: () => Date.now(),
+      mapBodyOf: (name) => this.#family.replacementOf(name),
       intercept: (identity, request) => {
         onAsked()
         return this.#intercept(identity, request)
@@ -214,8 +218,11 @@ export class MemoryRun {
   #intercept(identity: StepIdentity, request: StepRequest): StepRequest {
     this.#isUntouched = false
     const replacement = this.#family.replacementOf(identity.name)
-    if (request.type === 'step')
-      return { ...request, body: (context) => this.#runBody(replacement ?? request.body, context) }
+    if (request.type === 'step') {
+      const body = (context: StepContext): Promise<unknown> => this.#runBody(replacement ?? request.body, context)
+      if (request.isToken !== true) return { ...request, body }
+      return { ...request, body: (context) => body(context).then((token) => (this.tokens.add(token), token)) }
+    }
     if (request.type === 'call' || request.type === 'start')
       this.#childTargets.set(stepKey(this.key, identity, this.#generation), replacement ?? (request.target as Target))
     return request

@@ -175,7 +175,8 @@ export class FamilyRun implements TestRun {
 
   completeToken(text: string, value?: unknown): void {
     const token = parseToken(text)
-    if (token === undefined || !this.#family.runs.has(token.runKey)) throw tokenRefusal('callback-unknown')
+    if (token === undefined || this.#family.runs.get(token.runKey)?.tokens.has(text) !== true)
+      throw tokenRefusal('callback-unknown')
     if (this.#completed.has(token.id)) throw tokenRefusal('callback-used')
     if (token.expiresAtMs <= this.#family.time.nowMs) throw tokenRefusal('callback-expired')
     this.send(token.messageName, value, { to: token.runKey })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { describe, it } from 'node:test'
-import { type CardumenError, defineWork, step } from 'cardumen'
+import { type CardumenError, defineWork, RetryAfterError, step } from 'cardumen'
 import { checkCrashes, type CrashReport, hang, testRun } from 'cardumen/testing'
 import { z } from 'zod'
 
@@ -206,4 +206,47 @@ it('a test completes a token once, also with a crash at every step', async () =>
     },
   })
   assert.equal(expected.result, true)
+})
+
+describe('the controls in a test', () => {
+  it('the name of a map replaces its body, and the name of an item that item', async () => {
+    const send = () => step.map('send', ['a', 'b', 'c'], (): string => assert.fail('the real one'))
+    const steps = { send: (to: string, _: unknown, index: number) => `${to}${index}`, 'send.1': () => 'own' }
+    assert.deepEqual(await testRun(send, [], { steps }).result(), ['a0', 'own', 'c2'])
+  })
+
+  it('a map that is not cancellable does all its items before a cancellation takes effect', async () => {
+    const undone: number[] = []
+    const undo = (item: number, { attempt }: { attempt: number }) =>
+      attempt === 1 ? assert.fail('down') : undone.push(item)
+    const run = testRun(async () => {
+      await step.map('undo', [1, 2, 3], undo, { cancellable: false, concurrency: 1, attempts: 2 })
+      await step.sleep('later', dayMs)
+    })
+    await run.cancel()
+    await assert.rejects(run.result(), { code: 'cancelled' })
+    assert.deepEqual(undone, [1, 2, 3])
+  })
+
+  it('a token that the run has not created is refused', async () => {
+    let token = ''
+    const run = testRun(async () => step.waitForToken('answer', (token = await step.createToken('link')), z.string()))
+    await run.skip()
+    assert.throws(() => run.completeToken(token.slice(0, -32) + 'A'.repeat(32), 'no'), { code: 'callback-unknown' })
+    run.completeToken(token, 'yes')
+    assert.equal(await run.result(), 'yes')
+  })
+
+  it('the date of a retry is as far away after skipped time as before', async (test) => {
+    test.mock.timers.enable({ apis: ['Date'], now: Date.now() })
+    const busy = () => new RetryAfterError('busy', new Date(Date.now() + dayMs))
+    const load = async () => {
+      await step.sleep('a week', 7 * dayMs)
+      await step('load', ({ attempt }) => (attempt === 1 ? Promise.reject(busy()) : undefined), { attempts: 2 })
+      if (step.run.attempt === 1) throw busy()
+    }
+    const run = testRun(load, [], { attempts: 2 })
+    await run.result()
+    assert.equal(run.elapsedMs, 9 * dayMs)
+  })
 })

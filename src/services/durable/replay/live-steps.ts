@@ -98,6 +98,7 @@ class BodyContext implements StepContext {
 
 export interface LiveContext {
   readonly clock: Clock
+  readonly dateMs: (() => number) | undefined
   readonly system: System
   readonly writer: JournalWriter
   readonly errors: StepErrors
@@ -303,7 +304,7 @@ export class LiveSteps {
 
   #onAttemptFailed(step: PendingStep, request: BodyRequest, attempt: number, error: unknown): void {
     const atMs = this.#context.clock.wallMs()
-    const advice = retryAdviceOf(error, atMs)
+    const advice = retryAdviceOf(error, this.#context.dateMs?.() ?? atMs)
     if (attempt >= request.attempts || advice === 'never') return this.#fail(step, error, { attempt })
     const untilMs = Math.ceil(atMs + (advice ?? request.pauseMsAfter(attempt)))
     const value = encode(this.#context.errors.recordOf(error))

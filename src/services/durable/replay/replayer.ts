@@ -73,6 +73,10 @@ export interface ReplayThread extends KnownClasses {
   send(message: Uint8Array, isUrgent: boolean): void
   /** Lets a test replace what a step does. */
   intercept?(identity: StepIdentity, request: StepRequest): StepRequest
+  /** Lets a test replace the body of a `step.map`. */
+  mapBodyOf?(name: string): (() => unknown) | undefined
+  /** The time by which the function's code makes dates, if that is not the clock's: a test skips only the clock's. */
+  readonly dateMs?: () => number
   /** Aborts what `jobSignal` returns. */
   abortJob(): void
   onEnd(end: ReplayEnd): void
@@ -147,6 +151,7 @@ export class Replayer {
     this.#errors = new StepErrors(thread)
     this.#live = new LiveSteps(history, {
       clock: thread.clock,
+      dateMs: thread.dateMs,
       system: thread.system,
       traceContext: () => this.#thread.traceContext,
       writer: this.#writer,
@@ -161,6 +166,7 @@ export class Replayer {
       ask: (name, request) => this.#ask(name, request),
       log: (...values) => this.output.print('log', values.map(textOf).join(' '), undefined),
       askedCount: () => this.#askedCount,
+      mapBodyOf: (name) => this.#thread.mapBodyOf?.(name),
       onFailedTogether: (first, others) => this.#errors.onFailedTogether(first, others),
       drawToken: (lifeMs) => this.#drawToken(lifeMs),
       continueAs: (continuation) => this.#onReturned({ continuation }),
@@ -676,7 +682,7 @@ export class Replayer {
     )
     // Repeating a call would retry its run, whatever step that failed at.
     const isRepeatable = step === undefined || (step.type !== 'call' && this.#onceSteps?.has(step) !== true)
-    const advice = retryAdviceOf(error, atMs)
+    const advice = retryAdviceOf(error, this.#thread.dateMs?.() ?? atMs)
     const mayRepeat = isRepeatable && advice !== 'never'
     const pause = typeof advice === 'number' ? { pauseMs: advice } : {}
     this.#end({ kind: 'failed', entries: this.#writer.takeUnsent(), value, mayRepeat, ...pause })

@@ -38,7 +38,7 @@ export async function mapSteps<Item>(
   if (typeof source !== 'object' || typeof source?.[Symbol.iterator] !== 'function')
     throw invalid('The list of items', `of type ${typeof source}`, 'an array or another iterable')
   if (typeof body !== 'function') throw invalid('The body', `of type ${typeof body}`, 'a function')
-  checkOptions(options, ['concurrency', 'attempts', 'backoff', 'timeoutMs', 'once'], invalid)
+  checkOptions(options, ['concurrency', 'attempts', 'backoff', 'timeoutMs', 'once', 'cancellable'], invalid)
   const { concurrency = concurrencyDefault, ...stepOptions } = options
   if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > concurrencyMax)
     throw invalid('concurrency', concurrency, `a whole number from 1 to ${concurrencyMax}`)

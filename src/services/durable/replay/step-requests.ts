@@ -75,6 +75,8 @@ export interface StepTaker {
   log(this: void, ...values: readonly unknown[]): void
   continueAs(call: Call): void
   askedCount(): number
+  /** The body that a test puts in the place of this `step.map`'s. */
+  mapBodyOf(name: string): (() => unknown) | undefined
   onFailedTogether(this: void, first: unknown, others: readonly unknown[]): void
   /** `lifeMs` may be Infinity. */
   drawToken(lifeMs: number): string
@@ -114,7 +116,7 @@ export function stepOver(taker: StepTaker): Step {
     return { call: child('call'), start: child('start') }
   }
   const map: Step['map'] = (name, items, body, options) =>
-    mapSteps(mapperOf(name, step, taker), name, items, body, options ?? {}) as Promise<never>
+    mapSteps(mapperOf(name, step, taker), name, items, taker.mapBodyOf(name) ?? body, options ?? {}) as Promise<never>
   const createToken: Step['createToken'] = (name, options) => ask(name, () => tokenRequest(name, options ?? {}, taker))
   const waitForToken: Step['waitForToken'] = (name, token, schema, options) =>
     ask(name, () => tokenWaitRequest(name, token, schema, options ?? {}))
