@@ -16,6 +16,30 @@ function play(name: string, director: (world: World, system: System) => Promise<
 class Declined extends Error {}
 
 describe('a work', () => {
+  for (const limit of ['rate', 'ratePerGroup'])
+    play(`whose worker is busy neither uses up nor exceeds the ${limit} of its queue`, async (world, system) => {
+      const begun: number[] = []
+      const videos = defineWork('videos', { encode: () => (begun.push(world.nowMs), world.sleep(2_000)) })
+      await system.serve(videos, { concurrency: 2 })
+      const queue = system.queue('/queues/videos', { [limit]: { calls: 6, perMs: 60_000 } })
+      const encode = system.open(videos).encode.with({ queue, group: 'acme' })
+      await Promise.all(Array.from({ length: 9 }, () => encode()))
+      const periods = begun.map((atMs) => Math.round((atMs - (begun[0] ?? 0)) / 30_000) / 2)
+      assert.deepEqual(periods, [0, 0, 0, 0, 0, 0, 1, 1, 1])
+    })
+
+  play('that is served twice runs in the latest version that is not closed', async (_, system) => {
+    const versionOf = (version: number) => defineWork('reloaded', { version: () => version })
+    const { version } = system.open(versionOf(0))
+    await system.serve(versionOf(1))
+    const second = await system.serve(versionOf(2))
+    const third = await system.serve(versionOf(3))
+    await second.close()
+    assert.equal(await version(), 3)
+    await third.close()
+    assert.equal(await version.with({ timeoutMs: 5_000 })(), 1)
+  })
+
   play('has none of the hooks that NestJS calls on its providers', async (_, system) => {
     const named = defineWork('orders')
     const defined = defineWork('orders', { order() {}, onModuleInit() {} })

@@ -11,7 +11,7 @@ import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Entry, Operation } from '../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
-import { nextStartAtMs, onOtherClock, type Rate, type Starts, startsLeft, withStarts } from './rate.ts'
+import { nextStartAtMs, onOtherClock, type Rate, type Starts, startsLeft, withoutStart, withStarts } from './rate.ts'
 
 const groupsKeptMax = 4_096
 const deletionsAtOnce = 100
@@ -57,8 +57,7 @@ export class GroupRates {
   }
 
   /** Ends a plan. @param groups - that of each job that was handed out. */
-  onHandedOut(groups: readonly string[], rate: Rate): void {
-    const nowMs = this.#member.clock.now()
+  onHandedOut(groups: readonly string[], rate: Rate, nowMs: number): void {
     for (const group of groups)
       if (this.#planned.has(group)) this.#starts.set(group, withStarts(this.#starts.get(group) ?? [], rate, nowMs, 1))
     this.#planned.clear()
@@ -66,6 +65,12 @@ export class GroupRates {
       if (this.#starts.size <= groupsKeptMax) break
       this.#starts.delete(group)
     }
+  }
+
+  /** Takes back a start of `onHandedOut`. The group's row has it until its next start. */
+  refund(group: string, rate: Rate, handedAtMs: number): void {
+    const starts = this.#starts.get(group)
+    if (starts !== undefined) this.#starts.set(group, withoutStart(starts, rate, handedAtMs))
   }
 
   async #read(group: string): Promise<Starts> {

@@ -30,10 +30,11 @@ import {
   updateOf,
 } from '../runs/client.ts'
 import { type Batch, endOfBatch, jobKeyOf, queuePrefixOf } from '../runs/queue-rows.ts'
+import type { QueueOptions } from '../types.ts'
 import type { Read } from './job-window.ts'
 import { forgetGroupStarts, GroupRates } from './group-rates.ts'
 import { QueueState, ungrouped } from './queue-state.ts'
-import { nextStartAtMs, onOtherClock, type Starts, startsLeft, withStarts } from './rate.ts'
+import { nextStartAtMs, onOtherClock, type Starts, startsLeft, withoutStart, withStarts } from './rate.ts'
 import {
   beyond,
   entriesOf,
@@ -63,6 +64,8 @@ interface NewBatch {
   readonly mark: string
   readonly module: string
   readonly jobs: ReadyJob[]
+  /** Its runner limits its concurrency, and so claims each job before it begins. A job that comes back has not begun. */
+  readonly isClaimedFirst: boolean
   /** The rows of the slots that its jobs begin to keep. */
   readonly kept: string[]
 }
@@ -131,6 +134,8 @@ class Owner {
   /** The runs that keep a slot, and whose own rows are watched for their end. */
   readonly #awaited = new Set<string>()
   readonly #groupRates: GroupRates
+  /** The hand-outs that stop counting for the rates if their job comes back. */
+  readonly #refundable = new WeakMap<ReadyJob, { readonly atMs: number; readonly limits: QueueOptions }>()
   #isSweeping = false
   #backlogChanges = 0
   #starts: Starts
@@ -196,10 +201,23 @@ class Owner {
 
   #applyBacklog(): void {
     for (const batch of this.#backlog.splice(0))
-      for (const mark of this.#state.onChanges(batch))
+      for (const mark of this.#state.onChanges(batch, (job) => this.#refund(job)))
         this.#restsUntilMs.set(parseBatchMark(mark).runner, this.#parts.member.clock.now() + restMs)
     this.#backlogChanges = 0
     this.#wakeWatch?.()
+  }
+
+  /** Otherwise a busy worker would use up the rates with jobs that it cannot take. */
+  #refund(job: ReadyJob): void {
+    const handOut = this.#refundable.get(job)
+    if (handOut === undefined) return
+    this.#refundable.delete(job)
+    const { rate, ratePerGroup } = this.#state.limits
+    if (rate !== undefined && rate.perMs === handOut.limits.rate?.perMs)
+      this.#starts = withoutStart(this.#starts, rate, handOut.atMs)
+    if (ratePerGroup === undefined || ratePerGroup.perMs !== handOut.limits.ratePerGroup?.perMs) return
+    this.#groupRates.refund(this.#state.groupOf(job), ratePerGroup, handOut.atMs)
+    this.#state.resumeGroup(this.#state.groupOf(job))
   }
 
   /** Waits for a change, or for the end of whatever held jobs back at the time of the plan. */
@@ -253,7 +271,7 @@ class Owner {
       left--
     }
     if (postponed.length > 0) await Promise.all(postponed.map(([job, untilMs]) => this.#postpone(job, untilMs)))
-    if (ratePerGroup !== undefined && batches.length === 0) this.#groupRates.onHandedOut([], ratePerGroup)
+    if (ratePerGroup !== undefined && batches.length === 0) this.#groupRates.onHandedOut([], ratePerGroup, nowMs)
     return batches
   }
 
@@ -324,7 +342,8 @@ class Owner {
     const { id, owned } = this.#parts
     // The revision only makes the name unique while the runner lives.
     const mark = `${queuePrefixOf(id, 'batch')}${taker.address}/${owned.revision}.${this.#batchesMade++}`
-    const batch = { mark, module, jobs: [], kept: [] }
+    const isClaimedFirst = taker.limits[module]?.concurrency !== undefined
+    const batch = { mark, module, jobs: [], kept: [], isClaimedFirst }
     taker.filling.set(module, batch)
     return batch
   }
@@ -335,15 +354,16 @@ class Owner {
       id,
       signal,
     } = this.#parts
-    const { rate, ratePerGroup } = this.#state.limits
+    const { limits } = this.#state
+    const { rate, ratePerGroup } = limits
     const groupsOf = ({ jobs }: NewBatch): string[] => jobs.map((job) => this.#state.groupOf(job))
-    const startsWith = (some: readonly NewBatch[]): Starts =>
+    const startsWith = (some: readonly NewBatch[], nowMs = clock.now()): Starts =>
       rate === undefined
         ? []
         : withStarts(
             this.#starts,
             rate,
-            clock.now(),
+            nowMs,
             some.reduce((sum, { jobs }) => sum + jobs.length, 0),
           )
     const value = rate && encodeRow(onOtherClock(startsWith(batches), clock.now(), clock.wallMs()))
@@ -351,12 +371,15 @@ class Owner {
     const writesWith = (batch: NewBatch): readonly Operation[] =>
       ratePerGroup === undefined ? also : [...also, ...this.#groupRates.writesOf(groupsOf(batch), ratePerGroup)]
     const written = await Promise.all(batches.map((batch) => this.#write(batch, writesWith(batch))))
+    const [handedOut, atMs] = [batches.filter((_, index) => written[index]), clock.now()]
     if (ratePerGroup !== undefined) {
-      this.#groupRates.onHandedOut(batches.filter((_, index) => written[index]).flatMap(groupsOf), ratePerGroup)
+      this.#groupRates.onHandedOut(handedOut.flatMap(groupsOf), ratePerGroup, atMs)
       // A group may have been paused for starts that did not take place.
       if (written.includes(false)) this.#state.resumeGroups(Infinity)
     }
-    this.#starts = startsWith(batches.filter((_, index) => written[index]))
+    this.#starts = startsWith(handedOut, atMs)
+    for (const { jobs, isClaimedFirst } of handedOut)
+      if (isClaimedFirst) for (const job of jobs) this.#refundable.set(job, { atMs, limits })
     this.#rotation++
     // A job that is retried, or began before slots were kept, may have descendants in the windows.
     const runs = batches.flatMap(({ kept }, index) => (written[index] === true ? kept.map(runOfJobKey) : []))

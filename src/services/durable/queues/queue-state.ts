@@ -67,8 +67,8 @@ export class QueueState {
     return this.#sources.reduce((sum, { window }) => sum + window.size, 0)
   }
 
-  /** Returns the marks of the batches that have ended with jobs left in them. */
-  onChanges({ revision, changes }: WatchBatch): readonly string[] {
+  /** Returns the marks of the batches that have ended with jobs left in them, and reports each of those jobs. */
+  onChanges({ revision, changes }: WatchBatch, onGivenBack?: (job: ReadyJob) => void): readonly string[] {
     this.#revision = revision
     const ended: string[] = []
     for (const change of changes) {
@@ -76,7 +76,10 @@ export class QueueState {
       else this.onChange(change)
     }
     const givenBack = ended.filter((mark) => this.batches.get(mark)?.size !== 0)
-    for (const mark of givenBack) this.refusedJobs.push(...(this.batches.get(mark)?.keys() ?? []))
+    for (const job of givenBack.flatMap((mark) => [...(this.batches.get(mark)?.values() ?? [])])) {
+      this.refusedJobs.push(job.key)
+      onGivenBack?.(job)
+    }
     for (const mark of ended) this.endBatch(mark)
     if (this.#kept.size === 0) return givenBack
     if (this.limits.keepSlot === true) this.leftKept.push(...this.#leftIn(changes))
@@ -178,11 +181,11 @@ export class QueueState {
 
   /** Ends the pauses that are over by this time. */
   resumeGroups(nowMs: number): void {
-    for (const [group, untilMs] of this.#spentUntilMs) {
-      if (untilMs > nowMs) continue
-      this.#spentUntilMs.delete(group)
-      this.#onGroupFree(group)
-    }
+    for (const [group, untilMs] of this.#spentUntilMs) if (untilMs <= nowMs) this.resumeGroup(group)
+  }
+
+  resumeGroup(group: string): void {
+    if (this.#spentUntilMs.delete(group)) this.#onGroupFree(group)
   }
 
   /** When the first pause of a group ends. */

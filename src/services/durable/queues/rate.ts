@@ -26,15 +26,26 @@ export function withStarts(starts: Starts, rate: Rate, nowMs: number, count: num
   const kept = recent(starts, rate, nowMs)
   if (count === 0) return kept
   const last = kept.at(-1)
-  const sliceOf = (atMs: number): number => Math.floor((atMs * slicesPerPeriod) / rate.perMs)
-  return last !== undefined && sliceOf(last[0]) === sliceOf(nowMs)
+  return last !== undefined && sliceOf(last[0], rate) === sliceOf(nowMs, rate)
     ? kept.with(-1, [nowMs, last[1] + count])
     : [...kept, [nowMs, count]]
+}
+
+/** Takes back one of the starts that were added at this time, unless its period is over. */
+export function withoutStart(starts: Starts, rate: Rate, addedAtMs: number): Starts {
+  const index = starts.findIndex(([atMs]) => atMs >= addedAtMs && sliceOf(atMs, rate) === sliceOf(addedAtMs, rate))
+  const [atMs, count] = starts[index] ?? []
+  if (atMs === undefined || count === undefined) return starts
+  return count > 1 ? starts.with(index, [atMs, count - 1]) : starts.toSpliced(index, 1)
 }
 
 /** Converts between two clocks, given what each shows now. A start in the future, after a clock was set back, is now. */
 export function onOtherClock(starts: Starts, fromMs: number, toMs: number): Starts {
   return starts.map(([atMs, count]) => [toMs - Math.max(0, fromMs - atMs), count])
+}
+
+function sliceOf(atMs: number, { perMs }: Rate): number {
+  return Math.floor((atMs * slicesPerPeriod) / perMs)
 }
 
 function recent(starts: Starts, { perMs }: Rate, nowMs: number): Starts {

@@ -59,7 +59,9 @@ export class DurableServer {
   readonly #closing = signalSource()
   readonly #offered = new Set<Threads>()
   readonly #importedUrls = new Set<string>()
-  /** By module. If a work is served twice, as after a hot reload, the later counts. */
+  /** In the order in which they were served. */
+  readonly #servedWorks = new Set<LocalWork>()
+  /** By module. If a work is served twice, as after a hot reload, the later counts until it is closed. */
   readonly #works = new Map<string, LocalWork>()
   /** The modules of which runs were started, and those of them that this member takes. */
   readonly #modules = new Set<string>()
@@ -111,6 +113,7 @@ export class DurableServer {
     await request(this.#member, { subject: `serve ${work.url}` }, (progress) =>
       progress.transact({ then: [inUseMark(durableFeature)] }),
     )
+    this.#servedWorks.add(work)
     this.#works.set(work.url, work)
     this.#onInUse()
     this.#review()
@@ -118,7 +121,10 @@ export class DurableServer {
   }
 
   remove(work: LocalWork): void {
-    if (this.#works.get(work.url) === work) this.#works.delete(work.url)
+    this.#servedWorks.delete(work)
+    const latest = [...this.#servedWorks].findLast(({ url }) => url === work.url)
+    if (latest === undefined) this.#works.delete(work.url)
+    else this.#works.set(work.url, latest)
     this.#review()
   }
 
