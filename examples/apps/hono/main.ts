@@ -1,4 +1,5 @@
 /** One server, which answers requests and executes sign-ups. Start as many as you like, under a supervisor that restarts them. */
+import type { Server } from 'node:http'
 import { serve } from '@hono/node-server'
 import { join } from 'cardumen'
 import { createApp } from './app.ts'
@@ -15,13 +16,15 @@ const stopping = new AbortController()
 const { fetch } = createApp(system, stopping.signal)
 const server = serve({ fetch, hostname: HOST, port: Number(PORT) }, ({ port }) =>
   console.log(`Listening on http://${HOST}:${port}`),
-)
+) as Server
 
 /** Ends the streams of events, which browsers continue elsewhere. Then it lets requests finish, and then steps. */
 function stop(): void {
   if (stopping.signal.aborted) return
   stopping.abort()
   server.close(() => void system.close())
+  // The connection of a stream becomes idle only after `close`, which would wait for its client.
+  setInterval(() => server.closeIdleConnections(), 50).unref()
   setTimeout(() => void system.close(), requestsTimeoutMs).unref()
 }
 process.once('SIGTERM', stop).once('SIGINT', stop)
