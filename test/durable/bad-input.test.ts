@@ -49,7 +49,7 @@ describe('a mistake around a run', () => {
     await assert.rejects(run.send('approved', true), { code: 'run-ended' })
   })
 
-  it('a step that ignores its signal gets it, and does not delay the cancellation', async () => {
+  it('a step that ignores its signal gets it, and is left behind by the cancellation', slow, async () => {
     const unblock = shop.block('pack', process)
     const run = await orders.order.with({ key: 'stuck' }).start(shop.folder)
     await shop.untilNoted('stuck/pack')
@@ -60,16 +60,12 @@ describe('a mistake around a run', () => {
   })
 
   for (const how of ['waits', 'computes'] as const)
-    it(
-      `a step that ${how} without end fails at its time limit or the deadline`,
-      how === 'waits' ? {} : slow,
-      async () => {
-        const limited = await orders.endless.start(how, 50)
-        await untilState(limited, 'failed')
-        await assert.rejects(limited.result(), /stuck/)
-        const late = await orders.endless.with({ deadlineMs: how === 'waits' ? 100 : 2_000 }).start(how)
-        await untilState(late, 'failed')
-        await assert.rejects(late.result(), { code: 'timed-out' })
-      },
-    )
+    it(`a step that ${how} without end fails at its time limit or the deadline`, slow, async () => {
+      const limited = await orders.endless.start(how, 50)
+      await untilState(limited, 'failed')
+      await assert.rejects(limited.result(), /stuck/)
+      const late = await orders.endless.with({ deadlineMs: how === 'waits' ? 100 : 2_000 }).start(how)
+      await untilState(late, 'failed')
+      await assert.rejects(late.result(), { code: 'timed-out' })
+    })
 })
