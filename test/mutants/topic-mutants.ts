@@ -44,8 +44,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'topics-key-shared',
     breaks: 'Two consumers get messages of one key at the same time.',
     file: cursor,
-    find: 'held.has(number)).map(({ lane }) => lane)',
-    replace: 'held.has(number)).map(() => noLane)',
+    find: 'if (held.has(number)) blocked.add(lane)',
+    replace: 'void [number, lane]',
   },
   {
     name: 'topics-retry-overtaken',
@@ -72,7 +72,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'topics-backlog-stops-all',
     breaks: 'The backlog of one key stops the other keys.',
     file: cursor,
-    find: 'if (backlog.length < 2) continue',
+    find: 'if (backlog.length < backlogMin) continue',
     replace: 'continue',
   },
   {

@@ -12,6 +12,7 @@ import type { Address } from '../../../base/identifiers.ts'
 export const openMax = 2_048
 /** The lane of messages without a key, which wait for no other. */
 export const noLane = -1
+export const slowHoldMs = 500
 const backoffMsMin = 100
 const reasonCharactersMax = 200
 /** The most messages that a parked lane opens at once. */
@@ -58,7 +59,7 @@ export interface Hold {
   readonly timeLimitMs: number
   readonly attemptsMax: number
   readonly numbers: readonly number[]
-  /** When the time limit began. It is only shown, never acted on; earlier versions leave it out. */
+  /** When the time limit began. It comes from another clock, so it ends no hold; earlier versions leave it out. */
   readonly atMs?: number
 }
 
@@ -146,7 +147,7 @@ export function roomIn({ open, parked }: Cursor): number {
 /** Opens the next message of the topic, or adds it to the backlog of its lane. */
 export function admit(cursor: Cursor, lane: number): void {
   const number = cursor.next++
-  const parked = cursor.parked.find((each) => each.lane === lane)
+  const parked = cursor.parked.length === 0 ? undefined : cursor.parked.find((each) => each.lane === lane)
   if (parked === undefined) cursor.open.push(untried(number, lane))
   else {
     parked.last = number
@@ -154,8 +155,14 @@ export function admit(cursor: Cursor, lane: number): void {
   }
 }
 
+/** Whether a message is slow or waits for another attempt. Otherwise a full row soon has room again without parking. */
+export function isHeldUp({ open, holds }: Cursor, nowMs: number): boolean {
+  const isSlow = ({ atMs = -Infinity }: Hold): boolean => Math.abs(nowMs - atMs) >= slowHoldMs
+  return holds.length === 0 || holds.some(isSlow) || open.some(({ state, attempts }) => state === 'due' && attempts > 0)
+}
+
 /** Makes room: of each lane, the untried messages that follow all its others are only counted from now on. */
-export function park(cursor: Cursor): void {
+export function park(cursor: Cursor, backlogMin = 2): void {
   const held = heldIn(cursor)
   const moved = new Set<Open>()
   const keyed = cursor.open.filter(({ lane }) => lane !== noLane)
@@ -163,7 +170,7 @@ export function park(cursor: Cursor): void {
     const lastTried = messages.findLastIndex((message) => hasFailed(message) || held.has(message.number))
     const firstDue = messages.findIndex(({ state }) => state === 'due')
     const backlog = messages.slice(Math.max(lastTried, firstDue) + 1)
-    if (backlog.length < 2) continue
+    if (backlog.length < backlogMin) continue
     const [from, last] = [(backlog[0] as Open).number, (backlog.at(-1) as Open).number]
     const parked = cursor.parked.find((each) => each.lane === lane)
     if (parked === undefined) cursor.parked.push({ lane, from, last, count: backlog.length })
@@ -215,9 +222,9 @@ export function reopen(cursor: Cursor, messages: readonly Open[]): void {
 
 /** Undoes `admit` for the last messages if nothing has happened to them, so that looking ahead needs no write. */
 export function retract(cursor: Cursor): void {
-  const held = heldIn(cursor)
+  const heldMax = Math.max(...cursor.holds.map(({ numbers }) => Math.max(...numbers)))
   for (let last = cursor.open.at(-1); last?.number === cursor.next - 1; last = cursor.open.at(-1)) {
-    if (hasFailed(last) || held.has(last.number)) return
+    if (hasFailed(last) || last.number <= heldMax) return
     cursor.open.pop()
     cursor.next--
   }
@@ -226,7 +233,8 @@ export function retract(cursor: Cursor): void {
 /** Any beginning of the result is a valid batch. A message that has failed before goes alone, to harm no other again. */
 export function choose(cursor: Cursor, wanted: number, nowMs: number): number[] {
   const held = heldIn(cursor)
-  const blocked = new Set(cursor.open.filter(({ number }) => held.has(number)).map(({ lane }) => lane))
+  const blocked = new Set<number>()
+  for (const { number, lane } of cursor.open) if (held.has(number)) blocked.add(lane)
   const chosen: number[] = []
   for (const message of cursor.open) {
     const { number, lane, attempts, state } = message
@@ -283,5 +291,8 @@ function fail(message: Open, attemptsMax: number, nowMs: number): void {
 }
 
 function heldIn({ holds }: Cursor): ReadonlySet<number> {
-  return new Set(holds.flatMap(({ numbers }) => numbers))
+  // `flatMap` takes several times as long, and each exchange comes here often.
+  const held = new Set<number>()
+  for (const { numbers } of holds) for (const number of numbers) held.add(number)
+  return held
 }

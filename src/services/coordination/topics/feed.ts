@@ -2,6 +2,7 @@
  * One subscription as the consumers of one member share it. In one commit a consumer reports on its last batch, takes
  * back those of dead and late consumers, and takes the next. So a message that kills its process is counted too.
  */
+import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { crc32 } from '../../../base/crc32.ts'
 import { toUtf8 } from '../../../base/text.ts'
@@ -17,6 +18,7 @@ import {
   countsOf,
   failedIn,
   type Hold,
+  isHeldUp,
   noLane,
   openMax,
   park,
@@ -25,6 +27,7 @@ import {
   retract,
   roomIn,
   settle,
+  slowHoldMs,
   takeBack,
   unpark,
 } from './cursor.ts'
@@ -41,6 +44,8 @@ const cachedMessagesMax = 16 * openMax
 export const idleMsMax = 5_000
 /** One commit looks at so many messages, to pass a backlog or to find it again. Its write wakes the consumers for the next. */
 const lookedAtMax = 2 * openMax
+/** Finding a parked message again is costly, so while all goes well only a backlog of this length is parked. */
+const longBacklog = 64
 
 export interface Batch {
   readonly round: string
@@ -63,6 +68,7 @@ export class Feed {
   readonly #stopListening: () => void
   /** Lanes are kept longer than values, so that looking past large messages does not read them again each time. */
   readonly #lanes = new Map<number, number>()
+  readonly #laneOfKey = new BoundedMap<string, number>(openMax)
   readonly #values = new Map<number, Uint8Array | null>()
   #cachedBytes = 0
   #cachedRound = ''
@@ -113,6 +119,7 @@ export class Feed {
       const messages = cursor.isPaused || wanted === 0 ? [] : await this.#take(cursor, wanted, nowMs)
       if (messages.length > 0)
         cursor.holds.push({ ...taker, numbers: messages.map(({ number }) => number), atMs: nowMs })
+      if (roomIn(cursor) <= 0 && !isHeldUp(cursor, nowMs)) retryDelayMs = Math.min(retryDelayMs, slowHoldMs)
       retract(cursor)
       for (const message of cursor.open)
         retryDelayMs = Math.min(retryDelayMs, backoffLeftMs(message, nowMs) || retryDelayMs)
@@ -123,7 +130,8 @@ export class Feed {
     })
     this.#latest = cursor
     if (hasSetAside) this.#warnOfFailed(cursor, report)
-    if (wanted > 0 && !batch.isHolding && !cursor.isPaused && roomIn(cursor) <= 0 && cursor.next < log.head.next)
+    const isFull = roomIn(cursor) <= 0 && cursor.next < log.head.next && isHeldUp(cursor, this.#member.clock.wallMs())
+    if (wanted > 0 && !batch.isHolding && !cursor.isPaused && isFull)
       log.warn(`full ${this.#name}`, `${log.labelOf(this.#name)} stands still: ${fullText}`)
     return batch
   }
@@ -204,7 +212,7 @@ export class Feed {
     const end = Math.min(this.#log.head.next, cursor.next + lookedAtMax)
     let chosen = choose(cursor, wanted, nowMs)
     for (let count = wanted; chosen.length < wanted && cursor.next < end; count *= 2) {
-      if (roomIn(cursor) <= 0 && chosen.length === 0) park(cursor)
+      if (roomIn(cursor) <= 0 && chosen.length === 0) park(cursor, isHeldUp(cursor, nowMs) ? 2 : longBacklog)
       if (roomIn(cursor) <= 0) break
       for (const until = Math.min(end, cursor.next + count); cursor.next < until && roomIn(cursor) > 0; )
         admit(cursor, this.#lanes.get(cursor.next) ?? (await this.#load(this.#lanes, cursor.next)))
@@ -225,6 +233,12 @@ export class Feed {
     return messages
   }
 
+  #laneOf(key: string): number {
+    let lane = key === '' ? noLane : this.#laneOfKey.get(key)
+    if (lane === undefined) this.#laneOfKey.set(key, (lane = crc32(toUtf8(key))))
+    return lane
+  }
+
   /** Fills both caches from this message on, and answers from the given one. */
   async #load<Value>(cache: ReadonlyMap<number, Value>, number: number): Promise<Value> {
     if (this.#cachedBytes > cachedBytesMax) {
@@ -235,7 +249,7 @@ export class Feed {
     const segments = await this.#log.segmentsFrom(number)
     for (const { first, messages } of segments)
       messages.forEach(([key, value], index) => {
-        this.#lanes.set(first + index, key === '' ? noLane : crc32(toUtf8(key)))
+        this.#lanes.set(first + index, this.#laneOf(key))
         this.#values.set(first + index, value)
         this.#cachedBytes += value.length
       })
