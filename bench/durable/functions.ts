@@ -16,8 +16,8 @@ type Processes = readonly Pick<Remote<ContenderMethods>, 'request'>[]
 
 const PROCESSES = 4
 const IN_FLIGHT = 512
-/** Each run makes at least four changes, and the engine's log keeps 100,000. */
-const RUNS_TO_FILL_LOG = 25_000
+/** V8 goes on compiling for most of this time in each of four processes. It also fills the engine's log of changes. */
+const WARM_UP_MS = 30_000
 const PEERS = { DBOS: { atLeast: 10 }, Restate: { atLeast: 6 } }
 /** Restate's server tries an outside connection when it starts. */
 const LOOPBACK_ONLY = ['unshare', '-rn', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'] as const
@@ -25,12 +25,9 @@ const LOOPBACK_ONLY = ['unshare', '-rn', 'sh', '-c', 'ip link set lo up && exec 
 export async function measureFunctions(context: Context): Promise<SuiteResult> {
   const { effort, progress, diskFolder } = context
   await using stack = new AsyncDisposableStack()
-  progress.say('filling the log')
+  progress.say('starting the contenders')
   const ours = await startMembers(stack, join(diskFolder, 'functions'), PROCESSES)
   const byName = await startMembers(stack, join(diskFolder, 'by-name'), PROCESSES, true)
-  for (const members of [ours, byName])
-    for (let runs = 0; runs < RUNS_TO_FILL_LOG; ) runs += (await load(members, 1_000)).runs
-  progress.say('starting the peers')
   const contenders = new Map<string, Processes>([
     ['Cardumen', ours],
     ['by name', byName],
@@ -39,8 +36,10 @@ export async function measureFunctions(context: Context): Promise<SuiteResult> {
   for (const [name, start] of Object.entries({ DBOS: startDbos, Restate: startRestate })) {
     const started = await start(stack, context)
     if (typeof started === 'string') skipped.push(`${name}: ${started}`)
-    else await load(started, 4 * effort.warmUpMs).then(() => contenders.set(name, started))
+    else contenders.set(name, started)
   }
+  progress.say('warming up')
+  for (const processes of contenders.values()) await load(processes, WARM_UP_MS)
   const rounds = await interleave([...contenders.keys()], effort.rounds, progress, async (name) => {
     const processes = contenders.get(name) ?? []
     // Threads and connections end while the other contenders are measured.
