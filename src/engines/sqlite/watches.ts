@@ -22,6 +22,8 @@ interface Watch {
   isEnded: boolean
 }
 
+const fewPrefixes = 8
+
 type Wake = (batches: readonly WatchBatch[]) => void
 
 export class Watches {
@@ -140,8 +142,11 @@ export class Watches {
   #concernedBy(keys: readonly string[]): Map<Watch, number[]> {
     const concerned = new Map<Watch, number[]>()
     for (const [length, prefixes] of this.#byPrefix) {
+      // Hashing a part of each key costs far more than comparing one character.
+      const ends = new Set(prefixes.size > fewPrefixes ? [] : [...prefixes.keys()].map((each) => each.at(-1)))
       keys.forEach((key, index) => {
-        const watches = key.length < length ? undefined : prefixes.get(key.slice(0, length))
+        if (key.length < length || (ends.size > 0 && !ends.has(key[length - 1]))) return
+        const watches = prefixes.get(key.slice(0, length))
         if (watches === undefined) return
         const sequence = this.#checkedUpTo + index
         for (const watch of watches) {
