@@ -70,7 +70,7 @@ export class Ownership {
   readonly leaseId: LeaseId
   readonly #options: OwnershipOptions
   readonly #abandoned: AbandonedRows
-  readonly #signals = new Set<SignalSource>()
+  readonly #signals = new Set<Pick<SignalSource, 'abort'>>()
   #endError: CardumenError | undefined
 
   constructor(options: OwnershipOptions) {
@@ -174,7 +174,7 @@ export class Ownership {
   /**
    * Aborts the signal when the lease guard lapses or the member ends, unless the returned function was called before.
    */
-  abortOnLapse(source: SignalSource): () => void {
+  abortOnLapse(source: Pick<SignalSource, 'abort'>): () => void {
     this.#signals.add(source)
     this.watchLease()
     if (this.#endError !== undefined || this.#options.leaseGuard?.isHeld() === false) this.onLapsed()
@@ -221,6 +221,7 @@ export class Owned {
   #isOver = false
   #source: SignalSource | undefined
   #unwatch: (() => void) | undefined
+  #onLost: (() => void) | undefined
   #lastCommit: Promise<unknown> | undefined
 
   constructor(ownership: Ownership, key: string, at: Revision) {
@@ -250,6 +251,17 @@ export class Owned {
       else this.#unwatch = this.#ownership.abortOnLapse(this.#source)
     }
     return this.#source.signal
+  }
+
+  /** Like listening to `signal`, at a fraction of its cost, for one listener at a time. Returns the function that stops it. */
+  whenLost(listener: () => void): () => void {
+    const unwatch = this.#ownership.abortOnLapse({ abort: listener })
+    this.#onLost = listener
+    if (this.#isOver) listener()
+    return () => {
+      this.#onLost = undefined
+      unwatch()
+    }
   }
 
   isOurs(): boolean {
@@ -284,6 +296,7 @@ export class Owned {
     this.#isOver = true
     this.#unwatch?.()
     this.#source?.abort(reason ?? givenUp)
+    this.#onLost?.()
   }
 
   async #commit({ conditions = [], then, otherwise = [] }: Transaction, signal: Signal | undefined): Promise<Settled> {

@@ -11,8 +11,9 @@
  */
 import { CardumenError } from '../base/cardumen-error.ts'
 import { decode, encode } from '../base/codec/codec.ts'
-import type { Arrival, CancelReason, Entry, RunHistory, StepIdentity } from './journal.ts'
+import type { Arrival, CancelReason, Entry, ExecutionRequest, RunHistory, StepIdentity } from './journal.ts'
 import type { OutputItem } from './run-output.ts'
+import type { JobRequest } from './workers.ts'
 
 export type ToReplayer =
   | { readonly kind: 'recorded' | 'claimed' | 'drain' }
@@ -31,7 +32,8 @@ export interface Timing {
 }
 
 export type FromReplayer =
-  | { readonly kind: 'begun' | 'claim' | 'cancelling' }
+  /** `once`: the function has reached a `once` step on a shared thread. */
+  | { readonly kind: 'begun' | 'claim' | 'cancelling' | 'once' }
   | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
   | { readonly kind: 'output'; readonly item: OutputItem }
   | Timing
@@ -50,12 +52,14 @@ export function decodeMessage(bytes: Uint8Array): unknown {
   return bytes.length === 1 ? frequent[bytes[0] as number] : decode(bytes)
 }
 
-/** By position, since the names of the fields would cost more than a short job. */
-export function argumentsOf(run: RunHistory, cancel: CancelReason | undefined): readonly unknown[] {
+/** The history goes by position, since the names of the fields would cost more than a short job. */
+export function jobRequestOf(run: ExecutionRequest, cancel: CancelReason | undefined, isShared: boolean): Uint8Array {
+  const { moduleUrl, functionName, terms, traceContext } = run
   const { key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, isUntouched } = run
-  const usual: unknown[] = [key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, cancel, isUntouched]
-  usual.push(run.executionId, run.isAwaited, run.generation, run.resumes, run.attempt, run.earlierEvents)
-  return usual
+  const args: unknown[] = [key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, cancel, isUntouched]
+  args.push(run.executionId, run.isAwaited, run.generation, run.resumes, run.attempt, run.earlierEvents, isShared)
+  const job: JobRequest = terms === undefined ? [moduleUrl, functionName, args] : [moduleUrl, functionName, args, terms]
+  return encode(traceContext === undefined ? job : [moduleUrl, functionName, args, terms, traceContext])
 }
 
 export function historyOf(args: readonly unknown[]): RunHistory {
@@ -76,6 +80,7 @@ export function historyOf(args: readonly unknown[]): RunHistory {
     resumes: args[12],
     attempt: args[13],
     earlierEvents: args[14],
+    isThreadShared: args[15],
   } as RunHistory
 }
 

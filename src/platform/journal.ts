@@ -111,6 +111,8 @@ export interface RunHistory {
   readonly resumes?: number | undefined
   /** Set if the run has any output. */
   readonly earlierEvents?: EarlierEvents | undefined
+  /** Jobs of other functions may end this thread, so a `once` step should begin elsewhere. */
+  readonly isThreadShared?: boolean | undefined
   /** A larger result fails its step or run with `too-large`. */
   readonly valueBytesMax: number
 }
@@ -147,8 +149,8 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly value: Uint8Array
       readonly unfinished?: string | undefined
     }
-  /** The thread does not have the function that `resumes` names. */
-  | { readonly kind: 'cold' }
+  /** Execute it again now: the thread lacks the function that `resumes` names, or is no place for a `once` step. */
+  | { readonly kind: 'again' }
   /** Execute it again at `wakeAtMs` (0: at once), or when the inbox has one of `messages` or the outcome of one of `children`. */
   | {
       readonly kind: 'suspended'

@@ -6,8 +6,7 @@ import { randomBytes } from 'node:crypto'
 import { encode } from '../base/codec/codec.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { Cancel } from '../platform/clock.ts'
-import { argumentsOf, cancellationOf, decodeMessage, encodeMessage } from '../platform/execution-messages.ts'
-import type { FromReplayer, ToReplayer } from '../platform/execution-messages.ts'
+import { cancellationOf, type ToReplayer } from '../platform/execution-messages.ts'
 import type { JobSettings } from '../platform/job-options.ts'
 import type { Arrival, CancelReason, Entry, ReplayEnd, StepIdentity } from '../platform/journal.ts'
 import type { EventItem, OutputItem } from '../platform/run-output.ts'
@@ -162,6 +161,7 @@ export class MemoryRun {
       journal: this.journal.slice(this.#warmLength),
       inbox: [...this.inbox.values()],
       isCodeChanged: false,
+      cancel: reason,
       isAwaited: this.#start.parent !== undefined,
       valueBytesMax: contentBytesMax,
       generation: this.#generation,
@@ -173,7 +173,7 @@ export class MemoryRun {
     // A function without steps does its work itself, so it holds the time until it asks for one.
     const onAsked = this.#warmLength === undefined ? this.#hold() : () => undefined
     const job = new RunningJob()
-    const replayer: Replayer = Replayer.of(argumentsOf(history, reason), {
+    const replayer: Replayer = Replayer.of(history, {
       clock: this.#family.time.clock,
       system: this.#family.system,
       warmRuns: this.#warmRuns,
@@ -186,8 +186,7 @@ export class MemoryRun {
         onAsked()
         return this.#intercept(identity, request)
       },
-      send: (bytes) => {
-        const message = decodeMessage(bytes) as FromReplayer
+      send: (message) => {
         if (message.kind === 'output') this.#onOutput(message.item)
         if (message.kind === 'entries' && this.#record(message.entries)) this.#tell({ kind: 'recorded' })
       },
@@ -285,7 +284,7 @@ export class MemoryRun {
       this.#isUntouched = true
       this.journal = []
       this.#wakeAt(0)
-    } else if (end.kind === 'cold' || end.kind === 'stopped') this.#executeSoon()
+    } else if (end.kind === 'again' || end.kind === 'stopped') this.#executeSoon()
     else this.#end(end)
   }
 
@@ -306,6 +305,6 @@ export class MemoryRun {
   }
 
   #tell(message: ToReplayer): void {
-    this.#replayer?.onMessage(encodeMessage(message))
+    this.#replayer?.onMessage(message)
   }
 }

@@ -78,6 +78,11 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
     'repeatableWaitsMs',
   ],
   [
+    'Threads for functions with `once` steps, beyond the number of ordinary ones',
+    'src/services/compute/jobs/job-pool.ts',
+    'threadsPerLaneMax',
+  ],
+  [
     'Extra threads for jobs that have lost one thread, and for those that have lost more',
     'src/services/compute/jobs/job-pool.ts',
     'threadsPerLaneMax',

@@ -5,7 +5,6 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { decode, encode } from '../../src/base/codec/codec.ts'
 import type { ReplayEnd } from '../../src/platform/journal.ts'
-import { argumentsOf } from '../../src/platform/execution-messages.ts'
 import { Replayer } from '../../src/services/durable/replay/replayer.ts'
 import type { StepContext } from '../../src/services/durable/replay/step.ts'
 import { hostClock } from '../../src/os/clock.ts'
@@ -18,7 +17,7 @@ async function execute(body: (context: StepContext) => unknown): Promise<unknown
   const ballast = Array.from({ length: 10_000 }, () => 'name')
   const { promise, resolve } = Promise.withResolvers<ReplayEnd>()
   const history = { key: 'k', input: encode([]), journal: [], inbox: [], isCodeChanged: false, valueBytesMax: 100 }
-  const replayer = Replayer.of(argumentsOf(history, undefined), {
+  const replayer = Replayer.of(history, {
     clock: hostClock,
     system: undefined as never,
     exportNameOf: () => ballast[0],

@@ -97,10 +97,20 @@ for (const how of ['loop', 'child process'] as const)
     await bed.begun('block')
     bed.open('go')
     assert.deepEqual(await Promise.all([neighbour.result(), bed.jobs.healthy(bed.folder, 'call')]), ['run', 'call'])
+    assert.equal(await payment.result(), 'pay')
     bed.open('free')
-    assert.deepEqual(await Promise.all([blocker.result(), payment.result()]), ['computed', 'pay'])
+    assert.equal(await blocker.result(), 'computed')
     assert.deepEqual(['block', 'pay', 'call'].map(bed.count), [1, 1, 1])
   })
+
+it('a memory hog does not cut off the `once` step of another function', slow, async () => {
+  await using bed = await oneThread(128)
+  const payment = await bed.jobs.pay.start(bed.folder)
+  await bed.begun('pay')
+  await assert.rejects(bed.jobs.hog(), { code: 'worker-exited', message: /out of memory/ })
+  bed.open('go')
+  assert.deepEqual([await payment.result(), bed.count('pay')], ['pay', 1])
+})
 
 it('an idempotent call outlives a memory hog that is repeated with it', slow, async () => {
   await using bed = await oneThread(128)

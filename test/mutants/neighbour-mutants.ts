@@ -10,6 +10,13 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     replace: 'Math.max(0,',
   },
   {
+    name: 'neighbours-once-stays',
+    breaks: 'A `once` step runs on a thread that other functions use too.',
+    file: 'src/services/compute/jobs/job-pool.ts',
+    find: "lane === 'shared' || lane === 'spread')",
+    replace: 'false)',
+  },
+  {
     name: 'neighbours-left-on-blocked-thread',
     breaks: 'Runs that have begun stay on a thread that another job blocks.',
     file: 'src/services/compute/jobs/blocked-thread.ts',

@@ -24,6 +24,7 @@ import {
   thrownAnswer,
   unexpectedAnswer,
 } from '../../platform/job-replies.ts'
+import { decodeMessage, encodeMessage, historyOf, type ToReplayer } from '../../platform/execution-messages.ts'
 import { type JobOutput, type OutputKind, overtimeMs, RunningJob } from '../../platform/running-job.ts'
 import { jobSpan, runSpan, type Span, type Tracer, within } from '../../platform/tracer.ts'
 import type { JobRequest } from '../../platform/workers.ts'
@@ -70,7 +71,7 @@ interface ThreadJob {
   /** Set for a durable run, once its function has been called. */
   replayer: Replayer | undefined
   /** A cancellation that came while the module was loading. */
-  earlyMessage?: Uint8Array
+  earlyMessage?: ToReplayer
   /** The span of a durable run's execution. */
   span: Span | undefined
 }
@@ -149,7 +150,7 @@ function onMessage(message: ArrayBuffer): void {
   for (const one of unpackParcels(new Uint8Array(message))) {
     if (one.label === toWorker.cancel) onCancel(one.id)
     else if (one.label === toWorker.grant) jobs[one.id]?.running.grant()
-    else if (one.label === toWorker.runMessage) onRunMessage(jobs[one.id], one.content)
+    else if (one.label === toWorker.runMessage) onRunMessage(jobs[one.id], decodeMessage(one.content) as ToReplayer)
     else if (one.label === toWorker.flushSpans) void flushSpans()
     else if (one.label === toWorker.leave) void leaveSystem()
     else if (one.label === toWorker.ping) answers.push(parcel(0, fromWorker.pong))
@@ -162,7 +163,7 @@ function onMessage(message: ArrayBuffer): void {
   else if (answers.length > 0) flushSoon()
 }
 
-function onRunMessage(job: ThreadJob | undefined, message: Uint8Array): void {
+function onRunMessage(job: ThreadJob | undefined, message: ToReplayer): void {
   if (job?.replayer !== undefined) job.replayer.onMessage(message)
   else if (job !== undefined) job.earlyMessage = message
 }
@@ -340,7 +341,7 @@ function call(job: ThreadJob, module: ProgramModule, request: JobRequest): void 
 function execute(job: ThreadJob, module: ProgramModule, target: ProgramFunction, args: readonly unknown[]): void {
   assert(replayerClass !== undefined, 'the replayer is loaded before the module of a run')
   const { span } = job
-  const replayer: Replayer = replayerClass.of(args, {
+  const replayer: Replayer = replayerClass.of(historyOf(args), {
     warmRuns,
     system,
     clock: hostClock,
@@ -348,7 +349,7 @@ function execute(job: ThreadJob, module: ProgramModule, target: ProgramFunction,
     exportNameOf: (wanted) => module.functionNames((value) => typeof value === 'function' && value === wanted)[0],
     exportNamed: (name) => module.find(name),
     send(message, isUrgent) {
-      send(parcel(job.slot, fromWorker.runMessage, message))
+      send(parcel(job.slot, fromWorker.runMessage, encodeMessage(message)))
       if (isUrgent) flush()
     },
     abortJob: () => job.running.cancel(),

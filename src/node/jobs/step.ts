@@ -17,7 +17,9 @@ import { itemStepName } from '../../services/durable/replay/step-map.ts'
 import { within } from '../../platform/tracer.ts'
 import { log } from './run-output.ts'
 
-const scope = (sharedByCopies[stepScopeKey] ??= new AsyncLocalStorage<Step | BodyScope>())
+const scope = (sharedByCopies[stepScopeKey] ??= new AsyncLocalStorage<Step | BodyScope>()) as AsyncLocalStorage<
+  Step | BodyScope
+>
 
 /** Names a step of a durable function, whose outcome is recorded. Outside of a run it rejects with `not-durable`. */
 export const step: Step = (name, body, options) =>
@@ -66,7 +68,11 @@ function bound<Result>(
 ): (context: StepContext) => Result {
   const asker = new AsyncResource('cardumen step')
   return (context) =>
-    asker.runInAsyncScope(() => scope.run(new BodyScope(name, context, own), () => attempt(name, body, context)))
+    asker.runInAsyncScope(() => {
+      // `run` would copy the context twice.
+      scope.enterWith(new BodyScope(name, context, own))
+      return attempt(name, body, context)
+    })
 }
 
 function boundToItems<Item, Result>(

@@ -25,6 +25,7 @@ interface Job {
   readonly kind: 'healthy' | (typeof faults)[number]
   readonly durationMs: number
   readonly hasSteps: boolean
+  readonly once?: boolean
 }
 
 export const neighboursScenario = scenarioFactory(() => NeighboursRun, {
@@ -37,7 +38,10 @@ export const neighboursScenario = scenarioFactory(() => NeighboursRun, {
 class NeighboursRun extends SystemRun {
   protected override readonly runnable = {
     modules: {
-      'jobs.ts': (thread: ModuleSurroundings) => ({ work: (job: Job) => this.#work(thread, job) }),
+      'jobs.ts': (thread: ModuleSurroundings) => ({
+        work: (job: Job) => this.#work(thread, job),
+        pay: (job: Job) => this.#work(thread, job),
+      }),
       'flaky.ts': () => {
         if (this.world.nowMs < this.#loadsFromMs) throw new Error('The database is away.')
         return { work: ({ key }: Job) => key }
@@ -70,6 +74,8 @@ class NeighboursRun extends SystemRun {
   async #letLoose(kind: (typeof faults)[number]): Promise<void> {
     const { world } = this
     const healthy = Array.from({ length: this.pick([3, 12]) }, () => this.#drawJob('healthy', healthyMs))
+    if (kind !== 'kills its member')
+      healthy.push({ ...this.#drawJob('healthy', 2 * healthyMs), hasSteps: true, once: true })
     const clients = healthy.map((job) => this.#use(job))
     await world.sleep(1_000)
     this.#loadsFromMs = world.nowMs + 20_000
@@ -89,7 +95,7 @@ class NeighboursRun extends SystemRun {
     }
   }
 
-  #work(thread: ModuleSurroundings, { key, kind, durationMs, hasSteps }: Job): Promise<string> {
+  #work(thread: ModuleSurroundings, { key, kind, durationMs, hasSteps, once = false }: Job): Promise<string> {
     const { clock, computer, durableStep } = thread
     assert(computer !== undefined && durableStep !== undefined, 'the thread belongs to a simulated member')
     const compute = computer()
@@ -101,7 +107,7 @@ class NeighboursRun extends SystemRun {
       if (kind === 'kills its member') await this.#kill(/^m\d+/.exec(thread.name)?.[0] ?? '')
       return key
     }
-    return hasSteps ? durableStep()('body', body) : body()
+    return hasSteps ? durableStep()('body', body, { once }) : body()
   }
 
   async #kill(member: string): Promise<void> {
@@ -119,8 +125,11 @@ class NeighboursRun extends SystemRun {
 
   async #start(job: Job): Promise<void> {
     const module = `file:///simulated/${job.kind === 'fails to load' ? 'flaky' : 'jobs'}.ts`
+    const name = job.once === true ? 'pay' : 'work'
     const options: StartOptions = { key: job.key, attempts: 2, ...this.pick([{}, { queue: '/queues/all' }]) }
-    await this.#insist((system) => system.import<{ work(job: Job): string }>(module).work.with(options).start(job))
+    await this.#insist((system) =>
+      system.import<Record<typeof name, (job: Job) => string>>(module)[name].with(options).start(job),
+    )
   }
 
   async #use(job: Job): Promise<void> {

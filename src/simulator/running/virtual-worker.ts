@@ -19,6 +19,7 @@ import type {
   WorkerExit,
 } from '../../platform/workers.ts'
 import { jobsPerWorkerMax } from '../../platform/workers.ts'
+import { decodeMessage, encodeMessage, historyOf, type ToReplayer } from '../../platform/execution-messages.ts'
 import { Replayer } from '../../services/durable/replay/replayer.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { assert } from '../../base/assert.ts'
@@ -223,7 +224,8 @@ export class VirtualWorker implements JobWorker {
     // The thread has become busy since this turn was scheduled; it takes a turn when it is free again.
     if (this.#computing > 0) return
     for (const job of this.#cancelled.splice(0)) this.#onCancel(job)
-    for (const [job, message] of this.#told.splice(0)) this.#ifUnanswered(job)?.replayer?.onMessage(message)
+    for (const [job, message] of this.#told.splice(0))
+      this.#ifUnanswered(job)?.replayer?.onMessage(decodeMessage(message) as ToReplayer)
     // Answers are sent before the next job makes the thread busy.
     this.#flush()
     while (this.#computing === 0 && !this.#isEnded) {
@@ -359,19 +361,23 @@ export class VirtualWorker implements JobWorker {
   }
 
   #replayerFor(job: ThreadJob, exports: ModuleExports, args: readonly unknown[]): Replayer {
-    job.replayer = Replayer.of(args, {
+    job.replayer = Replayer.of(historyOf(args), {
       warmRuns: this.#warmRuns,
       crypto: { randomBytes: (length) => Uint8Array.from({ length }, () => this.#options.random.below(256)) },
       system: this.#system,
       clock: this.#clock,
       exportNameOf: (target) => functionsOf(exports).find((name) => exports[name] === target),
       exportNamed: (name) => exports[name],
-      send: (message) => this.#send(() => this.#events.onRunMessage?.(job.id, message)),
+      send: (message) => {
+        const bytes = encodeMessage(message)
+        this.#send(() => this.#events.onRunMessage?.(job.id, bytes))
+      },
       abortJob: () => job.running.cancel(),
       onEnd: (end) => this.#finish(job, okAnswer(end)),
     })
     job.running.run = job.replayer
-    for (const [told, message] of this.#told) if (told === job) job.replayer.onMessage(message)
+    for (const [told, message] of this.#told)
+      if (told === job) job.replayer.onMessage(decodeMessage(message) as ToReplayer)
     return job.replayer
   }
 

@@ -39,7 +39,7 @@ export class OwnedRun {
         },
         onEnd: (end) => {
           if ('entries' in end) this.#commit(end.entries)
-          resolve(end)
+          resolve(end.kind === 'again' && options.resumes === undefined ? this.execute(options) : end)
         },
       })
       assert.ok(this.execution)

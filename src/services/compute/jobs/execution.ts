@@ -5,11 +5,11 @@
  * The run is then suspended and due at once, and its next execution deals with the timeout or the cancellation. If
  * another job blocks the thread, the run is lost instead, so that its step keeps the attempt.
  */
-import { decode, encode } from '../../../base/codec/codec.ts'
+import { encode } from '../../../base/codec/codec.ts'
 import { afterAnyDelay, type Cancel, type Clock } from '../../../platform/clock.ts'
 import { SteppedTimeout } from '../../../platform/stepped-timeout.ts'
 import { overtimeMs } from '../../../platform/running-job.ts'
-import type { JobReply, JobRequest } from '../../../platform/workers.ts'
+import type { JobReply } from '../../../platform/workers.ts'
 import type {
   Arrival,
   CancelReason,
@@ -21,11 +21,8 @@ import type {
   ReplayEnd,
 } from '../../../platform/journal.ts'
 import {
-  argumentsOf,
   attemptTimedOut,
   cancellationOf,
-  decodeMessage,
-  encodeMessage,
   type FromReplayer,
   type Timing,
   type ToReplayer,
@@ -35,12 +32,14 @@ import {
 const cancelledReplayMsMax = 30_000
 
 export interface RunJob {
-  tell(message: Uint8Array): void
+  tell(message: ToReplayer): void
   abandon(): void
   /** Returns true if no thread had taken the job, and then none will. */
   withdraw(): boolean
   /** The thread has kept the run's function. */
-  onWarm(): void
+  onWarm?(): void
+  /** The function has a `once` step, and has reached it on a thread that other functions use too. */
+  onOnceStep?(): void
   /** The thread has missed a time limit. Unless another job is to blame, which ends this one, `onOwnFault` follows. */
   onStuck(onOwnFault: () => void): void
 }
@@ -54,12 +53,8 @@ export interface PoolRun {
   reportTrouble(trouble: string): void
 }
 
-export type SubmitRun = (
-  request: Uint8Array,
-  onMessage: (message: Uint8Array) => void,
-  onReply: (reply: Uint8Array) => void,
-  run: PoolRun,
-) => RunJob
+/** Hands the run to a thread, which answers through `onMessage` and `onReply` in later turns. */
+export type SubmitRun = (execution: JobExecution, cancel: CancelReason | undefined) => RunJob
 
 export class JobExecution implements Execution, PoolRun {
   readonly request: PoolRun['request']
@@ -70,7 +65,7 @@ export class JobExecution implements Execution, PoolRun {
   /** Set if the run has nothing to clean up. */
   readonly #untouchedKey: string | undefined
   /** By the id of a step, or `deadline` or `cancel`. */
-  readonly #timers = new Map<string, Cancel>()
+  #timers: Map<string, Cancel> | undefined
   /** Messages wait here until the job has begun. */
   #held: ToReplayer[] | undefined = []
   /** The `once` steps that have begun in this execution and have no outcome yet. */
@@ -80,7 +75,7 @@ export class JobExecution implements Execution, PoolRun {
   #isEnded = false
 
   constructor(request: ExecutionRequest, events: ExecutionEvents, clock: Clock, submit: SubmitRun) {
-    const { moduleUrl, functionName, terms, traceContext, deadlineAtMs } = request
+    const { moduleUrl, functionName, deadlineAtMs } = request
     this.request = { moduleUrl, functionName }
     this.#clock = clock
     this.#events = events
@@ -88,15 +83,7 @@ export class JobExecution implements Execution, PoolRun {
     this.#untouchedKey = request.isUntouched === true ? request.key : undefined
     const leftMs = (deadlineAtMs ?? Infinity) - clock.wallMs()
     const cancel = request.cancel ?? (leftMs > 0 ? undefined : 'timed-out')
-    const args = argumentsOf(request, cancel)
-    const job: JobRequest =
-      terms === undefined ? [moduleUrl, functionName, args] : [moduleUrl, functionName, args, terms]
-    this.#job = submit(
-      encode(traceContext === undefined ? job : [moduleUrl, functionName, args, terms, traceContext]),
-      (message) => this.#onMessage(decodeMessage(message) as FromReplayer),
-      (reply) => this.#onReply(decode(reply) as JobReply),
-      this,
-    )
+    this.#job = submit(this, cancel)
     if (cancel !== undefined) {
       this.#isCancelled = true
       this.#expect('cancel', cancelledReplayMsMax, () => stuckInReplay)
@@ -134,7 +121,7 @@ export class JobExecution implements Execution, PoolRun {
     this.#isCancelled = true
     if (!this.hasBegun && this.#job.withdraw()) return this.#endUnbegun(reason)
     // A thread that is still loading the module must hear of it before it calls the function.
-    if (!this.hasBegun) this.#job.tell(encodeMessage({ kind: 'cancel', reason }))
+    if (!this.hasBegun) this.#job.tell({ kind: 'cancel', reason })
     this.#tell({ kind: 'cancel', reason })
     this.#expect('cancel', overtimeMs, () => dueAtOnce([]))
   }
@@ -160,11 +147,11 @@ export class JobExecution implements Execution, PoolRun {
 
   #tell(message: ToReplayer): void {
     if (this.#isEnded) return
-    if (this.#held === undefined) this.#job.tell(encodeMessage(message))
+    if (this.#held === undefined) this.#job.tell(message)
     else this.#held.push(message)
   }
 
-  #onMessage(message: FromReplayer): void {
+  onMessage(message: FromReplayer): void {
     this.reportTrouble(undefined)
     switch (message.kind) {
       case 'begun': {
@@ -179,6 +166,8 @@ export class JobExecution implements Execution, PoolRun {
         return this.#events.onEntries(message.entries)
       case 'output':
         return this.#events.onOutput?.(message.item)
+      case 'once':
+        return this.#job.onOnceStep?.()
       case 'trouble':
         return this.#events.onTrouble?.(message.trouble)
       case 'timing':
@@ -205,7 +194,7 @@ export class JobExecution implements Execution, PoolRun {
     return dueAtOnce([{ kind: 'attempt', ...step, atMs, attempt, untilMs: Math.ceil(atMs + pauseMs), value }])
   }
 
-  #onReply(reply: JobReply): void {
+  onReply(reply: JobReply): void {
     if (this.#isEnded) return
     const end = this.#endOf(reply)
     this.#close()
@@ -217,8 +206,8 @@ export class JobExecution implements Execution, PoolRun {
     if (reply[0] === 3) return { kind: 'differs', found: reply[2] }
     const end = reply[1] as ReplayEnd
     if (end.kind !== 'suspended') return end
-    if (end.isWarm === true) this.#job.onWarm()
-    if (this.#timers.has('cancel')) return dueAtOnce(end.entries)
+    if (end.isWarm === true) this.#job.onWarm?.()
+    if (this.#timers?.has('cancel') === true) return dueAtOnce(end.entries)
     if (this.#isCancelled || this.#deadlineAtMs === undefined) return end
     return { ...end, wakeAtMs: Math.min(end.wakeAtMs ?? Infinity, this.#deadlineAtMs) }
   }
@@ -227,28 +216,28 @@ export class JobExecution implements Execution, PoolRun {
   #expect(timer: string, withinMs: number, otherwise: () => ExecutionEnd): void {
     const timeout = new SteppedTimeout(this.#clock, withinMs, () =>
       this.#job.onStuck(() => {
-        if (this.#isEnded || !this.#timers.has(timer)) return
+        if (this.#isEnded || this.#timers?.has(timer) !== true) return
         this.abandon()
         // A cleanup must not overtake the code that is stuck, and its thread gets this long before it is ended.
         if (timer === 'cancel') this.#clock.after(overtimeMs * 1.25, () => this.#events.onEnd(otherwise()))
         else this.#events.onEnd(otherwise())
       }),
     )
-    this.#timers.set(timer, () => timeout.cancel())
+    ;(this.#timers ??= new Map()).set(timer, () => timeout.cancel())
   }
 
   #after(timer: string, delayMs: number, run: () => void): void {
-    this.#timers.set(timer, afterAnyDelay(this.#clock, delayMs, run))
+    ;(this.#timers ??= new Map()).set(timer, afterAnyDelay(this.#clock, delayMs, run))
   }
 
   #clear(timer: string): void {
-    this.#timers.get(timer)?.()
-    this.#timers.delete(timer)
+    this.#timers?.get(timer)?.()
+    this.#timers?.delete(timer)
   }
 
   #close(): void {
     this.#isEnded = true
-    for (const cancel of this.#timers.values()) cancel()
+    this.#timers?.forEach((cancel) => cancel())
   }
 }
 

@@ -7,13 +7,20 @@
  * memory or never returns from a job is replaced; jobs that it had not begun go to another thread, and only those it
  * had begun fail, as `unknown`. The pool does not know the callers and never repeats a job that has begun.
  *
- * Jobs that may have cost a thread get threads of their own (`suspects.ts`), and a thread that stays blocked is left to
- * the job that blocks it (`blocked-thread.ts`).
+ * Jobs that may have cost a thread get threads of their own, and so do functions with `once` steps (`suspects.ts`). A
+ * thread that stays blocked is left to the job that blocks it (`blocked-thread.ts`).
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import { BlockWatch, checkMs, nameOf, type Relief } from './blocked-thread.ts'
+import {
+  decodeMessage,
+  encodeMessage,
+  type FromReplayer,
+  jobRequestOf,
+  type ToReplayer,
+} from '../../../platform/execution-messages.ts'
 import { JobExecution, type RunJob } from './execution.ts'
 import type { Execution, ExecutionEvents, ExecutionRequest } from '../../../platform/journal.ts'
 import type { Project } from '../../../platform/project.ts'
@@ -28,7 +35,7 @@ import {
 import { encodeFailure } from '../../../platform/job-replies.ts'
 import { modulesListedMax } from '../interface.ts'
 import { type PoolJob, PoolThread } from './pool-thread.ts'
-import { type Lane, Suspects } from './suspects.ts'
+import { isReserved, type Lane, Suspects } from './suspects.ts'
 
 /** Jobs that no thread has yet. Beyond this number, jobs are refused. */
 export const jobsQueuedMax = 16_384
@@ -110,35 +117,37 @@ export class JobPool {
   execute(run: ExecutionRequest, events: ExecutionEvents): Execution | undefined {
     if (this.#isClosed || this.#executionCount >= executionsMax) return undefined
     const lane = this.#suspects.admit(run)
-    const { key, moduleUrl, terms } = run
+    const { key, moduleUrl, functionName, terms } = run
     const code = { moduleUrl, terms }
-    const warm = run.resumes === undefined || lane !== 'shared' ? undefined : this.#warmThreads.get(key)
-    return new JobExecution(run, events, this.#clock, (request, onMessage, onReply, execution): RunJob => {
+    const warm = run.resumes === undefined ? undefined : this.#warmThreads.get(key)
+    return new JobExecution(run, events, this.#clock, (execution, cancel): RunJob => {
       if (typeof lane !== 'string') {
-        this.#clock.soon(() => onReply(lane))
+        this.#clock.soon(() => execution.onReply(decode(lane) as JobReply))
         return withoutThread
       }
-      const onAnswer: PoolJob['onReply'] = (status, reply) => {
-        if (status === 'failed' && isLoadFailure(reply)) this.#suspects.onLoadFailed(code, reply)
-        onReply(reply)
+      const onAnswer: PoolJob['onReply'] = (_, bytes) => {
+        const reply = decode(bytes) as JobReply
+        if (reply[0] === 1 && reply[1].code === 'module-failed') this.#suspects.onLoadFailed(code, bytes)
+        execution.onReply(reply)
       }
-      const onMessageOfSuspect = (message: Uint8Array): void => {
-        this.#suspects.onLoaded(code)
-        onMessage(message)
+      const onRunMessage = (message: Uint8Array): void => {
+        if (lane !== 'shared') this.#suspects.onLoaded(code)
+        execution.onMessage(decodeMessage(message) as FromReplayer)
       }
       this.#executionCount++
-      const onRunMessage = lane === 'shared' ? onMessage : onMessageOfSuspect
+      const request = jobRequestOf(run, cancel, lane === 'shared' || lane === 'spread')
       const job = this.#add(request, lane, onAnswer, undefined, onRunMessage, execution, warm)
       if (lane === 'alone')
         this.#clock.soon(() => this.#queueAlone.has(job) && execution.reportTrouble(waitsToRunAlone))
-      const tell = (message: Uint8Array): void => {
-        if (job.thread?.has(job) === true) job.thread.worker.tell?.(job.id, message)
+      const tell = (message: ToReplayer): void => {
+        if (job.thread?.has(job) === true) job.thread.worker.tell?.(job.id, encodeMessage(message))
       }
       return {
         tell,
         abandon: () => this.abandon(job),
         withdraw: () => this.#withdraw(job),
         onWarm: () => job.thread && this.#onWarm(key, job.thread),
+        onOnceStep: () => this.#suspects.onOnceStep({ moduleUrl, functionName }),
         onStuck: (onOwnFault) => this.#onStuck(job, onOwnFault),
       }
     })
@@ -179,7 +188,7 @@ export class JobPool {
       isAbandoned: false,
     }
     this.#unfinished++
-    if (preferred?.hasRoom === true && !preferred.isStalled && this.#threads.includes(preferred))
+    if (preferred?.lane === lane && preferred.hasRoom && !preferred.isStalled && this.#threads.includes(preferred))
       this.#give(preferred, job)
     else this.#dispatch(job)
     return job
@@ -242,17 +251,33 @@ export class JobPool {
   }
 
   #dispatch(job: PoolJob): void {
-    const thread = job.lane === 'shared' ? this.#roomiest() : this.#threadForSuspect(job.lane)
+    const thread = this.#threadFor(job.lane)
     if (thread !== undefined) this.#give(thread, job)
     else if (job.lane === 'alone') this.#queueAlone.add(job)
     else this.#queue.add(job)
   }
 
-  #threadForSuspect(lane: Lane): PoolThread | undefined {
+  #threadFor(lane: Lane): PoolThread | undefined {
+    if (lane === 'shared') return this.#roomiest()
+    if (isReserved(lane)) return this.#reservedThread(lane)
     const threads = this.#threads.filter((thread) => thread.lane === lane)
     const [best] = threads.filter(({ hasRoom }) => hasRoom).toSorted((left, right) => left.jobCount - right.jobCount)
     if (best?.jobCount !== 0 && threads.length < threadsPerLaneMax) return this.#startThread(lane)
     return lane === 'alone' ? undefined : (best ?? this.#roomiest())
+  }
+
+  /** A function gets as many threads as the pool has ordinary ones. Beyond the limit, functions share theirs. */
+  #reservedThread(lane: Lane): PoolThread | undefined {
+    const { threadsMax } = this.#options
+    const reserved = this.#threads.filter((thread) => isReserved(thread.lane) && thread.hasRoom)
+    const byBurden = reserved.toSorted((left, right) => left.burden - right.burden)
+    const best = byBurden.find((thread) => thread.lane === lane)
+    if (best !== undefined) return best.burden > 0 && reserved.length < threadsMax ? this.#startThread(lane) : best
+    const [lightest] = byBurden
+    if (reserved.length < threadsMax + threadsPerLaneMax) return this.#startThread(lane)
+    if (lightest?.jobCount !== 0) return lightest
+    lightest.end()
+    return this.#startThread(lane)
   }
 
   #give(thread: PoolThread, job: PoolJob): void {
@@ -382,7 +407,7 @@ export class JobPool {
 
   #giveQueued(): void {
     for (const job of this.#queueAlone) {
-      const next = this.#threadForSuspect('alone')
+      const next = this.#threadFor('alone')
       if (next === undefined) break
       this.#queueAlone.delete(job)
       this.#give(next, job)
@@ -473,7 +498,7 @@ export class JobPool {
       if (thread.hasProgressed) thread.progressAt = now
       thread.hasProgressed = false
       thread.isStalled = thread.owesAnswer && now - thread.progressAt > stalledMs
-      if (thread.isStalled && thread.lane === 'shared') this.#relieve(thread)
+      if (thread.isStalled && (thread.lane === 'shared' || isReserved(thread.lane))) this.#relieve(thread)
       const isIdle = now > Math.max(thread.progressAt + this.#options.idleMs, thread.keptUntil)
       if (thread.jobCount === 0 && (isIdle || thread.isSpent)) thread.end()
     }
@@ -488,7 +513,7 @@ export class JobPool {
 
   /** Gives jobs behind a long one to a free thread. */
   #relieve(stalled: PoolThread): void {
-    const free = stalled.jobCount > 1 ? this.#roomiest() : undefined
+    const free = stalled.jobCount > 1 ? this.#threadFor(stalled.lane) : undefined
     if (free === undefined || free.owesAnswer) return
     for (const job of stalled.surplus) if (stalled.takeBack(job)) this.#give(free, job)
   }
@@ -500,13 +525,7 @@ const withoutThread: RunJob = {
   tell: () => undefined,
   abandon: () => undefined,
   withdraw: () => true,
-  onWarm: () => undefined,
   onStuck: (onOwnFault) => onOwnFault(),
-}
-
-function isLoadFailure(bytes: Uint8Array): boolean {
-  const reply = decode(bytes) as JobReply
-  return reply[0] === 1 && reply[1].code === 'module-failed'
 }
 
 function exitText(reason: WorkerExit, options: PoolOptions): string {

@@ -4,15 +4,18 @@
  * When a thread is lost, any of its jobs may be the cause. They are first spread over separate threads, and those that
  * lose a thread again run alone. From then on, a job can lose its thread only by its own fault.
  *
+ * A `once` step cannot be repeated, so a function that has one runs on threads that are reserved for it.
+ *
  * A run brings its losses in its row. A plain call that is repeated is recognised by the bytes of its request.
  */
+import { BoundedMap } from '../../../base/bounded-map.ts'
 import type { Instant } from '../../../base/identifiers.ts'
 import type { Clock } from '../../../platform/clock.ts'
 import type { ExecutionRequest } from '../../../platform/journal.ts'
 import type { PoolRun } from './execution.ts'
 
-/** The threads that may run a job: the ordinary ones, those for suspects, or a new one that gets no other job. */
-export type Lane = 'shared' | 'spread' | 'alone'
+/** The threads that may run a job: the ordinary ones, those for suspects, a new one for it alone, or its function's. */
+export type Lane = 'shared' | 'spread' | 'alone' | `reserved for ${string}`
 
 type Code = Pick<ExecutionRequest, 'moduleUrl' | 'terms'>
 
@@ -30,6 +33,7 @@ export class Suspects {
   readonly #clock: Clock
   readonly #lostCalls: Recent<number>
   readonly #blockers: Recent<true>
+  readonly #reservedLanes = new BoundedMap<string, Lane>(entriesMax)
   readonly #loadFailures: Recent<{ readonly reply: Uint8Array; untilMs: number }>
 
   constructor(clock: Clock) {
@@ -60,6 +64,8 @@ export class Suspects {
       if (nowMs < failure.untilMs) return failure.reply
       failure.untilMs = nowMs + loadingMsMax
     }
+    const reserved = this.#reservedLanes.size === 0 ? undefined : this.#reservedLanes.get(functionOf(run))
+    if (reserved !== undefined) return (run.threadLosses ?? 0) > 0 ? 'alone' : reserved
     const isRisky = failure !== undefined || (!this.#blockers.isEmpty && this.#blockers.get(functionOf(run)) === true)
     return laneAfter(Math.max(run.threadLosses ?? 0, isRisky ? 1 : 0))
   }
@@ -69,6 +75,10 @@ export class Suspects {
     this.#blockers.set(functionOf(run), true)
   }
 
+  onOnceStep(run: PoolRun['request']): void {
+    this.#reservedLanes.set(functionOf(run), `reserved for ${functionOf(run)}`)
+  }
+
   onLoadFailed(run: Code, reply: Uint8Array): void {
     this.#loadFailures.set(codeOf(run), { reply: reply.slice(), untilMs: this.#clock.now() + loadPauseMs })
   }
@@ -76,6 +86,10 @@ export class Suspects {
   onLoaded(run: Code): void {
     if (!this.#loadFailures.isEmpty) this.#loadFailures.delete(codeOf(run))
   }
+}
+
+export function isReserved(lane: Lane): boolean {
+  return lane.startsWith('reserved')
 }
 
 export function functionOf({ moduleUrl, functionName }: PoolRun['request']): string {

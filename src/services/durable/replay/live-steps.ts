@@ -48,7 +48,7 @@ export type Outcome = Extract<StepEntry, { kind: 'done' | 'failed' }>
 
 interface Activity {
   readonly step: PendingStep
-  readonly run: HasOutput
+  readonly context: LiveContext
   /** Created on first use, since many bodies never ask for their signal. */
   source?: SignalSource
   cancelTimer?: Cancel
@@ -72,27 +72,25 @@ class BodyContext implements StepContext {
       return (this[activityKey].source ??= signalSource()).signal
     },
   }
-  static readonly #emit = {
-    configurable: true,
-    get(this: BodyContext): StepContext['emit'] {
-      return (value) => this[activityKey].run.output.emit(value, this)
-    },
-  }
   readonly key: string
   readonly attempt: number
-  declare readonly emit: StepContext['emit']
-  declare readonly system: System
   declare readonly signal: Signal
   declare readonly [activityKey]: Activity
 
-  constructor(key: string, attempt: number, activity: Activity, system: System) {
+  constructor(key: string, attempt: number, activity: Activity) {
     this.key = key
     this.attempt = attempt
     Object.defineProperty(this, activityKey, { value: activity, configurable: true })
-    // Programs store and send copies of the context without its signal, so a copy gets nothing else that cannot travel.
-    Object.defineProperty(this, 'system', { value: system, configurable: true })
     Object.defineProperty(this, 'signal', BodyContext.#signal)
-    Object.defineProperty(this, 'emit', BodyContext.#emit)
+  }
+
+  /** Programs store and send copies of the context without its signal, so a copy gets nothing else that cannot travel. */
+  get system(): System {
+    return this[activityKey].context.system
+  }
+
+  get emit(): StepContext['emit'] {
+    return (value) => this[activityKey].context.run.output.emit(value, this)
   }
 }
 
@@ -291,9 +289,7 @@ export class LiveSteps {
       })
     }
     try {
-      const result = await body(
-        new BodyContext(stepKey(this.#key, step.identity, this.#generation), attempt, activity, this.#context.system),
-      )
+      const result = await body(new BodyContext(stepKey(this.#key, step.identity, this.#generation), attempt, activity))
       activity.hasReturned = this.#stop(step, activity)
       if (activity.hasReturned)
         this.#succeed(step, result, request.isToken ? { attempt, token: parseToken(result)?.id ?? '' } : { attempt })
@@ -349,7 +345,7 @@ export class LiveSteps {
     const subject = token === undefined ? `send("${name}")` : `The answer to "${step.identity.name}"`
     const refusal = { code: 'input-refused', executed: 'no', subject } as const
     try {
-      await checked(schemas.get(name), decode(value), refusal, (accepted) => {
+      await checked(schemas.get(name), decode(value.slice()), refusal, (accepted) => {
         if (this.#stop(step, activity))
           this.#succeed(step, isAny ? { name, value: accepted } : accepted, { arrival: id })
       })
@@ -397,7 +393,7 @@ export class LiveSteps {
   }
 
   #start(step: PendingStep): Activity {
-    const activity = { step, run: this.#context.run }
+    const activity = { step, context: this.#context }
     this.waiting.delete(step)
     this.running.set(step, activity)
     return activity
@@ -436,7 +432,9 @@ export class LiveSteps {
 
   #end(step: PendingStep, kind: Outcome['kind'], value: Uint8Array, details?: Details): void {
     this.waiting.delete(step)
-    this.ended.set(step, { kind, ...step.identity, atMs: this.#context.clock.wallMs(), attempt: 1, value, ...details })
+    const { type, name, occurrence } = step.identity
+    const atMs = this.#context.clock.wallMs()
+    this.ended.set(step, Object.assign({ kind, type, name, occurrence, atMs, attempt: 1, value }, details))
   }
 }
 

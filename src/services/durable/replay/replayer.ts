@@ -30,14 +30,7 @@ import {
   type StepIdentity,
 } from '../../../platform/journal.ts'
 import { dueMsOf, LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
-import {
-  cancellationOf,
-  decodeMessage,
-  encodeMessage,
-  type FromReplayer,
-  historyOf,
-  type ToReplayer,
-} from '../../../platform/execution-messages.ts'
+import { cancellationOf, type FromReplayer, type ToReplayer } from '../../../platform/execution-messages.ts'
 import { OutputWriter, type Position } from './output-writer.ts'
 import { hasLost, isInDoubt, Lineage, mayBeRaced, mayHaveLost, unwatched } from './races.ts'
 import { retryAdviceOf } from './retry-errors.ts'
@@ -70,7 +63,7 @@ export interface ReplayThread extends KnownClasses {
   /** The name under which the run's module exports a function. */
   exportNameOf(target: unknown): string | undefined
   /** An urgent message must leave now, because a body that may never return follows. */
-  send(message: Uint8Array, isUrgent: boolean): void
+  send(message: FromReplayer, isUrgent: boolean): void
   /** Lets a test replace what a step does. */
   intercept?(identity: StepIdentity, request: StepRequest): StepRequest
   /** Lets a test replace the body of a `step.map`. */
@@ -132,9 +125,8 @@ export class Replayer {
   #isTurnDue = false
   #isEnded = false
 
-  /** Returns the replayer that the thread has kept for the run, or a new one. @param args - those of the job. */
-  static of(args: readonly unknown[], thread: ReplayThread): Replayer {
-    const history = historyOf(args)
+  /** Returns the replayer that the thread has kept for the run, or a new one. */
+  static of(history: RunHistory, thread: ReplayThread): Replayer {
     const kept = thread.warmRuns?.take(history.key, history.resumes)
     const isUsable = kept !== undefined && (history.journal.length === 0 || kept.#backlog.isEmpty)
     const replayer = isUsable ? kept : new Replayer(history, thread)
@@ -205,15 +197,14 @@ export class Replayer {
 
   /** Calls the function before it returns, unless an earlier execution has. */
   start(target: (...args: readonly unknown[]) => unknown): void {
-    if (this.#history.resumes !== undefined && !this.#isCalled) return this.#end({ kind: 'cold', entries: [] })
+    if (this.#history.resumes !== undefined && !this.#isCalled) return this.#end({ kind: 'again', entries: [] })
     if (this.#cancelReason !== undefined && this.#history.isUntouched === true) return this.#endCancelled()
     this.#send({ kind: 'begun' })
     this.#turnSoon()
     if (!this.#isCalled) void this.#call(target)
   }
 
-  onMessage(bytes: Uint8Array): void {
-    const message = decodeMessage(bytes) as ToReplayer
+  onMessage(message: ToReplayer): void {
     switch (message.kind) {
       case 'recorded':
         this.#writer.onRecorded()
@@ -260,7 +251,7 @@ export class Replayer {
   }
 
   async #call(target: (...args: readonly unknown[]) => unknown): Promise<void> {
-    const call = (): unknown => target(...(decode(this.#history.input) as unknown[]))
+    const call = (): unknown => target(...(decode(this.#history.input.slice()) as unknown[]))
     const scope = sharedByCopies[stepScopeKey]
     this.#isCalled = true
     if (!this.#history.journal.some((entry) => 'type' in entry)) this.#moveTo('start')
@@ -539,6 +530,7 @@ export class Replayer {
       const message = `The run "${this.#history.key}" has reached ${entriesMax} records: let it go on with step.continueAs.`
       return this.#fail(new CardumenError('too-large', message, { executed: 'yes' }))
     }
+    if (this.#mustLeaveThread()) return this.#end({ kind: 'again', entries: this.#writer.takeUnsent() })
     const live = this.#live
     const nowMs = this.#thread.clock.wallMs()
     const endedBefore = live.ended.size
@@ -566,6 +558,16 @@ export class Replayer {
     const isBusy = awaitsCommit || live.running.size > 0 || this.#isTurnDue
     if (!isBusy && this.#isDraining) return this.#suspend(0)
     this.#waitUntil(wakeAtMs, nowMs, isBusy || live.ended.size > 0)
+  }
+
+  /** Before a `once` step begins, the run leaves a shared thread. It stays if that would cut off other steps. */
+  #mustLeaveThread(): boolean {
+    const { waiting, running, ended } = this.#live
+    if (this.#onceSteps === undefined || this.#history.isThreadShared !== true || this.#isDraining) return false
+    if (![...waiting].some(({ identity, latest }) => latest === undefined && this.#onceSteps?.has(identity)))
+      return false
+    this.#send({ kind: 'once' })
+    return running.size + ended.size === 0
   }
 
   #waitUntil(wakeAtMs: number, nowMs: number, isBusy: boolean): void {
@@ -724,7 +726,7 @@ export class Replayer {
   }
 
   #send(message: FromReplayer, isUrgent = message.kind === 'timing'): void {
-    if (!this.#isEnded) this.#thread.send(encodeMessage(message), isUrgent)
+    if (!this.#isEnded) this.#thread.send(message, isUrgent)
   }
 }
 

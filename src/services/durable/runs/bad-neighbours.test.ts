@@ -11,7 +11,9 @@ import type { StartOptions } from '../types.ts'
 
 interface Jobs {
   wait(ms: number): void
+  /** Computes if the time is negative. */
   inStep(ms: number, options: StepOptions): void
+  [once: `once${number}`]: () => void
   compute(ms: number): void
   kill(): void
 }
@@ -31,9 +33,16 @@ class Stage {
       this.calls.push('wait')
       return sleep(clock, ms, undefined)
     }
+    const inStep = (ms: number, options: StepOptions): Promise<unknown> => {
+      const compute = computer?.()
+      return (durableStep as () => Step)()('wait', () => (ms < 0 ? compute?.(-ms) : wait(ms)), options)
+    }
     return {
       wait,
-      inStep: (ms: number, options: StepOptions) => (durableStep as () => Step)()('wait', () => wait(ms), options),
+      inStep,
+      ...Object.fromEntries(
+        Array.from({ length: 12 }, (_, index) => [`once${index}`, () => inStep(1_000, { once: true })]),
+      ),
       compute: (ms: number) => this.calls.push('compute') && computer?.()(ms),
       kill: () => wait(50).then(() => this.killed.push(name.slice(0, 2)) && new Promise(() => undefined)),
     }
@@ -73,28 +82,33 @@ describe('beside a job that blocks the thread', () => {
       assert.deepEqual(stage.calls, ['wait', 'compute', 'wait'])
     }))
 
-  it('a `once` step and a plain call wait for a computation, and are given up after 30 s', () =>
-    play(async (stage) => {
-      for (const ms of [20_000, Infinity]) {
+  for (const ms of [20_000, Infinity])
+    it(`a \`once\` step is not held up, and a plain call waits for up to 30 s (${ms} ms)`, () =>
+      play(async (stage) => {
         const run = await stage.jobs.inStep.start(1_000, { once: true })
-        const outcomes = Promise.allSettled([run.result(), stage.jobs.wait(1_000)])
+        const call = stage.jobs.wait(1_000).then(() => 'done', String)
         await stage.world.sleep(500)
         await stage.jobs.compute.start(ms)
-        const texts = (await outcomes).map((each) => (each.status === 'rejected' ? String(each.reason) : 'done'))
-        assert.match(texts.join(' '), ms === Infinity ? /was cut off.*blocked by compute of/ : /^done done$/)
-        stage.world.crash('m1')
-        await stage.world.restart('m1')
-      }
+        await run.result({ timeoutMs: 2_000 })
+        assert.match(await call, ms === Infinity ? /blocked by compute of/ : /^done$/)
+        assert.equal(stage.count('wait'), 2)
+      }))
+
+  it('functions with `once` steps share threads only beyond the limit', () =>
+    play(async (stage) => {
+      const names = Array.from({ length: 12 }, (_, index) => `once${index}` as const)
+      await Promise.all(names.map(async (name) => (await stage.jobs[name]?.start())?.result()))
+      assert.deepEqual([stage.count('wait'), stage.loads], [12, 1 + 9])
     }))
 
-  it('the job says that it has blocked others, and so does a run that waits for it', () =>
+  it('the job says that it has blocked others, and so does a run of its function that waits in a `once` step', () =>
     play(async ({ world, jobs }) => {
       const run = await jobs.inStep.start(1_000, { once: true })
       await world.sleep(500)
-      const blocker = await jobs.compute.start(20_000)
+      const blocker = await jobs.inStep.start(-20_000, { once: true })
       await world.sleep(12_000)
       assert.match((await blocker.describe()).problem ?? '', /has blocked its thread/)
-      assert.match((await run.describe()).problem ?? '', /is blocked by compute of/)
+      assert.match((await run.describe()).problem ?? '', /is blocked by inStep of/)
       await Promise.all([run.result(), blocker.result()])
     }))
 

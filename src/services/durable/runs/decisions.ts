@@ -80,14 +80,14 @@ export function appended(
 ): { readonly row: RunRow; readonly writes: readonly Operation[] } {
   const writes: Operation[] = []
   let { pages, received, versions } = before
-  let marks: Partial<RunRow> | undefined
+  let hasTokens = false
   let tail = [...before.tail, ...entries]
   if (versions.at(-1) !== version)
     versions = [...(versions.length < repeatedVersionsMax ? versions : new Set(versions)), version]
   for (const entry of entries) {
     if (entry.kind === 'done' && entry.token !== undefined) {
       writes.push(tokenWriteOf(key, entry.token, { kind: 'open', runId: runIdOf(before) }))
-      marks = { hasTokens: true }
+      hasTokens = true
     }
     const arrival = arrivalOf(entry)
     if (arrival === undefined) continue
@@ -98,7 +98,8 @@ export function appended(
     for (const page of pagesOf(tail)) writes.push({ kind: 'put', key: pageKeyOf(key, pages++), value: encodeRow(page) })
     tail = []
   }
-  return { row: { ...before, ...marks, versions, pages, tail, received, losses: 0 }, writes }
+  const row = { ...before, versions, pages, tail, received, losses: 0 }
+  return { row: hasTokens ? { ...row, hasTokens } : row, writes }
 }
 
 function pagesOf(entries: readonly StoredEntry[]): StoredEntry[][] {

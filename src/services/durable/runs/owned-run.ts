@@ -32,7 +32,7 @@ import {
 } from './decisions.ts'
 import type { EarlyExecution } from './early-execution.ts'
 import { unreadOf } from './messages.ts'
-import { hasEnded, isUntouched, type EndedState, type StoredRun } from './rows.ts'
+import { hasEnded, isUntouched, type EndedState, type StoredRun, type StoredState } from './rows.ts'
 import { type Parting, type RecordContext, RunRecord } from './run-record.ts'
 import type { RunnerMemory } from './runner-memory.ts'
 import type { WorkerLimits } from './runners.ts'
@@ -76,6 +76,7 @@ interface Reported {
   entries: readonly Entry[] | undefined
   end: ExecutionEnd | undefined
   needsClaim: boolean
+  isLost: boolean
   trouble: { readonly trouble: string | undefined } | undefined
 }
 
@@ -171,8 +172,8 @@ export class OwnedRun {
         // A function that continues at once, again and again, never hears the bell.
         if (this.#isRung) await this.#answerBell()
         return this.#warnOfLeftovers(end.unfinished, undefined)
-      case 'cold':
-        return
+      case 'again':
+        return void (end.entries.length > 0 && (await record.write(end.entries)))
       case 'suspended':
         await this.#suspend(end)
         return end.isWarm === true ? memory.onWarm(this.#key, record.row, code, executionId) : undefined
@@ -206,7 +207,7 @@ export class OwnedRun {
       return false
     }
     trials.current = this.#key
-    await this.#record.update({ state: { kind: 'running', owner: member.address, isOnTrial: true } })
+    await this.#mark({ isOnTrial: true })
     this.#cancelTrial = member.clock.after(trialMs, () => {
       this.#isTrialOver = true
       this.#wake?.()
@@ -216,10 +217,13 @@ export class OwnedRun {
 
   async #passTrial(): Promise<void> {
     this.#isTrialOver = false
-    const { state } = this.#record.row
-    if (state.kind === 'running' && state.isOnTrial === true)
-      await this.#record.update({ state: { kind: 'running', owner: state.owner } })
+    await this.#mark({ isOnTrial: undefined })
     this.#leaveTrial()
+  }
+
+  async #mark(marks: Pick<Extract<StoredState, { kind: 'running' }>, 'trouble' | 'isOnTrial'>): Promise<void> {
+    const { state } = this.#record.row
+    if (state.kind === 'running') await this.#record.update({ state: { ...state, ...marks } })
   }
 
   #leaveTrial(): void {
@@ -287,9 +291,14 @@ export class OwnedRun {
     const record = this.#record
     const { member, closed } = this.#context
     await member.ownership.whenHeld(closed)
-    const { signal } = record.owned
-    if (signal.aborted || (this.#isDraining && this.#early === undefined)) return { kind: 'refused' }
-    const reported: Reported = { entries: undefined, end: undefined, needsClaim: false, trouble: undefined }
+    if (!record.owned.isOurs() || (this.#isDraining && this.#early === undefined)) return { kind: 'refused' }
+    const reported: Reported = {
+      entries: undefined,
+      end: undefined,
+      needsClaim: false,
+      isLost: false,
+      trouble: undefined,
+    }
     const execution = this.#begin(request, {
       onClaimNeeded: () => {
         reported.needsClaim = true
@@ -311,11 +320,11 @@ export class OwnedRun {
     })
     if (execution === undefined) return { kind: 'refused' }
     this.#execution = execution
-    const abandon = (): void => {
+    const stopListening = record.owned.whenLost(() => {
+      reported.isLost = true
       execution.abandon()
       this.#wake?.()
-    }
-    signal.addEventListener('abort', abandon)
+    })
     try {
       for (;;) {
         const { entries, end } = reported
@@ -326,7 +335,7 @@ export class OwnedRun {
           await member.ownership.whenHeld(closed)
           execution.recorded()
         } else if (end !== undefined) return end
-        else if (signal.aborted) return { kind: 'interrupted' }
+        else if (reported.isLost) return { kind: 'interrupted' }
         else if (this.#isRung) await this.#passOnInbox(execution)
         else if (this.#isTrialOver) await this.#passTrial()
         else if (reported.needsClaim) {
@@ -336,14 +345,14 @@ export class OwnedRun {
           await member.ownership.whenHeld(closed)
           execution.claimed()
         } else if (reported.trouble !== undefined) {
-          const state = { kind: 'running', owner: member.address, ...reported.trouble } as const
+          const { trouble } = reported.trouble
           reported.trouble = undefined
-          await record.update({ state })
+          await this.#mark({ trouble })
         } else if (record.output?.isDue === true) await record.output.flush()
         else await new Promise<void>((resolve) => (this.#wake = resolve))
       }
     } finally {
-      signal.removeEventListener('abort', abandon)
+      stopListening()
       execution.abandon()
     }
   }

@@ -74,7 +74,7 @@ export type StoredState =
       readonly owner: Address
       readonly trouble?: string | undefined
       /** If the owner ends now, that counts as this run's fault (`trials.ts`). */
-      readonly isOnTrial?: true
+      readonly isOnTrial?: true | undefined
     }
   | { readonly kind: 'ready'; readonly sinceMs: number }
   | {
@@ -274,23 +274,27 @@ type PackedRun = readonly [
   others: object,
 ]
 
+const packedFields: ReadonlySet<string> = new Set<keyof RunRow>([
+  'module',
+  'functionName',
+  'input',
+  'startedAtMs',
+  'retentionMs',
+  'state',
+  'versions',
+  'pages',
+  'tail',
+  'received',
+  'losses',
+  'job',
+])
+
 export function encodeRun(row: RunRow): Uint8Array {
-  const {
-    module,
-    functionName,
-    input,
-    startedAtMs,
-    retentionMs,
-    state,
-    versions,
-    pages,
-    tail,
-    received,
-    losses,
-    job,
-    ...others
-  } = row
+  const { module, functionName, input, startedAtMs, retentionMs, state, versions, pages, tail, received, job } = row
   const placement = job && ([job.queue, job.group, job.priority, job.order] as const)
+  // A rest pattern would cost as much as the encoding.
+  const others: Record<string, unknown> = {}
+  for (const field in row) if (!packedFields.has(field)) others[field] = row[field as keyof RunRow]
   return encodeRow([
     module,
     functionName,
@@ -302,7 +306,7 @@ export function encodeRun(row: RunRow): Uint8Array {
     pages,
     tail,
     received,
-    losses,
+    row.losses,
     placement,
     others,
   ] satisfies PackedRun)

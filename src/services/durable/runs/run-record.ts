@@ -215,7 +215,7 @@ export class RunRecord {
     const stored: StoredEntry[] = []
     const member = this.#context.member.id
     for (const entry of entries)
-      stored.push({ member, ...(isStoredAsItIs(entry) ? entry : await this.#prepare(entry)) })
+      stored.push(Object.assign({ member }, isStoredAsItIs(entry) ? entry : await this.#prepare(entry)))
     const output = this.output && (await this.output.shareOf(entries))
     const isProgress = entries.length > 0 || parting?.state.kind === 'done'
     const grown = isProgress ? appended(this.#key, this.#row, stored, this.version) : { row: this.#row, writes: [] }
@@ -224,10 +224,9 @@ export class RunRecord {
     // Only a run whose key was chosen can get the message of a start.
     const mayBeginAgain = row.state.kind === 'done' && row.startId !== undefined
     const needsQuiet = row.state.kind === 'waiting' || row.state.kind === 'stopped' || mayBeginAgain
-    const own: RunChange = {
-      conditions: needsQuiet ? [{ kind: 'absent', key: this.#bellKey }] : [],
-      then: [...writesOf(this.#key, this.#row, row), ...grown.writes, ...(output?.writes ?? [])],
-    }
+    const then = writesOf(this.#key, this.#row, row)
+    then.push(...grown.writes, ...(output?.writes ?? []))
+    const own: RunChange = { conditions: needsQuiet ? [{ kind: 'absent', key: this.#bellKey }] : [], then }
     const hasFamily = row.parent !== undefined || entries.some(({ kind }) => kind === 'child')
     const attempt = (): Promise<boolean> =>
       hasFamily ? this.#withFamily(own, entries, row).then((change) => this.#commit(change)) : this.#commit(own)

@@ -20,7 +20,7 @@ import type { EndedState, RunSpec } from './rows.ts'
 const runnerPrefix = 'durable/runner/'
 const shortCut = { timeoutMs: 1_000 }
 /** A busy peer still gets a start this often, to report its load. A much older report does not count. */
-const loadAskedMs = 50
+const loadAskedMs = 250
 const loadTrustedMs = 1_000
 
 export type ToldOutcome = EndedState & Pick<RunSpec, 'startId'>

@@ -16,12 +16,15 @@ export function workClient(runs: DurableClient, work: Work): object {
       isKnown ? runs.start(target, args) : Promise.reject(functionUnknown(url, functionName))
     const call = async (...args: unknown[]): Promise<unknown> =>
       await (await start(...args)).result({ signal: options.signal, timeoutMs: options.timeoutMs })
-    return Object.assign(unlessPrinted(functionName, call), {
-      [targetKey]: () => target,
-      [workTargetKey]: { module: url, functionName, hasOptions: Object.keys(options).length > 0 },
+    const withMore = (more: RemoteTarget['options']): unknown => functionOf(functionName, { ...options, ...more })
+    // V8 builds a literal with computed keys slowly, and `with` comes here for every start.
+    const own: Record<symbol, unknown> = Object.assign(unlessPrinted(functionName, call), {
       start,
-      with: (more: RemoteTarget['options']) => functionOf(functionName, { ...options, ...more }),
-    })
+      with: withMore,
+    }) as never
+    own[targetKey] = (): RemoteTarget => target
+    own[workTargetKey] = { module: url, functionName, hasOptions: Object.keys(options).length > 0 }
+    return own
   }
   return functionsByName(`client of work ${name}`, (functionName) =>
     lifecycleHooks.has(functionName) ? undefined : functionOf(functionName, {}),

@@ -4,17 +4,15 @@
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex } from '@noble/hashes/utils.js'
-import { decode } from '../../../base/codec/codec.ts'
 import { functionUnknown } from '../../../base/module-errors.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
-import { encodeFailure, okAnswer, refusedAnswer } from '../../../platform/job-replies.ts'
 import type { Execution, ExecutionEvents, ExecutionRequest } from '../../../platform/journal.ts'
 import { RunningJob } from '../../../platform/running-job.ts'
 import { runSpan } from '../../../platform/tracer.ts'
 import { workModuleOf, workTargetOf } from '../../../platform/work-targets.ts'
-import type { JobRequest } from '../../../platform/workers.ts'
+import type { JobReply } from '../../../platform/workers.ts'
 import { JobExecution, type RunJob } from '../../compute/client.ts'
 import { endExecution } from '../replay/execution-span.ts'
 import { Replayer } from '../replay/replayer.ts'
@@ -29,12 +27,10 @@ const digestCharacters = 16
 export type RunAsJob = (job: RunningJob, work: () => void) => void
 
 interface Job {
-  readonly request: Uint8Array
-  readonly onMessage: (message: Uint8Array) => void
-  readonly onReply: (reply: Uint8Array) => void
+  readonly run: ExecutionRequest
+  readonly execution: JobExecution
   readonly running: RunningJob
-  execution?: Execution
-  replayer?: Replayer
+  replayer: Replayer | undefined
 }
 
 export class WorkExecutor {
@@ -65,11 +61,14 @@ export class WorkExecutor {
 
   execute(run: ExecutionRequest, events: ExecutionEvents): Execution | undefined {
     if (this.#isClosed) return undefined
-    let job: Job | undefined
-    const execution = new JobExecution(run, events, this.#member.clock, (request, onMessage, onReply) =>
-      this.#submit((job = { request, onMessage, onReply, running: new RunningJob() })),
+    return new JobExecution(run, events, this.#member.clock, (execution, cancel) =>
+      this.#submit({
+        run: cancel === run.cancel ? run : { ...run, cancel },
+        execution,
+        running: new RunningJob(),
+        replayer: undefined,
+      }),
     )
-    return ((job as Job).execution = execution)
   }
 
   /** Resolves when every execution has ended. Those that outlast the time are aborted, and their runs are ready again. */
@@ -78,16 +77,11 @@ export class WorkExecutor {
     if (this.#jobs.size === 0) return
     const before = this.#onIdle
     const idle = new Promise<void>((resolve) => (this.#onIdle = resolve)).then(before)
-    for (const { execution } of this.#jobs) execution?.drain()
+    for (const { execution } of this.#jobs) execution.drain()
     await settlesWithin(this.#member.clock, timeoutMs, idle)
-    const failure = encodeFailure({
-      code: 'closed',
-      executed: 'unknown',
-      message: 'The work is no longer served here.',
-    })
     for (const job of this.#jobs) {
       this.#abandon(job)
-      job.onReply(failure)
+      job.execution.onReply([1, { code: 'closed', executed: 'unknown', message: 'The work is no longer served here.' }])
     }
   }
 
@@ -98,7 +92,6 @@ export class WorkExecutor {
       tell: (message) => job.replayer?.onMessage(message),
       abandon: () => this.#abandon(job),
       withdraw: () => this.#unbegun.has(job) && this.#remove(job),
-      onWarm: () => undefined,
       // This thread is not stuck if it runs timers.
       onStuck: () => undefined,
     }
@@ -112,11 +105,14 @@ export class WorkExecutor {
 
   #begin(job: Job): void {
     const { clock, tracer } = this.#member
-    const [, name = '', args, , traceContext] = decode(job.request) as JobRequest
+    const { key, functionName: name, traceContext } = job.run
     const target = Object.hasOwn(this.#work, name) ? this.#work[name] : undefined
-    if (typeof target !== 'function') return this.#answer(job, refusedAnswer(functionUnknown(this.module, name)).reply)
-    const span = tracer?.startUnder(traceContext, runSpan('consumer', this.module, name, String(args[0])))
-    const replayer = Replayer.of(args, {
+    if (typeof target !== 'function') {
+      const { code, message } = functionUnknown(this.module, name)
+      return this.#answer(job, [1, { code, executed: 'no', message }])
+    }
+    const span = tracer?.startUnder(traceContext, runSpan('consumer', this.module, name, key))
+    const replayer = Replayer.of(job.run, {
       clock,
       system: this.#system,
       warmRuns: this.#warmRuns,
@@ -124,11 +120,11 @@ export class WorkExecutor {
       traceContext: span?.context,
       exportNameOf: (value) => this.#nameOf(value),
       exportNamed: (className) => this.#work[workKey].errors?.[className],
-      send: job.onMessage,
+      send: (message) => job.execution.onMessage(message),
       abortJob: () => job.running.cancel(),
       onEnd: (end) => {
         if (span !== undefined) endExecution(span, end)
-        this.#answer(job, okAnswer(end).reply)
+        this.#answer(job, [0, end])
       },
     })
     job.replayer = replayer
@@ -146,8 +142,8 @@ export class WorkExecutor {
     return Object.keys(this.#work).find(isFunction) ?? Object.keys(errors).find((name) => errors[name] === value)
   }
 
-  #answer(job: Job, reply: Uint8Array): void {
-    if (this.#remove(job)) job.onReply(reply)
+  #answer(job: Job, reply: JobReply): void {
+    if (this.#remove(job)) job.execution.onReply(reply)
   }
 
   #abandon(job: Job): void {
