@@ -105,6 +105,7 @@ export {
   type CopyDescription,
   type CopyOutput,
   defineConfig,
+  type MemberSettings,
   type KeepOptions,
   type ServiceDescription,
   type ServiceRequestOptions,

@@ -14,6 +14,7 @@ import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
 import { keepRunning } from '../node/daemons/keep-running.ts'
 import { ignoreLogErrors, log, logFormatOf, setLogFormat } from '../node/daemons/log.ts'
+import { ownEnvironment } from '../node/daemons/member-environment.ts'
 import { isEnrolled, locationOf, stateFolderOf } from '../node/state-folder.ts'
 import { join } from '../node/join.ts'
 import { keeperFeature } from '../services/compute/keeper/interface.ts'
@@ -30,6 +31,8 @@ export interface DaemonOptions {
   readonly threads: string
   readonly home?: string
   readonly system?: string
+  /** The environment files that were read for it. */
+  readonly variables?: readonly string[]
   /** Whether its stdin is a pipe from the process that started it; the daemon ends with that process. */
   readonly tied?: boolean
 }
@@ -42,7 +45,7 @@ async function runDaemon(options: DaemonOptions): Promise<number> {
     setLogFormat(name, logFormatOf())
     const folder = stateFolderOf(options)
     const daemon = new Daemon(options, folder)
-    process.once('exit', writeDaemonRecord(folder, name))
+    process.once('exit', writeDaemonRecord(folder, name, ownEnvironment(options.variables ?? [])))
     if (!isEnrolled(folder)) return (await daemon.live()) === 'left' ? 0 : 1
     await keepRunning(folder, name, daemon.stopped, () => daemon.liveOnHost())
     return 0
@@ -221,6 +224,7 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
       threads: { type: 'string', default: '1' },
       home: { type: 'string' },
       system: { type: 'string' },
+      variables: { type: 'string', multiple: true },
       tied: { type: 'boolean' },
     },
   })

@@ -189,9 +189,21 @@ async function joinNow(options: JoinOptions, thread?: JobThread): Promise<System
     member.reach.delegate = thread?.owner?.name
     const workers = workerThreadsOf(ownerOf(() => system, options))
     const onImported = thread?.owner && ((url: string): void => thread.onImported(url))
+    const onFirstImport = (): void => {
+      if (jobThread === undefined && process.execArgv.some((argument) => argument.startsWith('--env-file')))
+        void import('./daemons/environment-warning.ts').then(({ warnOfOtherVariables }) => warnOfOtherVariables(system))
+    }
     const system: System = await System.start(
       member,
-      { ...hostEnvironment(folder, engine, host?.name), Wiring, workers, onImported, capabilities, copy },
+      {
+        ...hostEnvironment(folder, engine, host?.name),
+        Wiring,
+        workers,
+        onImported,
+        onFirstImport,
+        capabilities,
+        copy,
+      },
       options.signal,
     )
     metrics?.reportMetrics(system)

@@ -6,10 +6,13 @@
  * `process.chdir()`, or in a process that starts in another folder, it would not find the module. Such modules are
  * therefore passed on as they resolved when this process started. The same applies to NODE_OPTIONS.
  */
+import { statSync } from 'node:fs'
 import * as nodeModule from 'node:module'
-import { join } from 'node:path'
+import { isAbsolute, join, resolve } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
+import { CardumenError } from '../base/cardumen-error.ts'
+import { attempt } from '../base/thrown.ts'
 import { currentFolder } from './working-folder.ts'
 
 /** Not inherited: a child would claim the same port, run the tests again, or watch the same files. */
@@ -44,6 +47,26 @@ export function findPreloadsOfEnvironment(): void {
   if (found.some((each, index) => each !== options[index])) process.env['NODE_OPTIONS'] = found.join(' ')
 }
 
+/** The values that this process's Node arguments give to an option, such as `--import`. */
+export function valuesOfOption(option: string): string[] {
+  return process.execArgv.flatMap((argument, index) => {
+    if (argument === option) return process.execArgv[index + 1] ?? []
+    return optionOf(argument) === option ? argument.slice(option.length + 1) : []
+  })
+}
+
+/**
+ * The URL that `node --import NAME` loads in a folder.
+ * @throws CardumenError `option-invalid` if there is no such module.
+ */
+export function resolveImport(name: string, folder = '.'): string {
+  const url = found('--import', isAbsolute(name) ? pathToFileURL(name).href : name, resolve(folder))
+  if (url.startsWith('file:') ? attempt(() => statSync(new URL(url)).isFile()) : URL.canParse(url)) return url
+  throw new CardumenError('option-invalid', `The module "${name}" of --import was not found from ${resolve(folder)}.`, {
+    hint: 'Name an installed package, or a file with its ending and a leading "./".',
+  })
+}
+
 function nodeOptions(): string[] {
   return process.env['NODE_OPTIONS']?.split(' ') ?? []
 }
@@ -62,10 +85,10 @@ function withFoundPreloads(args: readonly string[], quoted = (value: string): st
 }
 
 /** Returns the name unchanged if it cannot be resolved; Node then reports the error. */
-function found(option: string, name: string): string {
-  if (startFolder === undefined || URL.canParse(name) || name.startsWith('"')) return name
+function found(option: string, name: string, folder = startFolder): string {
+  if (folder === undefined || URL.canParse(name) || name.startsWith('"')) return name
   const isRequired = option === '--require' || option === '-r'
-  const parentURL = pathToFileURL(join(startFolder, '/')).href
+  const parentURL = pathToFileURL(join(folder, '/')).href
   // `import.meta.resolve` ignores its second argument, the parent, without a flag. A hook sets the parent instead.
   const hooks = nodeModule.registerHooks({
     resolve: (specifier, context, next) => next(specifier, { ...context, parentURL }),

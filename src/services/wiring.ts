@@ -90,6 +90,8 @@ export interface SystemEnvironment extends BundleEnvironment {
   readonly Groups?: typeof Groups
   /** Set for the member of a job's thread. Its owner executes the runs of what it imports, or threads would nest without end. */
   readonly onImported?: ((url: string) => void) | undefined
+  /** Called when the program first imports a module. */
+  readonly onFirstImport?: (() => void) | undefined
   /** Shows people an error that no caller could catch. */
   warn(text: string): void
 }
@@ -112,6 +114,7 @@ export class Wiring {
   readonly queues: Queues
   readonly schedules: ScheduleClient
   readonly kept: KeptServices
+  #hasImported = false
   readonly #machine: SystemEnvironment
   readonly #root: Capability | undefined
   readonly #servers: readonly { close(): Promise<void> }[]
@@ -231,6 +234,8 @@ export class Wiring {
   }
 
   onImported(url: string): void {
+    if (!this.#hasImported) this.#machine.onFirstImport?.()
+    this.#hasImported = true
     if (this.#machine.onImported === undefined) this.runner.onImported(url)
     else this.#machine.onImported(url)
   }

@@ -18,7 +18,11 @@ export interface Declaration {
 export async function readConfig(file: string): Promise<Declaration[]> {
   const loaded: { readonly default?: Partial<Config> } = await importSettings(fileUrlOf(file))
   const services = loaded.default?.services
-  if (services === undefined || Object(services) !== services)
+  if (
+    services === undefined ||
+    Object(services) !== services ||
+    (Object.keys(services).length === 0 && loaded.default?.members !== undefined)
+  )
     throw usageError(`${file} declares no services.`, 'Write: export default defineConfig({ services: { … } })')
   const declared = new Map<string, Declaration>()
   for (const [path, entry] of Object.entries(services)) {

@@ -8,6 +8,7 @@ import { type DaemonStart, startDaemon } from '../../node/daemons/daemon-process
 import { agentName, runningDaemons, unreadyDaemons } from '../../node/daemons/daemon-records.ts'
 import { down } from '../../node/daemons/down.ts'
 import { log, logFormatOf, setLogFormat } from '../../node/daemons/log.ts'
+import { memberEnvironmentOf } from '../../node/daemons/member-environment.ts'
 import { plannedDaemons, type UpOptions } from '../../node/daemons/up.ts'
 import { enrolledHost } from '../../node/hosts/host-file.ts'
 import { join } from '../../node/join.ts'
@@ -32,6 +33,8 @@ export async function serveHost(options: UpOptions & { readonly drainTimeout: nu
   const folder = stateFolderOf(options)
   const host = enrolledHost(folder)
   const { names, threads } = plannedDaemons(options, host)
+  // Read once, so that a member that is started again has the same values as the others.
+  const environment = memberEnvironmentOf(options)
   const [running] = runningDaemons(folder)
   if (running !== undefined)
     throw new CardumenError('state-in-use', `This host is already up: ${running.name} runs with pid ${running.pid}.`, {
@@ -47,7 +50,8 @@ export async function serveHost(options: UpOptions & { readonly drainTimeout: nu
     // Before the daemons start, so that none of them reports a drain that is about to end.
     await removeMarkUntilRestart(engine, host.name)
     isStarted = true
-    for (const name of names) void keepStarted(name, { ...locationAt(folder), threads, tied: true, logFormat }, signal)
+    for (const name of names)
+      void keepStarted(name, { ...locationAt(folder), threads, tied: true, logFormat, environment }, signal)
   }
   void untilReady(folder, [agentName], signal).then(() => {
     log(agentName, 'this host is ready')

@@ -157,7 +157,8 @@ const serveHost = defineCommand({
   ],
   examples: [['cardumen host serve --members 4', 'the agent and four members']],
   async run(options) {
-    await (await import('./host-service.ts')).serveHost(options)
+    const settings = await (await import('../shell/member-settings.ts')).memberSettingsOf(options)
+    await (await import('./host-service.ts')).serveHost({ ...options, ...settings })
   },
 })
 

@@ -1,8 +1,9 @@
 /** The options, progress and output of every command that starts daemons. */
+import { existsSync } from 'node:fs'
 import { byName } from '../../admin/members.ts'
 import type { DaemonInfo } from '../../node/daemons/up.ts'
 import { locationOf } from '../../node/state-folder.ts'
-import { option, type OptionsOf, wholeNumber } from './command.ts'
+import { option, type OptionsOf, repeated, wholeNumber } from './command.ts'
 import { ProgressBar } from './progress-bar.ts'
 import { note, print, styled, styledError } from './terminal.ts'
 import { counted } from '../../admin/units.ts'
@@ -27,16 +28,23 @@ export const daemonOptions = [
     'text',
     'json',
   ]),
+  option('--env-file <file>', 'give the members the variables of this file; may be repeated', repeated),
+  option('--import <module>', 'load this module first in members and their threads; may be repeated', repeated),
+  option('--config <file>', 'read these two settings from this file (default: cardumen.config.ts)'),
 ]
 
 export async function startDaemons(options: DaemonOptions): Promise<readonly DaemonInfo[]> {
   const { membersDefault, up } = await import('../../node/daemons/up.ts')
   const members = options.members ?? membersDefault()
+  const settings = await (await import('./member-settings.ts')).memberSettingsOf(options)
   using bar = new ProgressBar('starting', members)
   const { threads, logFormat } = options
   const given = { ...locationOf(options), ...(threads && { threads }), ...(logFormat && { logFormat }) }
   const onProgress = (ready: number): void => bar.advanceTo(ready)
-  return (await up({ ...given, members, onProgress })).toSorted(byName)
+  const daemons = await up({ ...given, ...settings, members, onProgress })
+  if (settings.envFile === undefined && daemons.length > 0 && daemons.every(({ isNew }) => isNew) && existsSync('.env'))
+    note('The members have not read .env. If your modules need it, start them with --env-file .env.')
+  return daemons.toSorted(byName)
 }
 
 export function tellDaemons(daemons: readonly DaemonInfo[]): void {
@@ -45,6 +53,15 @@ export function tellDaemons(daemons: readonly DaemonInfo[]): void {
     print(`${styled('green', name)}  pid ${pid}${isNew ? '' : styled('dim', '  already running')}`)
   const fresh = daemons.filter((daemon) => daemon.isNew).length
   print(fresh === 0 ? 'All members were already running.' : `${counted(fresh, 'member')} started.`)
+  const differing = daemons.filter(({ difference }) => difference !== undefined)
+  for (const [difference, group] of Map.groupBy(differing, (daemon) => daemon.difference))
+    note(
+      styledError(
+        'yellow',
+        `Running with other settings: ${group.map(({ name }) => name).join(', ')} (${difference}).`,
+      ),
+    )
+  if (differing.length > 0) note('To change them, run "cardumen down" and repeat this command.')
   if (daemons.some((daemon) => daemon.isWaiting))
     note(styledError('yellow', 'etcd cannot be reached; the members join when it is back. See "cardumen doctor".'))
   if (daemons.some((daemon) => daemon.isDrained))

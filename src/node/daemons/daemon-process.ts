@@ -19,6 +19,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { isEnrolled, locationAt, stateFolderOf, type SystemLocation, variablesFor } from '../state-folder.ts'
 import { agentName, checkRoomForRecord } from './daemon-records.ts'
 import { type LogFormat, logFormatVariable } from './log.ts'
+import { isPassedOn, type MemberEnvironment } from './member-environment.ts'
 
 export interface DaemonStart extends SystemLocation {
   /** Worker threads. */
@@ -26,6 +27,7 @@ export interface DaemonStart extends SystemLocation {
   /** Whether the daemon ends with this process. */
   readonly tied: boolean
   readonly logFormat: LogFormat
+  readonly environment: MemberEnvironment
 }
 
 /** The entry point of a daemon's process. */
@@ -45,7 +47,7 @@ export async function compileDaemon(stateFolder: string): Promise<void> {
 /** Starts a member, or under `agentName` the agent. Rejects if the process fails; never resolves. */
 export async function startDaemon(
   name: string,
-  { threads, tied, logFormat, ...location }: DaemonStart,
+  { threads, tied, logFormat, environment, ...location }: DaemonStart,
 ): Promise<never> {
   const { promise, reject } = Promise.withResolvers<never>()
   const stateFolder = stateFolderOf(location)
@@ -54,17 +56,21 @@ export async function startDaemon(
   const values = { ...own, ...locationAt(stateFolder) }
   const given = Object.entries(values).flatMap(([option, value]) => [`--${option}`, String(value)])
   if (tied) given.push('--tied')
+  // The agent runs none of the program's code.
+  const { envFiles = [], imports = [], variables = {} } = name === agentName ? {} : environment
+  given.push(...envFiles.flatMap((path) => ['--variables', path]))
   checkRoomForRecord(stateFolder)
   const log = openLog(logPath)
   leaveRemovedFolder()
   // Without its snapshot, Node takes 200 ms longer to start and 8 MB less. Lasting daemons of a checkout need that room.
   const flags = entry.pathname.endsWith('.ts') && !tied ? ['--no-node-snapshot'] : []
+  flags.push(...imports.map((url) => `--import=${url}`))
   const child = spawn(process.execPath, [...flags, fileURLToPath(entry), ...given], {
     detached: true,
     windowsHide: true,
     stdio: [tied ? 'pipe' : 'ignore', log, log],
     env: {
-      ...daemonEnvironment(),
+      ...daemonEnvironment(variables),
       ...(isEnrolled(stateFolder) && variablesFor(stateFolder)),
       [logFormatVariable]: logFormat,
       // A daemon does not end with the job or program that has started it.
@@ -97,10 +103,7 @@ function openLog(path: string): number {
   }
 }
 
-/** Omits npm's variables about its command, and etcd's root password: neither concerns the daemon, or programs that it runs. */
-function daemonEnvironment(): NodeJS.ProcessEnv {
-  const own = Object.entries(process.env).filter(
-    ([name]) => !/^(npm_.*|INIT_CWD|NODE_TEST_CONTEXT|CARDUMEN_ENGINE_(OLD_)?PASSWORD)$/.test(name),
-  )
+function daemonEnvironment(variables: MemberEnvironment['variables']): NodeJS.ProcessEnv {
+  const own = Object.entries({ ...variables, ...process.env }).filter(([name]) => isPassedOn(name))
   return { NODE_COMPILE_CACHE: compileCacheFolder(), ...Object.fromEntries(own) }
 }

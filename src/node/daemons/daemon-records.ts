@@ -13,6 +13,7 @@ import type { System } from '../../services/system.ts'
 import { isEnrolled } from '../state-folder.ts'
 import { writeFailure } from '../../os/write-failure.ts'
 import { holdLifeLock, isLifeLockHeld } from './life-lock.ts'
+import type { RecordedEnvironment } from './member-environment.ts'
 
 export interface DaemonRecord {
   readonly name: string
@@ -22,6 +23,8 @@ export interface DaemonRecord {
   readonly holder: ProcessIdentity
   /** Only on an enrolled host. Absent while the process starts or waits for etcd. */
   readonly state?: DaemonState | undefined
+  /** Absent for the agent, and for a daemon of an earlier release. */
+  readonly environment?: RecordedEnvironment | undefined
   /** The path of its files, without their endings. It is not stored, since the state folder may be moved. */
   readonly stem: string
 }
@@ -36,8 +39,8 @@ export const leaveMsMax = 5_000
 const stopRequestPollMs = 200
 
 /** Writes the record of this process, a daemon. Returns a function that removes it. */
-export function writeDaemonRecord(stateFolder: string, name: string): () => void {
-  const record = { name, pid: process.pid, startedMs: Date.now(), holder: ownIdentity() }
+export function writeDaemonRecord(stateFolder: string, name: string, environment?: RecordedEnvironment): () => void {
+  const record = { name, pid: process.pid, startedMs: Date.now(), holder: ownIdentity(), environment }
   const file = `${name}.${process.pid}`
   const stem = join(folderOf(stateFolder), file)
   removeFiles(stem)

@@ -13,6 +13,7 @@ import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { drainedKeyOf } from '../../services/members/drained-hosts.ts'
 import { MemberService, memberServiceName } from '../../services/members/status/interface.ts'
 import { runName } from '../../services/compute/interface.ts'
+import type { MemberSettings } from '../../services/compute/keeper/interface.ts'
 import type { HostLocation } from '../hosts/host-file.ts'
 import { hostOf, join } from '../join.ts'
 import type { System } from '../../services/system.ts'
@@ -20,11 +21,12 @@ import { locationOf, stateFolderOf, type SystemLocation } from '../state-folder.
 import { compileDaemon, type DaemonStart, startDaemon } from './daemon-process.ts'
 import { agentName, daemonsOf, livenessOf, runningDaemons } from './daemon-records.ts'
 import { type LogFormat, logFormatOf } from './log.ts'
+import { differenceFrom, type MemberEnvironment, memberEnvironmentOf } from './member-environment.ts'
 import { watchForStall } from './stall-watch.ts'
 import { until } from './until.ts'
 
-/** The options of `up`. */
-export interface UpOptions extends SystemLocation {
+/** The options of `up`. Without `envFile` and `import`, new daemons get those of the daemons that are running. */
+export interface UpOptions extends SystemLocation, MemberSettings {
   /**
    * Number of daemons afterwards, named m1, m2, …; default: one per core, at least 2 and at most 8. On an enrolled host
    * their names begin with the host's (a.m1), and 0 starts only the agent.
@@ -55,6 +57,8 @@ export interface DaemonInfo {
   readonly isWaiting?: boolean
   /** True if the host is drained; the daemon joins after `cardumen drain --undo`. */
   readonly isDrained?: boolean
+  /** If it was already running with other variables or imports: what it has instead, without any value. */
+  readonly difference?: string
 }
 
 export const membersMax = 256
@@ -83,8 +87,25 @@ export async function up(options: UpOptions = {}): Promise<readonly DaemonInfo[]
     'timeoutMs',
     'tied',
     'logFormat',
+    'envFile',
+    'import',
     'onProgress',
   ])
+  const running = runningDaemons(stateFolderOf(options))
+  const isGiven = options.envFile !== undefined || options.import !== undefined
+  const shared = isGiven ? undefined : running.find((record) => record.environment !== undefined)?.environment
+  const environment = memberEnvironmentOf({
+    ...options,
+    ...(shared && { envFile: shared.envFiles, import: shared.imports }),
+  })
+  return (await startMissing(options, environment)).map((daemon) => {
+    const record = running.find(({ pid }) => pid === daemon.pid)
+    const difference = record && differenceFrom(environment, record.environment)
+    return difference === undefined ? daemon : { ...daemon, difference }
+  })
+}
+
+async function startMissing(options: UpOptions, environment: MemberEnvironment): Promise<readonly DaemonInfo[]> {
   const folder = stateFolderOf(options)
   const enrolment = await hostOf(folder)
   const host = enrolment?.name
@@ -95,6 +116,7 @@ export async function up(options: UpOptions = {}): Promise<readonly DaemonInfo[]
     threads,
     tied: options.tied === true,
     logFormat: logFormatOf(options.logFormat),
+    environment,
   }
   const { timeoutMs = upTimeoutMs } = options
   await using system = await join({ ...locationOf(options), tags: { command: 'up' } }).catch((error: unknown) => {

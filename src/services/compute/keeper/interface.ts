@@ -114,13 +114,23 @@ export interface Services {
   reportReady(): Promise<void>
 }
 
-/** What `cardumen.config.ts` exports: the kept services, by path. */
+/** What members need to run the modules of a program: its variables and its loader. */
+export interface MemberSettings {
+  /** Files with variables, as for `node --env-file`. A later file has priority, and the environment of the command most. */
+  readonly envFile?: string | readonly string[]
+  /** Modules that each member and each of its threads loads first, as for `node --import`. */
+  readonly import?: string | readonly string[]
+}
+
+/** What `cardumen.config.ts` exports. */
 export interface Config {
+  /** For `cardumen up` and `cardumen host serve`. Paths are relative to the configuration file. */
+  readonly members?: MemberSettings
   /** By path. A `module` that is not a URL is a file path, relative to the configuration file. */
   readonly services: Readonly<Record<string, ServiceSettings & { readonly module: ModuleUrl }>>
 }
 
-/** Gives its type to the default export of `cardumen.config.ts`, which `cardumen service apply` reads. */
-export function defineConfig(config: Config): Config {
-  return config
+/** Gives its type to the default export of `cardumen.config.ts`, which `cardumen up` and `cardumen service apply` read. */
+export function defineConfig(config: Partial<Config>): Config {
+  return { services: {}, ...config }
 }

@@ -1,0 +1,54 @@
+/** Combines `--env-file` and `--import` with the `members` of the configuration file. */
+import { existsSync, readFileSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { usageError } from '../../admin/errors.ts'
+import { importSettings } from '../../admin/text-file.ts'
+import { checkOptionNames } from '../../base/options.ts'
+import { messageOf } from '../../base/thrown.ts'
+import { projectFolderOf, stateFolderOf, type SystemLocation } from '../../node/state-folder.ts'
+import { resolveImport } from '../../os/node-arguments.ts'
+import type { Config, MemberSettings } from '../../services/compute/keeper/interface.ts'
+import { note } from './terminal.ts'
+
+export interface SettingsOptions extends SystemLocation, MemberSettings {
+  readonly config?: string
+}
+
+const configName = 'cardumen.config.ts'
+
+/** An option replaces the setting of the same name. @throws CardumenError `option-invalid`, `module-failed`. */
+export async function memberSettingsOf(options: SettingsOptions): Promise<MemberSettings> {
+  const candidates = [resolve(configName), join(projectFolderOf(stateFolderOf(options)), configName)]
+  const file = options.config === undefined ? candidates.find((path) => existsSync(path)) : resolve(options.config)
+  if (file !== undefined && !existsSync(file)) throw usageError(`There is no configuration file ${file}.`)
+  const members = file === undefined ? {} : await membersIn(file, options.config !== undefined)
+  const folder = dirname(file ?? '.')
+  const envFile = options.envFile ?? namesOf(members, 'envFile')?.map((path) => resolve(folder, path))
+  const imports = options.import ?? namesOf(members, 'import')?.map((name) => resolveImport(name, folder))
+  return { ...(envFile && { envFile }), ...(imports && { import: imports }) }
+}
+
+/** A file that only declares services may need variables or a loader, and must not keep members from starting. */
+async function membersIn(file: string, isGiven: boolean): Promise<MemberSettings> {
+  let loaded: { readonly default?: Config }
+  try {
+    loaded = await importSettings(pathToFileURL(file).href)
+  } catch (error) {
+    if (isGiven || /\bmembers\b/.test(readFileSync(file, 'utf8'))) throw error
+    note(`${file} is ignored. ${messageOf(error)}`)
+    return {}
+  }
+  const { members = {} } = loaded.default ?? {}
+  if (Object(members) !== members)
+    throw usageError(`"members" in ${file} is not an object.`, "Write: members: { envFile: '.env', import: 'tsx' }")
+  checkOptionNames(`"members" in ${file}`, members, ['envFile', 'import'])
+  return members
+}
+
+function namesOf(members: MemberSettings, setting: keyof MemberSettings): readonly string[] | undefined {
+  if (members[setting] === undefined) return undefined
+  const names: readonly unknown[] = [members[setting]].flat()
+  if (names.every((name) => typeof name === 'string' && name !== '')) return names as string[]
+  throw usageError(`"members.${setting}" in the configuration file must be a name, or an array of names.`)
+}
