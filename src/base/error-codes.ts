@@ -66,7 +66,8 @@ export const errorCodes = {
   'port-taken': 'A live member already serves this identity.',
   'move-refused': 'The member is not alive, does not accept the service, or refused it; the service has not moved.',
   'object-unknown': 'The server has no such object, or has destroyed it.',
-  'state-refused': 'The state of a durable object does not fit its schema, or a migration threw; nothing was stored.',
+  'state-refused':
+    'The state of a durable object does not fit its schema, would lose a field, or a migration threw; nothing was stored.',
   'key-reused': 'The key belongs to a call of another operation, or with another argument.',
   'name-exists': 'The directory already has a row with this name.',
   'name-clash': 'A row was not as the change expected; nothing was changed.',

@@ -70,7 +70,10 @@ export interface Service<Ops extends Operations = Operations> {
 
 /** The third argument of `defineService`, which gives the service durable objects. */
 export interface ObjectOptions<Schema extends StandardSchemaV1 = StandardSchemaV1> {
-  /** Checks the state after each change, and must accept its own output. Its defaults are the state of a new object. */
+  /**
+   * Checks the state after each change, and must accept its own output. Its defaults are the state of a new object.
+   * Stored fields that it does not know are kept.
+   */
   readonly state: Schema
   /** Each turns the state of one version into that of the next. Only append: an object stores how many it has had. */
   readonly migrations?: readonly ((state: never) => unknown)[]

@@ -16,6 +16,7 @@ import { type Alarms, objectKeyOf, objectOf, objectPrefix, type ObjectRow, readO
 import { copyOfState } from './state.ts'
 
 export { readObject } from './rows.ts'
+export { examineState } from './stored-state.ts'
 
 const answerMsMax = 3_000
 /** A call that has run this long, or an alarm that is this late, is reported as a problem. */

@@ -27,6 +27,8 @@ export interface ObjectRef {
   readonly id: string
   /** The number of its resource. Without it, an object that does not exist is not created. */
   readonly object?: number | undefined
+  /** Set by an owner whose schema has refused the state. The receiver then asks no further owner. */
+  readonly isPassedOn?: boolean | undefined
 }
 
 /** A change has the caller's key or a number. */
@@ -42,7 +44,7 @@ type Request = readonly [
 const name = text(128)
 const token = text(256)
 const encoded = bytes(Infinity)
-const ref = objectOf({ id: name, object: optional(wholeNumber()) })
+const ref = objectOf({ id: name, object: optional(wholeNumber()), isPassedOn: optional(truth()) })
 
 export const ObjectOwner = defineService('object-owner', {
   /** A list, because this is the hot path. */

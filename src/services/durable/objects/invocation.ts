@@ -9,6 +9,7 @@ import type { ObjectService, OperationDefinition } from '../../../kernel/service
 import type { PlannedStart, Starts } from '../runs/client.ts'
 import type { Alarms } from './rows.ts'
 import { copyOfState, encodeBounded, encodeState, frozenState } from './state.ts'
+import { encodeKeeping } from './stored-state.ts'
 import type { ChangeContext, ObjectCallOptions } from './types.ts'
 import type { System } from '../../system.ts'
 import { handlerSystem, type OwnObject } from './handler-system.ts'
@@ -56,6 +57,7 @@ export class Invocation implements ChangeContext<unknown> {
   readonly #operation: string
   readonly #definition: OperationDefinition
   readonly #before: Snapshot
+  readonly #unknownNames: readonly string[] | undefined
   readonly #plans: PlannedStart[] = []
   #alarms: Alarms
   #source: SignalSource | undefined
@@ -63,11 +65,12 @@ export class Invocation implements ChangeContext<unknown> {
   #isBlocked = false
   #isOver = false
 
-  constructor(parts: HandlerParts, operation: string, before: Snapshot) {
+  constructor(parts: HandlerParts, operation: string, before: Snapshot, unknownNames?: readonly string[]) {
     this.#parts = parts
     this.#operation = operation
     this.#definition = definitionOf(parts.service, operation)
     this.#before = before
+    this.#unknownNames = unknownNames
     this.#alarms = before.alarms
     this.path = parts.path
     this.state =
@@ -180,7 +183,13 @@ export class Invocation implements ChangeContext<unknown> {
     const result = encodeBounded(value, `The result of ${this.#subject}`, 'yes')
     if (this.#definition.reads === true) return { result, after: this.#before, plans }
     const effectOf = (state: Uint8Array): Effect => ({ result, after: { state, alarms: this.#alarms }, plans })
-    const state = encodeState(this.#parts.service, this.state, `${this.path} after ${this.#subject}`, 'yes')
+    const { service } = this.#parts
+    const subject = `${this.path} after ${this.#subject}`
+    const unknownNames = this.#unknownNames
+    const state =
+      unknownNames === undefined
+        ? encodeState(service, this.state, subject, 'yes')
+        : encodeKeeping(service, { before: this.#before.state, state: this.state, unknownNames }, subject)
     return state instanceof Promise ? state.then(effectOf) : effectOf(state)
   }
 

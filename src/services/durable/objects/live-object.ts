@@ -281,7 +281,7 @@ export class LiveObject {
   }
 
   #invoke({ operation, input, span }: RecordedCall, from: Snapshot): Effect | Promise<Effect> {
-    const invocation = new Invocation(this.#parts, operation, from)
+    const invocation = new Invocation(this.#parts, operation, from, this.#record.unknownNames)
     const effect = span === undefined ? invocation.run(input) : span.run(() => invocation.run(input))
     if (!(effect instanceof Promise)) return effect
     const { promise, resolve, reject } = Promise.withResolvers<Effect>()

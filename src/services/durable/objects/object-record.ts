@@ -25,7 +25,8 @@ import {
   type ObjectRow,
   removeRows,
 } from './rows.ts'
-import { firstState, openState, versionOf } from './state.ts'
+import { firstState, versionOf } from './state.ts'
+import { openState, unknownNamesOf } from './stored-state.ts'
 
 export const keyRetentionMsDefault = 86_400_000
 /** What calls may add to a commit. The rest is for the object's row, its alarm and its large state. */
@@ -68,6 +69,8 @@ export class ObjectRecord {
   committed: Snapshot = { state: empty, alarms: {} }
   /** What the next change sees. */
   latest = this.committed
+  /** The names of the stored fields that the schema does not know. Undefined for most objects. */
+  unknownNames: readonly string[] | undefined
   readonly #parts: RecordParts
   readonly #key: string
   readonly #onFailed: (error: CardumenError) => void
@@ -98,13 +101,14 @@ export class ObjectRecord {
 
   /** A new or migrated state is committed before any call sees it, because defaults may differ each time. */
   async load(): Promise<void> {
-    const { member, contents, service, path } = this.#parts
+    const { member, service, path } = this.#parts
     const entry = await member.engine.get(this.#key)
     const row = entry && (await this.#adopt(entry))
-    const state = await (row === undefined
-      ? firstState(service, path)
-      : openState(contents, service, { ...row, state: this.committed.state }))
-    if (row?.version === versionOf(service) && equalBytes(state, this.committed.state)) return
+    const opened = row && (await openState(service, row, this.committed.state))
+    const state = opened?.state ?? (await firstState(service, path))
+    this.unknownNames = opened && unknownNamesOf(opened)
+    const isSameSchema = row?.version === versionOf(service) && row.unknownNames?.join() === this.unknownNames?.join()
+    if (isSameSchema && equalBytes(state, this.committed.state)) return
     this.latest = { state, alarms: this.committed.alarms }
     await this.#commit({ conditions: [], then: [] })
   }
@@ -313,6 +317,7 @@ export class ObjectRecord {
       alarms: after.alarms,
       callers,
       sweptAtMs: isSwept ? before.sweptAtMs : nowMs,
+      ...(this.unknownNames && { unknownNames: this.unknownNames }),
     }
     const value = encodeRow(row)
     writes.then.push({ kind: 'put', key: this.#key, value })

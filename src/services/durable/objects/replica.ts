@@ -10,7 +10,8 @@ import { decodeRow } from '../../../store/rows.ts'
 import type { Contents } from '../../contents/client.ts'
 import type { HandlerParts, Snapshot } from './invocation.ts'
 import { objectKeyOf, type ObjectRow } from './rows.ts'
-import { openState, versionOf } from './state.ts'
+import { versionOf } from './state.ts'
+import { openState } from './stored-state.ts'
 
 export interface ReplicaParts extends HandlerParts {
   readonly contents: Contents
@@ -103,7 +104,7 @@ export class Replica {
     if (row?.version !== versionOf(service)) return undefined
     const state = await contents.load(row.state)
     // A default that this program's schema adds may differ on each member until an owner has stored it.
-    const isComplete = equalBytes(state, await openState(contents, service, { ...row, state }))
+    const isComplete = equalBytes(state, (await openState(service, row, state)).state)
     return isComplete ? { state, alarms: row.alarms } : undefined
   }
 }

@@ -38,6 +38,8 @@ export interface ObjectRow {
   /** Grows by one with each commit. */
   readonly count: number
   readonly state: StoredValue
+  /** The names of the fields in the state that the schema of its last owner did not know. */
+  readonly unknownNames?: readonly string[] | undefined
   /** The key of the row that holds a large state. */
   readonly holder?: string | undefined
   readonly alarms: Alarms

@@ -17,8 +17,10 @@ import type { ObjectOwners, ObjectRef, OwnerOperations } from './interface.ts'
 import { guardIsFalse } from './invocation.ts'
 import { type Hold, LiveObject, type LiveObjectParts } from './live-object.ts'
 import { type ObjectOperation, operationsOf } from './operations.ts'
+import { RefusedObjects } from './refused-objects.ts'
 import { alarmPrefixOf, readObject } from './rows.ts'
-import { checkReadable, versionOf } from './state.ts'
+import { versionOf } from './state.ts'
+import { checkReadable } from './stored-state.ts'
 import type { ObjectServeOptions, ServedObjects } from './types.ts'
 
 /** An owner that takes longer continues to open the object, but does not hold up other alarms. */
@@ -36,6 +38,7 @@ export async function serveObjects(
 ): Promise<{ readonly served: ServedObjects; readonly closing: Signal }> {
   const { service, member } = parts
   checkServeOptions(parts, options)
+  const refused = new RefusedObjects(owners, versionOf(service))
   const active = new OwnedResources<OwnerOperations, ObjectRef, LiveObject>(owners, {
     ...options,
     version: versionOf(service),
@@ -45,6 +48,7 @@ export async function serveObjects(
     },
     open: async (ref, owned, onEnded) =>
       await LiveObject.open({ ...parts, id: ref.id, path: await pathOf(member.engine, ref), owned, onEnded }),
+    onRefused: (ref, error) => refused.passOn(ref, error),
   })
   const holds = new Holds(member, active.closing)
   const operations = new Map(operationsOf(service).map((each) => [each.operation, each]))
@@ -78,7 +82,10 @@ export async function serveObjects(
     },
     prepare: (token) => holds.get(token).change(),
     endHold: (token) => holds.end(token),
-    wake: (ref) => active.find(ref.id) === undefined && active.use(ref, () => true),
+    wake: (ref) => {
+      refused.checkMayWake(ref)
+      return active.find(ref.id) === undefined && active.use(ref, () => true)
+    },
     release: (id) => active.release(id),
     inspect: (id) => active.find(id)?.inspect(),
     skip: (id) => active.find(id)?.skip() ?? [],

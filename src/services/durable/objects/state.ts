@@ -1,11 +1,8 @@
-/** Checks, migrates and copies the state of an object. Between calls it exists as bytes, which no handler can reach. */
+/** Checks and copies the state of an object. Between calls it exists as bytes, which no handler can reach. */
 import { CardumenError, type Executed, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
-import { checked, refused } from '../../../base/schema-check.ts'
-import { messageOf } from '../../../base/thrown.ts'
+import { checked } from '../../../base/schema-check.ts'
 import type { ObjectService } from '../../../kernel/service.ts'
-import type { Contents } from '../../contents/client.ts'
-import type { ObjectRow } from './rows.ts'
 
 /** Also of a result. Each change decodes and encodes the whole state on the main thread. */
 const stateBytesMax = 16 * 1_048_576
@@ -50,51 +47,6 @@ export async function firstState(service: ObjectService, path: string): Promise<
   }
 }
 
-/** @throws CardumenError `wrong-kind`, `state-newer`. */
-export function checkReadable(service: ObjectService, row: ObjectRow): void {
-  const { path, version } = row
-  if (row.service !== service.name)
-    throw new CardumenError('wrong-kind', `${path} is an object of the service ${row.service}, not of ${service.name}.`)
-  if (version > versionOf(service))
-    throw new CardumenError(
-      'state-newer',
-      `${path} has been through ${version} migrations, but this program has only ${versionOf(service)}; upgrade it.`,
-    )
-}
-
-/**
- * Returns a stored state in this program's version.
- * @throws CardumenError `wrong-kind`, `state-newer`, `state-refused`, `content-missing`.
- */
-export async function openState(contents: Contents, service: ObjectService, row: ObjectRow): Promise<Uint8Array> {
-  const { path, version } = row
-  checkReadable(service, row)
-  let state = copyOfState(await contents.load(row.state))
-  try {
-    for (const [index, migration] of service.objects.migrations?.entries() ?? [])
-      if (index >= version) state = migrated(state, migration, index + 1, path)
-    return await encodeState(service, state, path, 'no')
-  } catch (error) {
-    throw withHint(error, `The stored state is unchanged. Add or correct a migration of the service ${service.name}.`)
-  }
-}
-
-/** A schema with defaults would take a promise, or nothing, for a new object and so erase the state. */
-function migrated(state: unknown, migration: (state: never) => unknown, number: number, path: string): unknown {
-  const refusal = (why: string, cause?: unknown): CardumenError =>
-    refused({ code: 'state-refused', executed: 'no', subject: path }, `migration ${number} ${why}`, cause)
-  let next: unknown
-  try {
-    next = migration(state as never)
-  } catch (cause) {
-    throw refusal(`threw "${messageOf(cause)}"`, cause)
-  }
-  if (next === undefined && state !== undefined) throw refusal('returned nothing')
-  if (!(next instanceof Promise)) return next
-  next.catch(() => undefined)
-  throw refusal('returned a promise')
-}
-
 /** Decodes a copy of the bytes, because byte arrays in the result are views of them. */
 export function copyOfState(bytes: Uint8Array): unknown {
   return decode(new Uint8Array(bytes))
@@ -114,6 +66,6 @@ function freeze(value: unknown): void {
     Object.values(Object.freeze(value)).forEach(freeze)
 }
 
-function withHint(error: unknown, hint: string): unknown {
+export function withHint(error: unknown, hint: string): unknown {
   return isCardumenError(error, 'state-refused') ? restated(error, { hint }) : error
 }

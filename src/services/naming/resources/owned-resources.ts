@@ -43,6 +43,8 @@ export interface OwnedResourcesOptions<Ref, Active> {
   check?(ref: Ref): Promise<void>
   /** @param release - gives the resource up, for example after its fence has failed. */
   open(ref: Ref, owned: Owned, release: () => void): Promise<Active>
+  /** `check` or `open` has thrown, and the claim is free. The waiting calls get the error that this throws. */
+  onRefused?(ref: Ref, error: unknown): Promise<never>
 }
 
 interface Slot<Active> {
@@ -152,7 +154,10 @@ export class OwnedResources<
     if (this.closing.aborted || this.#isOutranked()) throw notHere()
     const { id } = ref
     const release = (): void => void (this.#slots.get(id) === slot && this.release(id))
-    const slot: Slot<Active> = { opening: this.#open(ref, release), active: undefined, unusedSweeps: 0 }
+    const opening = this.#open(ref, release).catch(
+      (error: unknown) => this.#options.onRefused?.(ref, error) ?? Promise.reject(error),
+    )
+    const slot: Slot<Active> = { opening, active: undefined, unusedSweeps: 0 }
     this.#slots.set(id, slot)
     slot.opening.then(
       ({ active }) => (slot.active = slot.released === undefined ? active : undefined),

@@ -66,6 +66,12 @@ export class Owners<Ops extends Operations> {
     return [...this.#offers.values()]
   }
 
+  /** Asks the engine, because `offers` may not have the latest one yet. */
+  async hasVersionAbove(version: number): Promise<boolean> {
+    const { entries } = await this.member.engine.list(offerPrefixOf(this.sort))
+    return entries.some((entry) => (decodeRow(entry) as OfferRow).version > version)
+  }
+
   /**
    * Repeats `call` until an owner has answered, so it must be safe to repeat. Waits while there is none.
    * @param subject - begins the messages of errors.
