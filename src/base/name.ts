@@ -3,7 +3,7 @@
  *
  * Names in the directory have more freedom; `services/naming/directory/names.ts` has their rule.
  */
-import { CardumenError } from './cardumen-error.ts'
+import { CardumenError, invalidOption } from './cardumen-error.ts'
 
 /** Characters of an invalid name that the error shows. */
 const shownCharactersMax = 200
@@ -28,4 +28,13 @@ export function checkName(text: string): void {
     `${subject} is not valid${isSecret ? ' as a name' : ''}: ${rule}`,
     isSecret ? { hint: 'Pass the text to Capability.parse and open the result.' } : {},
   )
+}
+
+const releaseCharactersMax = 128
+
+/** @throws CardumenError `option-invalid`. */
+export function checkRelease(name: string, release: unknown): void {
+  if (typeof release === 'string' && release.length <= releaseCharactersMax && /^[^\s\p{C}]+$/u.test(release)) return
+  const shown = typeof release === 'string' ? JSON.stringify(release.slice(0, 40)) : `of type ${typeof release}`
+  throw invalidOption(name, shown, `a text of 1 to ${releaseCharactersMax} characters without spaces, such as "1.4.2"`)
 }

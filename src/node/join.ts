@@ -5,6 +5,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import * as nodeModule from 'node:module'
 import { availableParallelism, freemem, hostname, userInfo } from 'node:os'
+import { checkRelease } from '../base/name.ts'
 import { warnOfUnknownOptions } from '../base/options.ts'
 import { safeText } from '../base/safe-text.ts'
 import { openSqliteEngine } from '../engines/sqlite/sqlite-engine.ts'
@@ -54,6 +55,7 @@ import {
 
 /** Late enough not to delay the first calls. */
 const cacheFlushDelayMs = 500
+const releaseVariable = 'CARDUMEN_RELEASE'
 const optionNames = [
   'home',
   'system',
@@ -64,6 +66,7 @@ const optionNames = [
   'tags',
   'capabilities',
   'leaseTtlMs',
+  'release',
 ] as const
 const hostCallScope = new AsyncScope<object>()
 const systemScope = (sharedByCopies[systemScopeKey] ??= new AsyncLocalStorage<System>())
@@ -94,6 +97,11 @@ export interface JoinOptions extends SystemLocation {
   readonly capabilities?: Readonly<Record<string, Capability>>
   /** How long this process may be stopped before other members consider it dead. Default 10,000. */
   readonly leaseTtlMs?: number
+  /**
+   * The release of this program, such as `1.4.2` or a commit. Runs go to the newest live release: numbers are compared,
+   * and other names count in the order in which they appeared. Default: `CARDUMEN_RELEASE`.
+   */
+  readonly release?: string | undefined
 }
 
 /**
@@ -152,6 +160,8 @@ async function joinNow(options: JoinOptions, thread?: JobThread): Promise<System
   // If the system started this process, the variable is set, possibly empty, and contains all of its capabilities.
   const text = process.env[capabilitiesVariable]
   const { capabilities = text === undefined ? undefined : parseCapabilities(text) } = options
+  const { release = process.env[releaseVariable] || undefined } = options
+  if (release !== undefined) checkRelease(options.release === undefined ? releaseVariable : 'release', release)
   // Only the first member of a copy speaks for it, and no process that it starts.
   const copy = process.env[copyVariable]
   if (copy !== undefined) Reflect.deleteProperty(process.env, copyVariable)
@@ -203,6 +213,7 @@ async function joinNow(options: JoinOptions, thread?: JobThread): Promise<System
         onFirstImport,
         capabilities,
         copy,
+        release,
       },
       options.signal,
     )
@@ -219,7 +230,7 @@ async function joinNow(options: JoinOptions, thread?: JobThread): Promise<System
   }
 }
 
-function ownerOf(system: () => System, { engine, network, leaseTtlMs }: JoinOptions): Owner {
+function ownerOf(system: () => System, { engine, network, leaseTtlMs, release }: JoinOptions): Owner {
   return {
     describe: () => ({
       name: system().name,
@@ -227,11 +238,12 @@ function ownerOf(system: () => System, { engine, network, leaseTtlMs }: JoinOpti
       options: {
         ...(engine !== undefined && { engine }),
         ...(network && { network }),
+        ...(release !== undefined && { release }),
         ...(leaseTtlMs !== undefined && { leaseTtlMs }),
       },
       capabilities: Object.entries(system().environment).map(([name, each]) => [name, Capability.toText(each)]),
     }),
-    onImported: (url) => system().internals.onImported(url),
+    onImported: (url) => system().internals.onImported(url, true),
   }
 }
 
@@ -281,6 +293,7 @@ function hostEnvironment(
     processes: processesOf(stateFolder, host !== undefined),
     // Confined code counts as a host of its own, so that the modules which it sends are confined here too.
     project: new ProjectFiles(projectFolder, isConfined() ? `${host} (confined)` : host),
+    isConfined: isConfined(),
     threadsDefault: availableParallelism(),
     freeMegabytes: () => Math.floor(freemem() / 1_048_576),
     faultsTo: process.env[faultsVariable] || undefined,

@@ -2,6 +2,7 @@
  * The scenarios that test what users run: the protocols, the kernel, the engine and the services.
  */
 import type { Scenario } from '../simulator/scenario.ts'
+import { deploymentsScenario } from './durable/deployments.ts'
 import { callMachineScenario } from './protocols/call-machine.ts'
 import { callsScenario } from './kernel/calls.ts'
 import { controlsScenario } from './durable/controls.ts'
@@ -58,6 +59,7 @@ export const productScenarios: readonly Scenario[] = [
   durableScenario(),
   queuesScenario(),
   neighboursScenario(),
+  deploymentsScenario(),
   eventsScenario(),
   schedulesScenario(),
   standstillScenario(),

@@ -88,8 +88,8 @@ for (const [subject, read] of Object.entries(readers))
   })
 
 test('the row of a durable module gives state-newer in a later format', async () => {
-  const versions = new Versions(engineWith(entryWith(encode({ format: 2 }))), undefined)
-  await assert.rejects(versions.current('id'), { code: 'state-newer' })
+  const versions = new Versions({ engine: engineWith(entryWith(encode({ format: 2 }))) } as never, undefined, undefined)
+  await assert.rejects(versions.lastStart('id'), { code: 'state-newer' })
 })
 
 test('both layouts begin with the format 1', () => {

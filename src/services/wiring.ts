@@ -82,6 +82,10 @@ export interface SystemEnvironment extends BundleEnvironment {
   readonly contentFiles: ContentFiles
   /** Left out in a simulation, where modules are not files. */
   readonly project?: Project
+  /** The release of its code that the program has stated. */
+  readonly release?: string | undefined
+  /** Set in a process that runs sent code with few rights. */
+  readonly isConfined?: boolean
   /** Left out on a host, which loads it at its first schedule. */
   readonly Cron?: CronClass
   /** Set in a process that a daemon has started as a copy of a kept service. */
@@ -111,6 +115,8 @@ export class Wiring {
   readonly resources: Resources
   readonly runs: DurableClient
   readonly runner: DurableServer
+  readonly runners: Runners
+  readonly versions: Versions
   readonly queues: Queues
   readonly schedules: ScheduleClient
   readonly kept: KeptServices
@@ -147,19 +153,25 @@ export class Wiring {
     this.measure = measurerOf(member, () => machine.processStatus())
     this.contents = new Contents(member, machine.contentFiles)
     this.bundles = new Bundles(member, this.contents, machine)
-    const runners = new Runners(member)
-    const versions = new Versions(member.engine, machine.project)
+    const versions = (this.versions = new Versions(member, machine.project, machine.release))
+    const runners = (this.runners = new Runners(member, versions.order))
     // A simulation has no project, and counts a warning as a failure.
     const warn = machine.project && ((text: string) => machine.warn(text))
-    const warnings = warn && new StuckWarnings({ member, versions, runners }, warn)
+    const warnings = warn && new StuckWarnings({ member, runners }, warn)
     const durable = { contents: this.contents, versions, runners, warnings }
     this.runs = new DurableClient({
       member,
       ...durable,
+      beforeStart: (module, url) => this.runner.beforeStart(module, url),
       queueIdOf: (queue, options) => this.queues.idOf(queue, options),
     })
     const ownThreads = async (): Promise<Threads> => (await this.#ownRun.get()).threads
-    this.runner = new DurableServer(member, { ...durable, starts: this.runs.starts, ownThreads })
+    this.runner = new DurableServer(member, {
+      ...durable,
+      starts: this.runs.starts,
+      ownThreads,
+      isConfined: machine.isConfined === true,
+    })
     this.resources = new Resources(member, () => this.directory, {
       object: (id, removeResource) => this.objects.destroy(id, removeResource),
       queue: (id) => this.schedules.checkUnused(id).then(() => this.queues.remove(id)),
@@ -233,10 +245,10 @@ export class Wiring {
     return (this.#waitQueues ??= new WaitQueues(this.member))
   }
 
-  onImported(url: string): void {
+  onImported(url: string, isByJob = false): void {
     if (!this.#hasImported) this.#machine.onFirstImport?.()
     this.#hasImported = true
-    if (this.#machine.onImported === undefined) this.runner.onImported(url)
+    if (this.#machine.onImported === undefined) this.runner.onImported(url, isByJob)
     else this.#machine.onImported(url)
   }
 
@@ -249,7 +261,14 @@ export class Wiring {
     const { serveWork: serve = (await import('./durable/work/server.ts')).serveWork, runAsJob = (_, run) => run() } =
       this.#machine
     return await serve(
-      { member, system: this.lent, runner, runAsJob, queueIdOf: (path) => queues.idOf(path) },
+      {
+        member,
+        system: this.lent,
+        runner,
+        runAsJob,
+        release: this.versions.release,
+        queueIdOf: (path) => queues.idOf(path),
+      },
       work,
       options,
     )

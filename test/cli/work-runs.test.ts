@@ -105,10 +105,10 @@ it('shows stuck runs, and each command that it suggests works', slow, async () =
 
   writeShop(box, '')
   for (const run of runs) await run.send('go', 'sent')
-  assert.match(await workRuns(box, '--stuck'), /No live member can take it. The last start used version[^]*KEY --retry/)
+  for (const run of runs) await assert.rejects(run.result(), { code: 'run-stopped' })
+  assert.match(await workRuns(box, '--stuck'), /charge[^]*KEY --retry/)
+  assert.match((await box.run(['work', 'releases'])).stdout, /shop.mjs .* current /)
   await workRuns(box, 'forced --cancel --force')
-  await workRuns(box, 'skipped --retry')
-  for (const run of [skipped, restored, dropped]) await assert.rejects(run.result(), { code: 'run-stopped' })
   assert.match(await workRuns(box, 'skipped'), /problem .*charge[^]*runs skipped --retry --skip-unasked/)
   await workRuns(box, 'skipped --retry --skip-unasked')
   assert.equal(await skipped.result(), 'sent')
@@ -126,7 +126,7 @@ async function warning(pattern: RegExp): Promise<void> {
     if (pattern.test(String(each))) return
 }
 
-it('is suggested by a warning when a restarted program cannot take its runs', slow, async () => {
+it('warns until a restarted program imports the module of its runs, changed or not', slow, async () => {
   await using box = new Sandbox()
   const first = await box.member('m1')
   await untilWaiting(await first.import<Shop>(writeShop(box)).order.with({ key: 'a' }).start(0))
@@ -137,8 +137,6 @@ it('is suggested by a warning when a restarted program cannot take its runs', sl
   const result = second.runs.get('a').result()
   await warning(/shop\.mjs wait.*system\.import/)
   second.import<Shop>(writeShop(box, "await step('charge', () => 1)"))
-  await warning(/The last start used version.*work runs --stuck --retry/)
-  await workRuns(box, '--stuck --retry')
   assert.equal(await result, 'sent')
 })
 

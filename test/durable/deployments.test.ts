@@ -31,17 +31,18 @@ async function release(shop: Shop, version: string) {
 }
 
 describe('a waiting run', slow, () => {
-  it('continues on the version that was started last, while two versions run at once', async () => {
+  it('continues on the newest live version, whichever started last, and on the old one after a rollback', async () => {
     await using shop = new Shop()
     const [old, next, { runs }] = await Promise.all([release(shop, 'v1'), release(shop, 'v2'), shop.join()])
     await old.start('a')
     await untilState(runs.get('a'), 'waiting')
     await next.start('b')
     await untilState(runs.get('b'), 'waiting')
+    await old.start('last', 'ping')
     await runs.get('a').send('approved', true)
     assert.equal(await runs.get('a').result(longTimeout), 'v2')
 
-    await old.start('rollback', 'ping')
+    await next.member.kill()
     await runs.get('b').send('approved', true)
     assert.equal(await runs.get('b').result(longTimeout), 'v1')
     const [a, b] = [await runs.get('a').describe(), await runs.get('b').describe()]

@@ -4,6 +4,7 @@ import { leadersCommand, locksCommand } from '../coordination/locks.ts'
 import { damagedCommand } from './damaged.ts'
 import { objectsCommand } from './objects.ts'
 import { queuesCommand } from './queues.ts'
+import { releasesCommand } from './releases.ts'
 import { runsCommand } from './runs.ts'
 import { schedulesCommand } from './schedules.ts'
 import { topicsCommand } from '../coordination/topics.ts'
@@ -26,6 +27,7 @@ export const workCommand: CommandDefinition = {
     topicsCommand,
     locksCommand,
     leadersCommand,
+    releasesCommand,
     damagedCommand,
   ],
 }

@@ -70,7 +70,12 @@ export const arenaKey = 'cardumen.threads.arena'
 export interface ThreadOwner {
   readonly name: string
   readonly stateFolder: string
-  readonly options: { readonly engine?: string; readonly network?: 'unix' | 'tcp'; readonly leaseTtlMs?: number }
+  readonly options: {
+    readonly engine?: string
+    readonly network?: 'unix' | 'tcp'
+    readonly leaseTtlMs?: number
+    readonly release?: string
+  }
   readonly capabilities: readonly (readonly [name: string, text: string])[]
 }
 

@@ -8,7 +8,6 @@
 import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
-import { Runners } from '../../services/durable/runs/client.ts'
 import type { System } from '../../services/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
 import { checkRuns, type Sighting } from './durable-checks.ts'
@@ -92,7 +91,7 @@ class DurableRun extends SystemRun {
 
   /** Plays a second dispatcher with an outdated view, which must be harmless. */
   async #offerToAll(system: System): Promise<void> {
-    const runners = new Runners(system.internals.member)
+    const { runners } = system.internals
     await runners.start()
     while (this.world.nowMs < this.world.durationMs) {
       for (const { client } of runners.all()) client.take([...this.#open.keys()], { timeoutMs: 1_000 }).catch(tolerate)

@@ -23,7 +23,6 @@ import {
   readRun,
   runnerKeyOf,
   type Runners,
-  takesQueue,
   unfinishedRun,
   unlessUnreadable,
   untilFinished,
@@ -72,8 +71,9 @@ interface NewBatch {
 
 interface Taker {
   readonly address: Address
-  readonly modules: ReadonlySet<string>
   readonly limits: KnownRunner['limits']
+  /** By module, whether it has the newest version. */
+  readonly takes: Map<string, boolean>
   /** By module, the batch that is being filled. */
   readonly filling: Map<string, NewBatch>
   /** The jobs in its batches. */
@@ -316,9 +316,9 @@ class Owner {
     const rests = this.#restsUntilMs
     for (const [address, untilMs] of rests) if (untilMs <= nowMs) rests.delete(address)
     const takers = new Map<Address, Taker>()
-    for (const { address, modules, limits } of runners.all()) {
+    for (const { address, limits } of runners.all()) {
       if (member.isSilent(address)) rests.set(address, nowMs + restMs)
-      if (!rests.has(address)) takers.set(address, { address, modules, limits, filling: new Map(), held: 0 })
+      if (!rests.has(address)) takers.set(address, { address, limits, takes: new Map(), filling: new Map(), held: 0 })
     }
     for (const [mark, jobs] of this.#state.batches) {
       const taker = takers.get(parseBatchMark(mark).runner)
@@ -328,8 +328,14 @@ class Owner {
     return [...all.splice(this.#rotation % all.length), ...all]
   }
 
-  #roomOf({ modules, limits, held }: Taker, module: string): number {
-    if (!modules.has(module) || !takesQueue(limits[module], this.#parts.id)) return 0
+  #roomOf({ address, limits, held, takes }: Taker, module: string): number {
+    const { runners, id } = this.#parts
+    if (!takes.has(module))
+      takes.set(
+        module,
+        runners.of(module, id).some((each) => each.address === address),
+      )
+    if (takes.get(module) !== true) return 0
     return Math.min(runnerJobsMax, limits[module]?.concurrency ?? Infinity) - held
   }
 

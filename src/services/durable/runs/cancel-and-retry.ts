@@ -3,6 +3,7 @@ import { CardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Member } from '../../../kernel/member.ts'
+import { sleep } from '../../../kernel/sleep.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import type { Contents } from '../../contents/client.ts'
 import { deliveryOf, retryOf, together, updateOf } from './changes.ts'
@@ -25,6 +26,8 @@ import {
 
 const batchesReadMax = 1_000
 const bellsMax = 64
+const trialMsMax = 10_000
+const trialPollMs = 50
 
 interface Parts {
   readonly member: Member
@@ -74,6 +77,16 @@ async function executorsOf(engine: Engine, { row: { state, job } }: StoredRun): 
   return [...runners].slice(0, bellsMax)
 }
 
+/** The run, once the code that has just been deployed has tried it. A retry that came in between would find nothing to do. */
+export async function afterTrial({ engine, clock }: Member, key: string): Promise<StoredRun> {
+  for (const untilMs = clock.now() + trialMsMax; ; await sleep(clock, trialPollMs, undefined)) {
+    const run = await existingRun(engine, key)
+    const { misfits, state } = run.row
+    if (misfits === undefined || (state.kind !== 'ready' && state.kind !== 'running') || clock.now() > untilMs)
+      return run
+  }
+}
+
 /** If the run has changed since it was read, it was continued or removed meanwhile. */
 export async function retryRun(
   member: Member,
@@ -96,11 +109,13 @@ export async function retryRun(
     }
   const nowMs = clock.wallMs()
   const change =
-    state.kind === 'waiting'
+    state.kind === 'waiting' && state.isMisfit !== true
       ? updateOf(run, { state: { kind: 'ready', sinceMs: nowMs } })
       : together(retryOf(run, nowMs, skipsUnasked), withdrawalFromParent(run))
   if ((await progress.transact(change)).succeeded) return
-  if ((await existingRun(engine, run.key)).row.isBeingRemoved === true) throw unknownRun()
+  const later = skipsUnasked ? await afterTrial(member, run.key) : await existingRun(engine, run.key)
+  if (later.row.isBeingRemoved === true) throw unknownRun()
+  if (skipsUnasked && 'isMisfit' in later.row.state) await retryRun(member, endings, later, true, progress)
 }
 
 /** A parent that was ended without its code has not waited for its children, so they may still be cleaning up. */

@@ -18,8 +18,9 @@ import {
   inboxPrefixOf,
   indexKeyOf,
   livePrefixOf,
-  type RunRow,
+  misfitKeyOf,
   runKeyOf,
+  type RunRow,
   type RunSpec,
   type StoredRun,
   type StoredState,
@@ -33,6 +34,7 @@ export interface RunChange {
 
 export const noChange: RunChange = { conditions: [], then: [] }
 const empty = new Uint8Array(0)
+const secondIndexes = [deadlineKeyOf, misfitKeyOf]
 
 export function together(...changes: readonly RunChange[]): RunChange {
   const conditions: Condition[] = []
@@ -85,9 +87,11 @@ export function writesOf(key: string, before: RunRow | undefined, after: RunRow)
   const [left, entered] = [before && jobKeyOf(key, before), jobKeyOf(key, after)]
   if (left !== undefined && left !== entered) writes.push({ kind: 'delete', key: left })
   if (entered !== undefined) writes.push({ kind: 'put', key: entered, value: empty })
-  const [was, due] = [before && deadlineKeyOf(key, before), deadlineKeyOf(key, after)]
-  if (was !== undefined && was !== due) writes.push({ kind: 'delete', key: was })
-  if (due !== undefined && was !== due) writes.push({ kind: 'put', key: due, value: empty })
+  for (const keyOf of secondIndexes) {
+    const [had, has] = [before && keyOf(key, before), keyOf(key, after)]
+    if (had !== undefined && had !== has) writes.push({ kind: 'delete', key: had })
+    if (has !== undefined && had !== has) writes.push({ kind: 'put', key: has, value: empty })
+  }
   const [from, to] = [before && indexKeyOf(key, before), indexKeyOf(key, after)]
   if (from === to) return writes
   if (from !== undefined) writes.push({ kind: 'delete', key: from })
@@ -124,6 +128,7 @@ export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): Run
     deadlineAtMs: deadlineAtMs > atMs ? deadlineAtMs : undefined,
     losses: 0,
     failures: undefined,
+    misfits: undefined,
     unfinished: undefined,
     ...(formerJob && { job: formerJob, formerJob: undefined }),
   })

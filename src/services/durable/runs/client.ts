@@ -43,9 +43,9 @@ import {
   stoppedRun,
   type StoredRun,
 } from './rows.ts'
-import { type FirstOwner, type Runners, takesQueue } from './runners.ts'
+import { type FirstOwner, type Runners } from './runners.ts'
 import { checkNewKey, type PlannedStart, type Started, type StartParts, Starts } from './starts.ts'
-import { cancelRun, retryRun } from './cancel-and-retry.ts'
+import { afterTrial, cancelRun, retryRun } from './cancel-and-retry.ts'
 import { describeRun, pageOfRuns, type RunPage, storedProblemOf, summariesOf } from './inspect.ts'
 import type { StuckWarnings } from './stuck-warnings.ts'
 import type {
@@ -72,8 +72,9 @@ export { dispatcherAmong } from './dispatcher.ts'
 export { flawOf, readableRunOf, readRun, runKeyOf, scoped, type StoredRun, unlessUnreadable } from './rows.ts'
 export { unfinishedRun, untilFinished } from './unfinished.ts'
 export type { LocalWork } from './owned-run.ts'
+export { versionOf } from './release-order.ts'
 export { Slots } from './slots.ts'
-export { type KnownRunner, runnerKeyOf, Runners, takesQueue } from './runners.ts'
+export { type KnownRunner, runnerKeyOf, Runners } from './runners.ts'
 export type { Destination, PlannedStart, RunTemplate, Starts } from './starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
 
@@ -346,7 +347,7 @@ export class DurableClient implements Runs {
     let run: StoredRun | undefined
     return request(member, about('retry', key, options), async (progress) => {
       // Read only once: a repeated attempt must not retry a run that has failed again since.
-      run ??= await existingRun(member.engine, key)
+      run ??= await (options.skipUnasked === true ? afterTrial(member, key) : existingRun(member.engine, key))
       const { state, module } = run.row
       const hasFailed = state.kind === 'failed' || state.kind === 'cancelled'
       if (!hasFailed && (await this.problemOf(run.row)) === undefined) return false
@@ -368,25 +369,21 @@ export class DurableClient implements Runs {
 
   /** Why no member can take runs of the module; undefined if one can. */
   async problemOfModule(module: string, queue?: string): Promise<string | undefined> {
-    const { member, versions, runners } = this.#parts
+    const { versions, runners } = this.#parts
     await runners.start()
-    const hasRunner = runners.of(module).length > 0
+    if (runners.candidatesOf(module, queue).length > 0) return undefined
     const work = workNameOf(module)
-    if (work !== undefined) {
-      if (!hasRunner) return `No live member can take it: none serves the work ${work}.`
-      const isChosen = queue === undefined || runners.of(module).some(({ limits }) => takesQueue(limits[module], queue))
-      return isChosen
-        ? undefined
+    if (work !== undefined)
+      return runners.candidatesOf(module).length === 0
+        ? `No live member can take it: none serves the work ${work}.`
         : `No live member can take it: none that serves the work ${work} has its queue in "queues".`
-    }
-    if (hasRunner && member.engine.isRemote === true) return undefined
-    // Members notice an edited file only when they next need it, but on one machine they read the same disk as this one.
-    const code = await versions.current(module).catch((error: unknown) => {
-      if (isUnreadable(error)) return { kind: 'missing', reason: error.message } as const
+    try {
+      await versions.lastStart(module)
+      return `No live member can take it: none runs the functions of ${module}.`
+    } catch (error) {
+      if (isUnreadable(error)) return `No live member can take it. ${error.message}`
       throw error
-    })
-    if (code.kind === 'missing') return `No live member can take it. ${code.reason}`
-    return hasRunner ? undefined : `No live member can take it: none runs the functions of ${module}.`
+    }
   }
 }
 

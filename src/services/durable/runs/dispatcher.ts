@@ -17,6 +17,7 @@ import { enforceDeadline } from './deadlines.ts'
 import { repairIndexRows, restoreSetAside } from './index-repair.ts'
 import { runsPerOfferMax } from './interface.ts'
 import { retryInBackground, pause } from '../../../store/retry.ts'
+import { Misfits } from './misfits.ts'
 import { removeExpiredRuns } from './retention.ts'
 import {
   deadlinePrefix,
@@ -47,6 +48,7 @@ export class Dispatcher {
   /** The modules that some runner has, each with the function that stops following its indexes. */
   readonly #followed = new Map<string, () => void>()
   readonly #late = new Set<Address>()
+  readonly #misfits: Misfits
   #rotation = 0
   #isSearching = false
   #mustSearch = false
@@ -54,6 +56,7 @@ export class Dispatcher {
   constructor(member: Member, runners: Runners) {
     this.#member = member
     this.#runners = runners
+    this.#misfits = new Misfits(member, runners, this.closed)
     void removeExpiredRuns(member, this.closed, async () => {
       if ((await restoreSetAside(member.engine)) && !this.closed.aborted) this.onRunnersChanged()
     })
@@ -75,6 +78,7 @@ export class Dispatcher {
     const modules = new Set(this.#runners.all().flatMap((runner) => [...runner.modules]))
     for (const [module, stop] of this.#followed) if (!modules.has(module)) stop()
     for (const module of modules) if (!this.#followed.has(module)) this.#follow(module)
+    this.#misfits.onCodeChanged()
     this.#mustSearch = true
     if (!this.#isSearching) this.#searchOrphans().catch(ignoreCardumenError)
   }

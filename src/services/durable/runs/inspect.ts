@@ -39,6 +39,7 @@ export { readRunEntries }
 export { afterFailure, arrivalOf, awaitsAny, type Outcome, type Suspension } from './decisions.ts'
 export { stepsOfJournal } from './step-pages.ts'
 export { removeDamagedRow, type UnreadableRow, unreadableRows } from './damaged-rows.ts'
+export { type VersionInUse, versionsInUse } from './release-listing.ts'
 export { holdupBy } from './stuck-children.ts'
 
 const runsPerPage = 128

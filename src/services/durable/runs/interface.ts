@@ -54,4 +54,6 @@ export const Runner = defineService('runner', {
   },
   /** Offers runs that are due or whose owner is gone. Returns how many this member took. */
   take: { right: 'create', input: listOf(name, runsPerOfferMax), output: wholeNumber() },
+  /** Passes on a run, or a job of the caller's batch, that needs this member's code. Returns whether it took it. */
+  takeOver: { right: 'create', input: name, output: checked('true or false', (value) => typeof value === 'boolean') },
 })

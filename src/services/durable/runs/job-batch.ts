@@ -23,7 +23,7 @@ import type { Code, RunContext } from './owned-run.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import { readableRunOf, readRunEntries, type RunRow, type StoredRun } from './rows.ts'
 import type { RunTable } from './run-table.ts'
-import { runnerKeyOf, takesQueue } from './runners.ts'
+import { runnerKeyOf } from './runners.ts'
 import type { Slots } from './slots.ts'
 
 /** A job is claimed after this long, plus 1 ms for each run on this member: a backlog must not cause more writes. */
@@ -96,26 +96,30 @@ export class JobBatch {
   async #claimInTurn(entries: readonly Entry[], code: Code, slots: Slots, isRated: boolean): Promise<void> {
     await Promise.all(
       entries.map(async (entry) => {
-        const run = this.#admitted(entry, code)
+        const run = this.#admitted(entry)
         if (run === undefined) return
         const isTaken =
           (await slots.take(run.key, isRated ? 0 : slotWaitMs)) && (await this.#table.takeJob(run, code, undefined))
-        if (!isTaken && !this.#table.has(run.key)) slots.release(run.key)
+        if (!this.#table.has(run.key)) slots.release(run.key)
         this.#hasRefused ||= !isTaken
       }),
     )
   }
 
-  #admitted(entry: Entry, { limits }: Code): StoredRun | undefined {
+  #admitted(entry: Entry): StoredRun | undefined {
     const run = readableRunOf(entry)
-    if (run?.row.state.kind === 'ready' && this.#table.hasRoom && takesQueue(limits, run.row.job?.queue ?? ''))
+    if (
+      run?.row.state.kind === 'ready' &&
+      this.#table.hasRoom &&
+      this.#context.runners.takes(run.row.module, run.row.job?.queue)
+    )
       return run
     this.#hasRefused = true
     return undefined
   }
 
   #begin(entry: Entry, code: Code): void {
-    const run = this.#admitted(entry, code)
+    const run = this.#admitted(entry)
     if (run === undefined) return
     const { input, functionName, deadlineAtMs, traceContext } = run.row
     if (!(input instanceof Uint8Array) || this.#needsOwner(run.row) || this.#rung.has(run.key))
@@ -184,7 +188,7 @@ export class JobBatch {
     const atMs = this.#context.member.clock.wallMs()
     const fields =
       kind === 'done'
-        ? { state: { kind, atMs, value }, versions: [code.digest] }
+        ? { state: { kind, atMs, value }, versions: [code.version] }
         : (afterFailure(run.row, end, atMs) ?? { state: { kind, atMs, value } })
     if (output === undefined) this.#record(updateOf(run, fields))
     else {

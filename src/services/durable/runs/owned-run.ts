@@ -18,6 +18,7 @@ import type {
 } from '../../../platform/journal.ts'
 import { cancellationOf } from '../../../platform/execution-messages.ts'
 import type { JobFailure } from '../../../platform/workers.ts'
+import { retryInBackground } from '../../../store/retry.ts'
 import type { ExpectedVersion } from '../../compute/client.ts'
 import { contentBytesMax } from '../../contents/interface.ts'
 import {
@@ -32,10 +33,12 @@ import {
 } from './decisions.ts'
 import type { EarlyExecution } from './early-execution.ts'
 import { unreadOf } from './messages.ts'
-import { hasEnded, isUntouched, type EndedState, type StoredRun, type StoredState } from './rows.ts'
+import type { ReleaseOrder } from './release-order.ts'
+import { misfitOf, type Route } from './routing.ts'
+import { type EndedState, hasEnded, isUntouched, type RunRow, type StoredRun, type StoredState } from './rows.ts'
 import { type Parting, type RecordContext, RunRecord } from './run-record.ts'
 import type { RunnerMemory } from './runner-memory.ts'
-import type { WorkerLimits } from './runners.ts'
+import type { LiveCandidate, Runners, WorkerLimits } from './runners.ts'
 import type { Slots } from './slots.ts'
 import { unreadStartsOf } from './start-with-message.ts'
 import { memberLossesOf, memberLossesUnsuspected, trialLeadMs, trialMsOf, type Trials } from './trials.ts'
@@ -48,7 +51,7 @@ const differencesMax = 3
 /** The code of a module, as this member has it. Only a file has `terms` and `expected`, and only a work has limits. */
 export interface Code {
   readonly url: string
-  readonly digest: string
+  readonly version: string
   readonly terms?: string
   readonly expected?: ExpectedVersion
   readonly limits?: WorkerLimits
@@ -67,8 +70,12 @@ export interface RunContext extends RecordContext {
   readonly trials: Trials
   /** Warns only of the first event that has this subject. */
   warn(subject: string, text: string): void
-  /** Undefined if this member does not take runs of the module now. */
+  readonly runners: Runners
+  readonly order: ReleaseOrder
+  /** Undefined if this member does not have the module, or is leaving. */
   codeOf(module: string): Promise<Code | undefined>
+  /** Resolves when the other members can see that this one cannot load the module. */
+  onLoadFailed(module: string, code: Code): Promise<void>
 }
 
 /** What the thread has reported, and the owner has yet to act on. */
@@ -115,7 +122,7 @@ export class OwnedRun {
     try {
       if (!isNew) await record.readInbox()
       await this.#advance(first)
-      while (record.row.state.kind === 'running') await this.#advance(await this.#context.codeOf(record.row.module))
+      while (record.row.state.kind === 'running') await this.#advance(await this.#nextCode())
     } catch (error) {
       if (!isCardumenError(error) || error.code === 'lease-lost' || this.#context.closed.aborted) throw error
       if (error.code !== 'content-missing') await this.#stop([], error.message)
@@ -143,6 +150,20 @@ export class OwnedRun {
   /** Aborts the running steps and writes nothing more. */
   abandon(): void {
     this.#record.owned.forget()
+  }
+
+  /** Undefined if the run now belongs to other code. */
+  async #nextCode(): Promise<Code | undefined> {
+    const { runners, member } = this.#context
+    const { row } = this.#record
+    const code = await this.#context.codeOf(row.module)
+    if (code === undefined || runners.isUsual(row, code.version)) return code
+    return (await this.#routeOf(row)).takers.some(({ runner }) => runner.address === member.address) ? code : undefined
+  }
+
+  #routeOf(row: RunRow): Promise<Route<LiveCandidate>> {
+    const { member, closed, runners } = this.#context
+    return retryInBackground(member.clock, closed, () => runners.routeOf(row))
   }
 
   /** Executes the run once. If it is still running afterwards, it needs another execution. */
@@ -178,9 +199,9 @@ export class OwnedRun {
         await this.#suspend(end)
         return end.isWarm === true ? memory.onWarm(this.#key, record.row, code, executionId) : undefined
       case 'stopped':
-        return await this.#stop(end.entries, end.message)
+        return await this.#onMisfit(end.entries, end.message, code)
       case 'lost':
-        return await this.#onLost(end.failure)
+        return await this.#onLost(end.failure, code)
       case 'refused':
         return await this.#handBack()
       case 'interrupted':
@@ -255,7 +276,7 @@ export class OwnedRun {
     if (warm !== undefined && history.journal.some(({ kind }) => kind === 'retried'))
       history = await record.history((warm = undefined))
     const { input, journal } = history
-    record.version = code.digest
+    record.version = code.version
     this.#knewOfCancel = record.isCancelAsked && this.#early === undefined
     return {
       key: this.#key,
@@ -267,8 +288,8 @@ export class OwnedRun {
       input,
       journal,
       inbox: [...record.inbox.values()],
-      // The digest of a work does not cover what its functions call.
-      isCodeChanged: versions.some((version) => version !== code.digest || code.terms === undefined),
+      // The version of a work does not cover what its functions call.
+      isCodeChanged: versions.some((version) => version !== code.version || code.terms === undefined),
       attempt: row.failures && row.failures.count + 1,
       cancel: record.isCancelAsked ? 'cancelled' : undefined,
       valueBytesMax: contentBytesMax,
@@ -422,15 +443,49 @@ export class OwnedRun {
     }
   }
 
-  async #onLost(failure: JobFailure): Promise<void> {
+  async #onLost(failure: JobFailure, used: Code): Promise<void> {
     const { code, message } = failure
     const { row } = this.#record
     if (code === 'address-unknown' || code === 'closed') await this.#handBack()
     else if (code === 'worker-exited')
       await this.#setAside([], afterThreadLoss(row, message, this.#nowMs, this.#context.member.random))
-    else if (code === 'module-failed')
-      await this.#setAside([], afterLoadFailure(row, failure, this.#cancelReason !== undefined, this.#nowMs))
+    else if (code === 'module-failed') await this.#onLoadFailed(failure, used)
+    // The callers of a work are deployed apart from its servers, and may come first.
+    else if (code === 'function-unknown') await this.#onMisfit([], message, used, used.terms === undefined)
     else await this.#stop([], message)
+  }
+
+  async #onLoadFailed(failure: JobFailure, code: Code): Promise<void> {
+    const { row } = this.#record
+    await this.#context.onLoadFailed(row.module, code)
+    const { takers } = await this.#routeOf(row)
+    const { address } = this.#context.member
+    if (takers.some(({ isFailing, runner }) => isFailing !== true && runner.address !== address)) await this.#handBack()
+    else await this.#setAside([], afterLoadFailure(row, failure, this.#cancelReason !== undefined, this.#nowMs))
+  }
+
+  /** Passes the run on to other live code. Without any, it waits if this is a rollback, and is stopped otherwise. */
+  async #onMisfit(entries: readonly Entry[], message: string, { version }: Code, isWaiting = false): Promise<void> {
+    const { member, runners, order, closed } = this.#context
+    const record = this.#record
+    if (entries.length > 0) await record.write(entries)
+    const { module, deadlineAtMs } = record.row
+    const alive = new Set(
+      runners.candidatesOf(module).map((each) => misfitOf(module, each.version, each.runner.address)),
+    )
+    const earlier = record.row.misfits?.filter((each) => alive.has(each)) ?? []
+    const misfits = [...new Set([...earlier, misfitOf(module, version, member.address)])]
+    if ((await this.#routeOf({ ...record.row, misfits })).mayFit)
+      return void (await record.write([], { misfits, state: { kind: 'ready', sinceMs: this.#nowMs } }))
+    const newest = (await retryInBackground(member.clock, closed, () => order.of(module))).at(-1)?.version ?? version
+    const isRollback = newest !== version && runners.candidatesOf(module).every((each) => each.version !== newest)
+    const cause = isRollback ? `Only older code than version ${newest} is alive. ` : ''
+    const trouble = `${cause}It continues when code is deployed that it fits. ${message}`
+    const state: StoredState =
+      (isRollback || isWaiting) && this.#cancelReason === undefined
+        ? { kind: 'waiting', wakeAtMs: deadlineAtMs, messages: [], children: 0, trouble, isMisfit: true }
+        : { kind: 'stopped', atMs: this.#nowMs, message, isMisfit: true }
+    await this.#setAside([], { misfits, state })
   }
 
   #stop(entries: readonly Entry[], message: string): Promise<void> {

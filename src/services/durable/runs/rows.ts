@@ -16,6 +16,7 @@
  * A queued job also has a row in its queue (`queue-rows.ts`); while it is ready or waiting, it has only that.
  *
  *     durable/deadline/TIME/KEY         a second index row, for a run that may wait beyond its deadline (`deadlines.ts`)
+ *     durable/misfit/KEY                a second index row, for a run that waits for other code (`misfits.ts`)
  *     durable/tag/"TAG"/KEY             empty; one for each tag, for as long as the run exists
  *     durable/ended/~aside/KEY          takes the place of the index rows of a run that cannot be read (`index-repair.ts`)
  *     durable/ended/~replaced.ID/KEY    the outcome of a run whose key another has taken (`key-reuse.ts`)
@@ -46,6 +47,7 @@ export const readyPrefix = 'durable/ready/'
 export const timerPrefix = 'durable/timer/'
 export const endedPrefix = 'durable/ended/'
 export const deadlinePrefix = 'durable/deadline/'
+export const misfitPrefix = 'durable/misfit/'
 export const asidePrefix = `${endedPrefix}~aside/`
 export const replacedPrefix = `${endedPrefix}~replaced.`
 
@@ -86,8 +88,10 @@ export type StoredState =
       readonly children: number
       /** Set if the run waits because it could not be executed. */
       readonly trouble?: string
+      /** It fits none of the code that may have it. */
+      readonly isMisfit?: true
     }
-  | { readonly kind: 'stopped'; readonly atMs: number; readonly message: string }
+  | { readonly kind: 'stopped'; readonly atMs: number; readonly message: string; readonly isMisfit?: true }
   | EndedState
 
 /** What a `start` decides. */
@@ -120,8 +124,10 @@ export interface RunSpec {
 
 export interface RunRow extends RunSpec {
   readonly state: StoredState
-  /** The digests of the code that has worked on the run, in order. */
+  /** The versions of the code that has worked on the run, in order. */
   readonly versions: readonly string[]
+  /** The code that it has been found not to fit (`misfitOf`). */
+  readonly misfits?: readonly string[] | undefined
   /** The journal is this many pages, followed by `tail`. */
   readonly pages: number
   readonly tail: readonly StoredEntry[]
@@ -178,7 +184,7 @@ export function isJob({ job, delayMs, retries }: JobSettings<unknown>): boolean 
 }
 
 /** Such a run has nothing to clean up, and calling its function might do its work. So it is ended without its code. */
-export function isUntouched(row: RunRow): boolean {
+export function isUntouched(row: Pick<RunRow, 'hasSteps' | 'pages' | 'tail'>): boolean {
   return row.hasSteps !== true && row.pages === 0 && row.tail.every(({ kind }) => kind === 'retried')
 }
 
@@ -244,9 +250,13 @@ export function deadlineKeyOf(key: string, row: RunRow): string | undefined {
   return job === undefined && !isUntouched(row) ? undefined : timedKey(deadlinePrefix, deadlineAtMs, key)
 }
 
+export function misfitKeyOf(key: string, { state }: Pick<RunRow, 'state'>): string | undefined {
+  return 'isMisfit' in state ? misfitPrefix + key : undefined
+}
+
 export function indexKeysOf(key: string, row: RunRow): string[] {
-  const keys = [indexKeyOf(key, row), jobKeyOf(key, row), deadlineKeyOf(key, row), ...tagKeysOf(key, row)]
-  return keys.filter((each) => each !== undefined)
+  const keys = [indexKeyOf(key, row), jobKeyOf(key, row), deadlineKeyOf(key, row), misfitKeyOf(key, row)]
+  return [...keys.filter((each) => each !== undefined), ...tagKeysOf(key, row)]
 }
 
 export function tagPrefixOf(tag: string): string {

@@ -51,14 +51,14 @@ export interface RecordContext extends RunStores {
 
 /** The fields with which the owner gives a run up. */
 export type Parting = Pick<RunRow, 'state'> &
-  Partial<Pick<RunRow, 'losses' | 'memberLosses' | 'loadFailures' | 'failures' | 'unfinished'>>
+  Partial<Pick<RunRow, 'losses' | 'memberLosses' | 'loadFailures' | 'failures' | 'unfinished' | 'misfits'>>
 
 export class RunRecord {
   readonly owned: Owned
   /** The items that were read and are not consumed yet. */
   readonly inbox = new Map<string, Arrival>()
   isCancelAsked = false
-  /** The digest of the code whose entries are appended. */
+  /** The version of the code whose entries are appended. */
   version = ''
   /** Undefined while the run has none. */
   output: OutputRecord | undefined
@@ -176,6 +176,7 @@ export class RunRecord {
       tail: [],
       losses: 0,
       failures: undefined,
+      misfits: undefined,
       hasSteps: undefined,
       unfinished: unfinished ?? before.unfinished,
     })

@@ -25,7 +25,7 @@ import {
   type RunSpec,
   type StoredRun,
 } from './rows.ts'
-import { runnerKeyOf, type ToldOutcome } from './runners.ts'
+import { type KnownRunner, runnerKeyOf, type ToldOutcome } from './runners.ts'
 import type { Slots } from './slots.ts'
 
 interface Claimed {
@@ -45,6 +45,7 @@ interface Held {
 
 /** A run that is offered waits this long for a slot of its work. The dispatcher expects an answer soon after. */
 const offerWaitMs = 300
+const passOnMsMax = 2_000
 
 export class RunTable {
   /** How many jobs this member executes without having claimed them (`job-batch.ts`). */
@@ -70,18 +71,20 @@ export class RunTable {
   start(key: string, spec: RunSpec): Promise<boolean> {
     return this.#admit(key, true, async () => {
       const code = await this.#context.codeOf(spec.module)
-      if (code === undefined || !(await this.#takeSlot(key, code, 0))) return undefined
+      if (code === undefined || !this.#context.runners.takes(spec.module)) return undefined
+      if (!(await this.#takeSlot(key, code, 0))) return undefined
       const row = this.#context.memory.marked(firstRow(spec, this.#context.member.address), code)
       return await this.#claim(key, row, startOf(key, row), code, true)
     })
   }
 
   /** Takes a run if it is due by this member's clock, or if its owner is gone. A job only goes back to its queue. */
-  take(key: string): Promise<boolean> {
-    const { member, engine, memory } = this.#context
+  async take(key: string, isPassedOn = false): Promise<boolean> {
+    const { member, engine, memory, runners } = this.#context
+    let others: readonly KnownRunner[] = []
     // If the run is here and is offered nevertheless, it may have been taken away from this member.
     this.#entries.get(key)?.run?.ring()
-    return this.#admit(key, false, async () => {
+    const isTaken = await this.#admit(key, false, async () => {
       const run = await readRun(engine, key)
       if (run === undefined) return undefined
       const orphan = withoutOwner(member, run)
@@ -93,16 +96,48 @@ export class RunTable {
       const row = isCleaningUp ? { ...orphan.row, ...outOfQueue(run.row) } : orphan.row
       const code =
         row.job === undefined && isDue(row, member.clock.wallMs()) ? await this.#context.codeOf(row.module) : undefined
-      if (code === undefined)
+      const elsewhere = code && !runners.isUsual(row, code.version) ? await this.#othersFor(row) : undefined
+      others = elsewhere ?? []
+      if (code === undefined || elsewhere !== undefined)
         return row === run.row ? undefined : void (await engine.transact(together(guard, updateOf(run, row))))
       if (!(await this.#takeSlot(key, code, offerWaitMs))) return undefined
       const claimed = memory.marked({ ...row, state: { kind: 'running', owner: member.address } }, code)
       return await this.#claim(key, claimed, together(guard, updateOf(run, claimed)), code, isUntouched(row))
     })
+    return isTaken || (!isPassedOn && (await this.#passOn(key, others)))
+  }
+
+  /** Takes a run or job that was offered to a member with other code. */
+  async takeOver(key: string): Promise<boolean> {
+    const run = await readRun(this.#context.engine, key)
+    if (run?.row.job === undefined || run.row.state.kind !== 'ready') return await this.take(key, true)
+    const code = await this.#context.codeOf(run.row.module)
+    return code !== undefined && (await this.#othersFor(run.row)) === undefined && (await this.#claimJob(run, code))
+  }
+
+  /** The members that should have the run; undefined if this is one of them. */
+  async #othersFor(row: RunRow): Promise<readonly KnownRunner[] | undefined> {
+    const { member, runners } = this.#context
+    const takers = (await runners.routeOf(row)).takers.map(({ runner }) => runner)
+    return takers.some(({ address }) => address === member.address) ? undefined : takers
+  }
+
+  async #passOn(key: string, others: readonly KnownRunner[]): Promise<boolean> {
+    if (others.length === 0) return false
+    const other = others[this.#context.member.random.below(others.length)]
+    return (await other?.client.takeOver(key, { timeoutMs: passOnMsMax }).catch(ignoreCardumenError)) === true
   }
 
   /** Claims a job that its queue has handed to this member, with its execution if that has begun. */
   async takeJob(run: StoredRun, code: Code, early: EarlyExecution | undefined): Promise<boolean> {
+    if (early !== undefined || this.#context.runners.isUsual(run.row, code.version))
+      return await this.#claimJob(run, code, early)
+    const others = await this.#othersFor(run.row).catch((error: unknown) => ignoreCardumenError(error) ?? [])
+    // Its batch holds the job's slot in the queue until the other member has claimed it.
+    return await (others === undefined ? this.#claimJob(run, code) : this.#passOn(run.key, others))
+  }
+
+  async #claimJob(run: StoredRun, code: Code, early?: EarlyExecution): Promise<boolean> {
     const { member, closed, memory } = this.#context
     const { key, row } = run
     // The answer to the write with which this member last gave the job up may still be on its way.
@@ -110,7 +145,7 @@ export class RunTable {
       held.run?.ring()
       await held.outcome
     }
-    const versions = row.versions.length > 0 ? row.versions : [code.digest]
+    const versions = row.versions.length === 0 || isUntouched(row) ? [code.version] : row.versions
     const claimed = memory.marked({ ...row, versions, state: { kind: 'running', owner: member.address } }, code)
     const claim = async (): Promise<Claimed | undefined> =>
       (await this.#takeSlot(key, code, offerWaitMs))

@@ -6,7 +6,7 @@ const functionsMax = 1_024
 const warmRunsMax = 4_096
 
 interface Version {
-  readonly digest: string
+  readonly version: string
 }
 
 /** The end of a run's journal at the time when a thread kept its function. */
@@ -46,15 +46,15 @@ export class RunnerMemory {
     if (position === undefined) return undefined
     this.#positions.delete(key)
     const hasGrown = row.pages !== position.pages || row.tail.length !== position.tailLength
-    const fits = position.identity === identityOf(row, code) && (!hasGrown || row.versions.at(-1) === code.digest)
+    const fits = position.identity === identityOf(row, code) && (!hasGrown || row.versions.at(-1) === code.version)
     return fits ? position : undefined
   }
 }
 
-function functionIdOf({ module, functionName, continuation }: RunRow, { digest }: Version): string {
-  return `${digest} ${continuation?.functionName ?? functionName} ${module}`
+function functionIdOf({ module, functionName, continuation }: RunRow, { version }: Version): string {
+  return `${version} ${continuation?.functionName ?? functionName} ${module}`
 }
 
-function identityOf({ startedAtMs, continuation, versions }: RunRow, { digest }: Version): string {
-  return `${startedAtMs} ${continuation?.generation} ${digest} ${versions.join()}`
+function identityOf({ startedAtMs, continuation, versions }: RunRow, { version }: Version): string {
+  return `${startedAtMs} ${continuation?.generation} ${version} ${versions.join()}`
 }

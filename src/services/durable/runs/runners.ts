@@ -4,10 +4,11 @@
  * Each has the row `durable/runner/ADDRESS` under its lease. Its runs are written on the condition that this row exists,
  * and taken over on the condition that it does not. An address is never used twice, so a row that is gone stays gone.
  */
-import { isCardumenError } from '../../../base/cardumen-error.ts'
+import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { type Address, incarnationOf } from '../../../base/identifiers.ts'
 import { Lazy } from '../../../base/lazy.ts'
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
+import { pagesOf } from '../../../kernel/engine-rows.ts'
 import { follow, type Following } from '../../../kernel/follow.ts'
 import { Listeners } from '../../../kernel/listeners.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -15,7 +16,9 @@ import type { Client } from '../../../kernel/service.ts'
 import type { Entry } from '../../../platform/engine.ts'
 import { decodeRow } from '../../../store/rows.ts'
 import { Runner } from './interface.ts'
-import type { EndedState, RunSpec } from './rows.ts'
+import type { ReleaseOrder } from './release-order.ts'
+import { type Candidate, type LiveCode, newestOf, type Route, routeAmong } from './routing.ts'
+import { type EndedState, isUntouched, type RunRow, type RunSpec } from './rows.ts'
 
 const runnerPrefix = 'durable/runner/'
 const shortCut = { timeoutMs: 1_000 }
@@ -40,8 +43,11 @@ export interface WorkerLimits {
 
 export interface RunnerRow {
   readonly capability: Capability
-  /** The modules whose current version it has. Empty while it is leaving. */
+  /** The modules for which it does not only stand by. Empty while it is leaving. */
   readonly modules: readonly string[]
+  /** By module. Earlier releases leave it out. */
+  readonly code?: Readonly<Record<string, LiveCode>>
+  readonly offersThreads?: boolean
   /** By module. */
   readonly limits?: Readonly<Record<string, WorkerLimits>>
 }
@@ -49,6 +55,8 @@ export interface RunnerRow {
 export interface KnownRunner {
   readonly address: Address
   readonly modules: ReadonlySet<string>
+  readonly code: ReadonlyMap<string, LiveCode>
+  readonly offersThreads: boolean
   readonly limits: Readonly<Record<string, WorkerLimits | undefined>>
   readonly client: Client<(typeof Runner)['operations']>
   isUnreachable(): boolean
@@ -56,7 +64,10 @@ export interface KnownRunner {
   readonly load: { runs: number; askedAtMs: number }
 }
 
-export function takesQueue(limits: WorkerLimits | undefined, queue: string): boolean {
+export type LiveCandidate = Candidate<KnownRunner>
+type RoutedRun = Pick<RunRow, 'module' | 'job' | 'versions' | 'misfits' | 'hasSteps' | 'pages' | 'tail'>
+
+function takesQueue(limits: WorkerLimits | undefined, queue: string): boolean {
   return limits?.queues?.includes(queue) ?? true
 }
 
@@ -71,10 +82,14 @@ export class Runners {
   readonly #member: Member
   readonly #known = new Map<string, KnownRunner>()
   readonly #following = new Lazy(() => this.#follow())
+  readonly #order: ReleaseOrder
+  /** The answers of `of` until the next change, by module and queue. */
+  readonly #takers = new Map<string, readonly KnownRunner[]>()
   #rotation: number
 
-  constructor(member: Member) {
+  constructor(member: Member, order: ReleaseOrder) {
     this.#member = member
+    this.#order = order
     this.changed = new Listeners(member.clock)
     member.reach.changed.add((address) => void (this.#known.has(runnerKeyOf(address)) && this.changed.tell()))
     this.#rotation = incarnationOf(member.address)
@@ -86,27 +101,88 @@ export class Runners {
   }
 
   #follow(): Promise<Following> {
+    const ownKey = runnerKeyOf(this.#member.address)
     return follow(this.#member, runnerPrefix, {
       onListing: (entries) => {
+        const own = this.#known.get(ownKey)
         this.#known.clear()
-        for (const entry of entries) this.#learn(entry)
-        this.changed.tell()
+        if (own !== undefined) this.#known.set(ownKey, own)
+        for (const entry of entries) if (entry.key !== ownKey) this.#learn(entry)
+        this.#onChanged()
       },
       onChange: (change) => {
-        if (change.kind === 'put') this.#learn(change)
-        else this.#known.delete(change.key)
-        this.changed.tell()
+        if (change.kind !== 'put') this.#known.delete(change.key)
+        else if (change.key !== ownKey) this.#learn(change)
+        this.#onChanged()
       },
     })
+  }
+
+  /** This member acts on its own row at once, without waiting for the watch. */
+  onPublished(entry: Pick<Entry, 'key' | 'value'>): void {
+    this.#learn(entry)
+    this.#onChanged()
+  }
+
+  #onChanged(): void {
+    this.#takers.clear()
+    this.changed.tell()
   }
 
   all(): readonly KnownRunner[] {
     return [...this.#known.values()]
   }
 
-  /** The members that can take runs of the module. */
-  of(module: string): readonly KnownRunner[] {
-    return this.all().filter((runner) => runner.modules.has(module))
+  /** All members that have the module, in whichever version. With a queue, only those that take its jobs. */
+  candidatesOf(module: string, queue?: string, runners = this.all()): readonly LiveCandidate[] {
+    return runners.flatMap((runner) => {
+      const code = runner.code.get(module)
+      return code === undefined || (queue !== undefined && !takesQueue(runner.limits[module], queue))
+        ? []
+        : { ...code, runner }
+    })
+  }
+
+  /** The members that take runs of the module: those with its newest version. Empty while they only stand by. */
+  of(module: string, queue?: string): readonly KnownRunner[] {
+    const id = queue === undefined ? module : `${queue} ${module}`
+    let takers = this.#takers.get(id)
+    if (takers === undefined) {
+      takers = newestOf(this.candidatesOf(module, queue)).flatMap((each) => (each.isStandby ? [] : each.runner))
+      this.#takers.set(id, takers)
+    }
+    return takers
+  }
+
+  /** Whether this member is one of them. */
+  takes(module: string, queue?: string): boolean {
+    return this.of(module, queue).some(({ address }) => address === this.#member.address)
+  }
+
+  /** Whether this member, which has `version`, may have the run without asking `routeOf`. */
+  isUsual(row: RoutedRun, version: string): boolean {
+    const isAtHome = row.misfits === undefined && (row.versions.at(-1) ?? version) === version
+    return isAtHome && this.takes(row.module, row.job?.queue)
+  }
+
+  /** The members that may have this run. @throws CardumenError what the engine throws. */
+  async routeOf(row: RoutedRun): Promise<Route<LiveCandidate>> {
+    const { module, job } = row
+    const seen = isUntouched(row) ? undefined : row.versions.at(-1)
+    const seenRank = seen === undefined ? 0 : await this.#order.rankOf(module, seen)
+    let candidates = this.candidatesOf(module, job?.queue)
+    // This looks like a rollback, but the watch may only be late.
+    if (candidates.length > 0 && candidates.every(({ rank }) => rank < seenRank))
+      candidates = this.candidatesOf(module, job?.queue, await this.read())
+    return routeAmong(candidates, row, seenRank)
+  }
+
+  /** The runners as the engine has them now. */
+  async read(): Promise<readonly KnownRunner[]> {
+    const runners: KnownRunner[] = []
+    for await (const { entries } of pagesOf(this.#member.engine, runnerPrefix))
+      runners.push(...entries.flatMap((entry) => this.#runnerOf(entry) ?? []))
+    return runners
   }
 
   /**
@@ -139,23 +215,30 @@ export class Runners {
     await (await this.#following.started?.catch(() => undefined))?.close()
   }
 
-  /** A row in a later format is ignored. */
   #learn(entry: Pick<Entry, 'key' | 'value'>): void {
+    const runner = this.#runnerOf(entry)
+    if (runner !== undefined) this.#known.set(entry.key, runner)
+  }
+
+  /** A row in a later format is ignored. */
+  #runnerOf(entry: Pick<Entry, 'key' | 'value'>): KnownRunner | undefined {
     try {
-      const { capability, modules, limits = {} } = decodeRow(entry) as RunnerRow
-      const client = this.#known.get(entry.key)?.client ?? this.#member.open(Runner, capability)
+      const { capability, modules, code, offersThreads = false, limits = {} } = decodeRow(entry) as RunnerRow
       const address = entry.key.slice(runnerPrefix.length) as Address
-      const isUnreachable = (): boolean => this.#member.reach.isUnreachable(address)
-      this.#known.set(entry.key, {
+      return {
         address,
         modules: new Set(modules),
+        code: new Map(
+          code === undefined ? modules.map((module) => [module, { version: '', rank: 0 }]) : Object.entries(code),
+        ),
+        offersThreads,
         limits,
-        client,
-        isUnreachable,
+        client: this.#known.get(entry.key)?.client ?? this.#member.open(Runner, capability),
+        isUnreachable: () => this.#member.reach.isUnreachable(address),
         load: { runs: 0, askedAtMs: 0 },
-      })
+      }
     } catch (error) {
-      if (!isCardumenError(error)) throw error
+      return ignoreCardumenError(error)
     }
   }
 }

@@ -2,9 +2,9 @@
  * Makes a member a runner of durable runs: says which modules it takes, serves `Runner`, and dispatches while it holds
  * that duty.
  *
- * A member that offers its threads takes every module whose current version it has. Any other member takes the modules
- * that it has imported, and only while no member offers threads; jobs follow the same rule. Nothing here reads, writes or
- * watches until the system's first run is started, or a work is served. A work goes to the members that serve it.
+ * A member that offers its threads has every module, and any other those that it has imported; `own-code.ts` says in
+ * which version. A work goes to the members that serve it. Nothing here reads, writes or watches until the system's first
+ * run is started, or a work is served.
  */
 import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { signalSource } from '../../../base/signal.ts'
@@ -22,6 +22,7 @@ import { runName, type Threads } from '../../compute/interface.ts'
 import { Dispatcher, dispatcherAmong } from './dispatcher.ts'
 import { durableFeature, Runner, modulePrefix } from './interface.ts'
 import { JobBatches } from './job-batch.ts'
+import { OwnCode, type ChosenCode } from './own-code.ts'
 import type { Code, LocalWork, RunContext } from './owned-run.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import { bellPrefixOf, livePrefix } from './rows.ts'
@@ -32,7 +33,7 @@ import type { Starts } from './starts.ts'
 import type { StuckWarnings } from './stuck-warnings.ts'
 import type { Versions } from './versions.ts'
 
-/** How often a member looks whether the files of a version that it lacks have arrived. */
+/** How often a member looks whether the files of a module that it lacks have arrived. */
 const filesPollMs = 2_000
 /** Most calls only wait for the outcome of a run. */
 const callsMax = 16_384
@@ -46,6 +47,8 @@ export interface DurableServerOptions {
   readonly versions: Versions
   readonly runners: Runners
   readonly warnings: StuckWarnings | undefined
+  /** Confined code must not run with its few rights what other members could run with theirs. */
+  readonly isConfined: boolean
   /** The threads that the member has for its own jobs. */
   ownThreads(): Promise<Threads>
 }
@@ -58,21 +61,25 @@ export class DurableServer {
   readonly #batches: JobBatches
   readonly #closing = signalSource()
   readonly #offered = new Set<Threads>()
-  readonly #importedUrls = new Set<string>()
+  /** Each with whether the program itself has imported it, and not only one of its jobs. */
+  readonly #importedUrls = new Map<string, boolean>()
   /** In the order in which they were served. */
   readonly #servedWorks = new Set<LocalWork>()
   /** By module. If a work is served twice, as after a hot reload, the later counts until it is closed. */
-  readonly #works = new Map<string, LocalWork>()
-  /** The modules of which runs were started, and those of them that this member takes. */
+  #works: ReadonlyMap<string, LocalWork> = new Map()
+  /** The modules of which runs were started, and what this member has of them. */
   readonly #modules = new Set<string>()
-  #taken: ReadonlySet<string> = new Set()
+  #chosen: ReadonlyMap<string, ChosenCode> = new Map()
+  readonly #ownCode: OwnCode
+  /** By module, the digest of the files from which this member has last started a run. */
+  readonly #starting = new Map<string, string>()
   #published: string | undefined
   #threads: Threads | undefined
   #moduleRows: Following | undefined
   #bells: Following | undefined
   #served: Served | undefined
   #dispatcher: Dispatcher | undefined
-  #cancelLook: Cancel | undefined
+  #nextReview: { readonly atMs: number; readonly cancel: Cancel } | undefined
   #isInUse = false
   #isLeaving = false
   #lastReview: Promise<void> = Promise.resolve()
@@ -81,8 +88,12 @@ export class DurableServer {
   constructor(member: Member, options: DurableServerOptions) {
     this.#member = member
     this.#options = options
+    const { versions, runners } = options
+    this.#ownCode = new OwnCode({ member, versions, runners, reviewAfter: (delayMs) => this.#reviewAfter(delayMs) })
     this.#context = {
       member,
+      runners,
+      order: versions.order,
       engine: member.engine,
       contents: options.contents,
       starts: options.starts,
@@ -91,6 +102,10 @@ export class DurableServer {
       execute: (run, events) =>
         (run.terms === undefined ? this.#works.get(run.moduleUrl) : this.#threads)?.execute(run, events),
       codeOf: (module) => this.#codeOf(module),
+      onLoadFailed: (module, code) => {
+        this.#ownCode.onLoadFailed(module, code)
+        return this.#reviewed()
+      },
       memory: new RunnerMemory(),
       warn: (subject, text) => options.warnings?.warnOnce(subject, text),
     }
@@ -104,7 +119,10 @@ export class DurableServer {
     if (this.#isInUse) return
     this.#isInUse = true
     this.#member.onServersChanged(runName, () => this.#review())
-    this.#options.runners.changed.add(() => this.#onRunnersChanged())
+    this.#options.runners.changed.add(() => {
+      this.#onRunnersChanged()
+      if (this.#modules.size > 0) this.#review()
+    })
     this.#review()
   }
 
@@ -114,18 +132,28 @@ export class DurableServer {
       progress.transact({ then: [inUseMark(durableFeature)] }),
     )
     this.#servedWorks.add(work)
-    this.#works.set(work.url, work)
     this.#onInUse()
-    this.#review()
-    await this.#lastReview
+    await this.#onWorksChanged()
   }
 
   remove(work: LocalWork): void {
     this.#servedWorks.delete(work)
-    const latest = [...this.#servedWorks].findLast(({ url }) => url === work.url)
-    if (latest === undefined) this.#works.delete(work.url)
-    else this.#works.set(work.url, latest)
-    this.#review()
+    void this.#onWorksChanged()
+  }
+
+  #onWorksChanged(): Promise<void> {
+    this.#works = new Map([...this.#servedWorks].map((work) => [work.url, work]))
+    return this.#reviewed()
+  }
+
+  /** Call this before a start. Resolves when the other members can see that this one has the files, so older code does not get the run. */
+  async beforeStart(module: string, url: string): Promise<void> {
+    const files = this.#importedUrls.has(url) ? this.#options.versions.filesAt(url) : undefined
+    if (files === undefined || this.#starting.get(module) === files.digest) return
+    this.#modules.add(module)
+    this.#onInUse()
+    await this.#reviewed()
+    this.#starting.set(module, files.digest)
   }
 
   onOffered(threads: Threads): void {
@@ -137,16 +165,16 @@ export class DurableServer {
     })
   }
 
-  onImported(url: string): void {
-    if (this.#importedUrls.has(url)) return
-    this.#importedUrls.add(url)
+  onImported(url: string, isByJob: boolean): void {
+    if (this.#importedUrls.get(url) === true || (isByJob && this.#importedUrls.has(url))) return
+    this.#importedUrls.set(url, !isByJob)
     this.#review()
   }
 
   /** Call this after the member has drained, and before its threads end. */
   async close(): Promise<void> {
     this.#closing.abort()
-    this.#cancelLook?.()
+    this.#nextReview?.cancel()
     this.#dispatcher?.close()
     this.#table.close()
     await Promise.all([this.#moduleRows?.close(), this.#bells?.close(), this.#batches.close()])
@@ -166,53 +194,97 @@ export class DurableServer {
     })
   }
 
+  #reviewed(): Promise<void> {
+    this.#review()
+    return this.#lastReview
+  }
+
+  #reviewAfter(delayMs: number): void {
+    const { clock } = this.#member
+    const atMs = clock.now() + delayMs
+    if (atMs >= (this.#nextReview?.atMs ?? Infinity)) return
+    this.#nextReview?.cancel()
+    const onDue = (): void => {
+      this.#nextReview = undefined
+      this.#review()
+    }
+    this.#nextReview = { atMs, cancel: clock.after(Math.ceil(delayMs), onDue, { background: true }) }
+  }
+
   async #publish(): Promise<void> {
     const { engine, address, ownership } = this.#member
-    const [offered] = this.#offered
-    const takesAny = !this.#isLeaving && (offered !== undefined || this.#member.servers(runName).length === 0)
-    const modules = takesAny ? await this.#modulesHere(offered !== undefined) : []
+    const offersThreads = this.#offered.size > 0
+    const owned = this.#isLeaving ? new Map<string, ChosenCode>() : await this.#modulesHere(offersThreads)
     const works = this.#isLeaving ? [] : [...this.#works.values()]
-    if (modules.length + works.length === 0 && offered === undefined && this.#served === undefined) return
-    this.#threads = modules.length === 0 ? undefined : (offered ?? (await this.#options.ownThreads()))
-    this.#taken = new Set(modules)
+    if (owned.size + works.length === 0 && !offersThreads && this.#served === undefined) return
+    const code = new Map([...owned].map(([module, { live }]) => [module, live]))
+    for (const work of works) code.set(work.url, await this.#ownCode.workOf(work))
     this.#served ??= await this.#serve()
     const offer = {
-      modules: [...modules, ...works.map(({ url }) => url)],
+      modules: [...code].flatMap(([module, { isStandby }]) => (isStandby === true ? [] : module)),
+      code: Object.fromEntries(code),
+      offersThreads,
       ...(works.length > 0 && { limits: Object.fromEntries(works.map(({ url, limits }) => [url, limits])) }),
     }
     const text = JSON.stringify(offer)
-    if (text === this.#published) return
-    this.#published = undefined
-    const row: RunnerRow = { capability: this.#served.capability, ...offer }
-    await engine.put(runnerKeyOf(address), encodeRow(row), { lease: ownership.leaseId })
-    this.#published = text
+    if (text !== this.#published) {
+      this.#published = undefined
+      const row: RunnerRow = { capability: this.#served.capability, ...offer }
+      const entry = { key: runnerKeyOf(address), value: encodeRow(row) }
+      await engine.put(entry.key, entry.value, { lease: ownership.leaseId })
+      this.#published = text
+      this.#chosen = owned
+      this.#options.runners.onPublished(entry)
+    }
+    this.#chosen = owned
   }
 
-  async #modulesHere(takesAll: boolean): Promise<readonly string[]> {
-    const { versions } = this.#options
+  async #modulesHere(offersThreads: boolean): Promise<Map<string, ChosenCode>> {
+    const { versions, runners, warnings, isConfined } = this.#options
+    const role = offersThreads ? 'offers' : this.#member.servers(runName).length > 0 ? 'stands by' : 'alone'
+    const owned = new Map<string, ChosenCode>()
+    if (role !== 'offers' && (this.#importedUrls.size === 0 || (isConfined && role === 'stands by'))) return owned
     this.#moduleRows ??= await this.#followKeys(modulePrefix, (module) => {
       this.#modules.add(module)
       this.#review()
     })
-    const imported = new Set([...this.#importedUrls].map((url) => versions.idOf(url)))
-    const wanted = [...this.#modules].filter((module) => takesAll || imported.has(module))
-    const codes = await Promise.all(
-      wanted.map((module) => this.#retryInBackground(() => versions.current(module)).catch(ignoreCardumenError)),
+    const imported = new Map(
+      [...this.#importedUrls].flatMap(([url, isOwn]) =>
+        isOwn || !offersThreads ? [[versions.idOf(url), url] as const] : [],
+      ),
     )
-    const here = wanted.filter((_, index) => codes[index]?.kind === 'here')
-    this.#cancelLook?.()
-    for (const module of wanted) if (!here.includes(module)) this.#options.warnings?.onMissing(module)
-    if (here.length < wanted.length)
-      this.#cancelLook = this.#member.clock.after(filesPollMs, () => this.#review(), { background: true })
-    return here
+    for (const module of [...this.#modules].filter((each) => offersThreads || imported.has(each))) {
+      await runners.start()
+      const choose = (): Promise<ChosenCode | undefined> => this.#ownCode.moduleOf(module, imported.get(module), role)
+      const chosen = await this.#retryInBackground(choose).catch(ignoreCardumenError)
+      if (chosen !== undefined) owned.set(module, chosen)
+      else {
+        warnings?.onMissing(module)
+        this.#reviewAfter(filesPollMs)
+      }
+    }
+    return owned
   }
 
   async #codeOf(module: string): Promise<Code | undefined> {
-    if (!this.#taken.has(module)) return this.#isLeaving ? undefined : this.#works.get(module)
-    const code = await this.#options.versions.current(module).catch(ignoreCardumenError)
-    if (code?.kind === 'here') return code
-    this.#review()
-    return undefined
+    if (!this.#chosen.has(module)) return this.#isLeaving ? undefined : this.#works.get(module)
+    const { versions } = this.#options
+    let owned = this.#chosen.get(module)
+    // The watch may be late, and a run would then begin on the files that its own start has just replaced.
+    const start =
+      owned?.startRevision === undefined ? undefined : await versions.lastStart(module).catch(ignoreCardumenError)
+    const isCurrent = (each: ChosenCode | undefined): each is ChosenCode =>
+      each !== undefined && versions.filesAt(each.files.url)?.digest === each.files.digest
+    if (!isCurrent(owned) || (start?.revision ?? 0) > (owned.startRevision ?? 0)) {
+      await this.#reviewed()
+      owned = this.#chosen.get(module)
+    }
+    const [offered] = this.#offered
+    if (owned === undefined || this.#isLeaving) return undefined
+    this.#threads = offered ?? (await this.#options.ownThreads())
+    if (!isCurrent(owned)) return undefined
+    const expected = versions.expectedAt(owned.files.url)
+    return { url: owned.files.url, version: owned.live.version, terms: expected.terms(), expected }
   }
 
   async #serve(): Promise<Served> {
@@ -232,11 +304,12 @@ export class DurableServer {
           return (await table.start(key, spec)) ? table.size : undefined
         },
         outcome: (key) => table.outcome(key),
+        takeOver: (key) => table.takeOver(key),
         take: async (keys) => (await Promise.all(keys.map((key) => table.take(key)))).filter(Boolean).length,
       },
       { concurrency: callsMax, onClosing: () => this.#handOver() },
     )
-    standBy(this.#context, this.#options.runners, (url) => this.#threads?.load(url)).catch(ignoreCardumenError)
+    standBy(this.#context, (url) => this.#threads?.load(url)).catch(ignoreCardumenError)
     return served
   }
 
@@ -280,12 +353,8 @@ export class DurableServer {
  * It samples the index of running runs, because a watch would report every run to every member.
  * @throws CardumenError `cancelled` when the member closes.
  */
-async function standBy(
-  context: RunContext,
-  runners: Runners,
-  load: (url: string) => Promise<boolean> | undefined,
-): Promise<void> {
-  const { member, engine, closed } = context
+async function standBy(context: RunContext, load: (url: string) => Promise<boolean> | undefined): Promise<void> {
+  const { member, engine, closed, runners } = context
   /** By module, the version that is being loaded or has failed to load. */
   const tried = new Map<string, string>()
   for (;;) {
@@ -294,9 +363,9 @@ async function standBy(
       ? await engine.list(livePrefix, { entriesMax: sampleEntries }).catch(ignoreCardumenError)
       : undefined
     for (const module of new Set(sample?.entries.map(({ value }) => fromUtf8(value) ?? ''))) {
-      const code = await context.codeOf(module)
-      if (code?.terms === undefined || tried.get(module) === code.digest) continue
-      tried.set(module, code.digest)
+      const code = runners.takes(module) ? await context.codeOf(module) : undefined
+      if (code?.terms === undefined || tried.get(module) === code.version) continue
+      tried.set(module, code.version)
       void load(code.url)?.then((isLoaded) => isLoaded && tried.delete(module))
     }
     await sleep(member.clock, sampleEveryMs, closed, { background: true })

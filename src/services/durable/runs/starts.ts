@@ -12,6 +12,7 @@ import type { Signal } from '../../../base/signal.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { jobOptionNames, type JobSettings, jobSettingsOf } from '../../../platform/job-options.ts'
 import { runSpan, type TraceContext } from '../../../platform/tracer.ts'
+import { workNameOf } from '../../../platform/work-targets.ts'
 import { type RemoteTarget, targetKey } from '../../compute/client.ts'
 import type { Contents } from '../../contents/client.ts'
 import type { StoredValue } from '../../contents/interface.ts'
@@ -86,6 +87,8 @@ export interface StartParts {
   readonly member: Member
   readonly contents: Contents
   readonly versions: Versions
+  /** See `DurableServer.beforeStart`. */
+  beforeStart(this: void, module: string, url: string): Promise<void>
   /** Creates the queue if need be, and checks that this process may add jobs to it. */
   queueIdOf(this: void, queue: QueueTarget, options: RunCallOptions): Promise<string>
 }
@@ -152,7 +155,10 @@ export class Starts {
     const queueId = job === undefined ? '' : await queueIdOf(job.queue, { signal, timeoutMs })
     refuseCopiedModule(url)
     const module = versions.idOf(url)
-    await versions.announce(module, url)
+    if (workNameOf(module) === undefined) {
+      await versions.announce(module, url)
+      await this.#parts.beforeStart(module, url)
+    }
     return { module, queueId }
   }
 

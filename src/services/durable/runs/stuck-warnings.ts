@@ -1,5 +1,5 @@
 /**
- * Warns of runs that no member can take, and of awaited runs that a child holds up. They wait without an error, so a program that was edited and restarted would
+ * Warns of runs that no member can take, and of awaited runs that a child holds up. They wait without an error, so a program would
  * otherwise hang in silence. The warnings are a courtesy: a look that fails is not repeated.
  */
 import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
@@ -11,7 +11,6 @@ import { storedProblemOf } from './inspect.ts'
 import { hasEnded, livePrefix, readRun, readyPrefix, scoped, timerPrefix, unlessUnreadable } from './rows.ts'
 import type { Runners } from './runners.ts'
 import { holdupOf } from './stuck-children.ts'
-import type { Versions } from './versions.ts'
 
 /** Members that are just starting get this long to take a module. */
 const graceMs = 3_000
@@ -21,7 +20,6 @@ const lookAgainMsMax = 60_000
 
 interface Parts {
   readonly member: Member
-  readonly versions: Versions
   readonly runners: Runners
 }
 
@@ -31,8 +29,7 @@ export class StuckWarnings {
   /** The runs and modules for the next look. */
   readonly #keys = new Set<string>()
   readonly #modules = new Set<string>()
-  /** The last warning about each module. */
-  readonly #warned = new Map<string, string>()
+  readonly #warned = new Set<string>()
   #isLookDue = false
   #followedCount = 0
 
@@ -54,6 +51,8 @@ export class StuckWarnings {
     let named: string | undefined
     const look = async (): Promise<void> => {
       const run = await readRun(engine, key)
+      if (run?.row.state.kind === 'waiting' && run.row.state.isMisfit === true && cancel !== undefined)
+        this.warnOnce(`misfit ${run.row.module}`, `The run ${JSON.stringify(key)} waits. ${run.row.state.trouble}`)
       const holdup = run && (await holdupOf(engine, run, storedProblemOf))
       if (holdup !== undefined && holdup.stuckChild !== named && cancel !== undefined)
         this.#warn(`The run ${JSON.stringify(key)} stands still. ${holdup.problem} See: cardumen work runs --stuck`)
@@ -75,7 +74,7 @@ export class StuckWarnings {
     }
   }
 
-  /** This member would take the module's runs, but lacks its current version. */
+  /** This member would take the module's runs, but has no copy of it. */
   onMissing(module: string): void {
     this.#modules.add(module)
     this.#lookLater()
@@ -84,7 +83,7 @@ export class StuckWarnings {
   /** Warns only of the first event that has this subject. */
   warnOnce(subject: string, text: string): void {
     if (this.#warned.has(subject)) return
-    this.#warned.set(subject, text)
+    this.#warned.add(subject)
     this.#warn(text)
   }
 
@@ -102,12 +101,12 @@ export class StuckWarnings {
     this.#isLookDue = false
     if (member.endError !== undefined) return
     await runners.start()
-    const isUntaken = (module: string): boolean => runners.of(module).length === 0
+    const isUntaken = (module: string): boolean => runners.candidatesOf(module).length === 0
     for (const key of keys) {
       const row = (await readRun(member.engine, key).catch(unlessUnreadable))?.row
-      if (row !== undefined && !hasEnded(row.state) && isUntaken(row.module)) await this.#warnOf(row.module)
+      if (row !== undefined && !hasEnded(row.state) && isUntaken(row.module)) this.#warnOf(row.module)
     }
-    for (const module of modules) if (isUntaken(module) && (await this.#hasRuns(module))) await this.#warnOf(module)
+    for (const module of modules) if (isUntaken(module) && (await this.#hasRuns(module))) this.#warnOf(module)
   }
 
   async #hasRuns(module: string): Promise<boolean> {
@@ -119,18 +118,12 @@ export class StuckWarnings {
     return entries.some(({ value }) => fromUtf8(value) === module)
   }
 
-  async #adviceFor(module: string): Promise<string> {
-    if (workNameOf(module) !== undefined) return 'Serve it in some process, with system.serve.'
-    const code = await this.#parts.versions.current(module)
-    return code.kind === 'missing'
-      ? `${code.reason} To continue them on the code of this host: cardumen work runs --stuck --retry`
-      : 'Start one with "cardumen up", or import the module with system.import.'
-  }
-
-  async #warnOf(module: string): Promise<void> {
-    const advice = await this.#adviceFor(module)
-    if (this.#warned.get(module) === advice || this.#parts.member.endError !== undefined) return
-    this.#warned.set(module, advice)
-    this.#warn(`Runs of ${module} wait, because no live member can take them. ${advice}`)
+  #warnOf(module: string): void {
+    const advice =
+      workNameOf(module) === undefined
+        ? 'Import the module with system.import, or start "cardumen up" in a project that has it.'
+        : 'Serve it in some process, with system.serve.'
+    if (this.#parts.member.endError === undefined)
+      this.warnOnce(module, `Runs of ${module} wait, because no live member can take them. ${advice}`)
   }
 }

@@ -1,20 +1,21 @@
 /**
- * Which version of a module its runs continue on: the one that a `start` used last, so a rollback counts as new.
+ * Finds the files of a module on this host, and keeps the module's row: which files a program has last started it from.
+ * Members that offer threads load it from there (`own-code.ts`). A work has no such row.
  *
  * A module is identified by its path in the project, which stays the same on every host and in every release folder.
- * Its row is read at each start and each execution. A copy kept by a watch could lag, and a run would then begin on
- * the version that its own start has just replaced. A work has no row: its runs continue on whatever code serves it.
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { attempt } from '../../../base/thrown.ts'
+import type { Member } from '../../../kernel/member.ts'
 import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { noDigest, type Project } from '../../../platform/project.ts'
 import { workNameOf } from '../../../platform/work-targets.ts'
 import { ExpectedVersion } from '../../compute/client.ts'
 import { durableFeature, modulePrefix } from './interface.ts'
+import { ReleaseOrder, versionOf } from './release-order.ts'
 
 const format = 1
 const idCharactersMax = 1_000
@@ -27,33 +28,39 @@ interface ModuleRow {
   readonly host: string | undefined
   /** Empty in a simulation, where modules are not files. */
   readonly digest: string
+  readonly release?: string | undefined
 }
 
-export type CurrentCode =
-  /** `terms` are for the thread; `expected` judges an execution that ends as `differs`. */
-  | {
-      readonly kind: 'here'
-      readonly url: string
-      readonly digest: string
-      readonly terms: string
-      readonly expected: ExpectedVersion
-    }
-  /** This member cannot take runs of the module. */
-  | { readonly kind: 'missing'; readonly digest: string; readonly reason: string }
+export type LastStart = ModuleRow & { readonly revision: number }
+
+/** A copy of a module on this host. */
+export interface Files {
+  readonly url: string
+  readonly digest: string
+}
 
 export class Versions {
+  /** What the program has stated. A simulation may set it before the first import. */
+  release: string | undefined
+  readonly order: ReleaseOrder
   readonly #engine: Engine
   readonly #project: Project | undefined
   /** Reads that have not been sent yet, so that calls made together share one. */
-  readonly #reads = new Map<string, Promise<ModuleRow | undefined>>()
+  readonly #reads = new Map<string, Promise<LastStart | undefined>>()
   readonly #writes = new Map<string, Promise<unknown>>()
   readonly #ids = new BoundedMap<string, string>(modulesKeptMax)
   readonly #ownUrls = new BoundedMap<string, string>(modulesKeptMax)
   readonly #expected = new BoundedMap<string, ExpectedVersion>(modulesKeptMax)
 
-  constructor(engine: Engine, project: Project | undefined) {
-    this.#engine = engine
+  constructor(member: Member, project: Project | undefined, release: string | undefined) {
+    this.release = release
+    this.order = new ReleaseOrder(member)
+    this.#engine = member.engine
     this.#project = project
+  }
+
+  get host(): string | undefined {
+    return this.#project?.host
   }
 
   idOf(url: string): string {
@@ -62,22 +69,22 @@ export class Versions {
   }
 
   /**
-   * Makes the files at `url` the module's current version.
+   * Records that a program uses the files at `url`.
    * @throws CardumenError `module-failed` if there is no such file, and what the engine throws.
    */
   async announce(id: string, url: string): Promise<void> {
-    if (workNameOf(id) !== undefined) return
     if (id.length > idCharactersMax)
       throw invalidOption("The length of the module's URL", id.length, `at most ${idCharactersMax} for a durable run`)
     const digest = this.#digestOf(url)
     if (digest === undefined)
       throw new CardumenError('module-failed', `The module ${url} does not exist or cannot be read.`)
-    const host = this.#project?.host
-    const row = await this.#read(id)
-    const isSame = row !== undefined && this.#hasDigest(url, row.digest)
+    const { host, release } = this
+    await this.order.add(id, versionOf(digest, release), release)
+    const row = await this.lastStart(id)
+    const isSame = row !== undefined && row.release === release && this.#hasDigest(url, row.digest)
     if (isSame && (row.url === url || row.host !== host)) return
     const version = `${digest} ${url} ${id}`
-    const value = encode({ format, url, host, digest: isSame ? row.digest : digest } satisfies ModuleRow)
+    const value = encode({ format, url, host, digest: isSame ? row.digest : digest, release } satisfies ModuleRow)
     const written =
       this.#writes.get(version) ??
       this.#engine
@@ -87,35 +94,38 @@ export class Versions {
     await written
   }
 
-  /** Makes this host's copy of the module its current version, if there is one. */
+  /** Announces this host's copy of the module, if there is one. */
   async adopt(id: string): Promise<void> {
-    if (workNameOf(id) !== undefined) return
-    const url = this.#urlsOf(id, await this.#read(id)).findLast((each) => this.#digestOf(each) !== undefined)
-    if (url !== undefined) await this.announce(id, url)
+    const files = workNameOf(id) === undefined ? this.ownFiles(id, await this.lastStart(id)) : undefined
+    if (files !== undefined) await this.announce(id, files.url)
   }
 
-  /** @throws CardumenError `state-newer`, and what the engine throws. */
-  async current(id: string): Promise<CurrentCode> {
-    const row = await this.#read(id)
-    const digest = row?.digest ?? ''
-    const urls = this.#urlsOf(id, row)
-    const url = urls.find((each) => this.#hasDigest(each, digest))
-    if (url !== undefined) {
-      const expected = remembered(this.#expected, url, () => new ExpectedVersion(this.#project, url))
-      return { kind: 'here', url, digest, terms: expected.terms(), expected }
-    }
-    const found = urls.map((each) => this.#digestOf(each)).find((each) => each !== undefined)
-    const where = this.#project?.host === undefined ? 'this machine' : `host ${this.#project.host}`
-    const has = found === undefined ? 'no such file' : `version ${found}`
-    return {
-      kind: 'missing',
-      digest,
-      reason: `The last start used version ${digest} of ${id}, but ${where} has ${has}.`,
-    }
+  /** Undefined if the module does not exist. */
+  filesAt(url: string): Files | undefined {
+    const digest = this.#digestOf(url)
+    return digest === undefined ? undefined : { url, digest }
+  }
+
+  /** The copy in this member's project, or else what is now where the module was last started from. */
+  ownFiles(id: string, start: ModuleRow | undefined): Files | undefined {
+    return this.#urlsOf(id, start)
+      .map((url) => this.filesAt(url))
+      .findLast((files) => files !== undefined)
+  }
+
+  /** A copy on this host of the files that another member has. */
+  copyOf(id: string, source: Omit<ModuleRow, 'format'>): Files | undefined {
+    const url = this.#urlsOf(id, source).find((each) => this.#hasDigest(each, source.digest))
+    return url === undefined ? undefined : this.filesAt(url)
+  }
+
+  /** What a thread must find at this URL. */
+  expectedAt(url: string): ExpectedVersion {
+    return remembered(this.#expected, url, () => new ExpectedVersion(this.#project, url))
   }
 
   /** Where the module may be on this host: where it was started from, or in this member's own project. */
-  #urlsOf(id: string, row: ModuleRow | undefined): readonly string[] {
+  #urlsOf(id: string, row: Pick<ModuleRow, 'url' | 'host'> | undefined): readonly string[] {
     const project = this.#project
     if (project === undefined || !id.startsWith('./')) return [id]
     const own = remembered(this.#ownUrls, id, () => project.urlOf(id))
@@ -132,7 +142,8 @@ export class Versions {
     return this.#digestOf(url) !== undefined && (this.#project?.versionOf(url).hasDigest(digest) ?? digest === '')
   }
 
-  #read(id: string): Promise<ModuleRow | undefined> {
+  /** @throws CardumenError `state-newer`, and what the engine throws. */
+  lastStart(id: string): Promise<LastStart | undefined> {
     const read =
       this.#reads.get(id) ??
       Promise.resolve().then(async () => {
@@ -140,8 +151,8 @@ export class Versions {
         const entry = await this.#engine.get(modulePrefix + id)
         const row = entry && attempt(() => decode(entry.value) as ModuleRow | undefined)
         // The next start or retry writes a damaged row again.
-        if (typeof row?.format !== 'number') return undefined
-        if (row.format === format) return row
+        if (entry === undefined || typeof row?.format !== 'number') return undefined
+        if (row.format === format) return { ...row, revision: entry.revision }
         throw new CardumenError('state-newer', `The runs of ${id} were started by a newer version of cardumen.`)
       })
     this.#reads.set(id, read)

@@ -63,7 +63,7 @@ export class ScheduleServer {
   #review(): void {
     const { member, runners } = this.#parts
     const isMine = (module: string): boolean =>
-      !this.#isClosed && dispatcherAmong(runners.of(module)) === member.address
+      !this.#isClosed && dispatcherAmong(runners.all().filter(({ modules }) => modules.has(module))) === member.address
     for (const [module, stopper] of this.#followed) {
       if (isMine(module)) continue
       stopper.abort()

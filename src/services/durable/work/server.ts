@@ -4,7 +4,7 @@ import { checkOptionNames } from '../../../base/options.ts'
 import { type CloseOptions, closeTimeoutMsDefault } from '../../../kernel/closing-time.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { executionsMax } from '../../../platform/workers.ts'
-import { type LocalWork, Slots } from '../runs/client.ts'
+import { type LocalWork, Slots, versionOf } from '../runs/client.ts'
 import { type RunAsJob, WorkExecutor } from './executor.ts'
 import { type ServedWork, type ServeWorkOptions, type Work, workKey } from './interface.ts'
 import type { System } from '../../system.ts'
@@ -14,6 +14,7 @@ export interface WorkParts {
   readonly system: System
   readonly runner: { add(work: LocalWork): Promise<void>; remove(work: LocalWork): void }
   readonly runAsJob: RunAsJob
+  readonly release: string | undefined
   queueIdOf(this: void, path: string): Promise<string>
 }
 
@@ -31,7 +32,7 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
   const executor = new WorkExecutor(member, work, parts.runAsJob, parts.system)
   const local: LocalWork = {
     url: executor.module,
-    digest: executor.digest,
+    version: versionOf(executor.digest, parts.release),
     limits: { queues: ids, concurrency },
     slots: concurrency === undefined ? undefined : new Slots(member.clock, concurrency),
     execute: (request, events) => executor.execute(request, events),

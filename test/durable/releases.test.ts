@@ -1,0 +1,106 @@
+/** Two releases of a work serve at the same time, each in a member of its own. */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join as joinPath } from 'node:path'
+import { it } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import { z } from 'zod'
+import { defineWork, join, type RunHandle, step, type System } from '../../src/cardumen.ts'
+import { versionsInUse } from '../../src/services/durable/runs/inspect.ts'
+import { slow } from '../support/effort.ts'
+import { temporaryFolder } from '../support/temporary-folder.ts'
+import { until } from '../support/until.ts'
+
+interface Functions {
+  order(): Promise<string>
+  legacy(): Promise<string>
+  refund(): Promise<string>
+}
+const shop = defineWork<Functions>('shop')
+
+class Deployment extends AsyncDisposableStack {
+  readonly home = this.use(temporaryFolder()).path
+
+  async member(release?: string): Promise<System> {
+    return this.use(await join({ home: this.home, release }))
+  }
+
+  /** Each function waits for a message, and answers with its release. */
+  async serve(release: string, names: readonly (keyof Functions)[], queues?: string[]): Promise<System> {
+    const system = await this.member(release)
+    const answer = (): Promise<string> => step.receive('go', z.boolean()).then(() => release)
+    await system.serve(defineWork('shop', Object.fromEntries(names.map((name) => [name, answer]))), { queues })
+    return system
+  }
+}
+
+async function finish(run: RunHandle): Promise<unknown> {
+  await run.send('go', true)
+  return await run.result()
+}
+
+const untilWaiting = (run: RunHandle): Promise<unknown> =>
+  until(async () => (await run.describe()).state === 'waiting', `${run.key} to wait`)
+
+it('runs go to the highest release that has their function, whichever joined last', async () => {
+  await using deployment = new Deployment()
+  await deployment.serve('1.10', ['order', 'refund'])
+  const old = await deployment.serve('1.9', ['order', 'legacy'])
+  const answers = []
+  for (const queue of [undefined, '/queues/shop'])
+    for (const name of ['order', 'refund', 'legacy'] as const)
+      answers.push(await finish(await old.open(shop)[name].with({ queue }).start()))
+  assert.deepEqual(answers, ['1.10', '1.10', '1.9', '1.10', '1.10', '1.9'])
+
+  const run = await old.open(shop).legacy.start()
+  await untilWaiting(run)
+  const { member, runners } = old.internals
+  assert.partialDeepStrictEqual(await versionsInUse(member.engine, runners, () => undefined), [
+    { release: '1.10', isCurrent: true, runs: 0 },
+    { release: '1.9', isCurrent: false, members: [old.name], neededBy: [run.key] },
+  ])
+})
+
+it(
+  'after a rollback, a run that does not fit waits, says so, and continues with the next deployment',
+  slow,
+  async () => {
+    await using deployment = new Deployment()
+    const old = await deployment.serve('a', ['order'])
+    const fresh = await deployment.serve('b', ['order', 'refund'])
+    const runs = [await fresh.open(shop).order.start(), await fresh.open(shop).refund.start()]
+    await Promise.all(runs.map(untilWaiting))
+    await fresh.close()
+    const [order, refund] = runs.map(({ key }) => old.runs.get(key)) as [RunHandle, RunHandle]
+    assert.equal(await finish(order), 'a')
+    const result = finish(refund)
+    await until(
+      async () => /Only older code than version b.*refund/.test((await refund.describe()).problem ?? ''),
+      'its problem',
+    )
+    await deployment.serve('c', ['refund'])
+    assert.equal(await result, 'c')
+  },
+)
+
+it('a worker keeps its queue while workers of other queues have a newer release', slow, async () => {
+  await using deployment = new Deployment()
+  const mails = await deployment.serve('1', ['order'], ['/queues/mails'])
+  await deployment.serve('2', ['order'], ['/queues/reports'])
+  assert.equal(await finish(await mails.open(shop).order.with({ queue: '/queues/mails' }).start()), '1')
+})
+
+it('a program executes the runs of a module that the daemon cannot load', slow, async () => {
+  await using deployment = new Deployment()
+  const file = joinPath(deployment.home, 'needs-secret.mjs')
+  writeFileSync(
+    file,
+    `import { workerData } from 'node:worker_threads'
+if (workerData.owner.name === 'daemon') throw new SyntaxError('no loader')
+export const who = () => workerData.owner.name`,
+  )
+  await deployment.use(await join({ home: deployment.home, name: 'daemon' })).offerRun({ threads: 1 })
+  const program = await deployment.member()
+  const run = await program.import<{ who(): string }>(pathToFileURL(file)).who.start()
+  assert.equal(await run.result(), program.name)
+})
