@@ -292,7 +292,7 @@ function hostEnvironment(
     },
     processes: processesOf(stateFolder, host !== undefined),
     // Confined code counts as a host of its own, so that the modules which it sends are confined here too.
-    project: new ProjectFiles(projectFolder, isConfined() ? `${host} (confined)` : host),
+    project: new ProjectFiles(projectFolder, isConfined() ? `${host} (confined)` : host, process.argv[1]),
     isConfined: isConfined(),
     threadsDefault: availableParallelism(),
     freeMegabytes: () => Math.floor(freemem() / 1_048_576),

@@ -1,5 +1,5 @@
 /** Reads the files of `--env-file`, with Node's own parser. Values are secrets, so no error quotes a file. */
-import { parseEnv } from 'node:util'
+import * as nodeUtil from 'node:util'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
 import { readTextSync } from './text-decoding.ts'
@@ -12,7 +12,9 @@ const bytesMax = 1_048_576
  * @throws CardumenError `option-invalid` if a file is missing or is not text.
  */
 export function readEnvFiles(paths: readonly string[]): Record<string, string> {
-  return Object.fromEntries(paths.flatMap((path) => Object.entries(parseEnv(textOf(path)) as Record<string, string>)))
+  return Object.fromEntries(
+    paths.flatMap((path) => Object.entries(nodeUtil.parseEnv(textOf(path)) as Record<string, string>)),
+  )
 }
 
 function textOf(path: string): string {

@@ -9,6 +9,7 @@ export interface Project {
   readonly folder: string
   /** The name of this host. Undefined if the system runs on one machine. */
   readonly host: string | undefined
+  readonly packages: Packages
   /** A path or URL as a URL relative to the project. Undefined if it lies outside. */
   locationOf(pathOrUrl: string): string | undefined
   pathOf(location: string): string
@@ -17,11 +18,47 @@ export interface Project {
   versionOf(module: string): ModuleVersion
 }
 
+export const packageScheme = 'package:'
+
+export interface ModuleIdentity {
+  /** Its path in the project, or in the package of the program. Undefined for a module of an installed package. */
+  readonly location: string | undefined
+  /** Such as `package:@shop/flows/src/orders.ts`. Undefined if it is in no package that has a name. */
+  readonly name: string | undefined
+}
+
+/** Where a module was when it was last used. */
+export interface FormerModule {
+  readonly url: string
+  readonly host: string | undefined
+  readonly digest: string
+}
+
+/** The project's own package, those of its workspace, and those that are installed. */
+export interface Packages {
+  identityOf(url: string): ModuleIdentity
+  /** The inverse of `ModuleIdentity.name`. Undefined if the package is not here. */
+  urlOf(name: string): string | undefined
+  /** The one module, among these packages and `imported`, that takes the place of a module in another folder. */
+  successorOf(former: FormerModule, imported: readonly string[]): string | undefined
+}
+
+/** Whether two URLs differ at most in folders that are named after a release: a number, a date or a commit. */
+export function isSamePlace(left: string, right: string): boolean {
+  const release = /\/(?:v?\d[\d._TZ:-]*|[\da-f]{7,})(?=\/)/g
+  return left.replaceAll(release, '/0') === right.replaceAll(release, '/0')
+}
+
 export interface ModuleVersion {
   /** The digests of the module and of all files that it imports by a literal name, in the order of the imports. */
   readonly files: readonly string[]
   /** One digest of all `files`. */
   readonly digest: string
+  /**
+   * One digest of all files that this process would load, also through aliases. Unlike `digest`, it may depend on the
+   * loaders of the process. The two are equal if they cover the same files.
+   */
+  readonly loadedDigest: string
   /** Also true for a digest that an earlier release gave these files, with CRLF line ends. */
   hasDigest(digest: string): boolean
   /** The name of one of `files`, for people. */

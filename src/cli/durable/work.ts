@@ -2,6 +2,7 @@
 import type { CommandDefinition } from '../shell/command.ts'
 import { leadersCommand, locksCommand } from '../coordination/locks.ts'
 import { damagedCommand } from './damaged.ts'
+import { moveCommand } from './move.ts'
 import { objectsCommand } from './objects.ts'
 import { queuesCommand } from './queues.ts'
 import { releasesCommand } from './releases.ts'
@@ -28,6 +29,7 @@ export const workCommand: CommandDefinition = {
     locksCommand,
     leadersCommand,
     releasesCommand,
+    moveCommand,
     damagedCommand,
   ],
 }

@@ -4,9 +4,11 @@ import { existsSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { BoundedMap } from '../../base/bounded-map.ts'
-import type { ModuleVersion, Project } from '../../platform/project.ts'
+import type { ModuleVersion, Packages, Project } from '../../platform/project.ts'
 import { digestOf, FileDigests, packageFolder, realPathOf } from '../../os/workers/file-digests.ts'
 import { importedFiles, pathOfModule } from '../../os/workers/imported-files.ts'
+import { loadedFiles } from '../../os/workers/loaded-files.ts'
+import { ProjectPackages } from './packages.ts'
 
 const versionsKeptMax = 256
 
@@ -18,15 +20,17 @@ export interface VersionOnDisk extends ModuleVersion {
 export class ProjectFiles implements Project {
   readonly folder: string
   readonly host: string | undefined
+  readonly packages: Packages
   readonly #versions = new BoundedMap<string, { readonly version: ModuleVersion; readonly digests: FileDigests }>(
     versionsKeptMax,
   )
   /** Modules whose files were checked since the last microtask, so that calls made together share one check. */
   readonly #checked = new Set<string>()
 
-  constructor(folder: string, host?: string) {
+  constructor(folder: string, host?: string, mainScript?: string) {
     this.folder = folder
     this.host = host
+    this.packages = new ProjectPackages(this, mainScript)
   }
 
   locationOf(pathOrUrl: string): string | undefined {
@@ -65,6 +69,7 @@ export class ProjectFiles implements Project {
     const files = found.map(({ digest }) => digest)
     const nameOf = (path: string): string => this.#inside(path) ?? path
     const digest = digestOfAll(files)
+    let loadedDigest: string | undefined
     let earlier: readonly string[] | undefined
     const earlierDigests = (): readonly string[] =>
       (earlier ??= (['unchanged', 'crlf'] as const).map((lineEnds) =>
@@ -74,6 +79,11 @@ export class ProjectFiles implements Project {
       paths,
       files,
       digest,
+      // Only durable runs need it. From then on, `digests` also checks the further files.
+      get loadedDigest() {
+        return (loadedDigest ??=
+          start === undefined ? digest : digestOfAll(loadedFiles(start, digests).map((path) => digests.of(path))))
+      },
       // The files are read again, so an edit since then must not count.
       hasDigest: (other) => other === digest || (earlierDigests().includes(other) && !digests.isOutdated()),
       nameOf: (index) => nameOf(paths[index] ?? paths[0] ?? module),

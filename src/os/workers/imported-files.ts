@@ -19,6 +19,9 @@ export interface ImportedFile {
   readonly digest: string
 }
 
+/** Says which file stands for the file at a real path. */
+type Represent = (path: string) => string
+
 export const script = /\.[cm]?[jt]sx?$/
 /** Only at the start of a line, where they cannot be part of a quoted string or a regular expression. */
 export const comments = /^[ \t]*(?:\/\/.*|\/\*[^]*?\*\/)/gm
@@ -67,12 +70,17 @@ export function pathOfModule(module: string): string | undefined {
   return attempt(() => (isAbsolute(module) ? module : fileURLToPath(module)))
 }
 
-export function fileOf(specifier: string, folder: string, digests: FileDigests): string | undefined {
+export function fileOf(
+  specifier: string,
+  folder: string,
+  digests: FileDigests,
+  represent: Represent = representativeOf,
+): string | undefined {
   if (isBuiltin(specifier) || ownPackage.test(specifier)) return undefined
   const path = specifier.startsWith('.') ? resolve(folder, specifier.replace(/\?.*/, '')) : pathOfModule(specifier)
-  if (path !== undefined) return fileAt(path, digests)
+  if (path !== undefined) return fileAt(path, digests, represent)
   const own = nearest(folder, 'package.json', digests)
-  if (specifier.startsWith('#')) return own && entryOf(own, specifier, digests)
+  if (specifier.startsWith('#')) return own && entryOf(own, specifier, digests, represent)
   const [, name, subpath = ''] = packageSpecifier.exec(specifier) ?? []
   if (name === undefined) return undefined
   const installed = join('node_modules', name, 'package.json')
@@ -80,14 +88,15 @@ export function fileOf(specifier: string, folder: string, digests: FileDigests):
   if (manifest === undefined) return join(dirname(own ?? '/'), installed)
   const real = digests.realPathOf(manifest)
   // A package of the same workspace is linked, and is edited like the project's own files.
-  return /[\\/]node_modules[\\/]/.test(real) ? real : entryOf(real, `.${subpath}`, digests)
+  const isWhole = /[\\/]node_modules[\\/]/.test(real) && represent(join(real, '../index.js')) === real
+  return isWhole ? real : entryOf(real, `.${subpath}`, digests, represent)
 }
 
 /** Also tries the endings that `require` adds, and the compiled file for a source or the other way round. */
-function fileAt(path: string, digests: FileDigests): string {
+export function fileAt(path: string, digests: FileDigests, represent: Represent = representativeOf): string {
   const twin = path.replace(/(?<=\.[cm]?)([jt])sx?$/, (_, letter) => (letter === 'j' ? 'ts' : 'js'))
   const found = [path, twin, ...endings.map((ending) => path + ending)].find((each) => digests.of(each) !== noDigest)
-  return found === undefined ? path : representativeOf(digests.realPathOf(found))
+  return found === undefined ? path : represent(digests.realPathOf(found))
 }
 
 export function nearest(from: string, name: string, digests: FileDigests): string | undefined {
@@ -98,15 +107,16 @@ export function nearest(from: string, name: string, digests: FileDigests): strin
 }
 
 /** @param name - a key of `imports` or `exports`, such as `#config`, `.` or `./rates`. */
-function entryOf(manifest: string, name: string, digests: FileDigests): string | undefined {
+function entryOf(manifest: string, name: string, digests: FileDigests, represent: Represent): string | undefined {
   const { imports: aliases, exports, main } = manifestOf(manifest)
   const folder = dirname(manifest)
   const table = name.startsWith('#') ? (aliases ?? {}) : exports
-  if (table === undefined) return fileAt(join(folder, name === '.' && typeof main === 'string' ? main : name), digests)
+  if (table === undefined)
+    return fileAt(join(folder, name === '.' && typeof main === 'string' ? main : name), digests, represent)
   const target = targetOf(table, name)
   return target === undefined || target.startsWith('#') || (table === exports && !target.startsWith('.'))
     ? undefined
-    : fileOf(target, folder, digests)
+    : fileOf(target, folder, digests, represent)
 }
 
 function targetOf(table: unknown, name: string): string | undefined {
@@ -123,10 +133,10 @@ function targetOf(table: unknown, name: string): string | undefined {
   return undefined
 }
 
-function manifestOf(path: string): Readonly<Record<string, unknown>> {
+export function manifestOf(path: string): Readonly<Record<string, unknown>> {
   return Object(attempt(() => JSON.parse(textOf(path)) as unknown)) as Record<string, unknown>
 }
 
-function textOf(path: string): string {
+export function textOf(path: string): string {
   return attempt(() => readFileSync(path, 'utf8')) ?? ''
 }

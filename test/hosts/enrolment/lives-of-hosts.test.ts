@@ -1,6 +1,6 @@
 /** Hosts that are lost, expelled, paused or leave, and an etcd that is away or changes. */
 import assert from 'node:assert/strict'
-import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { describe, test } from 'node:test'
 import { defineService, join } from '../../../src/cardumen.ts'
 import { EtcdClient } from '../../../src/engines/etcd/client.ts'
@@ -148,18 +148,23 @@ describe('hosts', slowWithEtcd, () => {
     assert.equal(await a.pidOf('a.m1'), a.daemons()['a.m1'])
   })
 
-  test('host serve restarts a member that dies, and ends all of them on SIGTERM', async () => {
+  test('host serve restarts a member that dies, with its environment, and ends all of them on SIGTERM', async () => {
     await using machines = new Machines()
     const a = await machines.init()
     await assertFails(a.run(['host', 'serve']), /already up/)
     await a.output(['down'])
     await using system = await join({ home: a.home })
-    const service = a.start(['host', 'serve', '--members', '1'])
+    const [envFile, preload] = [`${a.home}/shop.env`, `${a.home}/preload.mjs`]
+    writeFileSync(envFile, 'SHOP_KEY=given')
+    writeFileSync(preload, 'console.log(`preloaded in ${process.pid}: ${process.env.SHOP_KEY}`)')
+    const service = a.start(['host', 'serve', '--members', '1', '--env-file', envFile, '--import', preload])
     const end = ended(service)
     await until(() => pidOf(system, 'a.m1') !== undefined, 'the daemon has joined')
+    rmSync(envFile)
     const first = pidOf(system, 'a.m1')
     await a.output(['kill', 'a.m1', '--member', '--signal', 'KILL'])
     await until(() => (pidOf(system, 'a.m1') ?? first) !== first, 'another has joined')
+    assert(a.log('a.m1').includes(`preloaded in ${pidOf(system, 'a.m1')}: given`))
     service.kill('SIGTERM')
     const { code, stdout, stderr } = await end
     assert.equal(code, 0, stderr)

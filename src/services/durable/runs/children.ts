@@ -44,6 +44,7 @@ import {
 } from './rows.ts'
 import { asideMarkOf } from './index-repair.ts'
 import { isOver, vacate } from './key-reuse.ts'
+import { underNameOf } from './module-moves.ts'
 import type { Starts } from './starts.ts'
 
 export interface RunStores {
@@ -82,7 +83,10 @@ export async function startOfChild(
     await vacate(stores, child, atMs)
     return startOf(key, firstRow(spec))
   }
-  if (!isSameCall(child.row, spec) || (child.row.parent ?? link).key !== parent.key) {
+  if (
+    !isSameCall(child.row, await underNameOf(stores.engine, child.row, spec)) ||
+    (child.row.parent ?? link).key !== parent.key
+  ) {
     const message = `The run "${parent.key}" cannot start "${key}": a run with another function, input or parent has that key. Give the step another name.`
     const error = new CardumenError('option-invalid', message)
     if (!link.awaits) throw error

@@ -40,6 +40,7 @@ export { afterFailure, arrivalOf, awaitsAny, type Outcome, type Suspension } fro
 export { stepsOfJournal } from './step-pages.ts'
 export { removeDamagedRow, type UnreadableRow, unreadableRows } from './damaged-rows.ts'
 export { type VersionInUse, versionsInUse } from './release-listing.ts'
+export { forgetMove, knownModules, moveRuns, readMoves, recordMove, runsOfModule } from './module-moves.ts'
 export { holdupBy } from './stuck-children.ts'
 
 const runsPerPage = 128

@@ -174,7 +174,9 @@ export class Runners {
     // This looks like a rollback, but the watch may only be late.
     if (candidates.length > 0 && candidates.every(({ rank }) => rank < seenRank))
       candidates = this.candidatesOf(module, job?.queue, await this.read())
-    return routeAmong(candidates, row, seenRank)
+    // The code of a module's later name has no place in this module's order.
+    const liveRanks = candidates.flatMap(({ version, rank }) => (version === seen ? rank : []))
+    return routeAmong(candidates, row, seenRank || Math.max(0, ...liveRanks))
   }
 
   /** The runners as the engine has them now. */

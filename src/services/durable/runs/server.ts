@@ -15,13 +15,16 @@ import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Served } from '../../../kernel/serving.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { Cancel } from '../../../platform/clock.ts'
+import { workNameOf } from '../../../platform/work-targets.ts'
 import { request } from '../../../store/request.ts'
 import { encodeRow } from '../../../store/rows.ts'
 import type { Contents } from '../../contents/client.ts'
 import { runName, type Threads } from '../../compute/interface.ts'
 import { Dispatcher, dispatcherAmong } from './dispatcher.ts'
 import { durableFeature, Runner, modulePrefix } from './interface.ts'
+import { FormerNames } from './former-names.ts'
 import { JobBatches } from './job-batch.ts'
+import type { Moves } from './module-moves.ts'
 import { OwnCode, type ChosenCode } from './own-code.ts'
 import type { Code, LocalWork, RunContext } from './owned-run.ts'
 import { retryInBackground } from '../../../store/retry.ts'
@@ -71,6 +74,7 @@ export class DurableServer {
   readonly #modules = new Set<string>()
   #chosen: ReadonlyMap<string, ChosenCode> = new Map()
   readonly #ownCode: OwnCode
+  readonly #formerNames: FormerNames
   /** By module, the digest of the files from which this member has last started a run. */
   readonly #starting = new Map<string, string>()
   #published: string | undefined
@@ -90,6 +94,7 @@ export class DurableServer {
     this.#options = options
     const { versions, runners } = options
     this.#ownCode = new OwnCode({ member, versions, runners, reviewAfter: (delayMs) => this.#reviewAfter(delayMs) })
+    this.#formerNames = new FormerNames(member, versions, () => this.#review())
     this.#context = {
       member,
       runners,
@@ -101,9 +106,9 @@ export class DurableServer {
       trials: { current: undefined },
       execute: (run, events) =>
         (run.terms === undefined ? this.#works.get(run.moduleUrl) : this.#threads)?.execute(run, events),
-      codeOf: (module) => this.#codeOf(module),
+      codeOf: (module) => this.#codeOf(this.#formerNames.currentOf(module)),
       onLoadFailed: (module, code) => {
-        this.#ownCode.onLoadFailed(module, code)
+        this.#ownCode.onLoadFailed(this.#formerNames.currentOf(module), code)
         return this.#reviewed()
       },
       memory: new RunnerMemory(),
@@ -177,7 +182,12 @@ export class DurableServer {
     this.#nextReview?.cancel()
     this.#dispatcher?.close()
     this.#table.close()
-    await Promise.all([this.#moduleRows?.close(), this.#bells?.close(), this.#batches.close()])
+    await Promise.all([
+      this.#moduleRows?.close(),
+      this.#bells?.close(),
+      this.#batches.close(),
+      this.#formerNames.close(),
+    ])
   }
 
   /** Brings this member's row up to date, after any review that is under way. A spurious call is harmless. */
@@ -214,17 +224,23 @@ export class DurableServer {
   async #publish(): Promise<void> {
     const { engine, address, ownership } = this.#member
     const offersThreads = this.#offered.size > 0
-    const owned = this.#isLeaving ? new Map<string, ChosenCode>() : await this.#modulesHere(offersThreads)
+    const moves = await this.#formerNames.moves()
+    const owned = this.#isLeaving ? new Map<string, ChosenCode>() : await this.#modulesHere(offersThreads, moves)
     const works = this.#isLeaving ? [] : [...this.#works.values()]
     if (owned.size + works.length === 0 && !offersThreads && this.#served === undefined) return
     const code = new Map([...owned].map(([module, { live }]) => [module, live]))
     for (const work of works) code.set(work.url, await this.#ownCode.workOf(work))
     this.#served ??= await this.#serve()
+    this.#formerNames.addTo(code, moves)
+    const limits = [...code.keys()].flatMap((module) => {
+      const work = works.find(({ url }) => url === this.#formerNames.currentOf(module))
+      return work === undefined ? [] : [[module, work.limits] as const]
+    })
     const offer = {
       modules: [...code].flatMap(([module, { isStandby }]) => (isStandby === true ? [] : module)),
       code: Object.fromEntries(code),
       offersThreads,
-      ...(works.length > 0 && { limits: Object.fromEntries(works.map(({ url, limits }) => [url, limits])) }),
+      ...(works.length > 0 && { limits: Object.fromEntries(limits) }),
     }
     const text = JSON.stringify(offer)
     if (text !== this.#published) {
@@ -239,7 +255,7 @@ export class DurableServer {
     this.#chosen = owned
   }
 
-  async #modulesHere(offersThreads: boolean): Promise<Map<string, ChosenCode>> {
+  async #modulesHere(offersThreads: boolean, moves: Moves): Promise<Map<string, ChosenCode>> {
     const { versions, runners, warnings, isConfined } = this.#options
     const role = offersThreads ? 'offers' : this.#member.servers(runName).length > 0 ? 'stands by' : 'alone'
     const owned = new Map<string, ChosenCode>()
@@ -248,17 +264,20 @@ export class DurableServer {
       this.#modules.add(module)
       this.#review()
     })
-    const imported = new Map(
-      [...this.#importedUrls].flatMap(([url, isOwn]) =>
-        isOwn || !offersThreads ? [[versions.idOf(url), url] as const] : [],
-      ),
-    )
-    for (const module of [...this.#modules].filter((each) => offersThreads || imported.has(each))) {
+    const imported = new Map<string, string>()
+    for (const [url, isOwn] of this.#importedUrls)
+      if (isOwn || !offersThreads) imported.set(await versions.idOf(url), url)
+    const others = [...this.#modules].filter((module) => !imported.has(module))
+    if (!isConfined) await this.#formerNames.takeOver(others, [...imported.values()])
+    const targets = [...moves.values()].filter((module) => workNameOf(module) === undefined)
+    for (const module of [...new Set([...this.#modules, ...targets])].filter(
+      (each) => offersThreads || imported.has(each),
+    )) {
       await runners.start()
       const choose = (): Promise<ChosenCode | undefined> => this.#ownCode.moduleOf(module, imported.get(module), role)
       const chosen = await this.#retryInBackground(choose).catch(ignoreCardumenError)
       if (chosen !== undefined) owned.set(module, chosen)
-      else {
+      else if (!moves.has(module)) {
         warnings?.onMissing(module)
         this.#reviewAfter(filesPollMs)
       }

@@ -18,6 +18,7 @@ import {
   sentPrefixOf,
   storeMessage,
 } from './messages.ts'
+import { underNameOf } from './module-moves.ts'
 import { hasEnded, readRun, runIdOf, runKeyOf, type StoredRun } from './rows.ts'
 import type { PlannedStart, Started, Starts } from './starts.ts'
 
@@ -51,12 +52,12 @@ export async function startWithMessage(
       await vacate({ engine, contents }, run, clock.wallMs())
       continue
     }
-    const admit = ({ row }: StoredRun): Promise<RunChange | Error> => {
-      if (runIdOf(row) !== found.runId)
-        return Promise.resolve(new CardumenError('run-unknown', 'The run was replaced.'))
-      if (row.module === template.module && row.functionName === template.functionName) return Promise.resolve(noChange)
+    const admit = async ({ row }: StoredRun): Promise<RunChange | Error> => {
+      if (runIdOf(row) !== found.runId) return new CardumenError('run-unknown', 'The run was replaced.')
+      const { module, functionName } = await underNameOf(engine, row, template)
+      if (row.module === module && row.functionName === functionName) return noChange
       const text = `The key ${JSON.stringify(key)} belongs to a run of ${row.functionName} in ${row.module}.`
-      return Promise.resolve(new CardumenError('run-exists', text))
+      return new CardumenError('run-exists', text)
     }
     try {
       await storeMessage(parts, key, message, progress, admit)

@@ -20,6 +20,7 @@ import { firstRow, isSameCall, noChange, type RunChange, startOf } from './chang
 import { refuseCopiedModule } from './copied-modules.ts'
 import { checkText, encodeAs } from '../../../store/request.ts'
 import { isOver, isPending, replaceablesOf, replacementOf, vacate } from './key-reuse.ts'
+import { movesFeature, underNameOf } from './module-moves.ts'
 import { deadlinePrefix, readRun, runIdOf, runKeyOf, type RunSpec, type StoredRun } from './rows.ts'
 import type { QueueTarget, Replaceable, RunCallOptions, StartOptions } from '../types.ts'
 import type { Versions } from './versions.ts'
@@ -94,6 +95,8 @@ export interface StartParts {
 }
 
 export class Starts {
+  /** Whether any module of this system has ever moved. */
+  hasMoves = false
   readonly #parts: StartParts
   #keysDrawn = 0
   #jobsAdded = 0
@@ -101,6 +104,7 @@ export class Starts {
 
   constructor(parts: StartParts) {
     this.#parts = parts
+    parts.member.onceInUse(movesFeature, () => (this.hasMoves = true))
   }
 
   /**
@@ -154,7 +158,7 @@ export class Starts {
     const { versions, queueIdOf } = this.#parts
     const queueId = job === undefined ? '' : await queueIdOf(job.queue, { signal, timeoutMs })
     refuseCopiedModule(url)
-    const module = versions.idOf(url)
+    const module = await versions.idOf(url)
     if (workNameOf(module) === undefined) {
       await versions.announce(module, url)
       await this.#parts.beforeStart(module, url)
@@ -222,7 +226,7 @@ export class Starts {
     }
     if (replace?.includes('pending') === true && (await isPending(engine, existing)))
       return { change: replacementOf(existing, spec, clock.wallMs()) }
-    checkSameCall(row, spec, key)
+    checkSameCall(row, await underNameOf(engine, row, spec), key)
     return { isNew: false, runId: runIdOf(row) }
   }
 

@@ -124,6 +124,9 @@ export class StuckWarnings {
         ? 'Import the module with system.import, or start "cardumen up" in a project that has it.'
         : 'Serve it in some process, with system.serve.'
     if (this.#parts.member.endError === undefined)
-      this.warnOnce(module, `Runs of ${module} wait, because no live member can take them. ${advice}`)
+      this.warnOnce(
+        module,
+        `Runs of ${module} wait, because no live member can take them. ${advice} If it was renamed, use "cardumen work move".`,
+      )
   }
 }

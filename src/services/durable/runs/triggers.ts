@@ -17,6 +17,7 @@ import type { StartOptions } from '../types.ts'
 import { delayedState, firstRow, type RunChange, startOf, together, updateOf } from './changes.ts'
 import { isPending } from './key-reuse.ts'
 import type { MessageParts } from './messages.ts'
+import { namesOf, readMoves } from './module-moves.ts'
 import { readRun, runKeyOf, type RunSpec, scoped, type StoredRun, unlessUnreadable } from './rows.ts'
 import type { PlannedStart, Starts } from './starts.ts'
 
@@ -67,9 +68,17 @@ export async function startTriggered(
   progress: WriteGuard,
 ): Promise<string> {
   const template = await starts.templateOf(plan)
-  const rowKey = scoped(scoped('durable/trigger/', template.module), template.functionName) + trigger.key
+  const modules = starts.hasMoves ? namesOf(await readMoves(engine), template.module) : [template.module]
+  const rowKeys = modules.map(
+    (module) => scoped(scoped('durable/trigger/', module), template.functionName) + trigger.key,
+  )
   for (;;) {
-    const entry = await engine.get(rowKey)
+    // The row stays under the name that the module had when the row was created.
+    const entries = await Promise.all(rowKeys.map((key) => engine.get(key)))
+    const [entry] = entries
+      .filter((each) => each !== undefined)
+      .toSorted((left, right) => right.revision - left.revision)
+    const rowKey = entry?.key ?? (rowKeys[0] as string)
     const last = entry && triggerRowOf(entry)
     if (last?.start === plan.key) return last.run
     if (progress.mayHaveWritten && (await engine.get(runKeyOf(plan.key))) !== undefined) return plan.key

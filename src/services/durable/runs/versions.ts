@@ -2,7 +2,7 @@
  * Finds the files of a module on this host, and keeps the module's row: which files a program has last started it from.
  * Members that offer threads load it from there (`own-code.ts`). A work has no such row.
  *
- * A module is identified by its path in the project, which stays the same on every host and in every release folder.
+ * The identifier of a module stays the same on every host and in every release folder (`module-identities.ts`).
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
@@ -11,11 +11,13 @@ import { attempt } from '../../../base/thrown.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../platform/engine.ts'
-import { noDigest, type Project } from '../../../platform/project.ts'
+import { noDigest, packageScheme, type Project } from '../../../platform/project.ts'
 import { workNameOf } from '../../../platform/work-targets.ts'
 import { ExpectedVersion } from '../../compute/client.ts'
 import { durableFeature, modulePrefix } from './interface.ts'
+import { ModuleIdentities } from './module-identities.ts'
 import { ReleaseOrder, versionOf } from './release-order.ts'
+import { unlessUnreadable } from './rows.ts'
 
 const format = 1
 const idCharactersMax = 1_000
@@ -29,6 +31,8 @@ interface ModuleRow {
   /** Empty in a simulation, where modules are not files. */
   readonly digest: string
   readonly release?: string | undefined
+  /** Its name by its package. Earlier releases leave it out. */
+  readonly name?: string | undefined
 }
 
 export type LastStart = ModuleRow & { readonly revision: number }
@@ -48,8 +52,7 @@ export class Versions {
   /** Reads that have not been sent yet, so that calls made together share one. */
   readonly #reads = new Map<string, Promise<LastStart | undefined>>()
   readonly #writes = new Map<string, Promise<unknown>>()
-  readonly #ids = new BoundedMap<string, string>(modulesKeptMax)
-  readonly #ownUrls = new BoundedMap<string, string>(modulesKeptMax)
+  readonly #identities: ModuleIdentities | undefined
   readonly #expected = new BoundedMap<string, ExpectedVersion>(modulesKeptMax)
 
   constructor(member: Member, project: Project | undefined, release: string | undefined) {
@@ -57,15 +60,26 @@ export class Versions {
     this.order = new ReleaseOrder(member)
     this.#engine = member.engine
     this.#project = project
+    this.#identities =
+      project && new ModuleIdentities(member.engine, project, (id) => this.lastStart(id).catch(unlessUnreadable))
   }
 
   get host(): string | undefined {
     return this.#project?.host
   }
 
-  idOf(url: string): string {
-    if (workNameOf(url) !== undefined) return url
-    return remembered(this.#ids, url, () => this.#project?.locationOf(url) ?? url)
+  /**
+   * @param mayWrite - false for a tool that only looks.
+   * @throws CardumenError what the engine throws.
+   */
+  idOf(url: string, mayWrite = true): string | Promise<string> {
+    if (this.#identities === undefined || workNameOf(url) !== undefined) return url
+    return mayWrite ? this.#identities.idOf(url) : this.#identities.find(url, false)
+  }
+
+  /** See `ModuleIdentities.successorOf`. */
+  async successorOf(id: string, importedUrls: readonly string[]): Promise<string | undefined> {
+    return await this.#identities?.successorOf(id, importedUrls)
   }
 
   /**
@@ -82,9 +96,10 @@ export class Versions {
     await this.order.add(id, versionOf(digest, release), release)
     const row = await this.lastStart(id)
     const isSame = row !== undefined && row.release === release && this.#hasDigest(url, row.digest)
-    if (isSame && (row.url === url || row.host !== host)) return
+    const name = this.#identities?.nameOf(id)
+    if (isSame && row.name === name && (row.url === url || row.host !== host)) return
     const version = `${digest} ${url} ${id}`
-    const value = encode({ format, url, host, digest: isSame ? row.digest : digest, release } satisfies ModuleRow)
+    const value = encode({ format, url, host, digest: isSame ? row.digest : digest, release, name } satisfies ModuleRow)
     const written =
       this.#writes.get(version) ??
       this.#engine
@@ -126,20 +141,20 @@ export class Versions {
 
   /** Where the module may be on this host: where it was started from, or in this member's own project. */
   #urlsOf(id: string, row: Pick<ModuleRow, 'url' | 'host'> | undefined): readonly string[] {
-    const project = this.#project
-    if (project === undefined || !id.startsWith('./')) return [id]
-    const own = remembered(this.#ownUrls, id, () => project.urlOf(id))
-    return row !== undefined && row.host === project.host ? [row.url, own] : [own]
+    if (this.#identities === undefined || !(id.startsWith('./') || id.startsWith(packageScheme))) return [id]
+    const started = row !== undefined && row.host === this.host ? row.url : undefined
+    return [started, this.#identities.urlOf(id)].filter((url) => url !== undefined)
   }
 
   /** Undefined if the module does not exist. */
   #digestOf(url: string): string | undefined {
     const version = this.#project?.versionOf(url)
-    return version?.files[0] === noDigest ? undefined : (version?.digest ?? '')
+    return version?.files[0] === noDigest ? undefined : (version?.loadedDigest ?? '')
   }
 
   #hasDigest(url: string, digest: string): boolean {
-    return this.#digestOf(url) !== undefined && (this.#project?.versionOf(url).hasDigest(digest) ?? digest === '')
+    const own = this.#digestOf(url)
+    return own === digest || (own !== undefined && this.#project?.versionOf(url).hasDigest(digest) === true)
   }
 
   /** @throws CardumenError `state-newer`, and what the engine throws. */
@@ -152,8 +167,10 @@ export class Versions {
         const row = entry && attempt(() => decode(entry.value) as ModuleRow | undefined)
         // The next start or retry writes a damaged row again.
         if (entry === undefined || typeof row?.format !== 'number') return undefined
-        if (row.format === format) return { ...row, revision: entry.revision }
-        throw new CardumenError('state-newer', `The runs of ${id} were started by a newer version of cardumen.`)
+        if (row.format !== format)
+          throw new CardumenError('state-newer', `The runs of ${id} were started by a newer version of cardumen.`)
+        if (typeof row.name === 'string') this.#identities?.onNamed(id, row.name)
+        return { ...row, revision: entry.revision }
       })
     this.#reads.set(id, read)
     return read
