@@ -4,13 +4,15 @@
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
+import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { json, text } from 'node:stream/consumers'
 import { describe, it } from 'node:test'
 import { assertUsable, launchBrowser, newPage, withBrowser } from '../console/fixtures/browser.ts'
 import { slow } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
 import { until } from '../support/until.ts'
-import { InstalledApp, mockServer, send, textAt } from './fixtures/installed-app.ts'
+import { type AppProcess, Balancer, InstalledApp, mockServer, send, textAt } from './fixtures/installed-app.ts'
 
 describe('the example applications', { ...slow, concurrency: true }, () => {
   it('Next.js builds, passes its Vitest tests, and continues an order after kill -9', async (test) => {
@@ -130,6 +132,58 @@ describe('the example applications', { ...slow, concurrency: true }, () => {
         await page.getByText(outcome).waitFor()
         if (isVerified) await assertUsable(page)
       }
+    })
+
+    await test.test('is deployed ten times under load, and no request fails', async () => {
+      const variables = { VERIFIER_URL, CARDUMEN_HOME: join(app.folder, 'deployed') }
+      const balancer = new Balancer()
+      const deploy = async (number: number, steps: number): Promise<AppProcess> => {
+        const folder = join(app.folder, 'releases', String(number))
+        for (const name of ['main.ts', 'app.ts', 'page.html', 'package.json'])
+          cpSync(join(app.folder, name), join(folder, name))
+        const added = Array.from({ length: steps }, (_, index) => `await step('added ${index}', () => ${index})\n`)
+        const text = readFileSync(join(app.folder, 'onboarding.ts'), 'utf8')
+        writeFileSync(join(folder, 'onboarding.ts'), text.replace("emit('asked')", `${added.join('')}$&`))
+        const started = app.start([join(folder, 'main.ts')], { ...variables, CARDUMEN_RELEASE: String(number) })
+        balancer.add(await started.url())
+        return started
+      }
+      let live = [await deploy(0, 0), await deploy(0, 0)]
+      let [isLoading, users] = [true, 0]
+      const client = async (tenant: string): Promise<void> => {
+        for (let count = 1; isLoading; count++, users++) {
+          const [id, email] = [randomUUID(), `${tenant}.${count}@example.com`]
+          assert.equal((await balancer.use((at) => send('PUT', `${at}/signups/${id}`, { tenant, email })))[0], 202)
+          await until(() => hooks.has(email))
+          assert.equal((await balancer.use((at) => send('POST', at + hooks.get(email), { isVerified: true })))[0], 200)
+          assert.equal((await balancer.use((at) => send('PUT', `${at}/signups/${id}`, { tenant, email })))[0], 202)
+          assert.match(await balancer.use((at) => textAt(`${at}/tenants/${tenant}`)), /^\{"users":\d+\}$/)
+        }
+      }
+      const tenants = ['a', 'b', 'c', 'd']
+      const deployAll = async (): Promise<void> => {
+        // The sixth deployment rolls back to release 4.
+        for (const number of [1, 2, 3, 4, 5, 4, 6, 7, 8, 9]) {
+          const [before, next] = [users, [] as AppProcess[]]
+          for (const old of live) {
+            next.push(await deploy(number, Math.floor(number / 2)))
+            await balancer.remove(await old.url())
+            assert.equal(await old.kill('SIGTERM'), 0)
+            assert.equal(old.output, `Listening on ${await old.url()}\n`)
+          }
+          live = next
+          await until(() => users > before)
+        }
+      }
+      await Promise.all([deployAll().finally(() => (isLoading = false)), ...tenants.map(client)])
+      await eventually(async () => {
+        const texts = await Promise.all(tenants.map((each) => balancer.use((at) => textAt(`${at}/tenants/${each}`))))
+        assert.equal(
+          texts.reduce((sum, each) => sum + (JSON.parse(each) as { users: number }).users, 0),
+          users,
+        )
+      })
+      test.diagnostic(`${users} sign-ups`)
     })
 
     await test.test('exits, and says why, when it was stopped for longer than its lease', async () => {
