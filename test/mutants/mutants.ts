@@ -3,6 +3,7 @@
  */
 import { capabilityMutants } from './capability-mutants.ts'
 import { controlMutants } from './control-mutants.ts'
+import { deploymentMutants } from './deployment-mutants.ts'
 import { directoryMutants } from './directory-mutants.ts'
 import { durableMutants } from './durable-mutants.ts'
 import { eventMutants } from './event-mutants.ts'
@@ -33,6 +34,7 @@ export const mutants: readonly Mutant[] = [
   ...standstillMutants,
   ...controlMutants,
   ...neighbourMutants,
+  ...deploymentMutants,
   ...eventMutants,
   ...scheduleMutants,
   ...leaderMutants,

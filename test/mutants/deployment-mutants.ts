@@ -1,0 +1,21 @@
+/** Planted bugs in the choice of the code that gets a run. */
+import type { Mutant } from './mutant.ts'
+
+const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
+  {
+    name: 'deployments-oldest-first',
+    breaks: 'Runs go to the oldest live release.',
+    file: 'src/services/durable/runs/routing.ts',
+    find: 'Math.max(...loading',
+    replace: 'Math.min(...loading',
+  },
+  {
+    name: 'deployments-misfit-stays',
+    breaks: 'A run that did not fit stays stopped when fitting code is deployed.',
+    file: 'src/services/durable/runs/misfits.ts',
+    find: '(await this.#runners.routeOf(run.row)).mayFit',
+    replace: 'false',
+  },
+]
+
+export const deploymentMutants: readonly Mutant[] = bugs.map((bug) => ({ ...bug, scenarios: ['deployments'] }))
