@@ -108,6 +108,7 @@ export {
   type MemberSettings,
   type KeepOptions,
   type ServiceDescription,
+  type ServiceWaitOptions,
   type ServiceRequestOptions,
   type Services,
   type ServiceSettings,

@@ -125,8 +125,8 @@ export const errorCodes = {
   'program-failed': 'The program was ended by a signal, or exited with a code other than 0.',
   'home-lost': 'The process that owned this shared object has died, and the object with it.',
   // Kept services
-  'service-failed': 'The service has failed too often in a row, and is no longer started.',
-  'upgrade-failed': 'The new version did not take over; the old one goes on.',
+  'service-failed': 'The service has failed too often in a row. If it has reached its limit, it is no longer started.',
+  'upgrade-failed': 'The new version did not take over, or was rolled back; the old one goes on.',
   // Simulation
   'history-invalid': 'A recorded history is malformed: its lines, their order or their operations are wrong.',
   'simulation-failed': 'A claim about a simulated run is broken; the message says which, and how to repeat the run.',

@@ -14,8 +14,11 @@ export interface LazyBundleFiles {
 }
 
 export interface BundleFiles {
-  /** @param module - a URL or an absolute path. */
-  pack(module: string): Promise<PackedModule>
+  /**
+   * @param module - a URL or an absolute path.
+   * @param preloads - modules that its program loads first, as for `node --import`.
+   */
+  pack(module: string, preloads?: readonly string[]): Promise<PackedModule>
   /**
    * Unpacks a bundle, unless this host has it intact. It stays on disk until the result is closed.
    * @param fetch - returns the archive.

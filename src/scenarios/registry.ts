@@ -16,6 +16,7 @@ import { firstCallsScenario } from './kernel/first-calls.ts'
 import { forgeriesScenario } from './kernel/forgeries.ts'
 import { groupsScenario } from './coordination/groups.ts'
 import { hostsScenario } from './kernel/hosts.ts'
+import { keptServicesScenario } from './compute/kept-services.ts'
 import { leadersScenario } from './coordination/leaders.ts'
 import { leaseLockScenario } from './coordination/lease-lock.ts'
 import { locateScenario } from './protocols/locate.ts'
@@ -54,6 +55,7 @@ export const productScenarios: readonly Scenario[] = [
   locksScenario(),
   leaseLockScenario(),
   runScenario(),
+  keptServicesScenario(),
   objectsScenario('objects'),
   objectsScenario('transactions'),
   durableScenario(),

@@ -212,7 +212,7 @@ export class System implements AsyncDisposable {
       const objects = await (isWork(service)
         ? this.#wiring.serveWork(service, handlers)
         : this.#wiring.objects.serve(service, handlers as object, options))
-      if (this.#machine.copy !== undefined) await this.services.reportReady()
+      if (this.#machine.copy !== undefined) await this.#wiring.kept.reportReady(isWork(service) ? undefined : service)
       return objects
     }
     warnOfUnknownOptions('serve', options as ServeOptions, serveOptionNames)
@@ -230,7 +230,7 @@ export class System implements AsyncDisposable {
       options,
     )
     if (this.#machine.copy !== undefined)
-      await this.#wiring.kept.reportReady(served.capabilityFor(0, options?.nameRights))
+      await this.#wiring.kept.reportReady(service, served.capabilityFor(0, options?.nameRights))
     return served
   }
 

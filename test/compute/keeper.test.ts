@@ -110,6 +110,10 @@ describe('kept services', () => {
       { env: { A: 1 } },
       { args: ['x'.repeat(40_000)] },
       { readyTimeoutMs: Number.NaN },
+      { probationMs: -1 },
+      { unsetEnv: ['A=1'] },
+      { allowRemoval: 'work' },
+      { import: './setup.js' },
     ]
     for (const options of bad)
       await assert.rejects(system.keep('/s/bad', one, options as KeepOptions), { code: 'option-invalid' })
@@ -163,6 +167,7 @@ describe('kept services', () => {
       () => guest.keep('/s/new', two),
       () => services.upgrade('/s/guarded', two),
       () => services.restart('/s/guarded'),
+      () => services.rollback('/s/guarded'),
       () => services.remove('/s/guarded'),
       () => services.output('/s/guarded'),
       () => guest.open(Worker, '/s/guarded').change(),
@@ -240,13 +245,13 @@ describe('kept services', () => {
       async () => {
         const old = pidsOf(await keep('/s/busy', one, { copies }))
         const labels = await underLoad(system, '/s/busy', async () => {
-          assert.match(await output('upgrade', '/s/busy', two), /version 2 is running/)
+          assert.match(await output('upgrade', '/s/busy', two, '--probation', '0'), /version 2 is running/)
           assert.deepEqual(old.filter(isAlive), [])
           assert.match(await output('service', 'restart', '/s/busy'), /version 3 is running/)
         })
         assert.deepEqual(labels, ['one', 'two'])
         assert.equal((await system.services.describe('/s/busy')).copiesReady, copies)
-        assert.equal((await system.internals.member.engine.list(holderPrefix)).entries.length, 1)
+        assert.equal((await system.internals.member.engine.list(holderPrefix)).entries.length, 2)
       },
     )
 
@@ -277,6 +282,57 @@ describe('kept services', () => {
       'declared',
       'rolled-back',
     ])
+  })
+
+  test('a version that crashes on probation or drops an operation is rolled back, and says why', slow, async () => {
+    await keep('/s/tried', one, { probationMs: 600_000 })
+    write('crashing.js', programText('crashing').replace('change: () => {}', 'change: () => process.exit(7)'))
+    const refused = sandbox.shell('cardumen upgrade /s/tried crashing.js')
+    await running(system, '/s/tried', ({ version }) => version === 2)
+    assert.match(await output('service', 'ls'), /running, on probation for \d+ s/)
+    await assert.rejects(system.open(Worker, '/s/tried').change())
+    assert.match((await refused).stderr.replaceAll(/\s+/g, ' '), /version 2 was rolled back.*exited with code 7/)
+    assert.equal(await labelAt('/s/tried'), 'one')
+    assert.match(await refusal('service', 'rollback', '/s/tried'), /no previous version.*version 2 was rolled back/)
+    const narrow = write('narrow.js', programText('narrow').replace(", change: { right: 'modify' }", ''))
+    assert.match(await refusal('upgrade', '/s/tried', narrow), /serves worker without change/)
+    assert.match(await output('upgrade', '/s/tried', narrow, '--allow-removal', 'change', '--detach'), /on probation/)
+    const labels = await underLoad(system, '/s/tried', () => output('service', 'rollback', '/s/tried'))
+    assert.deepEqual(labels, ['narrow', 'one'])
+  })
+
+  test('variables and preloaded modules are stored, outlast an upgrade, and return with a rollback', slow, async () => {
+    const label = `' + [process.env.A, process.env.B, process.env.C, globalThis.loaded] + '`
+    const file = write('shows.js', programText('shows').replace("label: 'shows'", `label: '${label}'`))
+    write('service.env', 'A=secret\nB=file\nC=file')
+    write('setup.js', `globalThis.loaded = 'first'`)
+    const settings = {
+      envFile: 'service.env',
+      env: { B: 'given' },
+      import: './setup.js',
+      probationMs: 0,
+      ...longTimeout,
+    }
+    write(
+      'env.config.js',
+      `export default ${JSON.stringify({ services: { '/s/env': { module: file, ...settings } } })}`,
+    )
+    await output('service', 'apply', 'env.config.js')
+    assert.equal(await labelAt('/s/env'), 'secret,given,file,first')
+    write('setup.js', `globalThis.loaded = 'second'`)
+    write('more.env', 'B=more')
+    assert.doesNotMatch(
+      await output('upgrade', '/s/env', file, '--env-file', 'more.env', '--unset-env', 'C', '--json'),
+      /secret/,
+    )
+    assert.equal(await labelAt('/s/env'), 'secret,more,,second')
+    await system.services.rollback('/s/env')
+    assert.equal(await labelAt('/s/env'), 'secret,given,file,first')
+  })
+
+  test('a wait for a service that keeps failing ends, while its restarts go on', slow, async () => {
+    assert.match(await refusal('service', 'add', '/s/down', write('down.js', 'process.exit(3)')), /restarts go on/)
+    assert.equal((await system.services.describe('/s/down')).state, 'starting')
   })
 
   test(

@@ -10,6 +10,7 @@ import { eventMutants } from './event-mutants.ts'
 import { fileMutants } from './file-mutants.ts'
 import { groupMutants } from './group-mutants.ts'
 import { hostMutants } from './host-mutants.ts'
+import { keeperMutants } from './keeper-mutants.ts'
 import { kernelMutants } from './kernel-mutants.ts'
 import { leaderMutants } from './leader-mutants.ts'
 import { lockMutants } from './lock-mutants.ts'
@@ -44,4 +45,5 @@ export const mutants: readonly Mutant[] = [
   ...topicMutants,
   ...groupMutants,
   ...hostMutants,
+  ...keeperMutants,
 ]

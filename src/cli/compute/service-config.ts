@@ -4,8 +4,11 @@ import { dirname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { usageError } from '../../admin/errors.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { listOfNames } from '../../node/daemons/member-environment.ts'
+import { readEnvFiles } from '../../os/env-files.ts'
+import { resolveImport } from '../../os/node-arguments.ts'
 import { checkSettings, circleThrough, dependencyCircle } from '../../services/compute/keeper/client.ts'
-import type { Config, ServiceSettings } from '../../services/compute/keeper/interface.ts'
+import type { Config, MemberSettings, ServiceSettings } from '../../services/compute/keeper/interface.ts'
 import { importSettings } from '../../admin/text-file.ts'
 
 export interface Declaration {
@@ -26,9 +29,10 @@ export async function readConfig(file: string): Promise<Declaration[]> {
     throw usageError(`${file} declares no services.`, 'Write: export default defineConfig({ services: { … } })')
   const declared = new Map<string, Declaration>()
   for (const [path, entry] of Object.entries(services)) {
-    const { module, ...settings } = { ...entry }
+    const { module, ...given } = { ...entry }
     const named = typeof module === 'string' ? module : (module as typeof module | undefined)?.href
     if (typeof named !== 'string') throw usageError(`${path} in ${file} has no "module".`)
+    const settings = withFilesRead(given, dirname(file))
     checkSettings(path, settings)
     declared.set(path, { path, module: fileUrlOf(named, dirname(file)), settings })
   }
@@ -44,6 +48,20 @@ export async function readConfig(file: string): Promise<Declaration[]> {
   }
   for (const path of declared.keys()) add(path)
   return [...ordered]
+}
+
+/** Adds the variables of `envFile` to `env`, which has priority, and resolves `import`. @throws CardumenError `option-invalid`. */
+export function withFilesRead(given: ServiceSettings & MemberSettings, folder: string): ServiceSettings {
+  const { envFile, ...settings } = given
+  const files = listOfNames('envFile', envFile).map((path) => resolve(folder, path))
+  // A copy always joins the system of its daemon.
+  const { CARDUMEN_HOME: _home, CARDUMEN_SYSTEM: _system, ...variables } = readEnvFiles(files)
+  const imports = listOfNames('import', given.import).map((name) => resolveImport(name, folder))
+  return {
+    ...settings,
+    ...(files.length > 0 && typeof (given.env ?? {}) === 'object' && { env: { ...variables, ...given.env } }),
+    ...(given.import !== undefined && { import: imports }),
+  }
 }
 
 /** @throws CardumenError `module-failed` unless it is a file. */

@@ -7,7 +7,7 @@
  * paths, so the same files give the same digest on every host.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { listOf, objectOf, optional, text, wholeNumber } from '../../kernel/schemas.ts'
+import { listOf, objectOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
 import { cannotSend } from '../../services/compute/bundles/interface.ts'
 import { checkedJson } from '../hosts/checked-json.ts'
 
@@ -29,7 +29,13 @@ export interface ArchiveIndex {
   readonly project: string
   /** A native addon among the files, and the platform that has packed it. */
   readonly addon?: { readonly path: string; readonly platform: string } | undefined
-  readonly files: readonly { readonly path: string; readonly sizeBytes: number }[]
+  /** The modules that its program loads first. */
+  readonly preloads?: readonly string[] | undefined
+  readonly files: readonly {
+    readonly path: string
+    readonly sizeBytes: number
+    readonly isExecutable?: boolean | undefined
+  }[]
   readonly links: readonly Link[]
   /** Their targets are relative to the folder of the host's own copy of Cardumen. */
   readonly ownLinks: readonly Link[]
@@ -43,7 +49,8 @@ const indexSchema = objectOf({
   query: name,
   project: name,
   addon: optional(objectOf({ path: name, platform: name })),
-  files: listOf(objectOf({ path: name, sizeBytes: wholeNumber() }), bundleFilesMax),
+  preloads: optional(listOf(name, bundleFilesMax)),
+  files: listOf(objectOf({ path: name, sizeBytes: wholeNumber(), isExecutable: optional(truth()) }), bundleFilesMax),
   links,
   ownLinks: links,
 })
@@ -82,10 +89,10 @@ export function isBelowAny(path: string, folders: ReadonlySet<string>): boolean 
   return false
 }
 
-function checkPaths({ module, project, files, links: inner, ownLinks }: ArchiveIndex): void {
+function checkPaths({ module, preloads = [], project, files, links: inner, ownLinks }: ArchiveIndex): void {
   const all = [...inner, ...ownLinks]
   const written = [module, ...[...files, ...all].map(({ path }) => path), ...(project === '' ? [] : [project])]
-  const targets = all.map(({ target }) => target).filter((target) => target !== '')
+  const targets = [...preloads, ...all.map(({ target }) => target).filter((target) => target !== '')]
   // Compared without case, as some file systems do.
   const linkPaths = new Set(all.map(({ path }) => path.toLowerCase()))
   const outside =

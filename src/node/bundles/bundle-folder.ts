@@ -36,8 +36,8 @@ export class BundleFolder implements BundleFiles {
     this.#path = bundlesPath(host.stateFolder)
   }
 
-  pack(module: string): Promise<PackedModule> {
-    return pack(module, this.#host.projectFolder)
+  pack(module: string, preloads?: readonly string[]): Promise<PackedModule> {
+    return pack(module, this.#host.projectFolder, preloads)
   }
 
   async open(digest: string, fetch: () => Promise<Uint8Array>, isConfined: boolean): Promise<OpenBundle> {
@@ -79,6 +79,7 @@ export class BundleFolder implements BundleFiles {
   #opened(folder: string, scratch: string, index: ArchiveIndex, isConfined: boolean): OpenBundle {
     const module = join(filesOf(folder), index.module)
     const project = join(filesOf(folder), index.project)
+    const imports = index.preloads?.map((path) => `--import=${pathToFileURL(join(filesOf(folder), path)).href}`) ?? []
     const rights = { folder, scratch, hasAddon: index.addon !== undefined }
     // NODE_OPTIONS could grant more, or preload a file that the process may not read.
     const variables = { [projectVariable]: project, [confinedVariable]: '1', TMPDIR: scratch, NODE_OPTIONS: '' }
@@ -93,11 +94,11 @@ export class BundleFolder implements BundleFiles {
         isConfined
           ? {
               module,
-              nodeArguments: programArguments(rights, this.#host),
+              nodeArguments: [...programArguments(rights, this.#host), ...imports],
               env: { ...env, ...variables },
               workingFolder: project,
             }
-          : { module, env: { ...env, [projectVariable]: project }, workingFolder },
+          : { module, nodeArguments: imports, env: { ...env, [projectVariable]: project }, workingFolder },
       close() {
         touch(folder)
         void remove(scratch)

@@ -30,11 +30,15 @@ export const bundleBytesMax = contentBytesMax
 export const thisPlatform = `${process.platform}-${process.arch}`
 const neverLoaded = /\.d\.[cm]?ts$|\.[cm]?[jt]s\.map$/
 
-export async function pack(module: string, projectFolder: string): Promise<PackedModule> {
+export async function pack(
+  module: string,
+  projectFolder: string,
+  preloads: readonly string[] = [],
+): Promise<PackedModule> {
   const digests = new FileDigests()
   const isCurrent = currentCheck(digests)
   try {
-    return { archive: await new Packing(realPathOf(projectFolder), digests).archiveOf(module), isCurrent }
+    return { archive: await new Packing(realPathOf(projectFolder), digests).archiveOf(module, preloads), isCurrent }
   } catch (error) {
     return { archive: { obstacle: messageOf(error) }, isCurrent }
   }
@@ -60,7 +64,7 @@ class Packing {
     this.#digests = digests
   }
 
-  async archiveOf(module: string): Promise<Uint8Array> {
+  async archiveOf(module: string, preloads: readonly string[]): Promise<Uint8Array> {
     const named = pathOfModule(module)
     if (named === undefined) throw new Error(`${module} is not a file.`)
     this.#digests.of(named)
@@ -69,17 +73,26 @@ class Packing {
     if (this.#digests.of(found) === noDigest) throw new Error(`there is no file ${found}.`)
     const entry = realPathOf(found)
     this.#needed.add(entry)
+    const first = preloads.map((preload) => this.#needPreload(preload))
     for (const path of this.#needed) {
       const installed = packageFolder.exec(path)?.[0]
       if (installed === undefined) this.#addSource(path)
       else if (!this.#files.has(`${installed}package.json`)) this.#addPackage(installed)
       await nextTurn()
     }
-    const archive = this.#write(entry, url.search)
+    const archive = this.#write(entry, url.search, first)
     if (archive.length > bundleBytesMax) throw tooLarge(this.#nameOf(entry))
     // The module itself needs no link, but a new target makes the bundle outdated.
     this.#digests.realPathOf(found)
     return archive
+  }
+
+  #needPreload(module: string): string {
+    const path = pathOfModule(module)
+    if (path === undefined || this.#digests.of(path) === noDigest)
+      throw new Error(`there is no file ${path ?? module}.`)
+    this.#need(realPathOf(path))
+    return realPathOf(path)
   }
 
   #addSource(path: string): void {
@@ -140,7 +153,7 @@ class Packing {
     return bytes
   }
 
-  #write(entry: string, query: string): Uint8Array {
+  #write(entry: string, query: string, preloads: readonly string[]): Uint8Array {
     const links = [...this.#digests.links]
       .filter(([, target]) => this.#files.has(target) || this.#ownFiles.has(target))
       .map(([path, target]) =>
@@ -155,8 +168,11 @@ class Packing {
       while (!isInside(root, path) && root !== dirname(root)) root = dirname(root)
     const portablePath = (path: string, from = root): string => relative(from, path).split(sep).join('/')
     const linked = new Set(links.map(({ path }) => portablePath(path)))
+    // A loader may start a compiler of its package. Other bundles ignore modes, so that their digests do not depend on them.
+    const isExecutable = (path: string): true | undefined =>
+      (preloads.length > 0 && (statSync(path).mode & 0o100) !== 0) || undefined
     const files = [...this.#files]
-      .map(([path, bytes]) => ({ path: portablePath(path), bytes }))
+      .map(([path, bytes]) => ({ path: portablePath(path), bytes, isExecutable: isExecutable(path) }))
       .sort((left, right) => (left.path < right.path ? -1 : 1))
     const addon = files.find(({ path }) => path.endsWith('.node'))
     const index = {
@@ -165,7 +181,8 @@ class Packing {
       query,
       project: isInProject ? portablePath(this.#project) : '',
       addon: addon && { path: addon.path, platform: thisPlatform },
-      files: files.map(({ path, bytes }) => ({ path, sizeBytes: bytes.length })),
+      preloads: preloads.length > 0 ? preloads.map((path) => portablePath(path)) : undefined,
+      files: files.map(({ bytes, ...file }) => ({ ...file, sizeBytes: bytes.length })),
       links: links
         .map(({ path, target }) => ({ path: portablePath(path), target: portablePath(target) }))
         .filter(({ path }) => !isBelowAny(path, linked)),

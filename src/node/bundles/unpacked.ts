@@ -32,14 +32,21 @@ export async function unpack(archive: Uint8Array, digest: string, folder: string
   const { index, headBytes } = readHead(archive)
   const root = filesOf(folder)
   let end = headBytes
-  const files = index.files.map(({ path, sizeBytes }) => ({ path, bytes: archive.subarray(end, (end += sizeBytes)) }))
+  const files = index.files.map(({ sizeBytes, ...file }) => ({
+    ...file,
+    bytes: archive.subarray(end, (end += sizeBytes)),
+  }))
   if (end !== archive.length) throw damagedBundle('its size is not that of its files')
   const parents = [...files, ...index.links, ...index.ownLinks].map(({ path }) => dirname(join(root, path)))
   for (const each of new Set([dirname(join(folder, ownLink)), join(root, index.project), ...parents]))
     await mkdir(each, { recursive: true, mode: 0o700 })
   for (let start = 0; start < files.length; start += filesAtOnce) {
     const some = files.slice(start, start + filesAtOnce)
-    await Promise.all(some.map(({ path, bytes }) => writeFile(join(root, path), bytes, newFile)))
+    await Promise.all(
+      some.map(({ path, bytes, isExecutable = false }) =>
+        writeFile(join(root, path), bytes, isExecutable ? { ...newFile, mode: 0o500 } : newFile),
+      ),
+    )
   }
   for (const { path, target } of index.links)
     await hostLinks.within(join(root, path), join(root, target), join(filesOf(finalFolder), target))

@@ -30,8 +30,8 @@ const namesShownMax = 8
 
 /** @throws CardumenError `option-invalid`. */
 export function memberEnvironmentOf(options: MemberSettings & SystemLocation): MemberEnvironment {
-  const envFiles = listOf('envFile', options.envFile).map((path) => resolve(path))
-  const imports = listOf('import', options.import).map((name) => resolveImport(name))
+  const envFiles = listOfNames('envFile', options.envFile).map((path) => resolve(path))
+  const imports = listOfNames('import', options.import).map((name) => resolveImport(name))
   const { CARDUMEN_HOME: home, CARDUMEN_SYSTEM: system, ...variables } = variablesOf(envFiles)
   const folder = stateFolderOf(options)
   const named = stateFolderOf({ ...(home && { home }), ...(system && { system }), ...options })
@@ -83,7 +83,7 @@ function checksumOf(value: string): string {
   return nodeCrypto.hash('sha1', value).slice(0, 4)
 }
 
-function listOf(option: string, given: unknown): readonly string[] {
+export function listOfNames(option: string, given: unknown): readonly string[] {
   const list = [given ?? []].flat()
   if (list.every((each) => typeof each === 'string' && each !== '')) return list as string[]
   throw invalidOption(option, given, 'a name that is not empty, or an array of such names')

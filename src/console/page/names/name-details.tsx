@@ -7,6 +7,7 @@ import { type Answer, type ResultOf, useQuery } from '../api.ts'
 import { number, terms, time, words } from '../language.ts'
 import { Answered, Facts, Link, MemberLink, Text, visible } from '../parts.tsx'
 import { CapabilityFacts } from './capability-facts.tsx'
+import { KeptService } from './kept-service.tsx'
 import { NarrowForm } from './narrow-form.tsx'
 import { InspectForm, RevokeForm } from './revoke-forms.tsx'
 
@@ -81,6 +82,7 @@ function Found({ path, row, capabilities }: NonNullable<ResultOf<'name'>>): JSX.
             )}
             <Link to={{ part: 'audit', filter: first.label, what: undefined, skip: undefined }}>{t.audit}</Link>
           </p>
+          {first.isWork && <KeptService path={path} />}
           <h3>{t.says}</h3>
           <Said path={path} />
           {capabilities.map((facts, at) => (

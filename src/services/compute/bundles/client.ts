@@ -47,13 +47,18 @@ export class Bundles {
 
   /**
    * Stores the module as it is on disk now. In a simulation nothing is stored, and the digest is that of the URL.
+   * @param module - `preloads` are the modules that its program loads first.
    * @param holder - the key of a row; the bundle is kept while it exists, or until `release`.
    * @throws CardumenError `module-differs`, which says why it cannot be packed, and those of `Contents.store`.
    */
-  async store(module: string | { readonly href: string }, holder: string, signal?: Signal): Promise<BundleReference> {
+  async store(
+    module: string | { readonly href: string; readonly preloads?: readonly string[] },
+    holder: string,
+    signal?: Signal,
+  ): Promise<BundleReference> {
     const url = typeof module === 'string' ? module : module.href
     if (this.#files === undefined) return { digest: await this.#contents.files.digestOf(toUtf8(url)), sizeBytes: 0 }
-    const { archive } = await (await this.#files.load()).pack(url)
+    const { archive } = await (await this.#files.load()).pack(url, typeof module === 'string' ? [] : module.preloads)
     if ('obstacle' in archive) throw cannotStore(archive.obstacle)
     return await this.#store(archive, holder, signal)
   }

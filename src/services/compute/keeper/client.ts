@@ -26,6 +26,7 @@ import {
   type ServiceDescription,
   type ServiceRequestOptions,
   type Services,
+  type ServiceWaitOptions,
 } from './interface.ts'
 import {
   daemonCountOf,
@@ -36,12 +37,14 @@ import {
   type Version,
   View,
 } from './rows.ts'
-import { checkPath, checkSettings, launchOf, placementOf } from './settings.ts'
+import { checkPath, checkSettings, importsOf, launchOf, placementOf } from './settings.ts'
 import { SupervisorService } from './supervisor.ts'
 
 export { circleThrough, dependencyCircle } from './descriptions.ts'
 export { checkSettings } from './settings.ts'
 
+/** Without a limit, restarts go on. A wait for them ends at this many failures in a row, so that it can say why. */
+const failuresAwaitedMax = 5
 const outputTimeoutMs = 5_000
 /** Drained hosts and members are not in the rows that a wait follows. */
 const pollMs = 1_000
@@ -76,14 +79,30 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
     return await request(member, asked, async () => (await this.#describer(await View.read(member.engine)))(row))
   }
 
-  async upgrade(path: string, module: ModuleUrl, options: KeepOptions = {}): Promise<ServiceDescription> {
-    return await this.#whenSettled(await this.#declare(path, 'upgrade', module, options), options)
+  async upgrade(
+    path: string,
+    module: ModuleUrl,
+    options: KeepOptions & ServiceWaitOptions = {},
+  ): Promise<ServiceDescription> {
+    return await this.#whenSettled(await this.#declare(path, 'upgrade', module, withoutWait(options)), options)
+  }
+
+  async rollback(path: string, options: ServiceRequestOptions = {}): Promise<ServiceDescription> {
+    const begun = await this.#request(path, 'rollback', options, ({ id }, progress) =>
+      this.#edit(id, 'rolled-back', progress, (row = missing(path), view) => {
+        if (row.next?.upgrade !== undefined) return { ...row, next: undefined }
+        if (row.previous === undefined) throw noPreviousVersion(row)
+        this.#requireDaemon(path, view)
+        return row.next?.holder === row.previous.holder ? row : withNext(row, row.previous)
+      }),
+    )
+    return await this.#whenSettled(begun ?? missing(path), options)
   }
 
   async restart(path: string, options: ServiceRequestOptions = {}): Promise<ServiceDescription> {
     const restarted = await this.#request(path, 'restart', options, ({ id }, progress) =>
-      this.#edit(id, 'restarted', progress, (row = missing(path)) => {
-        this.#requireDaemon(path)
+      this.#edit(id, 'restarted', progress, (row = missing(path), view) => {
+        this.#requireDaemon(path, view)
         if (hasGivenUp(row) && row.next === undefined) return { ...row, failuresInARow: 0 }
         return withNext(row, row.next ?? row.current)
       }),
@@ -114,8 +133,8 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
     })
   }
 
-  async whenRunning(path: string, options: ServiceRequestOptions = {}): Promise<ServiceDescription> {
-    const row = await this.#request(path, 'describe', options, async ({ id }) => {
+  async whenRunning(path: string, options: ServiceWaitOptions = {}): Promise<ServiceDescription> {
+    const row = await this.#request(path, 'describe', withoutWait(options), async ({ id }) => {
       return (await View.read(this.#parts.member.engine)).services.get(id) ?? missing(path)
     })
     return await this.#whenSettled({ ...row, next: undefined }, options)
@@ -144,15 +163,22 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
     options: KeepOptions,
     own: CapabilitySet = {},
   ): Promise<ServiceRow> {
-    const { resources } = this.#parts
+    const { member, resources } = this.#parts
     checkSettings(path, options)
     const module = urlOf(given)
-    const life = toHex(this.#parts.member.crypto.randomBytes(6))
+    const life = toHex(member.crypto.randomBytes(6))
     const { signal, timeoutMs } = options
     const declared = await this.#request(path, operation, { signal, timeoutMs }, async (resource, progress) => {
       const { id } = resource
       const holder = `${holderPrefix}${id}/${life}`
-      const code: Code = { module, holder, bundle: await this.#parts.bundles().store(module, holder) }
+      const before = operation === 'upgrade' ? (await View.read(member.engine)).services.get(id) : undefined
+      const imports = importsOf(options, (before?.next ?? before?.current)?.launch)
+      const preloads = imports.map((each) => urlOf(each, 'A module in "import"'))
+      const code: Code = {
+        module,
+        holder,
+        bundle: await this.#parts.bundles().store({ href: module, preloads }, holder),
+      }
       const named: Dependency[] = []
       for (const other of options.after ?? [])
         named.push({
@@ -161,13 +187,15 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
         })
       return await this.#edit(id, 'declared', progress, (row, view) => {
         const kept = operation === 'upgrade' ? (row ?? missing(path)) : undefined
-        if (kept !== undefined) this.#requireDaemon(path)
+        if (kept !== undefined) this.#requireDaemon(path, view)
         const after = options.after === undefined ? (kept?.after ?? []) : named
         const circle = circleOf({ id, path: resource.path, after }, view.services)
         if (circle !== undefined) throw dependencyCircle(circle)
         const settings = { after, placement: placementOf(options, kept?.placement) }
-        const version = { ...code, number: 1, launch: launchOf(options, own, (kept?.next ?? kept?.current)?.launch) }
-        if (row !== undefined) return redeclared({ ...row, ...settings }, version)
+        const launch = launchOf({ ...options, import: imports }, own, (kept?.next ?? kept?.current)?.launch)
+        const version = { ...code, number: 1, launch }
+        const upgrade = { allowRemoval: options.allowRemoval ?? [] }
+        if (row !== undefined) return redeclared({ ...row, ...settings }, { ...version, upgrade })
         const counts = { versionsMade: 1, copiesMade: 0, failures: 0, failuresInARow: 0 }
         return { id, path: resource.path, life, ...settings, current: version, copies: [], ...counts }
       })
@@ -178,7 +206,7 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
   /** Waits until the service runs. If `begun` has a version on trial, that must be the one. */
   async #whenSettled(
     begun: ServiceRow,
-    { signal, timeoutMs = Infinity }: ServiceRequestOptions,
+    { signal, timeoutMs = Infinity, waitForProbation = false }: ServiceWaitOptions,
   ): Promise<ServiceDescription> {
     const { member } = this.#parts
     const { id, path, next } = begun
@@ -195,10 +223,11 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
             const describe = await this.#describer(view)
             const row = view.services.get(id) ?? missing(path)
             const described = describe(row)
-            progress.obstacle = `It is ${described.state}: ${described.reason ?? 'its copies are not ready yet'}`
+            progress.obstacle = `It is ${described.state}: ${described.reason ?? (row.probation ? 'it is on probation' : 'its copies are not ready yet')}`
             if (next !== undefined && next.number !== row.current.number && next.number !== row.next?.number)
               throw upgradeFailed(row, next.number)
-            if (described.state === 'failed') throw serviceFailed(row)
+            if (described.state === 'failed' || keepsFailing(begun, row, described)) throw serviceFailed(row)
+            if (waitForProbation && row.probation !== undefined) continue
             if (described.state === 'running' && row.copies.length === described.copiesReady) return described
           }
         } finally {
@@ -215,8 +244,8 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
     return (row) => describeService(row, world, Math.max(daemons.size, daemonCountOf(member)))
   }
 
-  #requireDaemon(path: string): void {
-    if (daemonCountOf(this.#parts.member) === 0)
+  #requireDaemon(path: string, { daemons }: View): void {
+    if (daemons.size + daemonCountOf(this.#parts.member) === 0)
       throw new CardumenError('upgrade-failed', `${path} stays as it is, because ${noDaemonText}.`)
   }
 
@@ -271,15 +300,28 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
 function redeclared(row: ServiceRow, version: Version): ServiceRow {
   const isLike = (other: Version): boolean =>
     other.bundle.digest === version.bundle.digest && isSame(other.launch, version.launch)
-  if (row.next !== undefined && isLike(row.next)) return row
+  if (row.next !== undefined && isLike(row.next) && isSame(row.next.upgrade, version.upgrade)) return row
   return isLike(row.current)
     ? { ...row, next: undefined, ...(hasGivenUp(row) && { failuresInARow: 0 }) }
     : withNext(row, version)
 }
 
+function keepsFailing(begun: ServiceRow, row: ServiceRow, { state }: ServiceDescription): boolean {
+  const isUnlimited = row.placement.failuresMax === Infinity
+  return (
+    state === 'starting' && isUnlimited && row.failures > begun.failures && row.failuresInARow >= failuresAwaitedMax
+  )
+}
+
+function withoutWait<Options extends ServiceWaitOptions>(options: Options): Omit<Options, 'waitForProbation'> {
+  const { waitForProbation = false, ...others } = options
+  if (typeof waitForProbation !== 'boolean') throw invalidOption('waitForProbation', waitForProbation, 'true or false')
+  return others
+}
+
 function withNext(row: ServiceRow, version: Version): ServiceRow {
   const number = row.versionsMade + 1
-  return { ...row, next: { ...version, number }, versionsMade: number }
+  return { ...row, next: { ...version, number, awaitedSinceMs: undefined }, versionsMade: number }
 }
 
 function isSame(left: object | undefined, right: object | undefined): boolean {
@@ -287,24 +329,32 @@ function isSame(left: object | undefined, right: object | undefined): boolean {
   return equalBytes(encode(defined(left)), encode(defined(right)))
 }
 
-function urlOf(module: ModuleUrl): string {
+function urlOf(module: ModuleUrl, what = 'The module'): string {
   const url: unknown =
     typeof module === 'string' ? module : (module as ModuleUrl | undefined as { href?: string })?.href
   if (typeof url === 'string' && /^(file:|\/)/.test(url)) return url
-  throw invalidOption(
-    'The module',
-    url,
-    "the URL or absolute path of a file, such as new URL('./a.ts', import.meta.url)",
-  )
+  throw invalidOption(what, url, "the URL or absolute path of a file, such as new URL('./a.ts', import.meta.url)")
 }
 
 function missing(path: string): never {
   throw undeclared(path)
 }
 
+function noPreviousVersion(row: ServiceRow): CardumenError {
+  const isBack = (row.lastFailure?.version ?? 0) > row.current.number
+  const why = isBack ? `: ${failureText(row)}` : '.'
+  return new CardumenError('upgrade-failed', `${row.path} has no previous version to return to${why}`, {
+    hint: 'Upgrade it to the module that you want.',
+  })
+}
+
 function upgradeFailed(row: ServiceRow, version: number): CardumenError {
   const why = row.lastFailure?.version === version ? failureText(row) : undefined
-  return new CardumenError('upgrade-failed', why ?? `version ${version} was replaced by another declaration.`, {
-    hint: `Version ${row.current.number} goes on. "cardumen service logs" has the output of the last copy that failed.`,
-  })
+  return new CardumenError(
+    'upgrade-failed',
+    why ?? `version ${version} was replaced by another declaration or a rollback.`,
+    {
+      hint: `Version ${row.current.number} goes on. "cardumen service logs" has the output of the last copy that failed.`,
+    },
+  )
 }

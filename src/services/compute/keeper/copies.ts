@@ -15,9 +15,9 @@ import { readyPrefix, type ReadyRow, rowPrefix, servicePrefix, type ServiceRow }
 
 const changeAwaitedMs = 1_000
 
-export async function writeReady(member: Member, copy: string, capability: Capability | undefined): Promise<void> {
+export async function writeReady(member: Member, copy: string, served: Omit<ReadyRow, 'address'>): Promise<void> {
   const { ownership, address } = member
-  const value = encodeRow({ address, capability } satisfies ReadyRow)
+  const value = encodeRow({ address, ...served } satisfies ReadyRow)
   await ownership.transact({ then: [{ kind: 'put', key: readyPrefix + copy, value, lease: ownership.leaseId }] })
 }
 
@@ -59,7 +59,8 @@ export function undeclared(path: string): CardumenError {
 }
 
 export function serviceFailed(row: ServiceRow): CardumenError {
-  return new CardumenError('service-failed', `The service has failed too often in a row: ${failureText(row)}`, {
+  const how = hasGivenUp(row) ? 'too often in a row' : `${row.failuresInARow} times in a row, and restarts go on`
+  return new CardumenError('service-failed', `The service has failed ${how}: ${failureText(row)}`, {
     hint: 'See its output with "cardumen service logs", then upgrade or restart it.',
   })
 }

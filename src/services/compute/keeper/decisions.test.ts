@@ -6,18 +6,20 @@ import { fc } from '../../../../test/support/seeded-properties.ts'
 import { address, type Address, incarnation, memberId } from '../../../base/identifiers.ts'
 import { type Daemon, decide, type Obstacle, servingCopies } from './decisions.ts'
 import { describeService } from './descriptions.ts'
-import type { Copy, Placement, ReportRow, ServiceRow, Version } from './rows.ts'
+import type { Contract, Copy, Placement, ReadyRow, ReportRow, ServiceRow, Version } from './rows.ts'
 import { launchOf, placementOf } from './settings.ts'
 
 function versionOf(number: number): Version {
   const launch = launchOf({}, {}, undefined)
-  return { number, module: '/a.ts', bundle: { digest: String(number), sizeBytes: 0 }, holder: '', launch }
+  return { number, module: '/a.ts', bundle: { digest: String(number), sizeBytes: 0 }, holder: String(number), launch }
 }
 
 /** The rows of a system, changed by hand. */
 class Stage {
   readonly services = new Map<string, ServiceRow>()
-  readonly ready = new Set<string>()
+  readonly ready = new Map<string, Pick<ReadyRow, 'contracts'>>()
+  /** What the copies of each version serve. */
+  readonly contracts = new Map<number, readonly Contract[]>()
   readonly reports = new Map<string, ReportRow>()
   readonly daemons = new Map<Address, Daemon>()
   readonly drained = new Set<string>()
@@ -51,9 +53,13 @@ class Stage {
     return this.services.get(id) ?? assert.fail(id)
   }
 
-  upgrade(): void {
+  upgrade(...allowRemoval: readonly string[]): void {
     const number = this.row().versionsMade + 1
-    this.services.set('s', { ...this.row(), next: versionOf(number), versionsMade: number })
+    this.services.set('s', {
+      ...this.row(),
+      next: { ...versionOf(number), upgrade: { allowRemoval } },
+      versionsMade: number,
+    })
   }
 
   step(id = 's'): Obstacle | undefined {
@@ -68,9 +74,9 @@ class Stage {
   }
 
   /** Lets the copy do as it was told. */
-  obey({ id, isStopping, daemon }: Copy): void {
+  obey({ id, isStopping, daemon, version }: Copy): void {
     if (this.reports.has(id) || !this.daemons.has(daemon)) return
-    if (!isStopping) return void this.ready.add(id)
+    if (!isStopping) return void this.ready.set(id, { contracts: this.contracts.get(version) ?? [] })
     this.ready.delete(id)
     this.reports.set(id, { kind: 'stopped' })
   }
@@ -118,9 +124,9 @@ describe('the decisions of the keeper', () => {
     assert.equal(stage.why(), 'waiting: its dependencies form a circle: /s after /t after /s')
   })
 
-  test('the pause doubles with each failure in a row, until the keeper gives up', () => {
+  test('the pause doubles with each failure in a row, until the keeper gives up at a limit', () => {
     const stage = new Stage('a')
-    stage.declare('s')
+    stage.declare('s', { failuresMax: 5 })
     const pauses: unknown[] = []
     for (let failures = 0; failures < 5; failures++) {
       stage.step()
@@ -196,6 +202,74 @@ describe('the decisions of the keeper', () => {
     assert.match(stage.why(), /^running: version 2 was rolled back/)
   })
 
+  test('without a limit, restarts go on with the longest pause', () => {
+    const stage = new Stage('a')
+    stage.declare('s')
+    for (let failures = 0; failures < 50; failures++) {
+      stage.nowMs += 60_000
+      stage.step()
+      for (const copy of stage.row().copies) stage.fail(copy)
+      stage.step()
+    }
+    assert.match(stage.why(), /^starting: the pause after failure 50 in a row is 30 s: a copy on a exited/)
+  })
+
+  for (const [afterMs, version, why] of [
+    [14_999, 1, /^running: version 2 was rolled back: its copy on a exited with code 1: TypeError: no$/],
+    [15_000, 2, /^running: a copy on a exited/],
+  ] as const)
+    test(`a failure ${afterMs} ms after an upgrade leaves version ${version}`, () => {
+      const stage = new Stage('a')
+      stage.declare('s')
+      stage.settle()
+      stage.upgrade()
+      stage.settle()
+      stage.nowMs += afterMs
+      stage.step()
+      for (const copy of stage.row().copies) stage.fail(copy)
+      stage.settle()
+      assert.equal(stage.copies(), `a ${version} ready`)
+      assert.match(stage.why(), why)
+    })
+
+  test('a version that mends one that does not start is never rolled back to it', () => {
+    const stage = new Stage('a')
+    stage.declare('s', { failuresMax: 1 })
+    stage.step()
+    for (const copy of stage.row().copies) stage.fail(copy)
+    stage.upgrade()
+    stage.settle()
+    assert.deepEqual([stage.copies(), stage.row().probation], ['a 2 ready', undefined])
+  })
+
+  const shop = { service: 'shop', operations: ['buy', 'refund'], hasPath: true }
+  const carts = { service: 'carts', operations: ['add'], hasPath: false }
+  const changes: readonly (readonly [served: readonly Contract[], allowed: readonly string[], why: RegExp])[] = [
+    [[carts, { ...shop, operations: ['refund', 'list', 'buy'] }], [], /^running: undefined$/],
+    [
+      [carts, { ...shop, operations: ['buy'] }],
+      [],
+      /rolled back.* serves shop without refund .*--allow-removal refund/,
+    ],
+    [[carts, { ...shop, operations: ['buy'] }], ['refund'], /^running: undefined$/],
+    [[carts, { ...shop, service: 'mail' }], [], /rolled back.* serves mail instead of shop/],
+    [[shop], [], /rolled back.* does not serve carts/],
+    [[], ['shop', 'carts'], /^running: undefined$/],
+  ]
+  test('a version takes over only if it serves what the current one does, or may remove it', () => {
+    for (const [served, allowed, why] of changes) {
+      const stage = new Stage('a')
+      stage.contracts.set(1, [shop, carts]).set(2, served)
+      stage.declare('s')
+      stage.settle()
+      stage.upgrade(...allowed)
+      stage.settle()
+      stage.nowMs += 30_000
+      stage.settle()
+      assert.match(stage.why(), why)
+    }
+  })
+
   test('whatever happens, no decision takes a needed copy away, and the service ends up as declared', slow, () => {
     const kinds = ['obey', 'obey', 'obey', 'fail', 'upgrade', 'crash', 'boot', 'drain', 'undrain'] as const
     const events = fc.array(fc.tuple(fc.constantFrom(...kinds), fc.nat(20)), { maxLength: 60, size: 'max' })
@@ -212,8 +286,10 @@ describe('the decisions of the keeper', () => {
           else stage[kind](host)
           stage.nowMs += 200
           const before = servingCopies(stage.row(), stage).length
+          const { fallback } = stage.row().probation ?? {}
           stage.step()
-          assert.ok(servingCopies(stage.row(), stage).length >= Math.min(before, copies))
+          const isRolledBack = stage.row().current.number === fallback?.number
+          assert.ok(isRolledBack || servingCopies(stage.row(), stage).length >= Math.min(before, copies))
           assert.equal(decide(stage.row(), stage).row, stage.row(), 'the next keeper has nothing to add')
         }
         stage.boot('fresh')

@@ -2,13 +2,13 @@
  * What the keeper does next for a service, as a function of plain state. All that it knows is in the rows, so any
  * member can continue where another stopped.
  *
- * A version on trial starts beside the current one and gets no calls. When all its copies are ready, one write makes it
- * the current version and stops the old copies. If one of them fails before that, the version is dropped. A copy that is
- * on the wrong daemon is also stopped only when its replacement is ready.
+ * `upgrades.ts` decides which version is the current one. The copies of any other, except one on trial, are stopped.
+ * A copy that is on the wrong daemon is stopped only when its replacement is ready.
  */
 import { backoffMs } from '../../../base/backoff.ts'
 import type { Address } from '../../../base/identifiers.ts'
-import type { Copy, DaemonRow, ReportRow, ServiceRow } from './rows.ts'
+import type { Copy, DaemonRow, ReadyRow, ReportRow, ServiceRow } from './rows.ts'
+import { advanced, readyCopies, rolledBack, withFailure } from './upgrades.ts'
 
 export const backoffMsMin = 250
 export const backoffMsMax = 30_000
@@ -17,7 +17,7 @@ export type Daemon = Pick<DaemonRow, 'address' | 'host' | 'isLeaving'>
 
 export interface World {
   readonly services: ReadonlyMap<string, ServiceRow>
-  readonly ready: Pick<ReadonlySet<string>, 'has'>
+  readonly ready: ReadonlyMap<string, Pick<ReadyRow, 'contracts'>>
   readonly reports: ReadonlyMap<string, ReportRow>
   readonly daemons: ReadonlyMap<string, Daemon>
   readonly drained: Pick<ReadonlySet<string>, 'has'>
@@ -39,7 +39,7 @@ export interface Decision {
 }
 
 export function decide(before: ServiceRow, world: World): Decision {
-  let row = promoted(
+  let row = advanced(
     before.copies.reduce((sum, copy) => withoutIfEnded(sum, copy, world), before),
     world,
   )
@@ -59,11 +59,16 @@ export function decide(before: ServiceRow, world: World): Decision {
 
 /** The copies that take the calls of the service's path. */
 export function servingCopies(row: ServiceRow, world: Pick<World, 'ready'>): Copy[] {
-  return copiesOf(row, row.current.number).filter(({ id }) => world.ready.has(id))
+  return readyCopies(row, row.current, world)
 }
 
 export function hasGivenUp({ failuresInARow, placement }: ServiceRow): boolean {
   return failuresInARow >= placement.failuresMax
+}
+
+/** The pause between the last failure and the next copy. */
+export function pauseMsOf({ failuresInARow }: ServiceRow): number {
+  return failuresInARow < 2 ? 0 : backoffMs(failuresInARow - 2, backoffMsMin, backoffMsMax)
 }
 
 /** The loss of a daemon is not a failure of the service. */
@@ -72,18 +77,10 @@ function withoutIfEnded(row: ServiceRow, copy: Copy, world: World): ServiceRow {
   if (world.daemons.has(copy.daemon) && (report === undefined || report.kind === 'started')) return row
   const rest = { ...row, copies: row.copies.filter(({ id }) => id !== copy.id) }
   if (report?.kind !== 'failed' || copy.isStopping) return rest
-  const { how, output, wasSteady } = report
-  const lastFailure = { how, output, wasSteady, host: copy.host, version: copy.version, atMs: world.nowMs }
-  const failed = { ...rest, failures: row.failures + 1, lastFailure }
-  if (copy.version === row.next?.number) return { ...failed, next: undefined }
-  if (copy.version !== row.current.number) return rest
-  return { ...failed, failuresInARow: wasSteady ? 1 : Math.max(row.failuresInARow, copy.attempt + 1) }
-}
-
-function promoted(row: ServiceRow, world: World): ServiceRow {
-  if (row.next === undefined) return row
-  const after = { ...row, current: row.next, next: undefined, failuresInARow: 0 }
-  return servingCopies(after, world).length >= row.placement.copies ? after : row
+  if (copy.version !== row.current.number && copy.version !== row.next?.number) return rest
+  const failed = withFailure(rest, copy, report, world.nowMs)
+  const failuresInARow = report.wasSteady ? 1 : Math.max(row.failuresInARow, copy.attempt + 1)
+  return rolledBack(failed, copy.version) ?? { ...failed, failuresInARow }
 }
 
 /** Stops the copies of a version that are not needed, and starts those that are missing. */
@@ -119,7 +116,7 @@ function staffed(before: ServiceRow, version: number, world: World): Decision {
 function obstacleOf(row: ServiceRow, version: number, world: World): Obstacle | undefined {
   if (version === row.current.number) {
     if (hasGivenUp(row)) return { kind: 'given-up' }
-    const pauseMs = row.failuresInARow < 2 ? 0 : backoffMs(row.failuresInARow - 2, backoffMsMin, backoffMsMax)
+    const pauseMs = pauseMsOf(row)
     // A failure far in the future was dated by a clock that is ahead, and must not hold the service up.
     const sinceMs = world.nowMs - (row.lastFailure?.atMs ?? 0)
     if (Math.abs(sinceMs) < pauseMs) return { kind: 'backoff', leftMs: pauseMs - sinceMs }

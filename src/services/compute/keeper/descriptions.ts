@@ -1,9 +1,10 @@
 /** Tells what state a service is in, and why. It asks the keeper's own decisions, so it also works without a keeper. */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { memberOf } from '../../../base/identifiers.ts'
-import { decide, hasGivenUp, type Obstacle, servingCopies, type World } from './decisions.ts'
+import { decide, hasGivenUp, type Obstacle, pauseMsOf, servingCopies, type World } from './decisions.ts'
 import type { CopyDescription, ServiceDescription, ServiceState } from './interface.ts'
 import type { Copy, ServiceRow } from './rows.ts'
+import { probationLeftMs } from './upgrades.ts'
 
 const errorCharactersMax = 200
 
@@ -12,7 +13,9 @@ export const noDaemonText = 'no daemon is running; start some with "cardumen up"
 /** @param daemons - how many are members. A moment after the first declaration, they have no rows yet. */
 export function describeService(row: ServiceRow, world: World, daemons: number): ServiceDescription {
   const copiesReady = servingCopies(row, world).length
-  const [state, reason] = stateOf(row, world, daemons)
+  const { obstacle } = decide(row, world)
+  const [state, reason] = stateOf(row, obstacle, world, daemons)
+  const leftMs = probationLeftMs(row, world.nowMs)
   return {
     path: row.path,
     state,
@@ -20,6 +23,9 @@ export function describeService(row: ServiceRow, world: World, daemons: number):
     module: row.current.module,
     version: row.current.number,
     ...(row.next !== undefined && { nextVersion: row.next.number }),
+    ...(row.previous !== undefined && { previousVersion: row.previous.number }),
+    ...(leftMs !== undefined && { probationLeftMs: leftMs }),
+    ...(obstacle?.kind === 'backoff' && { restartInMs: Math.ceil(obstacle.leftMs) }),
     digest: row.current.bundle.digest,
     after: row.after.map(({ path }) => path),
     ...(row.placement.hosts.length > 0 && { hosts: row.placement.hosts }),
@@ -49,8 +55,12 @@ export function circleOf(row: Pick<ServiceRow, 'id' | 'path' | 'after'>, all: Wo
   return circle?.map((id) => rowOf(id)?.path ?? id)
 }
 
-function stateOf(row: ServiceRow, world: World, daemons: number): [ServiceState, string | undefined] {
-  const { obstacle } = decide(row, world)
+function stateOf(
+  row: ServiceRow,
+  obstacle: Obstacle | undefined,
+  world: World,
+  daemons: number,
+): [ServiceState, string | undefined] {
   const failure = failureText(row)
   if (row.next === undefined && hasGivenUp(row))
     return ['failed', `stopped at failure ${row.failuresInARow} in a row: ${failure}`]
@@ -58,7 +68,10 @@ function stateOf(row: ServiceRow, world: World, daemons: number): [ServiceState,
   const lack = obstacle && lackOf(obstacle, row, world, daemons)
   if (lack !== undefined) return ['waiting', lack]
   if (row.next !== undefined) return ['upgrading', `version ${row.next.number} is starting`]
-  return [servingCopies(row, world).length >= row.placement.copies ? 'running' : 'starting', failure]
+  if (servingCopies(row, world).length >= row.placement.copies) return ['running', failure]
+  if (pauseMsOf(row) === 0) return ['starting', failure]
+  const pause = `the pause after failure ${row.failuresInARow} in a row is ${pauseMsOf(row) / 1_000} s`
+  return ['starting', failure === undefined ? pause : `${pause}: ${failure}`]
 }
 
 function lackOf(obstacle: Obstacle, row: ServiceRow, world: World, daemons: number): string | undefined {

@@ -21,8 +21,12 @@ export interface ServiceSettings {
   /** The only hosts that may run it. Default: all. */
   readonly hosts?: readonly string[]
   readonly args?: readonly string[]
-  /** Added to the environment of the daemon. */
+  /** Added to the environment of the daemon. An upgrade adds them to the variables that the service has. */
   readonly env?: Readonly<Record<string, string>>
+  /** Variables of the service that an upgrade removes. */
+  readonly unsetEnv?: readonly string[]
+  /** Modules that a copy loads first, as for `node --import`: file URLs or absolute paths. They are stored with the program. */
+  readonly import?: string | readonly string[]
   /** What a copy has in `system.environment`. Default: what the declaring process has. */
   readonly capabilities?: Readonly<Record<string, Capability>>
   /** A copy that is not ready this long after its start has failed. Default 30,000. */
@@ -31,8 +35,12 @@ export interface ServiceSettings {
   readonly hangTimeoutMs?: number
   /** Time for the running calls of a copy that is stopped. Default 10,000. */
   readonly stopTimeoutMs?: number
-  /** After this many failures in a row, no more copies are started. Default 5. */
+  /** After this many failures in a row, no more copies are started. Default Infinity. */
   readonly failuresMax?: number
+  /** If a copy fails this soon after an upgrade has taken over, the upgrade is rolled back. Default 15,000; 0 for never. */
+  readonly probationMs?: number
+  /** The names of operations, or of whole services, that this version may stop serving. */
+  readonly allowRemoval?: readonly string[]
 }
 
 /** Limits how long a request about kept services waits. */
@@ -42,8 +50,14 @@ export interface ServiceRequestOptions {
   readonly timeoutMs?: number | undefined
 }
 
-/** The options of `system.keep` and of an upgrade. */
+/** The options of `system.keep`. */
 export type KeepOptions = ServiceSettings & ServiceRequestOptions
+
+/** The options of the methods that wait for a version to run. */
+export interface ServiceWaitOptions extends ServiceRequestOptions {
+  /** Also waits until the version has passed its probation. */
+  readonly waitForProbation?: boolean | undefined
+}
 
 /** `waiting`: it lacks a daemon, a host or another service. `failed`: the keeper has given up. */
 export type ServiceState = 'waiting' | 'starting' | 'running' | 'upgrading' | 'failed'
@@ -65,10 +79,16 @@ export interface ServiceDescription {
   /** Why it is not simply running; or the last failure or rollback. */
   readonly reason?: string
   readonly module: string
-  /** Counts upgrades and restarts, from 1. */
+  /** Counts upgrades, restarts and rollbacks by hand, from 1. */
   readonly version: number
   /** The version that is on trial during an upgrade. */
   readonly nextVersion?: number
+  /** The version that `rollback` would bring back. */
+  readonly previousVersion?: number
+  /** Set during the probation after an upgrade: how much longer a failure rolls it back. */
+  readonly probationLeftMs?: number
+  /** Set during the pause after a failure: the time until the next copy starts. */
+  readonly restartInMs?: number
   /** The SHA-256 of the stored module and its imports. */
   readonly digest: string
   readonly after: readonly string[]
@@ -97,13 +117,22 @@ export interface Services {
   list(options?: ServiceRequestOptions): Promise<ServiceDescription[]>
   /** @throws CardumenError `name-unknown`, `object-unknown`, `right-missing`, as all methods that take a path. */
   describe(path: string, options?: ServiceRequestOptions): Promise<ServiceDescription>
-  /** Waits until all copies are ready and no old one is left. @throws CardumenError `service-failed`. */
-  whenRunning(path: string, options?: ServiceRequestOptions): Promise<ServiceDescription>
+  /**
+   * Waits until all copies are ready and no old one is left.
+   * @throws CardumenError `service-failed` at the limit of failures; without one, at the fifth or a later one in a row.
+   */
+  whenRunning(path: string, options?: ServiceWaitOptions): Promise<ServiceDescription>
   /**
    * Starts a new version beside the old one, and resolves when it has taken over. Settings that are left out stay.
-   * @throws CardumenError `upgrade-failed` if it did not become ready, and the old version goes on; `module-failed`.
+   * @throws CardumenError `upgrade-failed` if it was rolled back, and the old version goes on; `module-failed`.
    */
-  upgrade(path: string, module: ModuleUrl, options?: KeepOptions): Promise<ServiceDescription>
+  upgrade(path: string, module: ModuleUrl, options?: KeepOptions & ServiceWaitOptions): Promise<ServiceDescription>
+  /**
+   * Brings back the stored module, arguments and environment of the previous version, or cancels an upgrade that has not
+   * taken over yet.
+   * @throws CardumenError `upgrade-failed` if there is no previous version, or it does not become ready.
+   */
+  rollback(path: string, options?: ServiceRequestOptions): Promise<ServiceDescription>
   /** Like an upgrade to the same stored module. Also starts a service again that has failed. */
   restart(path: string, options?: ServiceRequestOptions): Promise<ServiceDescription>
   /** Deletes the declaration. Its copies finish their calls and end. */
@@ -126,8 +155,8 @@ export interface MemberSettings {
 export interface Config {
   /** For `cardumen up` and `cardumen host serve`. Paths are relative to the configuration file. */
   readonly members?: MemberSettings
-  /** By path. A `module` that is not a URL is a file path, relative to the configuration file. */
-  readonly services: Readonly<Record<string, ServiceSettings & { readonly module: ModuleUrl }>>
+  /** By path. The paths of files are relative to the configuration file. */
+  readonly services: Readonly<Record<string, ServiceSettings & MemberSettings & { readonly module: ModuleUrl }>>
 }
 
 /** Gives its type to the default export of `cardumen.config.ts`, which `cardumen up` and `cardumen service apply` read. */

@@ -1,13 +1,16 @@
 /** What `System` has of kept services. It loads the rest at first use, so that joining does not pay for it. */
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { LookupOptions } from '../../../kernel/ports/route.ts'
+import type { Service } from '../../../kernel/service.ts'
 import type { KeeperParts, ServiceClient } from './client.ts'
 import type { Services } from './interface.ts'
+import type { Contract } from './rows.ts'
 
 export class KeptServices {
   readonly #parts: KeeperParts
-  /** Set in a process that is a copy, until it has said where it serves. */
-  #copy: string | undefined
+  /** Set in a process that is a copy. */
+  readonly #copy: string | undefined
+  #served: { readonly capability?: Capability | undefined; readonly contracts: readonly Contract[] } = { contracts: [] }
   #lastReport = Promise.resolve()
 
   constructor(parts: KeeperParts, copy: string | undefined) {
@@ -21,9 +24,10 @@ export class KeptServices {
     whenRunning: async (...given) => (await this.client()).whenRunning(...given),
     upgrade: async (...given) => (await this.client()).upgrade(...given),
     restart: async (...given) => (await this.client()).restart(...given),
+    rollback: async (...given) => (await this.client()).rollback(...given),
     remove: async (...given) => (await this.client()).remove(...given),
     output: async (...given) => (await this.client()).output(...given),
-    reportReady: () => this.reportReady(undefined),
+    reportReady: () => this.reportReady(),
   }
 
   async client(): Promise<ServiceClient> {
@@ -36,13 +40,17 @@ export class KeptServices {
     return found && (await import('./copies.ts')).findCopies(this.#parts.member, found, options)
   }
 
-  /** In a copy, the first capability becomes the one that the service's path leads to. */
-  reportReady(capability: Capability | undefined): Promise<void> {
+  /** In a copy, the first capability becomes the one that the service's path leads to. Durable objects have none. */
+  reportReady(service?: Service, capability?: Capability): Promise<void> {
     const copy = this.#copy
-    if (copy === undefined) return this.#lastReport
-    if (capability !== undefined) this.#copy = undefined
+    const hasPath = capability !== undefined
+    if (copy === undefined || (hasPath && this.#served.capability !== undefined)) return this.#lastReport
+    const others = this.#served.contracts.filter((each) => each.hasPath || each.service !== service?.name)
+    const added = service ? [{ service: service.name, operations: Object.keys(service.operations), hasPath }] : []
+    const served = { capability: capability ?? this.#served.capability, contracts: [...others, ...added] }
+    this.#served = served
     return (this.#lastReport = this.#lastReport.then(async () =>
-      (await import('./copies.ts')).writeReady(this.#parts.member, copy, capability),
+      (await import('./copies.ts')).writeReady(this.#parts.member, copy, served),
     ))
   }
 }

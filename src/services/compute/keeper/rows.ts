@@ -32,7 +32,10 @@ export interface Placement {
   readonly spread: 'members' | 'hosts'
   /** Empty: all. */
   readonly hosts: readonly string[]
+  /** Infinity: no limit. */
   readonly failuresMax: number
+  /** Undefined: the default. */
+  readonly probationMs?: number
 }
 
 /** Settings that a process has for life. */
@@ -43,6 +46,15 @@ export interface Launch {
   readonly readyTimeoutMs: number
   readonly hangTimeoutMs: number
   readonly stopTimeoutMs: number
+  /** The modules that the bundle loads first, as they were declared. Left out if there are none. */
+  readonly imports?: readonly string[]
+}
+
+/** The service that the path leads to, or a service of durable objects. */
+export interface Contract {
+  readonly service: string
+  readonly operations: readonly string[]
+  readonly hasPath: boolean
 }
 
 export interface Version {
@@ -52,6 +64,12 @@ export interface Version {
   /** The key of the row that keeps the bundle. */
   readonly holder: string
   readonly launch: Launch
+  /** What its copies have served. */
+  readonly contracts?: readonly Contract[]
+  /** Set on trial, except for a restart or a rollback, which get neither a check of the contracts nor a probation. */
+  readonly upgrade?: { readonly allowRemoval: readonly string[] }
+  /** Since when a ready copy on trial has lacked a contract, by the keeper's wall clock. */
+  readonly awaitedSinceMs?: number | undefined
 }
 
 export interface Copy {
@@ -89,6 +107,10 @@ export interface ServiceRow {
   readonly current: Version
   /** The version that is on trial. */
   readonly next?: Version | undefined
+  /** The version before the current one, for a rollback by hand. */
+  readonly previous?: Version | undefined
+  /** Set while a failure of the current version brings `fallback` back. `sinceMs` is by the keeper's wall clock. */
+  readonly probation?: { readonly fallback: Version; readonly sinceMs?: number | undefined } | undefined
   readonly versionsMade: number
   readonly copies: readonly Copy[]
   readonly copiesMade: number
@@ -102,6 +124,7 @@ export interface ReadyRow {
   readonly address: Address
   /** Undefined if the copy serves nothing, or only durable objects. */
   readonly capability?: Capability | undefined
+  readonly contracts?: readonly Contract[]
 }
 
 export type ReportRow =
@@ -123,7 +146,7 @@ export interface StoredService {
 }
 
 export function versionsOf(row: ServiceRow | undefined): Version[] {
-  return [row?.current, row?.next].filter((version) => version !== undefined)
+  return [row?.current, row?.next, row?.previous, row?.probation?.fallback].filter((version) => version !== undefined)
 }
 
 /** Writes or deletes the row unless it has changed since it was read, and keeps the holders of its bundles in step. */

@@ -10,6 +10,10 @@ import { DrainedHosts } from '../../members/drained-hosts.ts'
 import { decide, hasGivenUp } from './decisions.ts'
 import { daemonCountOf, keeperKey, replacementOf, type ServiceRow, View } from './rows.ts'
 import { type StartProgram, Supervisor } from './supervisor.ts'
+import { nextStepInMs } from './upgrades.ts'
+
+export { holderPrefix, readyPrefix, type ReadyRow } from './rows.ts'
+export type { StartProgram } from './supervisor.ts'
 
 const retryDelayMs = 500
 /** Daemons load their part at the same moment as the keeper. Without a wait, the quickest would get every copy. */
@@ -75,7 +79,7 @@ class Keeper {
     }
   }
 
-  /** Returns the time until the next backoff ends. A write that loses to another is decided again when that arrives. */
+  /** Returns the time until a backoff or a probation ends. A write that loses is decided again when the winner arrives. */
   async #decideAll(drained: DrainedHosts, signal: Signal): Promise<number> {
     const { address: who, audit, clock } = this.#member
     const { ready, reports, daemons } = this.#view
@@ -87,6 +91,7 @@ class Keeper {
     for (const [id, before] of services) {
       const { row, obstacle } = decide(before, world)
       if (obstacle?.kind === 'backoff') waitMs = Math.min(waitMs, obstacle.leftMs)
+      waitMs = Math.min(waitMs, nextStepInMs(row, world.nowMs))
       if (row === before) continue
       services.set(id, row)
       const notes = actsBetween(before, row).map((what) => audit.operation({ what, who, name: row.path }))
@@ -98,7 +103,7 @@ class Keeper {
 }
 
 function actsBetween(before: ServiceRow, after: ServiceRow): AuditAct[] {
-  if (after.current !== before.current) return ['upgraded']
-  if (after.next !== before.next) return ['rolled-back']
+  if (after.current.number > before.current.number) return ['upgraded']
+  if (after.current.number < before.current.number || after.next?.number !== before.next?.number) return ['rolled-back']
   return hasGivenUp(after) && !hasGivenUp(before) ? ['given-up'] : []
 }

@@ -11,16 +11,18 @@ export const copiesMax = 64
 export const dependenciesMax = 64
 export const hostsListedMax = 256
 export const failuresLimitMax = 1_000
-/** Arguments and environment together. The row of a service has them twice during an upgrade. */
+/** Arguments and environment together. The row of a service has them for each of its versions. */
 export const launchCharactersMax = 32_768
 export const serviceTimeMsMin = 100
 export const serviceTimeMsMax = 3_600_000
+const namesListedMax = 256
 /** Room for those that the daemon sets. */
 const variablesAdded = 8
 
-const placementDefaults: Placement = { copies: 1, spread: 'members', hosts: [], failuresMax: 5 }
+const placementDefaults: Placement = { copies: 1, spread: 'members', hosts: [], failuresMax: Infinity }
 const launchDefaults = { args: [], env: {}, readyTimeoutMs: 30_000, hangTimeoutMs: 10_000, stopTimeoutMs: 10_000 }
-const names = [...Object.keys({ ...placementDefaults, ...launchDefaults }), 'after', 'capabilities']
+const otherNames = ['after', 'capabilities', 'unsetEnv', 'import', 'probationMs', 'allowRemoval']
+const names = [...Object.keys({ ...placementDefaults, ...launchDefaults }), ...otherNames]
 
 /** @throws CardumenError `option-invalid`, `name-invalid`. */
 export function checkSettings(path: string, options: KeepOptions): void {
@@ -35,22 +37,33 @@ export function checkSettings(path: string, options: KeepOptions): void {
 }
 
 function checkValues(options: KeepOptions): void {
-  const { spread = 'members', after = [], hosts = [], args = [], env = {} } = options
+  const { spread = 'members', after = [], hosts = [], args = [], env = {}, failuresMax = Infinity } = options
   if (options.copies !== undefined) checkCount('copies', options.copies, 1, copiesMax)
-  if (options.failuresMax !== undefined) checkCount('failuresMax', options.failuresMax, 1, failuresLimitMax)
+  if (failuresMax !== Infinity) checkCount('failuresMax', failuresMax, 1, failuresLimitMax)
+  if (options.probationMs !== undefined) checkCount('probationMs', options.probationMs, 0, serviceTimeMsMax)
   for (const name of ['readyTimeoutMs', 'hangTimeoutMs', 'stopTimeoutMs'] as const)
     if (options[name] !== undefined) checkCount(name, options[name], serviceTimeMsMin, serviceTimeMsMax)
   if (!['members', 'hosts'].includes(spread)) throw invalidOption('spread', spread, 'members or hosts')
   checkTexts('after', after, dependenciesMax)
   checkTexts('hosts', hosts, hostsListedMax)
   checkTexts('args', args, argumentsMax)
-  if (Object(env) !== env || Array.isArray(env)) throw invalidOption('env', env, 'an object with texts')
-  checkCount('The number of variables in env', Object.keys(env).length, 0, environmentMax - variablesAdded)
+  if (Object(env) !== env || Array.isArray(env)) throw invalidOption('env', 'not valid', 'an object with texts')
+  checkTexts('unsetEnv', options.unsetEnv ?? [], namesListedMax)
+  checkTexts('allowRemoval', options.allowRemoval ?? [], namesListedMax)
+  checkTexts('import', [options.import ?? []].flat(), namesListedMax)
+  for (const name of options.unsetEnv ?? [])
+    if (name.includes('='))
+      throw invalidOption('A name in unsetEnv', `${name.split('=')[0]}=…`, 'a name without a value')
   checkVariables(env)
   after.forEach(checkPath)
+  checkSize(args, env)
+  if (options.capabilities !== undefined) capabilitiesText(capabilitySet(options.capabilities))
+}
+
+function checkSize(args: Launch['args'], env: Launch['env']): void {
+  checkCount('The number of variables in env', Object.keys(env).length, 0, environmentMax - variablesAdded)
   const characters = [...args, ...Object.entries(env).flat()].join('').length
   checkCount('The length of args and env', characters, 0, launchCharactersMax)
-  if (options.capabilities !== undefined) capabilitiesText(capabilitySet(options.capabilities))
 }
 
 export function checkPath(path: string): void {
@@ -59,25 +72,39 @@ export function checkPath(path: string): void {
 }
 
 export function placementOf(options: KeepOptions, before: Placement = placementDefaults): Placement {
+  const probationMs = options.probationMs ?? before.probationMs
   return {
     copies: options.copies ?? before.copies,
     spread: options.spread ?? before.spread,
     hosts: options.hosts ?? before.hosts,
     failuresMax: options.failuresMax ?? before.failuresMax,
+    ...(probationMs !== undefined && { probationMs }),
   }
 }
 
+/** @throws CardumenError `option-invalid` if the variables are too many with those from before. */
 export function launchOf(options: KeepOptions, own: CapabilitySet, before: Launch | undefined): Launch {
   const { args, env, readyTimeoutMs, hangTimeoutMs, stopTimeoutMs } = before ?? launchDefaults
   const given = options.capabilities && capabilitiesText(options.capabilities)
-  return {
+  const variables = Object.entries({ ...env, ...options.env }).filter(
+    ([name]) => options.unsetEnv?.includes(name) !== true,
+  )
+  const imports = importsOf(options, before)
+  const launch = {
     args: options.args ?? args,
-    env: options.env ?? env,
+    env: Object.fromEntries(variables),
     capabilities: given ?? before?.capabilities ?? capabilitiesText(own),
     readyTimeoutMs: options.readyTimeoutMs ?? readyTimeoutMs,
     hangTimeoutMs: options.hangTimeoutMs ?? hangTimeoutMs,
     stopTimeoutMs: options.stopTimeoutMs ?? stopTimeoutMs,
+    ...(imports.length > 0 && { imports }),
   }
+  checkSize(launch.args, launch.env)
+  return launch
+}
+
+export function importsOf(options: KeepOptions, before: Launch | undefined): readonly string[] {
+  return [options.import ?? before?.imports ?? []].flat()
 }
 
 /** Does not show the texts, which may be secret. */
