@@ -5,5 +5,12 @@
 import './check-node.ts'
 
 export { checkCrashes, type CrashOptions, type CrashOutcome, type CrashReport } from './testing/crashes.ts'
+export {
+  checkJournals,
+  type JournalCheckOptions,
+  type JournalFinding,
+  type JournalReport,
+  saveJournal,
+} from './testing/journals.ts'
 export { hang, type Replacement } from './testing/replacements.ts'
 export { testRun, type TestRun, type TestRunOptions } from './testing/test-run.ts'

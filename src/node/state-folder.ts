@@ -113,7 +113,7 @@ export function projectFolderOf(stateFolder: string): string {
   return isInProject ? dirname(home) : projectFolder(currentFolder() ?? '/')
 }
 
-function projectFolder(from: string): string {
+export function projectFolder(from: string): string {
   for (let folder = from; ; folder = dirname(folder)) {
     if (existsSync(join(folder, 'package.json'))) return folder
     if (folder === dirname(folder)) return from

@@ -28,7 +28,35 @@ export interface StepIdentity {
   readonly occurrence: number
 }
 
-export type StepEntry = StepIdentity & { readonly atMs: number } & (
+/** Where the function asked for a step. Entries of earlier releases have none of this. */
+export interface StepPlace {
+  /** The id of the outcome that the function had got last. Empty at its start. */
+  readonly after?: string
+  /** How many steps of this name it had asked for before its next outcome. Left out if this one was the last. */
+  readonly upTo?: number
+  /** Of the text of the body, or of the item of a `step.map`. */
+  readonly hash?: number
+  /** Changed code has asked for it ahead of steps that were recorded already. */
+  readonly isInserted?: true
+}
+
+/** An answer of `step.patched`. `after` is as for a step. */
+export interface Patch {
+  readonly name: string
+  readonly isOn: boolean
+  readonly after: string
+}
+
+interface EntryBase {
+  readonly atMs: number
+  /** The answers that the function has got since the previous entry. */
+  readonly patches?: readonly Patch[]
+}
+
+export type StepEntry = StepIdentity &
+  StepPlace &
+  EntryBase &
+  (
     | /** A sleep or a receive waits, or the body of a `once` step is about to run. Other steps have no such entry. */
     { readonly kind: 'began'; readonly untilMs?: number }
     /**
@@ -65,17 +93,13 @@ export type StepEntry = StepIdentity & { readonly atMs: number } & (
 export type Entry =
   | StepEntry
   /** The pending steps were rejected here. The owner cancels `children`, the runs that were being awaited. */
-  | {
-      readonly kind: 'cancelled'
-      readonly atMs: number
-      readonly reason: CancelReason
-      readonly children: readonly string[]
-    }
+  | (EntryBase & { readonly kind: 'cancelled'; readonly reason: CancelReason; readonly children: readonly string[] })
   /**
    * Appended to retry a run: the failure or cancellation that ended it no longer counts. With
-   * `skipsUnasked`, the code need not ask for the steps that were recorded so far.
+   * `skipsUnasked`, the code need not ask for the steps that were recorded so far. `hasCleanup` says that some of
+   * those followed a failure which this journal, a fork's, does not have.
    */
-  | { readonly kind: 'retried'; readonly atMs: number; readonly skipsUnasked?: boolean }
+  | (EntryBase & { readonly kind: 'retried'; readonly skipsUnasked?: boolean; readonly hasCleanup?: true })
 
 /** An item of a run's inbox. Delivering an `id` twice to one execution is harmless. */
 export type Arrival = { readonly id: string; readonly value: Uint8Array } & (
@@ -93,6 +117,8 @@ export interface RunHistory {
   readonly inbox: readonly Arrival[]
   /** Whether any entry was written by another version of the code than the one that runs now. */
   readonly isCodeChanged: boolean
+  /** The code is older than some that has written entries. It must ask for all records before it takes a step of its own. */
+  readonly isRollback?: boolean | undefined
   /** Set if the run is to be cancelled, whether or not the journal says so yet. */
   readonly cancel?: CancelReason | undefined
   /** The engine does not say yet that this member runs steps of it. No step begins before `Execution.claimed`. */

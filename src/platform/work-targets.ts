@@ -8,6 +8,8 @@ export interface WorkTarget {
   readonly functionName: string
   /** The classes of errors that its work knows. */
   readonly errors?: Readonly<Record<string, unknown>>
+  /** The function as it was defined. */
+  readonly original?: unknown
   /** It comes from a client's `with`. */
   readonly hasOptions?: boolean
 }

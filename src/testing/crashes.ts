@@ -78,7 +78,8 @@ export async function checkCrashes<Args extends readonly unknown[], Result>(
   const pinned = new Map<string, unknown>()
   const play = (crash?: string): Promise<Round> => playRound(target, args, options as CrashOptions, pinned, crash)
   const first = await play()
-  if (isCardumenError(first.outcome.error, 'run-stopped')) throw first.outcome.error
+  if (isCardumenError(first.outcome.error, 'run-stopped') || isCardumenError(first.outcome.error, 'option-invalid'))
+    throw first.outcome.error
   const replayed = await replayOf(first)
   if (replayed !== undefined) nondeterminism.add(replayed)
   for (const [id, { value }] of (await play()).bodies)

@@ -17,9 +17,17 @@ import { Replayer } from '../services/durable/replay/replayer.ts'
 import { type BodyRequest, stepKey, type StepRequest } from '../services/durable/replay/step-requests.ts'
 import { type StepContext, withSystem } from '../services/durable/replay/step.ts'
 import { WarmRuns } from '../services/durable/replay/warm-runs.ts'
-import { afterFailure, arrivalOf, awaitsAny, type Outcome, type Suspension } from '../services/durable/runs/inspect.ts'
+import {
+  afterFailure,
+  arrivalOf,
+  awaitsAny,
+  type Outcome,
+  type SavedRun,
+  type Suspension,
+} from '../services/durable/runs/inspect.ts'
 import type { System } from '../services/system.ts'
-import { isHanging, type Replacement } from './replacements.ts'
+import type { MisspeltSteps } from './misspelt-steps.ts'
+import { hang, isHanging, type Replacement } from './replacements.ts'
 import type { TestTime } from './test-time.ts'
 
 export type Target = (...args: readonly unknown[]) => unknown
@@ -29,6 +37,7 @@ export interface Family {
   readonly time: TestTime
   readonly system: System
   readonly runs: Map<string, MemoryRun>
+  readonly misspelt: MisspeltSteps
   replacementOf(name: string): Replacement | undefined
   /** Calls the body of a step, or lets the run crash instead. */
   aroundBody?(run: MemoryRun, context: StepContext, body: () => unknown): unknown
@@ -80,9 +89,16 @@ export class MemoryRun {
     this.#start = start
     this.#call = start
     family.runs.set(start.key, this)
+    family.misspelt.onFunction(start.target)
     const delayMs = start.settings?.delayMs
     if (delayMs === undefined) this.#executeSoon()
     else this.#wakeAt(family.time.nowMs + delayMs)
+  }
+
+  saved(): SavedRun {
+    const { target, input } = this.#call
+    const { module = '', functionName = target.name } = workTargetOf(target) ?? {}
+    return { key: this.key, module, functionName, input, journal: this.journal, attempt: this.#failures + 1 }
   }
 
   deliver(arrival: Arrival): void {
@@ -216,7 +232,11 @@ export class MemoryRun {
 
   #intercept(identity: StepIdentity, request: StepRequest): StepRequest {
     this.#isUntouched = false
-    const replacement = this.#family.replacementOf(identity.name)
+    const { misspelt } = this.#family
+    const { name, type } = identity
+    const given = this.#family.replacementOf(name)
+    const isReal = given === undefined && type !== 'sleep' && type !== 'receive' && !this.#isReplacedItem(name)
+    const replacement = isReal && misspelt.refuses(name) ? hang : given
     if (request.type === 'step') {
       const body = (context: StepContext): Promise<unknown> => this.#runBody(replacement ?? request.body, context)
       if (request.isToken !== true) return { ...request, body }
@@ -225,6 +245,10 @@ export class MemoryRun {
     if (request.type === 'call' || request.type === 'start')
       this.#childTargets.set(stepKey(this.key, identity, this.#generation), replacement ?? (request.target as Target))
     return request
+  }
+
+  #isReplacedItem(name: string): boolean {
+    return this.#family.replacementOf(name.replace(/\.\d+$/, '')) !== undefined
   }
 
   async #runBody(body: BodyRequest['body'], context: StepContext): Promise<unknown> {

@@ -19,6 +19,7 @@ export function isHanging(result: unknown): boolean {
 /** An exact name counts first, then the longest pattern that ends in `*`. @throws CardumenError `option-invalid`. */
 export function replacementFinder(
   steps: Readonly<Record<string, Replacement>>,
+  onUsed: (name: string) => void,
 ): (name: string) => Replacement | undefined {
   for (const [name, replacement] of Object.entries(steps))
     if (typeof replacement !== 'function')
@@ -28,6 +29,8 @@ export function replacementFinder(
     .toSorted((left, right) => right.length - left.length)
   return (name) => {
     const found = Object.hasOwn(steps, name) ? name : patterns.find((each) => name.startsWith(each.slice(0, -1)))
-    return found === undefined ? undefined : steps[found]
+    if (found === undefined) return undefined
+    onUsed(found)
+    return steps[found]
   }
 }

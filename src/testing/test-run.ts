@@ -8,6 +8,7 @@ import type { StepDescription } from '../services/durable/types.ts'
 import type { System } from '../services/system.ts'
 import { encodeAs } from '../store/request.ts'
 import { type Family, MemoryRun, type Target } from './memory-run.ts'
+import { MisspeltSteps } from './misspelt-steps.ts'
 import { type Replacement, replacementFinder } from './replacements.ts'
 import { parseToken, tokenRefusal } from '../services/durable/replay/token-text.ts'
 import { TestTime } from './test-time.ts'
@@ -102,11 +103,13 @@ export class FamilyRun implements TestRun {
     checkDuration('deadlineMs', deadlineMs)
     this.#startedAtMs = now()
     const time = new TestTime(this.#startedAtMs)
+    const misspelt = new MisspeltSteps(Object.keys(steps))
     this.#family = {
+      misspelt,
       time,
       system: system as System,
       runs: new Map(),
-      replacementOf: replacementFinder(steps),
+      replacementOf: replacementFinder(steps, (name) => misspelt.onUsed(name)),
       ...hooks,
     }
     const settings = jobSettingsOf<string>({ attempts, backoff }, invalidOption)
@@ -139,6 +142,7 @@ export class FamilyRun implements TestRun {
     await this.#pass(Infinity, () => this.root.outcome !== undefined)
     const { outcome } = this.root
     if (outcome === undefined) throw this.#stuck('waits, and no time will end that')
+    this.#family.misspelt.onEnd()
     if (outcome.kind === 'done') return decode(outcome.value)
     throw decode(outcome.value)
   }
@@ -195,9 +199,10 @@ export class FamilyRun implements TestRun {
   }
 
   async #pass(untilMs: number, isOver: () => boolean): Promise<void> {
-    const { time } = this.#family
+    const { time, misspelt } = this.#family
     for (let timers = 0; ; timers++) {
       await time.idle()
+      if (misspelt.error !== undefined) throw misspelt.error
       if (isOver() || !time.fireNext(untilMs)) return
       if (timers === timersMax) throw this.#stuck(`has not ended after ${timersMax} sleeps and timeouts`)
     }

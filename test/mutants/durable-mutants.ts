@@ -85,7 +85,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     file: 'src/services/durable/replay/backlog.ts',
     find: 'oldest.id === cancellationId || pending.has(oldest.id) ? oldest : this.#outOfOrder(pending)',
     replace:
-      '[...pending.keys(), cancellationId].flatMap((id) => this.#records.filter((each) => each.id === id && !each.isTaken))[0]',
+      '[...pending.keys(), cancellationId].flatMap((id) => this.records.filter((each) => each.id === id && !each.isTaken))[0]',
   },
   {
     name: 'durable-key-shared',

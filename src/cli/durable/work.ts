@@ -1,6 +1,8 @@
 /** `cardumen work`: the commands for work that outlives its process. */
 import type { CommandDefinition } from '../shell/command.ts'
 import { leadersCommand, locksCommand } from '../coordination/locks.ts'
+import { checkCommand } from './check.ts'
+import { journalsCommand } from './journals.ts'
 import { damagedCommand } from './damaged.ts'
 import { moveCommand } from './move.ts'
 import { objectsCommand } from './objects.ts'
@@ -30,6 +32,8 @@ export const workCommand: CommandDefinition = {
     leadersCommand,
     releasesCommand,
     moveCommand,
+    checkCommand,
+    journalsCommand,
     damagedCommand,
   ],
 }

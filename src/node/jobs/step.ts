@@ -6,12 +6,14 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { textOf } from '../../base/thrown.ts'
 import {
   BodyScope,
+  bodySourceKey,
   type CurrentRun,
   sharedByCopies,
   type Step,
   type StepContext,
   stepScopeKey,
   stepTracerKey,
+  type WithSource,
 } from '../../services/durable/replay/step.ts'
 import { itemStepName } from '../../services/durable/replay/step-map.ts'
 import { within } from '../../platform/tracer.ts'
@@ -27,6 +29,7 @@ export const step: Step = (name, body, options) =>
 step.run = undefined as never
 Object.defineProperty(step, 'run', { get: currentRun, enumerable: false })
 step.log = log
+step.patched = (name) => inRun(name, (own) => own.patched(name))
 step.sleep = (name, durationMs) => inRun(name, (own) => own.sleep(name, durationMs))
 step.receive = (name, schema, options) => inRun(name, (own) => own.receive(name, schema, options))
 step.receiveAny = (name, schemas, options) => inRun(name, (own) => own.receiveAny(name, schemas, options))
@@ -67,12 +70,14 @@ function bound<Result>(
   body: (context: StepContext) => Result,
 ): (context: StepContext) => Result {
   const asker = new AsyncResource('cardumen step')
-  return (context) =>
+  const wrapper = (context: StepContext): Result =>
     asker.runInAsyncScope(() => {
       // `run` would copy the context twice.
       scope.enterWith(new BodyScope(name, context, own))
       return attempt(name, body, context)
     })
+  ;(wrapper as WithSource)[bodySourceKey] = body
+  return wrapper
 }
 
 function boundToItems<Item, Result>(

@@ -5,7 +5,7 @@ import { rights } from '../../../kernel/capabilities/rights.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { type CallOptions, defineService, type Service } from '../../../kernel/service.ts'
-import type { Entry } from '../../../platform/engine.ts'
+import type { Engine, Entry } from '../../../platform/engine.ts'
 import { pathOf } from '../../../store/rows.ts'
 import type { Contents } from '../../contents/client.ts'
 import { type Resources, type ResourceTarget, type ResourceUse, readClaim } from '../../naming/resources/client.ts'
@@ -15,7 +15,7 @@ import type { ObjectActivity } from './live-object.ts'
 import { type Alarms, objectKeyOf, objectOf, objectPrefix, type ObjectRow, readObject } from './rows.ts'
 import { copyOfState } from './state.ts'
 
-export { readObject } from './rows.ts'
+export { type ObjectRow, readObject } from './rows.ts'
 export { examineState } from './stored-state.ts'
 
 const answerMsMax = 3_000
@@ -56,6 +56,12 @@ export async function* listObjects(
     const rows = entries.map((entry) => listedObjectOf(entry))
     yield await Promise.all(rows.filter(isWanted).map((row) => summaryOf(parts, row)))
   }
+}
+
+/** The rows that can be read, in the order of the ids. */
+export async function* readableObjects(engine: Engine): AsyncGenerator<ObjectRow> {
+  for await (const { entries } of pagesOf(engine, objectPrefix))
+    for (const entry of entries) if (flawOf(() => objectOf(entry)) === undefined) yield objectOf(entry)
 }
 
 /** For a listing. Undefined if the object has no state yet. */

@@ -17,13 +17,21 @@ export interface Recorded {
   readonly position: number
   /** The code need not ask for it: for example, it cleaned up after a failure that has been retried. */
   isOptional: boolean
+  /** It is optional because a failure or a cancellation before it has been retried. */
+  isCleanup: boolean
   isTaken: boolean
+}
+
+interface NameFacts {
+  isRepeated: boolean
+  /** All its steps were inserted by changed code. */
+  isNew: boolean
 }
 
 /** By `idOf`. */
 type Pending = ReadonlyMap<string, { readonly identity: StepIdentity }>
 
-const cancellationId = 'cancelled'
+export const cancellationId = 'cancelled'
 
 export function idOf({ type, name, occurrence }: StepIdentity): string {
   return `${type} ${occurrence} ${name}`
@@ -31,30 +39,112 @@ export function idOf({ type, name, occurrence }: StepIdentity): string {
 
 export class Backlog {
   readonly isStrict: boolean
-  readonly #records: readonly Recorded[]
+  readonly records: readonly Recorded[]
+  /** The position of the first record of a cleanup that has been retried, or Infinity. */
+  readonly cleanupPosition: number
+  /** The highest position that has been replayed. */
+  latestTaken = -1
+  readonly #lastStepPosition: number
   /** Newest first. Only needed if the order is not strict. */
   readonly #byId: ReadonlyMap<string, Recorded[]> | undefined
   readonly #byName: ReadonlyMap<string, Recorded[]> | undefined
+  #names: ReadonlyMap<string, NameFacts> | undefined
+  #spans: ReadonlyMap<string, { readonly first: Recorded; last: Recorded }> | undefined
+  /** Those that may still have entries to replay. */
+  #repeatedNames: string[] | undefined
   #oldest = 0
+  #oldestUnasked = 0
 
   constructor(journal: readonly Entry[], isCodeChanged: boolean) {
-    this.#records = recordsInForce(journal)
-    this.isStrict = !isCodeChanged && !this.#records.some((record) => record.isOptional)
+    this.records = recordsInForce(journal)
+    this.cleanupPosition = this.records.find((record) => record.isCleanup)?.position ?? Infinity
+    this.#lastStepPosition = journal.findLastIndex(({ kind }) => kind !== 'threw' && kind !== 'retried')
+    this.isStrict = !isCodeChanged && !this.records.some((record) => record.isOptional)
     if (this.isStrict) return
-    const newestFirst = this.#records.toReversed()
+    const newestFirst = this.records.toReversed()
     this.#byId = Map.groupBy(newestFirst, (record) => record.id)
     this.#byName = Map.groupBy(newestFirst, (record) => record.name)
   }
 
   get isEmpty(): boolean {
-    return this.#oldest === this.#records.length
+    return this.#oldest === this.records.length
   }
 
   /** The oldest step that the code has yet to ask for. */
   get unasked(): StepEntry | undefined {
-    for (const { entry, isOptional, isTaken } of this.#records.slice(this.#oldest))
+    for (; this.#oldestUnasked < this.records.length; this.#oldestUnasked++) {
+      const { entry, isOptional, isTaken } = this.records[this.#oldestUnasked] as Recorded
       if (!isOptional && !isTaken && entry.kind !== 'cancelled') return entry
+    }
     return undefined
+  }
+
+  /** Whether an earlier execution has got further than the replay, if only to a failure that was retried. */
+  get reachesFurther(): boolean {
+    return this.latestTaken < this.#lastStepPosition
+  }
+
+  /** Whether the newest record has been replayed, and is that of a step without an outcome. */
+  get endsWithOpenStep(): boolean {
+    const last = this.records.at(-1)
+    return last?.isTaken === true && last.entry.kind !== 'done' && last.entry.kind !== 'failed'
+  }
+
+  get awaitsRepeatedName(): boolean {
+    this.#repeatedNames ??= [...this.#nameFacts.keys()].filter((name) => this.isRepeated(name))
+    while (this.#repeatedNames.length > 0 && !this.awaitsName(this.#repeatedNames.at(-1) as string))
+      this.#repeatedNames.pop()
+    return this.#repeatedNames.length > 0
+  }
+
+  awaitsName(name: string): boolean {
+    return this.#firstPositionOf(name) !== Infinity
+  }
+
+  isRepeated(name: string): boolean {
+    return this.#nameFacts.get(name)?.isRepeated === true
+  }
+
+  isNewName(name: string): boolean {
+    return this.#nameFacts.get(name)?.isNew !== false
+  }
+
+  hasTakenRepeatedAfter(position: number): boolean {
+    return this.records.some((record) => record.isTaken && record.position > position && this.isRepeated(record.name))
+  }
+
+  /** Whether the function has got this recorded outcome. */
+  hasGiven(id: string): boolean {
+    return id === '' || this.lastOf(id)?.isTaken === true
+  }
+
+  firstOf(id: string): Recorded | undefined {
+    return this.#spanOf(id)?.first
+  }
+
+  lastOf(id: string): Recorded | undefined {
+    return this.#spanOf(id)?.last
+  }
+
+  #spanOf(id: string): { readonly first: Recorded; last: Recorded } | undefined {
+    if (this.#spans !== undefined) return this.#spans.get(id)
+    const spans = new Map<string, { readonly first: Recorded; last: Recorded }>()
+    for (const record of this.records)
+      spans.set(record.id, { first: spans.get(record.id)?.first ?? record, last: record })
+    return (this.#spans = spans).get(id)
+  }
+
+  get #nameFacts(): ReadonlyMap<string, NameFacts> {
+    if (this.#names !== undefined) return this.#names
+    const names = new Map<string, NameFacts>()
+    for (const { entry, name } of this.records) {
+      if (entry.kind === 'cancelled') continue
+      const facts = names.get(name) ?? { isRepeated: false, isNew: true }
+      facts.isRepeated ||= entry.occurrence > 0 || entry.upTo !== undefined
+      facts.isNew &&= entry.isInserted === true
+      names.set(name, facts)
+    }
+    return (this.#names = names)
   }
 
   /** Whether the step has an entry that may have to wait for new steps. It must not be executed meanwhile. */
@@ -64,13 +154,23 @@ export class Backlog {
 
   /** Takes the next entry, if it concerns the pending steps. */
   take(pending: Pending): Replayable | undefined {
-    const oldest = this.#records[this.#oldest]
+    const oldest = this.records[this.#oldest]
     if (oldest === undefined || pending.size === 0) return undefined
     const next = oldest.id === cancellationId || pending.has(oldest.id) ? oldest : this.#outOfOrder(pending)
-    if (next === undefined) return undefined
+    return next && this.#remove(next)
+  }
+
+  /** Takes the next entry of this step, wherever it is. */
+  takeOf(id: string): Replayable | undefined {
+    const next = this.#byId?.get(id)?.at(-1)
+    return next && this.#remove(next)
+  }
+
+  #remove(next: Recorded): Replayable {
     next.isTaken = true
+    this.latestTaken = Math.max(this.latestTaken, next.position)
     this.#byId?.get(next.id)?.pop()
-    while (this.#records[this.#oldest]?.isTaken === true) this.#oldest++
+    while (this.records[this.#oldest]?.isTaken === true) this.#oldest++
     return next.entry
   }
 
@@ -82,7 +182,8 @@ export class Backlog {
     for (const [id, { identity }] of pending) {
       const record = this.#byId?.get(id)?.at(-1)
       const firstPosition = this.#firstPositionOf(identity.name)
-      if (record === undefined) hasNewStep ||= identity.type === 'step' && firstPosition === Infinity
+      if (record === undefined)
+        hasNewStep ||= identity.type === 'step' ? firstPosition === Infinity : this.isNewName(identity.name)
       else {
         oldest = olderOf(record, oldest)
         if (record.position <= firstPosition) oldestReady = olderOf(record, oldestReady)
@@ -124,17 +225,19 @@ export function recordsInForce(journal: readonly Entry[]): Recorded[] {
     else if (entry.kind === 'retried') {
       for (const id of thrownIds.length > 0 ? thrownIds : [cancellationId])
         records = afterRetry(records, id, entry.skipsUnasked === true)
+      if (entry.hasCleanup === true) for (const record of records) record.isCleanup = true
       thrownIds = []
     } else {
       const [id, name] = entry.kind === 'cancelled' ? [cancellationId, ''] : [idOf(entry), entry.name]
-      records.push({ id, name, entry, position, isOptional: false, isTaken: false })
+      records.push({ id, name, entry, position, isOptional: false, isCleanup: false, isTaken: false })
     }
   }
   return records
 }
 
 function afterRetry(records: readonly Recorded[], retriedId: string, skipsUnasked: boolean): Recorded[] {
-  const from = skipsUnasked ? 0 : records.findLastIndex((record) => record.id === retriedId)
-  if (from !== -1) for (const record of records.slice(from)) record.isOptional = true
+  const from = records.findLastIndex((record) => record.id === retriedId)
+  if (from !== -1) for (const record of records.slice(from)) record.isOptional = record.isCleanup = true
+  if (skipsUnasked) for (const record of records) record.isOptional = true
   return records.filter((record) => record.id !== retriedId)
 }

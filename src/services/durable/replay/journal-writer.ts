@@ -1,7 +1,7 @@
 /**
  * Sends the new entries of an execution to the run's owner, one batch at a time, and knows how many are durable.
  */
-import type { Entry } from '../../../platform/journal.ts'
+import type { Entry, Patch } from '../../../platform/journal.ts'
 import type { FromReplayer } from '../../../platform/execution-messages.ts'
 
 const entryBytes = 200
@@ -12,6 +12,8 @@ export class JournalWriter {
   durableLength = 0
   /** An estimate of the memory that the entries take. */
   sizeBytes = 0
+  /** The answers of `step.patched` that the next entry takes with it. */
+  patches: readonly Patch[] | undefined
   readonly #send: (message: FromReplayer) => void
   readonly #unsent: Entry[] = []
 
@@ -28,7 +30,8 @@ export class JournalWriter {
 
   append(entry: Entry): void {
     this.sizeBytes += bytesOf(entry)
-    this.#unsent.push(entry)
+    this.#unsent.push(this.patches === undefined ? entry : { ...entry, patches: this.patches })
+    this.patches = undefined
     this.length++
   }
 

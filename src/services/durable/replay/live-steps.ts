@@ -26,6 +26,7 @@ import {
 import { retryAdviceOf } from './retry-errors.ts'
 import { parseToken, type Token } from './token-text.ts'
 import type { StepErrors } from './step-errors.ts'
+import type { Place } from './step-places.ts'
 import type { StepContext } from './step.ts'
 import type { System } from '../../system.ts'
 
@@ -34,6 +35,7 @@ export interface PendingStep {
   readonly identity: StepIdentity
   readonly request: StepRequest
   readonly entrant: Entrant
+  readonly place: Place
   resolve(value: unknown): void
   reject(error: unknown): void
   /** Its body waits until this many entries are durable: those that decide its occurrence, and so its key. */
@@ -274,10 +276,12 @@ export class LiveSteps {
     const { body, timeoutMs } = request
     this.#context.onAttempt(step.identity)
     if (timeoutMs !== undefined) {
+      const { patches } = this.#context.writer
       const timing: Timing = {
         kind: 'timing',
         id: step.id,
-        step: step.identity,
+        // If the thread is stuck, the owner makes the entry of the attempt from this.
+        step: { ...step.identity, ...step.place, ...(patches && { patches }) },
         attempt,
         timeoutMs,
         pauseMs: request.pauseMsAfter(attempt),
@@ -386,7 +390,7 @@ export class LiveSteps {
   }
 
   #record(step: PendingStep, entry: NonNullable<PendingStep['latest']>): void {
-    this.#context.writer.append(entry)
+    this.#context.writer.append(Object.assign(entry, step.place))
     step.needsLength = this.#context.writer.length
     step.latest = entry
     step.isInherited = false
@@ -434,7 +438,7 @@ export class LiveSteps {
     this.waiting.delete(step)
     const { type, name, occurrence } = step.identity
     const atMs = this.#context.clock.wallMs()
-    this.ended.set(step, Object.assign({ kind, type, name, occurrence, atMs, attempt: 1, value }, details))
+    this.ended.set(step, Object.assign({ kind, type, name, occurrence, atMs, attempt: 1, value }, step.place, details))
   }
 }
 

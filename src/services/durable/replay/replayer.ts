@@ -3,7 +3,8 @@
  *
  * The function gets one outcome in each turn of the clock, so all that an outcome sets off has settled before the next.
  * Outcomes are recorded in the order of their delivery, and replayed in that order. So concurrent branches ask for
- * their steps in the same order in every execution, and a name with a count identifies a step.
+ * their steps in the same order in every execution, and a name with a count identifies a step. After a change of
+ * code, `record-match.ts` checks that it still does.
  *
  * The function may see an outcome before it is durable. That is safe, because it acts only through steps: a body waits
  * for the entries before it, and children and the result are committed with or after them.
@@ -20,7 +21,7 @@ import type { Cancel, Clock } from '../../../platform/clock.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
 import { overtimeMs } from '../../../platform/running-job.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
-import { Backlog, idOf, isCoveredByRetry } from './backlog.ts'
+import { Backlog, cancellationId, idOf, isCoveredByRetry } from './backlog.ts'
 import { JournalWriter } from './journal-writer.ts'
 import {
   type CancelReason,
@@ -33,6 +34,9 @@ import { dueMsOf, LiveSteps, type Outcome, type PendingStep } from './live-steps
 import { cancellationOf, type FromReplayer, type ToReplayer } from '../../../platform/execution-messages.ts'
 import { OutputWriter, type Position } from './output-writer.ts'
 import { hasLost, isInDoubt, Lineage, mayBeRaced, mayHaveLost, unwatched } from './races.ts'
+import { Patches } from './patches.ts'
+import { type Mismatch, RecordMatch } from './record-match.ts'
+import { StepPlaces } from './step-places.ts'
 import { retryAdviceOf } from './retry-errors.ts'
 import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
 import { type KnownClasses, StepErrors } from './step-errors.ts'
@@ -70,6 +74,10 @@ export interface ReplayThread extends KnownClasses {
   mapBodyOf?(name: string): (() => unknown) | undefined
   /** The time by which the function's code makes dates, if that is not the clock's: a test skips only the clock's. */
   readonly dateMs?: () => number
+  /** Lets a dry run replace the result that the function gets. */
+  resultOf?(identity: StepIdentity, result: unknown): unknown
+  /** Tells a dry run that the code fits all records, before any further step is executed. */
+  onReplayed?(): void
   /** Aborts what `jobSignal` returns. */
   abortJob(): void
   onEnd(end: ReplayEnd): void
@@ -102,7 +110,12 @@ export class Replayer {
   readonly #live: LiveSteps
   /** The steps whose outcome the function has not got yet, in the order in which it asked. */
   readonly #pending = new Map<string, PendingStep>()
-  readonly #occurrences = new Map<string, number>()
+  readonly #places = new StepPlaces()
+  /** Set if there are records that other code may have written. */
+  #match: RecordMatch | undefined
+  #patches: Patches | undefined
+  /** Whether the function has got an outcome that is newer than the whole backlog. */
+  #isPastBacklog = false
   readonly #errors: StepErrors
   /** The step of the latest outcome, if that was a failure. */
   #justFailed: StepIdentity | undefined
@@ -158,6 +171,7 @@ export class Replayer {
       ask: (name, request) => this.#ask(name, request),
       log: (...values) => this.output.print('log', values.map(textOf).join(' '), undefined),
       askedCount: () => this.#askedCount,
+      patched: (name) => this.#patched(name),
       mapBodyOf: (name) => this.#thread.mapBodyOf?.(name),
       onFailedTogether: (first, others) => this.#errors.onFailedTogether(first, others),
       drawToken: (lifeMs) => this.#drawToken(lifeMs),
@@ -184,6 +198,12 @@ export class Replayer {
     // Another member has written these entries, with the same code.
     if (this.#isCalled && history.journal.length > 0)
       this.#backlog = new Backlog(history.journal, history.isCodeChanged)
+    if (history.journal.length > 0) {
+      this.#isPastBacklog = false
+      if (history.isCodeChanged && !this.#isCalled) this.#match = new RecordMatch(this.#backlog, this.#places.counts)
+      if (history.journal.some((entry) => entry.patches !== undefined))
+        (this.#patches ??= new Patches(this.#writer)).inherit(history.journal)
+    }
     this.#history = history
     this.#thread = thread
     this.#cancelReason = history.cancel
@@ -279,9 +299,13 @@ export class Replayer {
     this.#turnSoon()
   }
 
+  #patched(name: string): boolean {
+    const hasPassed = this.#backlog.unasked !== undefined || (!this.#isPastBacklog && this.#backlog.reachesFurther)
+    return (this.#patches ??= new Patches(this.#writer)).answer(name, this.#places.after, hasPassed)
+  }
+
   #ask(name: string, request: StepRequest): Promise<unknown> {
-    const occurrence = this.#occurrences.get(name) ?? 0
-    this.#occurrences.set(name, occurrence + 1)
+    const occurrence = this.#places.count(name)
     this.#askedCount++
     const identity = { type: request.type, name, occurrence }
     if (request.type === 'step' && request.once) (this.#onceSteps ??= new WeakSet()).add(identity)
@@ -292,6 +316,7 @@ export class Replayer {
       identity,
       request: this.#thread.intercept?.(identity, request) ?? request,
       entrant: this.#lineage.onAsked(promise, identity),
+      place: this.#places.placeOf(request.type === 'step' ? request.body : undefined),
       resolve,
       reject(error) {
         // The function may await the step later, or never.
@@ -303,6 +328,8 @@ export class Replayer {
       isInherited: false,
     }
     this.#pending.set(step.id, step)
+    this.#places.onAsked(step)
+    if (this.#patches?.openName !== undefined) this.#match?.onAskedDuringPatch(step, this.#patches.openName)
     if (!this.#backlog.holdsBack(step.id)) this.#live.waiting.add(step)
     this.#turnSoon()
     return promise
@@ -318,12 +345,18 @@ export class Replayer {
     this.#isTurnDue = false
     this.#cancelTimer?.()
     if (this.#isEnded) return
+    const asked = this.#places.endTurn()
+    this.#match?.onTurn(asked)
+    if (this.#match?.mismatch !== undefined) return this.#diverge(this.#match.mismatch)
     if (this.#replayNext()) return this.#turnSoon()
     if (this.#isOver && !this.#hasUnawaitedWork()) return this.#conclude()
     if (this.#pending.size === 0) return this.#awaitFunction()
     if (this.#isUnclaimed) return this.#send({ kind: 'claim' })
-    const unasked = this.#backlog.isStrict ? this.#backlog.unasked : undefined
-    if (unasked !== undefined) return this.#diverge(unasked)
+    const unasked = this.#backlog.isStrict || this.#history.isRollback === true ? this.#backlog.unasked : undefined
+    const mismatch =
+      unasked === undefined ? this.#match?.beforeSteps(this.#pending.values(), this.#patches) : { step: unasked }
+    if (mismatch !== undefined) return this.#diverge(mismatch)
+    if (this.#thread.onReplayed !== undefined && this.#backlog.unasked === undefined) return this.#thread.onReplayed()
     if (this.#deliverNext() || this.#cancelIfAsked()) return this.#turnSoon()
     this.#advance()
   }
@@ -364,7 +397,8 @@ export class Replayer {
   /** Replays up to the next entry that the function notices. Returns false if there is none. */
   #replayNext(): boolean {
     for (;;) {
-      const entry = this.#backlog.take(this.#pending)
+      const blocker = this.#match?.blocker
+      const entry = blocker === undefined ? this.#backlog.take(this.#pending) : this.#backlog.takeOf(blocker.id)
       if (entry === undefined) return false
       this.#position = undefined
       if (entry.kind === 'cancelled') {
@@ -385,8 +419,9 @@ export class Replayer {
   }
 
   #deliverNext(): boolean {
+    const wouldOvertake = this.#match?.overtakingTest()
     for (const [step, outcome] of this.#live.ended) {
-      if (this.#wouldOvertake(step)) continue
+      if (wouldOvertake?.(step) === true) continue
       if (step.request.type === 'receive' && outcome.arrival !== undefined && !this.#listenerTest()(step)) {
         this.#live.giveBack(step, outcome)
         continue
@@ -394,33 +429,29 @@ export class Replayer {
       this.#live.onDelivered(step, outcome)
       this.#writer.append(outcome)
       this.#moveTo(step.identity)
+      this.#isPastBacklog = true
       this.#settle(step, outcome)
       return true
     }
     return false
   }
 
-  /**
-   * New code may insert a step into concurrent branches. If the branches left it in another order than they entered it,
-   * each would get the other's record of the step that follows.
-   */
-  #wouldOvertake({ identity }: PendingStep): boolean {
-    if (this.#backlog.isEmpty || identity.type !== 'step') return false
-    return (
-      this.#pending.has(idOf({ ...identity, occurrence: identity.occurrence - 1 })) &&
-      this.#backlog.unasked !== undefined
-    )
-  }
-
   #settle(step: PendingStep, { kind, value }: Outcome): void {
     this.#pending.delete(step.id)
     // Decoded byte arrays are views, through which the function could change a record that has not been sent yet.
     const decoded = decode(value.slice())
+    this.#onOutcome(step.id)
     this.#justFailed = kind === 'failed' ? step.identity : undefined
     this.#lineage.onOutcome(step.entrant)
-    if (kind === 'done') return step.resolve(decoded)
+    if (kind === 'done')
+      return step.resolve(this.#thread.resultOf === undefined ? decoded : this.#thread.resultOf(step.identity, decoded))
     if (this.#returned !== undefined && !mayHaveLost(step.entrant)) (this.#failedLate ??= []).push(step.identity)
     step.reject(this.#errors.revive(decoded, step.identity))
+  }
+
+  #onOutcome(id: string): void {
+    this.#places.after = id
+    this.#match?.onOutcome(id, this.#position !== undefined)
   }
 
   #cancelIfAsked(): boolean {
@@ -437,6 +468,7 @@ export class Replayer {
       children: this.#awaitedChildren(),
     })
     this.#moveTo('cancelled')
+    this.#isPastBacklog = true
     this.#rejectPending(reason)
     return true
   }
@@ -449,6 +481,7 @@ export class Replayer {
     this.#pending.clear()
     this.#live.cancel(error, this.#awaitedChildren())
     this.#lineage.onOutcome()
+    this.#onOutcome(cancellationId)
     for (const step of steps) step.reject(error)
   }
 
@@ -488,7 +521,7 @@ export class Replayer {
   /** What has not ended since it was cancelled, other than children. */
   #stoppingCode(): string[] {
     if (this.#cleanup === undefined) return []
-    if (this.#isJobAborted && this.#returned === undefined && this.#occurrences.size === 0) return ['its function']
+    if (this.#isJobAborted && this.#returned === undefined && this.#places.counts.size === 0) return ['its function']
     return this.#live.stoppingBodies.map(({ identity }) => labelOf(identity))
   }
 
@@ -512,7 +545,7 @@ export class Replayer {
   /** The function awaits something that is not a step. */
   #awaitFunction(): void {
     // A function without steps does its work here. It may finish like a step, and has only its job's signal.
-    const hasSteps = this.#occurrences.size > 0
+    const hasSteps = this.#places.counts.size > 0
     if (this.#isDraining && hasSteps && !this.#isStopping()) return this.#suspend(0)
     this.#writer.flush()
     if (this.#cancelReason === undefined) return
@@ -604,6 +637,7 @@ export class Replayer {
     this.#history = { ...this.#history, journal: [], inbox: [] }
     this.#live.setInbox([])
     if (this.#backlog.isEmpty) this.#backlog = new Backlog([], false)
+    if (this.#match?.isSettled === true) this.#match = undefined
     return this.#thread.warmRuns?.keep(key, { executionId, replayer: this, sizeBytes }) ?? false
   }
 
@@ -615,7 +649,8 @@ export class Replayer {
 
   #conclude(): void {
     const { unasked } = this.#backlog
-    if (unasked !== undefined) return this.#diverge(unasked)
+    const mismatch = unasked === undefined ? this.#match?.beforeSteps([], undefined) : { step: unasked }
+    if (mismatch !== undefined) return this.#diverge(mismatch)
     const cleanup = this.#cleanup
     if (cleanup !== undefined) {
       const code = this.#stoppingCode()
@@ -646,7 +681,7 @@ export class Replayer {
 
   /** The run ends with its cancellation whatever the function throws, which must not hide that work was not undone. */
   #cleanupFailure(): string | undefined {
-    if (this.#returned === undefined || !('error' in this.#returned) || this.#occurrences.size === 0) return undefined
+    if (this.#returned === undefined || !('error' in this.#returned) || this.#places.counts.size === 0) return undefined
     const { error } = this.#returned
     const step = this.#errors.stepThatCaused(error)
     if (step !== undefined) return `Its function then failed at ${labelOf(step)}: ${messageOf(error)}`
@@ -690,10 +725,17 @@ export class Replayer {
     this.#end({ kind: 'failed', entries: this.#writer.takeUnsent(), value, mayRepeat, ...pause })
   }
 
-  #diverge(unasked: StepIdentity): void {
+  #diverge({ step, doubt }: Mismatch): void {
     if (this.#cancelReason !== undefined)
-      return this.#endCancelled(`It could not clean up, because its function did not ask for ${labelOf(unasked)}.`)
-    const fact = `The run "${this.#history.key}" has recorded ${labelOf(unasked)}, but its function ${this.#latestAct()}`
+      return this.#endCancelled(
+        `It could not clean up, because ${doubt === undefined ? 'its function did not ask for' : 'its code no longer fits'} ${labelOf(step)}.`,
+      )
+    const recorded = `The run "${this.#history.key}" has recorded ${labelOf(step)}`
+    if (doubt !== undefined) {
+      const message = `${recorded}, but another step could get that record: ${doubt}. Restore the code, or put the change behind step.patched.`
+      return this.#end({ kind: 'stopped', entries: this.#writer.takeUnsent(), message })
+    }
+    const fact = `${recorded}, but its function ${this.#latestAct()}`
     if (this.#history.isCodeChanged)
       return this.#end({
         kind: 'stopped',

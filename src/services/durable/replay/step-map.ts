@@ -7,7 +7,8 @@
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { checkOptions, type Refusal } from '../../../platform/job-options.ts'
 import { entriesMax } from '../../../platform/journal.ts'
-import type { StepContext, StepMapOptions, StepOptions } from './step.ts'
+import { itemTextOf } from './step-places.ts'
+import { bodySourceKey, type StepContext, type StepMapOptions, type StepOptions, type WithSource } from './step.ts'
 
 const concurrencyDefault = 10
 /** Every turn of the replayer looks at all pending steps. */
@@ -53,8 +54,9 @@ export async function mapSteps<Item>(
   const work = async (): Promise<void> => {
     while (next < items.length && errors.length === 0) {
       const index = next++
-      const run = (context: StepContext): unknown => body(items[index] as Item, context, index)
+      const run: WithSource = (context) => body(items[index] as Item, context, index)
       try {
+        run[bodySourceKey] = itemTextOf(items[index])
         results[index] = await mapper.step(itemStepName(name, index), run, stepOptions)
       } catch (error) {
         errors.push(error)

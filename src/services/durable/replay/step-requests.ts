@@ -75,6 +75,7 @@ export interface StepTaker {
   log(this: void, ...values: readonly unknown[]): void
   continueAs(call: Call): void
   askedCount(): number
+  patched(name: string): boolean
   /** The body that a test puts in the place of this `step.map`'s. */
   mapBodyOf(name: string): (() => unknown) | undefined
   onFailedTogether(this: void, first: unknown, others: readonly unknown[]): void
@@ -120,8 +121,14 @@ export function stepOver(taker: StepTaker): Step {
   const createToken: Step['createToken'] = (name, options) => ask(name, () => tokenRequest(name, options ?? {}, taker))
   const waitForToken: Step['waitForToken'] = (name, token, schema, options) =>
     ask(name, () => tokenWaitRequest(name, token, schema, options ?? {}))
+  const patched: Step['patched'] = (name) =>
+    new Promise((resolve) => {
+      checkName(name)
+      resolve(taker.patched(name))
+    })
   // V8 takes a function literal that is assigned to a property for long-lived, and would keep each execution with it.
   step.log = taker.log
+  step.patched = patched
   step.sleep = sleep
   step.receive = receive
   step.receiveAny = receiveAny

@@ -80,6 +80,11 @@ export interface Step {
   run: CurrentRun
   /** Like `console.log`, but silent in a replay. `run.logs` has the line. */
   log(...values: readonly unknown[]): void
+  /**
+   * Tells new code whether to take its new path: false if the run had passed this point before the call was there. A run
+   * gets the same answer for a name every time.
+   */
+  patched(name: string): Promise<boolean>
   /** Waits without holding a thread or a process. */
   sleep(name: string, durationMs: number): Promise<void>
   /** Takes the oldest message of this name. Throws `input-refused` if it does not match the schema. */
@@ -162,6 +167,9 @@ export interface SystemScope {
 
 export const systemScopeKey: unique symbol = Symbol.for('cardumen.job.system')
 export const stepScopeKey: unique symbol = Symbol.for('cardumen.step')
+/** On a function that wraps a body: that body, or the text of its item. */
+export const bodySourceKey: unique symbol = Symbol.for('cardumen.step.source')
+export type WithSource = ((context: StepContext) => unknown) & { [bodySourceKey]?: object | string }
 /** The property of a run's `step` that leads to its output. */
 export const stepOutputKey: unique symbol = Symbol.for('cardumen.step.output')
 

@@ -95,7 +95,15 @@ function recordsBefore(
   const kept = before.filter(({ id }) => ended.has(id))
   const entries: StoredEntry[] = kept.map(({ entry }) => entry)
   // Such as the cleanup after a failure that was retried.
-  if (kept.some(({ isOptional }) => isOptional)) entries.push({ kind: 'retried', atMs: nowMs, skipsUnasked: true })
+  if (kept.some(({ isOptional }) => isOptional)) {
+    const cleanup = kept.some(({ isCleanup }) => isCleanup) && ({ hasCleanup: true } as const)
+    entries.push({ kind: 'retried', atMs: nowMs, skipsUnasked: true, ...cleanup })
+  }
+  // An answer of `step.patched` is stored with a later entry, which may not be among those that are kept.
+  const patches = journal
+    .flatMap((entry) => entry.patches ?? [])
+    .filter(({ after }) => after === '' || ended.has(after))
+  if (patches.length > 0) entries.push({ kind: 'retried', atMs: nowMs, patches })
   return entries
 }
 

@@ -35,7 +35,8 @@ import { readSteps, shown, type StepPage, type StepRange } from './step-pages.ts
 import { type Holdup, holdupOf, type ProblemOf } from './stuck-children.ts'
 import type { RunDescription, RunFilter, RunSummary } from '../types.ts'
 
-export { readRunEntries }
+export { existingRun, readRunEntries }
+export { liveRuns, type SavedRun, savedRunOf } from './saved-runs.ts'
 export { afterFailure, arrivalOf, awaitsAny, type Outcome, type Suspension } from './decisions.ts'
 export { stepsOfJournal } from './step-pages.ts'
 export { removeDamagedRow, type UnreadableRow, unreadableRows } from './damaged-rows.ts'

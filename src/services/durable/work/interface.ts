@@ -105,7 +105,12 @@ export function defineWork<Functions extends object>(
       )
     }
     return Object.assign(call, {
-      [workTargetKey]: { module: workModuleOf(name), functionName, errors } satisfies WorkTarget,
+      [workTargetKey]: {
+        module: workModuleOf(name),
+        functionName,
+        errors,
+        original: functions && Reflect.get(functions, functionName),
+      } satisfies WorkTarget,
     })
   }
   if (functions === undefined)

@@ -1,0 +1,62 @@
+/** The process in which `work check` loads the user's code. It answers one question at a time (`check-process.ts`). */
+import process from 'node:process'
+import { attempt, messageOf } from '../../base/thrown.ts'
+import { hasState, type ObjectService, type Service } from '../../kernel/service.ts'
+import { ProgramModule } from '../../os/workers/program-module.ts'
+import { workModuleOf } from '../../platform/work-targets.ts'
+import { examineState, type ObjectRow } from '../../services/durable/objects/inspect.ts'
+import { isWork, workKey } from '../../services/durable/work/interface.ts'
+import { type CheckedCode, codeOfWork, dryRun, type Misfit } from '../../testing/dry-run.ts'
+import type { Answer, Exported, Question } from './check-process.ts'
+
+/** By the URL of a module, or the identifier of a work. */
+const codes = new Map<string, CheckedCode>()
+const services = new Map<string, ObjectService>()
+
+async function load(url: string): Promise<Exported> {
+  const module = await ProgramModule.load(url)
+  codes.set(url, {
+    find: (name) => module.find(name),
+    exportNamed: (name) => module.find(name),
+    exportNameOf: (wanted) => module.functionNames((value) => typeof value === 'function' && value === wanted)[0],
+  })
+  const found = { works: [] as string[], services: [] as string[], hasFunctions: module.functionNames().length > 0 }
+  const note = (value: unknown): boolean => {
+    if (typeof value !== 'object' || value === null) return false
+    if (isWork(value) && typeof value[workKey].name === 'string' && value[workKey].functions !== undefined) {
+      codes.set(workModuleOf(value[workKey].name), codeOfWork(value))
+      found.works.push(workModuleOf(value[workKey].name))
+    } else if (hasState(value as Service) && typeof (value as Service).name === 'string') {
+      services.set((value as Service).name, value as ObjectService)
+      found.services.push((value as Service).name)
+    }
+    return false
+  }
+  module.functionNames((value) => attempt(() => note(value)) ?? false)
+  return found
+}
+
+async function examine(row: ObjectRow): Promise<Misfit | undefined> {
+  const contents = { load: () => Promise.resolve(row.state as Uint8Array) }
+  const { refusal, kept, defaulted } = await examineState(contents, services.get(row.service) as ObjectService, row)
+  if (refusal !== undefined) return { verdict: 'stops', problem: refusal.message.replaceAll(row.path, 'the object') }
+  if (kept.length === 0 || defaulted.length === 0) return undefined
+  const problem = `It would keep the unknown ${kept.join(', ')}, and ${defaulted.join(', ')} would get a default. If that is a rename, add a migration.`
+  return { verdict: 'unsure', problem }
+}
+
+async function answerTo(question: Question): Promise<Answer> {
+  try {
+    if (question.kind === 'load') return { exported: await load(question.url) }
+    if (question.kind === 'object') return { misfit: await examine(question.row) }
+    return { misfit: await dryRun(question.run, codes.get(question.code) as CheckedCode) }
+  } catch (error) {
+    return { misfit: { verdict: 'stops', problem: messageOf(error) } }
+  }
+}
+
+// On a member too, an error that nothing catches does not end the other runs.
+process.on('uncaughtException', () => undefined)
+process.on('disconnect', () => process.exit())
+process.on('message', (question: Question) => void answerTo(question).then((answer) => process.send?.({ answer })))
+process.send?.({ answer: {} })

@@ -1,0 +1,125 @@
+/** `cardumen work check`: says which runs, schedules and objects the code in this folder would stop. */
+import process from 'node:process'
+import { usageError } from '../../admin/errors.ts'
+import { oneLine } from '../../base/safe-text.ts'
+import type { Misfit } from '../../testing/dry-run.ts'
+import { argument, defineCommand, option, repeated, timeOption } from '../shell/command.ts'
+import { exitCode } from '../shell/exit-code.ts'
+import { joinExisting } from '../shell/joined.ts'
+import { note, outputDrained, print, styled } from '../shell/terminal.ts'
+import type { Checked } from './checker.ts'
+
+const groupsMax = 100
+const keysShownMax = 5
+const progressMs = 5_000
+
+export const checkCommand = defineCommand({
+  name: 'check',
+  summary: 'find the runs and objects that new code would stop',
+  description:
+    'Replays the live runs against the code in this folder, and opens the stored objects with its schemas.\nIt runs no body of a step, and changes no run or object.\nWithout files, it checks the modules of all live runs and schedules.',
+  inputs: [
+    argument('[files...]', 'modules, and files that export works or services of objects'),
+    option('--env-file <file>', 'give the code the variables of this file; may be repeated', repeated),
+    option('--import <module>', 'load this module first; may be repeated', repeated),
+    option('--config <file>', 'read these two settings from this file (default: cardumen.config.ts)'),
+    timeOption('--timeout <time>', 'the limit for each run or object', 10_000),
+    option('--json', 'print JSON, one line per finding and then the counts'),
+  ],
+  examples: [
+    ['cardumen work check', 'before you deploy modules'],
+    ['cardumen work check src/work.ts', 'the works and objects that this file exports'],
+  ],
+  exitCodes: '0 all would continue, 1 something would stop or fail, 2 wrong usage, 3 there is no system.',
+  async run(options, files: string[]) {
+    if (options.timeout <= 0) throw usageError('--timeout must be more than 0.')
+    const { memberSettingsOf } = await import('../shell/member-settings.ts')
+    const { memberEnvironmentOf } = await import('../../node/daemons/member-environment.ts')
+    const { ProjectFiles } = await import('../../node/jobs/project-files.ts')
+    const { projectFolder } = await import('../../node/state-folder.ts')
+    const { CheckProcess } = await import('./check-process.ts')
+    const { Checker } = await import('./checker.ts')
+    const environment = memberEnvironmentOf({ ...options, ...(await memberSettingsOf(options)) })
+    await using system = await joinExisting(options)
+    await using code = new CheckProcess(environment, options.timeout)
+    const checker = new Checker(system, code, new ProjectFiles(projectFolder(process.cwd())))
+    for (const file of files) await checker.addFile(file)
+    const report = new Report(options.json === true)
+    for await (const checked of checker.check()) await report.add(checked)
+    return report.end()
+  },
+})
+
+/** Keeps counts and a few examples, however many runs there are. */
+class Report {
+  readonly #isJson: boolean
+  readonly #counts = { runs: 0, schedules: 0, objects: 0, stops: 0, fails: 0, unsure: 0, pinned: 0, skipped: 0 }
+  readonly #groups = new Map<string, Misfit & Pick<Checked, 'kind' | 'code'> & { count: number; keys: string[] }>()
+  /** How many were skipped, by module, work or service. */
+  readonly #skipped = new Map<string, number>()
+  #ungrouped = 0
+  #progressAtMs = performance.now() + progressMs
+
+  constructor(isJson: boolean) {
+    this.#isJson = isJson
+  }
+
+  async add({ kind, key, code, outcome }: Checked): Promise<void> {
+    if (outcome === 'skipped' || outcome === 'pinned') this.#counts[outcome]++
+    else this.#counts[`${kind}s`]++
+    if (outcome === 'skipped') {
+      const owner = kind === 'object' ? `objects of ${code}` : `${kind}s of ${code.split(' ')[0]}`
+      this.#skipped.set(owner, (this.#skipped.get(owner) ?? 0) + 1)
+    }
+    if (performance.now() > this.#progressAtMs) {
+      this.#progressAtMs = performance.now() + progressMs
+      note(`Checked ${this.#checkedText()} so far.`)
+    }
+    if (typeof outcome === 'string') return
+    this.#counts[outcome.verdict]++
+    if (this.#isJson) {
+      print(JSON.stringify({ kind, key, code, ...outcome }))
+      return await outputDrained()
+    }
+    const id = `${kind} ${code} ${outcome.problem.replaceAll(/\d+/g, '0')}`
+    const group = this.#groups.get(id) ?? { ...outcome, kind, code, count: 0, keys: [] }
+    if (group.count++ < keysShownMax) group.keys.push(key)
+    if (this.#groups.size < groupsMax) this.#groups.set(id, group)
+    else if (!this.#groups.has(id)) this.#ungrouped++
+  }
+
+  /** Returns the exit code. */
+  end(): number {
+    const { stops, fails, unsure, pinned } = this.#counts
+    if (this.#isJson) print(JSON.stringify({ kind: 'summary', ...this.#counts }))
+    else {
+      for (const { verdict, kind, code, count, keys, problem } of this.#groups.values()) {
+        const names = keys.join(', ') + (count > keys.length ? ` and ${count - keys.length} more` : '')
+        print(
+          `${styled(verdict === 'unsure' ? 'yellow' : 'red', verdict)}: ${counted(count, kind)}${code && ` of ${oneLine(code)}`}: ${oneLine(names)}`,
+        )
+        print(`  ${oneLine(problem)}`)
+      }
+      if (this.#ungrouped > 0) print(`--json lists ${this.#ungrouped} more.`)
+      const parts = [
+        stops > 0 && `${stops} would stop`,
+        fails > 0 && `${fails} would fail`,
+        unsure > 0 && `${unsure} may not continue`,
+      ]
+      print(`Checked ${this.#checkedText()}: ${parts.filter(Boolean).join(', ') || 'nothing would stop'}.`)
+    }
+    if (pinned > 0) note(`Not checked: ${counted(pinned, 'pinned run')}.`)
+    const skipped = [...this.#skipped].map(([owner, count]) => `${owner} (${count})`)
+    if (skipped.length > 0) note(`Not checked: ${oneLine(skipped.join(', '))}. Name the files that export their code.`)
+    return stops + fails > 0 ? exitCode.failed : exitCode.ok
+  }
+
+  #checkedText(): string {
+    const { runs, schedules, objects } = this.#counts
+    return `${counted(runs, 'run')}, ${counted(schedules, 'schedule')} and ${counted(objects, 'object')}`
+  }
+}
+
+function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
+}

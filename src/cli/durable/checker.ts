@@ -1,0 +1,152 @@
+/** Goes through the live runs, the schedules and the objects of a system, one at a time, and asks what new code makes of each. */
+import { statSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { usageError } from '../../admin/errors.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { attempt } from '../../base/thrown.ts'
+import { pagesOf } from '../../kernel/engine-rows.ts'
+import type { Project } from '../../platform/project.ts'
+import { workNameOf } from '../../platform/work-targets.ts'
+import { readableObjects } from '../../services/durable/objects/inspect.ts'
+import { liveRuns, type SavedRun, savedRunOf } from '../../services/durable/runs/inspect.ts'
+import { type ScheduleRow, scheduleTable } from '../../services/durable/schedules/inspect.ts'
+import type { System } from '../../services/system.ts'
+import type { Misfit } from '../../testing/dry-run.ts'
+import type { CheckProcess, Question } from './check-process.ts'
+
+export interface Checked {
+  readonly kind: 'run' | 'schedule' | 'object'
+  /** The key of a run, or a path. */
+  readonly key: string
+  /** The module or the work and the function, or the service. */
+  readonly code: string
+  /** `skipped`: the code is not among the files. */
+  readonly outcome: Misfit | 'fits' | 'skipped' | 'pinned'
+}
+
+type Outcome = Checked['outcome']
+
+/** Code that has looped or exited this often is not tried again, since each time costs the timeout and a process. */
+const lossesMax = 3
+const none = new Uint8Array(0)
+
+export class Checker {
+  readonly #parts: System['internals']
+  readonly #process: CheckProcess
+  readonly #project: Project
+  /** By the identifier of a module or a work: its name in the process, or why it does not load. */
+  readonly #codes = new Map<string, string | Misfit>()
+  readonly #services = new Set<string>()
+  readonly #losses = new Map<string, { readonly count: number; readonly misfit: Misfit }>()
+  /** What is known of functions for which only their existence counts. */
+  readonly #existence = new Map<string, Outcome>()
+  #hasFiles = false
+
+  constructor(system: System, process: CheckProcess, project: Project) {
+    this.#parts = system.internals
+    this.#process = process
+    this.#project = project
+  }
+
+  /** Limits the check to these modules and to what they export. @throws CardumenError `option-invalid`, `module-failed`. */
+  async addFile(file: string): Promise<void> {
+    if (attempt(() => statSync(file).isFile()) !== true) throw usageError(`There is no file ${file}.`)
+    const url = pathToFileURL(resolve(file)).href
+    const { exported, misfit } = await this.#process.ask({ kind: 'load', url })
+    if (exported === undefined)
+      throw new CardumenError('module-failed', misfit?.problem ?? file, {
+        hint: 'If it needs variables or a loader, give --env-file or --import.',
+      })
+    if (!exported.hasFunctions && exported.works.length + exported.services.length === 0)
+      throw usageError(`${file} exports no function, no work with functions and no service of objects.`)
+    this.#hasFiles = true
+    this.#codes.set(this.#project.locationOf(url) ?? url, url)
+    for (const work of exported.works) this.#codes.set(work, work)
+    for (const service of exported.services) this.#services.add(service)
+  }
+
+  async *check(): AsyncGenerator<Checked> {
+    const { member, contents } = this.#parts
+    const { engine } = member
+    for await (const run of liveRuns(engine)) {
+      if (typeof run === 'string') {
+        yield { kind: 'run', key: run, code: '', outcome: unreadable('Its row cannot be read.') }
+        continue
+      }
+      const { key, row } = run
+      const { functionName } = row.continuation ?? row
+      const outcome = await this.#checkCall(row.module, functionName, () => savedRunOf(engine, contents, run))
+      yield { kind: 'run', key, code: `${row.module} ${functionName}`, outcome }
+    }
+    for await (const { entries } of pagesOf(engine, scheduleTable.prefix))
+      for (const entry of entries) {
+        const { path, template }: Pick<ScheduleRow, 'path'> & Partial<ScheduleRow> = scheduleTable.read(entry)
+        const outcome = template
+          ? await this.#checkCall(template.module, template.functionName)
+          : unreadable('Its row cannot be read.')
+        yield {
+          kind: 'schedule',
+          key: path,
+          code: template ? `${template.module} ${template.functionName}` : '',
+          outcome,
+        }
+      }
+    for await (const row of readableObjects(engine)) {
+      const question = async (): Promise<Question> => ({
+        kind: 'object',
+        row: { ...row, state: await contents.load(row.state) },
+      })
+      const outcome = this.#services.has(row.service) ? await this.#ask(row.service, question) : 'skipped'
+      yield { kind: 'object', key: row.path, code: row.service, outcome }
+    }
+  }
+
+  async #checkCall(module: string, functionName: string, read?: () => Promise<SavedRun | undefined>): Promise<Outcome> {
+    const code = await this.#codeOf(module)
+    if (typeof code !== 'string') return code ?? 'skipped'
+    const subject = `${module} ${functionName}`
+    const bare = { key: '', module, functionName, input: none, journal: [] }
+    const existence =
+      this.#existence.get(subject) ?? (await this.#ask(subject, () => ({ kind: 'run', code, run: bare })))
+    this.#existence.set(subject, existence)
+    if (existence !== 'fits' || read === undefined) return existence
+    return await this.#ask(subject, async () => {
+      const run = await read()
+      return run?.journal.length ? { kind: 'run', code, run } : undefined
+    })
+  }
+
+  async #codeOf(module: string): Promise<string | Misfit | undefined> {
+    if (this.#codes.has(module) || this.#hasFiles || workNameOf(module) !== undefined) return this.#codes.get(module)
+    const url = this.#project.urlOf(module)
+    const { misfit = url } = await this.#process.ask({ kind: 'load', url })
+    this.#codes.set(module, misfit)
+    return misfit
+  }
+
+  async #ask(subject: string, prepare: () => Question | Promise<Question | undefined>): Promise<Outcome> {
+    let question: Question | undefined
+    try {
+      question = await prepare()
+    } catch (error) {
+      if (!isCardumenError(error) || !['state-damaged', 'state-newer', 'content-missing'].includes(error.code))
+        throw error
+      return unreadable(error.message)
+    }
+    if (question === undefined) return 'fits'
+    const losses = this.#losses.get(subject)
+    if (losses?.count === lossesMax)
+      return {
+        verdict: 'unsure',
+        problem: `It was not tried, after ${lossesMax} others with this result: ${losses.misfit.problem}`,
+      }
+    const { misfit, isLost } = await this.#process.ask(question)
+    if (isLost && misfit) this.#losses.set(subject, { count: (losses?.count ?? 0) + 1, misfit })
+    return misfit ?? 'fits'
+  }
+}
+
+function unreadable(problem: string): Misfit {
+  return { verdict: 'unsure', problem }
+}

@@ -1,0 +1,47 @@
+/**
+ * The answers of `step.patched`.
+ *
+ * An answer has no entry of its own: it is a field of the next entry, which code without the call and earlier releases
+ * ignore. Until there is such an entry the journal is unchanged, so every replay finds the same answer again.
+ */
+import type { Entry, Patch } from '../../../platform/journal.ts'
+import type { JournalWriter } from './journal-writer.ts'
+
+export class Patches {
+  /** Set from a call until the function can have its answer, if older entries were written without that call. */
+  openName: string | undefined
+
+  readonly #known = new Map<string, { readonly patch: Patch; readonly isRecorded: boolean; isAsked: boolean }>()
+  readonly #writer: JournalWriter
+
+  constructor(writer: JournalWriter) {
+    this.#writer = writer
+  }
+
+  inherit(entries: readonly Entry[]): void {
+    for (const { patches = [] } of entries)
+      for (const patch of patches)
+        if (!this.#known.has(patch.name)) this.#known.set(patch.name, { patch, isRecorded: true, isAsked: false })
+  }
+
+  /** The first call of a name decides for all later ones. */
+  answer(name: string, after: string, hasPassed: boolean): boolean {
+    let known = this.#known.get(name)
+    if (known === undefined) {
+      known = { patch: { name, isOn: !hasPassed, after }, isRecorded: false, isAsked: true }
+      this.#known.set(name, known)
+      this.#writer.patches = [...(this.#writer.patches ?? []), known.patch]
+    }
+    known.isAsked = true
+    if (!known.patch.isOn && !known.isRecorded && this.openName === undefined) {
+      this.openName = name
+      void Promise.resolve().then(() => (this.openName = undefined))
+    }
+    return known.patch.isOn
+  }
+
+  /** Whether the run has taken a patch after this outcome that the code has not asked about. */
+  hasUnaskedAfter(after: string | undefined): boolean {
+    return [...this.#known.values()].some(({ patch, isAsked }) => !isAsked && patch.isOn && patch.after === after)
+  }
+}

@@ -1,0 +1,79 @@
+/**
+ * Notes where the function asks for each step. The note is stored with the step's entries, so that after a change of code
+ * `record-match.ts` can tell the steps of one name apart.
+ */
+import type { StepPlace } from '../../../platform/journal.ts'
+import type { PendingStep } from './live-steps.ts'
+import { bodySourceKey, type WithSource } from './step.ts'
+
+export type Place = { -readonly [Field in keyof StepPlace]: StepPlace[Field] } & { after: string }
+
+const itemFieldsMax = 16
+const fieldCharactersMax = 256
+const bytesHashedMax = 4_096
+const none: readonly PendingStep[] = []
+
+export class StepPlaces {
+  /** The id of the outcome that the function got last. Empty at its start. */
+  after = ''
+  /** How often it has asked for each name. */
+  readonly counts = new Map<string, number>()
+  #turn: PendingStep[] | undefined
+
+  /** Returns the occurrence of the next step of this name. */
+  count(name: string): number {
+    const occurrence = this.counts.get(name) ?? 0
+    this.counts.set(name, occurrence + 1)
+    return occurrence
+  }
+
+  placeOf(body: WithSource | undefined): Place {
+    if (body === undefined) return { after: this.after }
+    const source = body[bodySourceKey] ?? body
+    const text = typeof source === 'string' ? source : Function.prototype.toString.call(source)
+    return { after: this.after, hash: hashOf(text) }
+  }
+
+  onAsked(step: PendingStep): void {
+    ;(this.#turn ??= []).push(step)
+  }
+
+  /** Completes the places of the steps that were asked for since the last call, and returns those steps. */
+  endTurn(): readonly PendingStep[] {
+    const steps = this.#turn ?? none
+    this.#turn = undefined
+    if (steps.length < 2) return steps
+    for (const { identity, place } of steps) {
+      const count = this.counts.get(identity.name) ?? 0
+      if (count > identity.occurrence + 1) place.upTo = count
+    }
+    return steps
+  }
+}
+
+/** What tells an item of `step.map` from its neighbours: its value, or its first plain fields. No getter is called. */
+export function itemTextOf(item: unknown): string {
+  if (typeof item !== 'object' || item === null) return fieldTextOf(item)
+  if (ArrayBuffer.isView(item)) return ''
+  const keys = Array.isArray(item) ? item.slice(0, itemFieldsMax).keys() : Object.keys(item).slice(0, itemFieldsMax)
+  return Array.from<string | number, string>(keys, (key) =>
+    fieldTextOf(Object.getOwnPropertyDescriptor(item, key)?.value),
+  ).join()
+}
+
+function fieldTextOf(value: unknown): string {
+  if (typeof value === 'string') return value.slice(0, fieldCharactersMax)
+  return typeof value === 'number' || typeof value === 'bigint' || typeof value === 'boolean' ? String(value) : ''
+}
+
+/** For a child it is not stored, since the entry has the call itself. */
+export function hashOfCall({ functionName, value }: { functionName: string; value: Uint8Array }): number {
+  return hashOf(`${functionName} ${value.length} ${value.subarray(0, bytesHashedMax).join()}`)
+}
+
+/** FNV-1a, cut to a small integer. Hashes are stored, so this must not change. */
+function hashOf(text: string): number {
+  let hash = 0x81_1c_9d_c5 | 0
+  for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01_00_01_93)
+  return hash >>> 2
+}

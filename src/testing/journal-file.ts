@@ -1,0 +1,98 @@
+/** A run's journal as a file of JSON. Users commit these files, so every later release must read version 1. */
+import { mkdir, writeFile } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
+import { decode, encode } from '../base/codec/codec.ts'
+import { attempt, messageOf } from '../base/thrown.ts'
+import { readTextSync } from '../os/text-decoding.ts'
+import type { Entry } from '../platform/journal.ts'
+import { parseToken, tokenSecretBytes, tokenTextOf } from '../services/durable/replay/token-text.ts'
+import type { SavedRun } from '../services/durable/runs/inspect.ts'
+
+const format = 'cardumen-journal'
+const version = 1
+const fileBytesMax = 256 * 1_048_576
+const stepTypes: readonly unknown[] = ['step', 'sleep', 'receive', 'call', 'start']
+const kindsWithValue: readonly unknown[] = ['child', 'attempt', 'done', 'failed']
+const stepKinds: readonly unknown[] = [...kindsWithValue, 'began', 'threw']
+
+type Fields = Readonly<Record<string, unknown>>
+
+/** Creates the folders, and replaces the file. @throws CardumenError `option-invalid` if it cannot be written. */
+export async function writeJournalFile(path: string, { input, journal, ...head }: SavedRun): Promise<void> {
+  const content = { format, version, ...head, input: base64Of(input), journal: journal.map(savedEntryOf) }
+  try {
+    await mkdir(dirname(path), { recursive: true })
+    await writeFile(path, `${JSON.stringify(content, undefined, 2)}\n`, { mode: 0o600 })
+  } catch (cause) {
+    throw new CardumenError('option-invalid', `${path} cannot be written: ${messageOf(cause)}`, { cause })
+  }
+}
+
+/** Leaves out what no replay reads. */
+function savedEntryOf(entry: Entry): Fields {
+  const fields = { ...entry, member: undefined, settings: undefined, traceContext: undefined }
+  if (!('value' in entry)) return fields
+  const token = 'token' in entry ? parseToken(decode(entry.value)) : undefined
+  const blank = token && tokenTextOf(token.runKey, token.expiresAtMs, new Uint8Array(tokenSecretBytes))
+  return { ...fields, value: base64Of(blank === undefined ? entry.value : encode(blank)) }
+}
+
+function base64Of(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('base64')
+}
+
+/** @throws CardumenError `state-damaged`, `state-newer`. */
+export function readJournalFile(path: string): SavedRun {
+  const damaged = (why: string): CardumenError =>
+    new CardumenError('state-damaged', `${path} is not a valid journal: ${why}`, {
+      hint: 'Save it again, with "cardumen work journals" or saveJournal.',
+    })
+  const bytesOf = (text: unknown, what: string): Uint8Array => {
+    const bytes = new Uint8Array(Buffer.from(String(text), 'base64'))
+    if (base64Of(bytes) === text && attempt(() => [decode(bytes)]) !== undefined) return bytes
+    throw damaged(`${what} cannot be decoded.`)
+  }
+  let content: Fields
+  try {
+    content = Object(JSON.parse(readTextSync(path, fileBytesMax))) as Fields
+  } catch (error) {
+    // The parser's message would quote the file.
+    throw damaged(
+      error instanceof SyntaxError && !isCardumenError(error) ? 'it is not JSON, or is cut off.' : messageOf(error),
+    )
+  }
+  const { key, module, functionName, journal, attempt: count = 1 } = content
+  if (content['format'] !== format) throw damaged(`it lacks "format": "${format}".`)
+  if (typeof content['version'] === 'number' && content['version'] > version)
+    throw new CardumenError(
+      'state-newer',
+      `${path} has version ${content['version']} of the format: upgrade cardumen to read it.`,
+    )
+  if (content['version'] !== version) throw damaged('"version" is not valid.')
+  if (typeof key !== 'string' || typeof module !== 'string' || typeof functionName !== 'string')
+    throw damaged('"key", "module" and "functionName" must be texts.')
+  if (!Array.isArray(journal) || typeof count !== 'number')
+    throw damaged('"journal" must be a list, and "attempt" a number.')
+  const entries = journal.map((each: unknown, index): Entry => {
+    const entry = Object(each) as Fields
+    if (!isEntry(entry)) throw damaged(`entry ${index + 1} is malformed.`)
+    const hasValue = kindsWithValue.includes(entry['kind'])
+    return (hasValue ? { ...entry, value: bytesOf(entry['value'], `the value of entry ${index + 1}`) } : entry) as never
+  })
+  const input = entries.length === 0 ? new Uint8Array(0) : bytesOf(content['input'], '"input"')
+  if (entries.length > 0 && !Array.isArray(decode(input))) throw damaged('"input" is not a list of arguments.')
+  return { key, module, functionName, attempt: count, input, journal: entries }
+}
+
+function isEntry({ kind, type, name, occurrence, after = '', upTo = 0, patches = [] }: Fields): boolean {
+  if (!Array.isArray(patches) || !patches.every((patch: Fields | null) => typeof patch?.['isOn'] === 'boolean'))
+    return false
+  if (kind === 'retried' || kind === 'cancelled') return true
+  const isStep = stepKinds.includes(kind) && stepTypes.includes(type) && typeof name === 'string'
+  return (
+    isStep &&
+    typeof after === 'string' &&
+    [occurrence, upTo].every((each) => Number.isSafeInteger(each) && Number(each) >= 0)
+  )
+}

@@ -1,0 +1,85 @@
+/** `cardumen work check` and `work journals`, over a system that an earlier version of a program has left. */
+import assert from 'node:assert/strict'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { it } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import { checkJournals } from 'cardumen/testing'
+import { slow } from '../support/effort.ts'
+import { Sandbox } from './fixtures/sandbox.ts'
+
+const head = `import { appendFileSync } from 'node:fs'
+  import { defineService, defineWork, join, step } from '${import.meta.resolve('cardumen')}'
+  import { z } from '${import.meta.resolve('zod')}'
+  const act = (name) => step(name, () => appendFileSync('bodies', name))
+  const wait = () => step.receive('go', z.boolean())
+  console.log('noise')\n`
+
+const main = `${head}
+  import { Account, mails } from './app.js'
+  await using system = await join()
+  const flows = system.import(new URL('./flows.js', import.meta.url))
+  await system.serve(mails)
+  await system.serve(Account, { pay: (_, { state }) => void (state.balance = 500) })
+  await system.open(Account, '/ana').pay()
+  await flows.report.with({ key: 'later', delayMs: 1e9 }).start()
+  await system.schedule('/nightly', '0 3 1 1 *', flows.report)
+  for (const run of [await flows.order.with({ key: 'order' }).start(), await system.open(mails).send.with({ key: 'mail' }).start()])
+    while ((await run.describe()).state !== 'waiting') await new Promise((resolve) => setTimeout(resolve, 20))`
+
+const flows = (order: string, report = 'report'): string =>
+  `${head}export async function order() { ${order}; await wait() }\nexport const ${report} = () => appendFileSync('bodies', 'report')`
+const app = (name: string, balance: string): string => `${head}
+  export const mails = defineWork('mails', { async send() { await act('${name}'); await wait() } })
+  export const Account = defineService('account', { pay: {} }, { state: z.object({ balance: ${balance} }) })`
+
+it('work check finds what a release would stop, and runs no body', slow, async () => {
+  await using sandbox = new Sandbox((folder) => join(folder, 'old', '.cardumen'))
+  const release = (name: string, files: Record<string, string>): string => {
+    const folder = join(sandbox.folder, name)
+    mkdirSync(folder, { recursive: true })
+    for (const [file, text] of Object.entries({ 'package.json': '{ "name": "shop", "type": "module" }', ...files }))
+      writeFileSync(join(folder, file), text)
+    return folder
+  }
+  const check = async (workingFolder: string, ...args: string[]): Promise<unknown[]> => {
+    const { code, stdout, stderr } = await sandbox.run(['work', 'check', '--json', ...args], { workingFolder })
+    assert.match(stdout, /"summary"/, stderr)
+    const lines = stdout
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line) as { key: string; verdict: string })
+    return [code, ...lines.slice(0, -1).map(({ key, verdict }) => `${key} ${verdict}`)]
+  }
+  const old = release('old', {
+    'main.js': main,
+    'flows.js': flows("await act('charge')"),
+    'app.js': app('send', 'z.number().default(0)'),
+  })
+  const started = await sandbox.shell(`"${process.execPath}" main.js`, { workingFolder: old })
+  assert.equal(started.code, 0, started.stderr)
+  const bodies = readFileSync(join(old, 'bodies'), 'utf8')
+  assert.deepEqual(await check(old, 'flows.js', 'app.js'), [0])
+  assert.equal(readFileSync(join(old, 'bodies'), 'utf8'), bodies)
+
+  const bad = release('bad', {
+    'flows.js': flows("await act('pay')", 'renamed'),
+    'app.js': app('post', "z.string().default('')"),
+  })
+  assert.deepEqual(await check(bad), [1, 'later stops', 'order stops', '/nightly stops'])
+  assert.deepEqual(await check(bad, 'app.js'), [1, 'mail stops', '/ana stops'])
+  assert.ok(!existsSync(join(bad, 'bodies')))
+
+  const looping = release('looping', {
+    'flows.js': flows("while (!process.env.READY); await act('charge')"),
+    '.env': 'READY=1',
+  })
+  assert.deepEqual(await check(looping, '--timeout', '2s'), [1, 'order fails'])
+  assert.deepEqual(await check(looping, '--env-file', '.env'), [0])
+
+  const saved = await sandbox.json<{ file: string }>(['work', 'journals', join(sandbox.folder, 'saved'), 'order'])
+  const exportsOf = async (folder: string): Promise<object> =>
+    (await import(pathToFileURL(join(folder, 'flows.js')).href)) as object
+  assert.equal((await checkJournals(saved.file, await exportsOf(old))).checked, 1)
+  await assert.rejects(checkJournals(saved.file, await exportsOf(bad)), /recorded step "charge"/)
+})

@@ -1,0 +1,220 @@
+/** What becomes of a waiting run when its code changes. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { z } from 'zod'
+import { encode } from '../../../src/base/codec/codec.ts'
+import { step } from '../../../src/node/jobs/step.ts'
+import type { Entry } from '../../../src/platform/journal.ts'
+import { resultOf } from './owned-run.ts'
+import { exportedChild, type Main, VirtualRun } from './virtual-run.ts'
+
+const changed = { isCodeChanged: true }
+const users = ['ana', 'ben', 'cy']
+const durationsMs: Record<string, number> = { ana: 30, ben: 10, cy: 20 }
+let ran: string[] = []
+
+type Work = Parameters<Main>[0]
+type Branch = (user: string, work: Work) => unknown
+
+function act(name: string, value = name, work?: Work): Promise<string> {
+  return step(name, () => (ran.push(name), work?.(durationsMs[value] ?? 0, value) ?? value))
+}
+
+function each(before: Branch, list = users): Main {
+  return (work) => Promise.all(list.map(async (user) => (await before(user, work), await act('label', user, work))))
+}
+
+function inTurn(before: Branch): Main {
+  return async (work) => {
+    const labels = []
+    for (const user of users) labels.push((await before(user, work), await act('label', user)))
+    return labels
+  }
+}
+
+const nothing: Branch = () => undefined
+const check: Branch = (user, work) => act('check', user, work)
+const fetched: Branch = (user, work) => act('fetch', user, work)
+const onlyAna: Branch = (user, work) => user === 'ana' && check(user, work)
+const label = (user: string): Promise<string> => act('label', user)
+
+function thenWaits(main: Main): Main {
+  return async (work) => {
+    const result = await main(work)
+    await step.receive('go', z.boolean())
+    return result
+  }
+}
+
+/** A run that the first function has brought to its wait, and that now has the second and its message. */
+async function deployed(before: Main, after: Main): Promise<VirtualRun> {
+  const run = new VirtualRun(thenWaits(before))
+  await run.finish()
+  run.main = thenWaits(after)
+  run.inbox.push({ kind: 'message', id: 'go', name: 'go', atMs: 0, value: encode(true) })
+  ran = []
+  return run
+}
+
+function asOfLastRelease(entry: Entry): Entry {
+  return Object.fromEntries(Object.entries(entry).filter(([field]) => !/^(after|upTo|hash)$/.test(field))) as never
+}
+
+async function assertStops(run: VirtualRun, name: string): Promise<void> {
+  const { length } = run.journal
+  const end = await run.finish(changed)
+  assert.equal(end?.kind, 'stopped')
+  assert.match(end.message, new RegExp(`recorded step\\S* "${name}`))
+  assert.deepEqual([ran, run.journal.length], [[], length])
+}
+
+describe('changed code stops a run before any body or entry', () => {
+  const unsafe: Record<string, [before: Main, after: Main, name: string, alsoWithoutPlaces?: true]> = {
+    'a step in the first branch only': [each(nothing), each(onlyAna), 'label', true],
+    'a step removed from one branch': [each(onlyAna), each(nothing), '(label|check)', true],
+    'a step removed from all branches': [each(check), each(nothing), '(label|check)', true],
+    'a branch added in front': [each(nothing), each(nothing, ['zoe', ...users]), 'label'],
+    'a branch removed': [each(nothing), each(nothing, ['ben', 'cy']), 'label'],
+    'a namesake before a loop': [
+      inTurn(nothing),
+      (work) => label('zoe').then(() => inTurn(nothing)(work)),
+      'label',
+      true,
+    ],
+    'a namesake before an earlier step': [
+      () => act('first').then(() => label('ana')),
+      async () => [await label('zoe'), await act('first'), await label('ana')],
+      'label',
+    ],
+    'two branches in the other order': [
+      () => Promise.all([step('label', () => 'ana'), step('label', () => 'ben')]),
+      () => Promise.all([step('label', () => 'ben'), step('label', () => 'ana')]),
+      'label',
+    ],
+    'an item in front of a map': [
+      () => step.map('send', [{ id: 1 }, { id: 2 }], ({ id }) => id),
+      () => step.map('send', [{ id: 0 }, { id: 1 }, { id: 2 }], () => ran.push('send')),
+      'send',
+    ],
+    'children in another order': [
+      () => Promise.all([1, 2].map((id) => step.start('child', exportedChild, id))),
+      () => Promise.all([2, 1].map((id) => step.start('child', exportedChild, id))),
+      'child',
+      true,
+    ],
+    'a rollback to code without a recorded step': [
+      () => act('fraud').then(() => label('ana')),
+      () => label('ana'),
+      'fraud',
+    ],
+    'a patch in the first branch only': [
+      () => Promise.all(users.map(label)),
+      () =>
+        Promise.all(users.map((user) => (user === 'ana' ? step.patched('new').then(() => label(user)) : label(user)))),
+      'label',
+    ],
+  }
+  for (const [edit, [before, after, name, alsoWithoutPlaces]] of Object.entries(unsafe))
+    it(`for ${edit}`, async () => {
+      const run = await deployed(before, after)
+      await assertStops(run, name)
+      run.journal = run.journal.map(asOfLastRelease)
+      if (alsoWithoutPlaces) await assertStops(run, name)
+    })
+
+  it('for older code that has a step in the place of a recorded one', async () => {
+    const run = await deployed(
+      () => act('new'),
+      () => act('old'),
+    )
+    assert.equal((await run.finish({ ...changed, isRollback: true }))?.kind, 'stopped')
+    assert.deepEqual(ran, [])
+  })
+
+  it('also if a retry skips the steps whose removal would swap records', async () => {
+    for (const after of [each(nothing), each(onlyAna)]) {
+      const run = await deployed(each(check), after)
+      run.journal.push({ kind: 'retried', atMs: 0, skipsUnasked: true })
+      await assertStops(run, '(label|check)')
+    }
+  })
+})
+
+describe('a run continues with its own records', () => {
+  const safe: Record<string, [before: Main, after: Main]> = {
+    'no edit': [each(fetched), each(fetched)],
+    'a step in all branches': [each(nothing), each(check)],
+    'a step with a name of its own in each branch': [each(nothing), each((user, work) => act(user, user, work))],
+    'a step between two others in all branches': [
+      each(fetched),
+      each(async (...args) => [await fetched(...args), await check(...args)]),
+    ],
+    'a step in all branches, whose steps all have one name': [
+      each((user, work) => act('label', user, work)),
+      each((user, work) => act('check', user, work).then(() => act('label', user, work))),
+    ],
+    'a sleep in all branches': [each(fetched), each((...args) => step.sleep('rest', 5).then(() => fetched(...args)))],
+    'a step in a loop': [inTurn(nothing), inTurn(check)],
+    'a sleep in a loop': [inTurn(nothing), inTurn(() => step.sleep('rest', 5))],
+    'a new branch in a loop': [inTurn(fetched), inTurn((...args) => Promise.all([fetched(...args), check(...args)]))],
+    'a step in one branch, with ids in the names': [
+      () => Promise.all(users.map((user) => act(user))),
+      (work) => Promise.all(users.map(async (user) => (await onlyAna(user, work), await act(user)))),
+    ],
+    'another body': [each(nothing), () => Promise.all(users.map(() => step('label', () => 'edited')))],
+  }
+  for (const [edit, [before, after]] of Object.entries(safe))
+    it(`after ${edit}`, async () => {
+      for (const stored of [(entry: Entry) => entry, asOfLastRelease]) {
+        const run = await deployed(before, after)
+        run.journal = run.journal.map(stored)
+        for (const _ of [1, 2]) assert.deepEqual(resultOf(await run.finish(changed)), users)
+        assert.ok(!ran.includes('label'))
+      }
+    })
+
+  it('after a step is removed from a loop, and skipped', async () => {
+    const run = await deployed(inTurn(check), inTurn(nothing))
+    run.journal.push({ kind: 'retried', atMs: 0, skipsUnasked: true })
+    assert.deepEqual(resultOf(await run.finish(changed)), users)
+  })
+})
+
+describe('step.patched', () => {
+  const old: Main = () => act('old')
+  const patched: Main = async () => await act((await step.patched('fraud check')) ? 'new' : 'old')
+
+  it('is false for a run that has passed it, and true for one that has not', async () => {
+    const run = await deployed(old, async (work) => [await patched(work), await step.patched('later')])
+    for (const _ of [1, 2]) assert.deepEqual(resultOf(await run.finish(changed)), ['old', false])
+    run.journal = run.journal.slice(0, 1).map(({ patches: _, ...entry }) => entry as Entry)
+    run.inbox.push({ kind: 'message', id: 'go', name: 'go', atMs: 0, value: encode(true) })
+    for (const _ of [1, 2]) assert.deepEqual(resultOf(await run.finish(changed)), ['old', true])
+  })
+
+  it('keeps its answer when the step after it is retried', async () => {
+    for (const isNew of [false, true]) {
+      const refuse = (): Promise<never> => step('pay', () => Promise.reject(new Error('refused')))
+      const run = new VirtualRun(async () => (isNew && (await step.patched('fraud check')), await refuse()))
+      await run.finish()
+      run.journal.push({ kind: 'retried', atMs: 0 })
+      run.main = async () => [await step.patched('fraud check'), await act('pay')]
+      for (const _ of [1, 2]) assert.deepEqual(resultOf(await run.finish(changed)), [isNew, 'pay'])
+    }
+  })
+
+  it('may be removed with the old path', async () => {
+    assert.equal(resultOf(await (await deployed(patched, () => act('new'))).finish(changed)), 'new')
+  })
+
+  it('stops the old code for a run that has taken the new path', async () => {
+    await assertStops(await deployed(patched, old), 'new')
+  })
+
+  it('lets the old code continue a run that has taken the old path', async () => {
+    const run = await deployed(old, patched)
+    await run.finish(changed)
+    run.main = thenWaits(old)
+    assert.equal(resultOf(await run.finish(changed)), 'old')
+  })
+})
