@@ -1,6 +1,7 @@
 /** `cardumen work check`: says which runs, schedules and objects the code in this folder would stop. */
 import process from 'node:process'
 import { usageError } from '../../admin/errors.ts'
+import { counted } from '../../admin/units.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import type { Misfit } from '../../testing/dry-run.ts'
 import { argument, defineCommand, option, repeated, timeOption } from '../shell/command.ts'
@@ -118,8 +119,4 @@ class Report {
     const { runs, schedules, objects } = this.#counts
     return `${counted(runs, 'run')}, ${counted(schedules, 'schedule')} and ${counted(objects, 'object')}`
   }
-}
-
-function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }

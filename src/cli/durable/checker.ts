@@ -1,6 +1,5 @@
 /** Goes through the live runs, the schedules and the objects of a system, one at a time, and asks what new code makes of each. */
-import { statSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { realpathSync, statSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import { usageError } from '../../admin/errors.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
@@ -9,7 +8,7 @@ import { pagesOf } from '../../kernel/engine-rows.ts'
 import type { Project } from '../../platform/project.ts'
 import { workNameOf } from '../../platform/work-targets.ts'
 import { readableObjects } from '../../services/durable/objects/inspect.ts'
-import { liveRuns, type SavedRun, savedRunOf } from '../../services/durable/runs/inspect.ts'
+import { liveRuns, ModuleFinder, type SavedRun, savedRunOf } from '../../services/durable/runs/inspect.ts'
 import { type ScheduleRow, scheduleTable } from '../../services/durable/schedules/inspect.ts'
 import type { System } from '../../services/system.ts'
 import type { Misfit } from '../../testing/dry-run.ts'
@@ -34,25 +33,25 @@ const none = new Uint8Array(0)
 export class Checker {
   readonly #parts: System['internals']
   readonly #process: CheckProcess
-  readonly #project: Project
+  readonly #finder: ModuleFinder
+  readonly #fileUrls: string[] = []
   /** By the identifier of a module or a work: its name in the process, or why it does not load. */
-  readonly #codes = new Map<string, string | Misfit>()
+  readonly #codes = new Map<string, string | Misfit | undefined>()
   readonly #services = new Set<string>()
   readonly #losses = new Map<string, { readonly count: number; readonly misfit: Misfit }>()
   /** What is known of functions for which only their existence counts. */
   readonly #existence = new Map<string, Outcome>()
-  #hasFiles = false
 
   constructor(system: System, process: CheckProcess, project: Project) {
     this.#parts = system.internals
     this.#process = process
-    this.#project = project
+    this.#finder = new ModuleFinder(system.internals.member, project)
   }
 
   /** Limits the check to these modules and to what they export. @throws CardumenError `option-invalid`, `module-failed`. */
   async addFile(file: string): Promise<void> {
     if (attempt(() => statSync(file).isFile()) !== true) throw usageError(`There is no file ${file}.`)
-    const url = pathToFileURL(resolve(file)).href
+    const url = pathToFileURL(realpathSync(file)).href
     const { exported, misfit } = await this.#process.ask({ kind: 'load', url })
     if (exported === undefined)
       throw new CardumenError('module-failed', misfit?.problem ?? file, {
@@ -60,8 +59,8 @@ export class Checker {
       })
     if (!exported.hasFunctions && exported.works.length + exported.services.length === 0)
       throw usageError(`${file} exports no function, no work with functions and no service of objects.`)
-    this.#hasFiles = true
-    this.#codes.set(this.#project.locationOf(url) ?? url, url)
+    this.#fileUrls.push(url)
+    this.#codes.set(await this.#finder.idOf(url), url)
     for (const work of exported.works) this.#codes.set(work, work)
     for (const service of exported.services) this.#services.add(service)
   }
@@ -118,11 +117,18 @@ export class Checker {
   }
 
   async #codeOf(module: string): Promise<string | Misfit | undefined> {
-    if (this.#codes.has(module) || this.#hasFiles || workNameOf(module) !== undefined) return this.#codes.get(module)
-    const url = this.#project.urlOf(module)
-    const { misfit = url } = await this.#process.ask({ kind: 'load', url })
-    this.#codes.set(module, misfit)
-    return misfit
+    if (!this.#codes.has(module)) this.#codes.set(module, await this.#load(module))
+    return this.#codes.get(module)
+  }
+
+  async #load(stored: string): Promise<string | Misfit | undefined> {
+    const module = await this.#finder.latestNameOf(stored)
+    if (this.#codes.has(module) || workNameOf(module) !== undefined) return this.#codes.get(module)
+    const url = await this.#finder.urlOf(module, this.#fileUrls)
+    if (this.#fileUrls.length > 0) return this.#fileUrls.find((each) => each === url)
+    if (url === undefined)
+      return { verdict: 'stops', problem: `This project has no module ${module}. If it was renamed, see "cardumen work move".` }
+    return (await this.#process.ask({ kind: 'load', url })).misfit ?? url
   }
 
   async #ask(subject: string, prepare: () => Question | Promise<Question | undefined>): Promise<Outcome> {

@@ -36,6 +36,7 @@ import { type Holdup, holdupOf, type ProblemOf } from './stuck-children.ts'
 import type { RunDescription, RunFilter, RunSummary } from '../types.ts'
 
 export { existingRun, readRunEntries }
+export { ModuleFinder } from './module-finder.ts'
 export { liveRuns, type SavedRun, savedRunOf } from './saved-runs.ts'
 export { afterFailure, arrivalOf, awaitsAny, type Outcome, type Suspension } from './decisions.ts'
 export { stepsOfJournal } from './step-pages.ts'

@@ -265,6 +265,15 @@ export class OwnedRun {
         )
   }
 
+  #isOlder(version: string, other: string): Promise<boolean> {
+    const { member, order, closed } = this.#context
+    const { module } = this.#record.row
+    return retryInBackground(member.clock, closed, async () => {
+      const rank = await order.rankOf(module, version)
+      return rank > 0 && rank < (await order.rankOf(module, other))
+    })
+  }
+
   async #requestFor(code: Code, executionId: number): Promise<ExecutionRequest> {
     const record = this.#record
     const { row } = record
@@ -276,6 +285,7 @@ export class OwnedRun {
     if (warm !== undefined && history.journal.some(({ kind }) => kind === 'retried'))
       history = await record.history((warm = undefined))
     const { input, journal } = history
+    const seen = versions.at(-1) ?? code.version
     record.version = code.version
     this.#knewOfCancel = record.isCancelAsked && this.#early === undefined
     return {
@@ -290,6 +300,7 @@ export class OwnedRun {
       inbox: [...record.inbox.values()],
       // The version of a work does not cover what its functions call.
       isCodeChanged: versions.some((version) => version !== code.version || code.terms === undefined),
+      isRollback: seen !== code.version && (await this.#isOlder(code.version, seen)),
       attempt: row.failures && row.failures.count + 1,
       cancel: record.isCancelAsked ? 'cancelled' : undefined,
       valueBytesMax: contentBytesMax,
