@@ -29,7 +29,7 @@ export interface StepIdentity {
 }
 
 /** Where the function asked for a step. Entries of earlier releases have none of this. */
-export interface StepPlace {
+export interface StepLocation {
   /** The id of the outcome that the function had got last. Empty at its start. */
   readonly after?: string
   /** How many steps of this name it had asked for before its next outcome. Left out if this one was the last. */
@@ -47,14 +47,15 @@ export interface Patch {
   readonly after: string
 }
 
-interface EntryBase {
+/** What every entry has. */
+export interface EntryBase {
   readonly atMs: number
   /** The answers that the function has got since the previous entry. */
   readonly patches?: readonly Patch[]
 }
 
 export type StepEntry = StepIdentity &
-  StepPlace &
+  StepLocation &
   EntryBase &
   (
     | /** A sleep or a receive waits, or the body of a `once` step is about to run. Other steps have no such entry. */

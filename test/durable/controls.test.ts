@@ -312,6 +312,32 @@ describe('step.map', () => {
   })
 })
 
+describe('step.patched', () => {
+  play('keeps its answer in a long loop, and in a fork from a later step', async (world, system) => {
+    const release = (isNew: boolean) =>
+      defineWork('work', {
+        async order() {
+          await step('first', () => undefined)
+          const answers = new Set<boolean>()
+          for (const _ of range(40)) {
+            answers.add(isNew && (await step.patched('faster')))
+            await step.sleep('rest', 5_000)
+          }
+          return [...answers]
+        },
+      })
+    const [old, next] = [release(false), release(true)]
+    const served = await system.serve(old)
+    const run = await system.open(old).order.start()
+    await world.sleep(12_000)
+    await served.close()
+    await system.serve(next)
+    assert.deepEqual(await Promise.all([run.result(), system.open(next).order()]), [[false], [true]])
+    assert.deepEqual(await (await run.fork('rest')).result(), [false])
+    assert.deepEqual(await (await run.fork('first')).result(), [true])
+  })
+})
+
 describe('a fork', () => {
   play('has the records before its step, and leaves the old run as it is', async (_, system) => {
     let count = 0

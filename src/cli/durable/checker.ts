@@ -127,7 +127,10 @@ export class Checker {
     const url = await this.#finder.urlOf(module, this.#fileUrls)
     if (this.#fileUrls.length > 0) return this.#fileUrls.find((each) => each === url)
     if (url === undefined)
-      return { verdict: 'stops', problem: `This project has no module ${module}. If it was renamed, see "cardumen work move".` }
+      return {
+        verdict: 'stops',
+        problem: `This project has no module ${module}. If it was renamed, see "cardumen work move".`,
+      }
     return (await this.#process.ask({ kind: 'load', url })).misfit ?? url
   }
 

@@ -69,7 +69,7 @@ async function assertStops(run: VirtualRun, name: string): Promise<void> {
 }
 
 describe('changed code stops a run before any body or entry', () => {
-  const unsafe: Record<string, [before: Main, after: Main, name: string, alsoWithoutPlaces?: true]> = {
+  const unsafe: Record<string, [before: Main, after: Main, name: string, alsoWithoutLocations?: true]> = {
     'a step in the first branch only': [each(nothing), each(onlyAna), 'label', true],
     'a step removed from one branch': [each(onlyAna), each(nothing), '(label|check)', true],
     'a step removed from all branches': [each(check), each(nothing), '(label|check)', true],
@@ -114,12 +114,12 @@ describe('changed code stops a run before any body or entry', () => {
       'label',
     ],
   }
-  for (const [edit, [before, after, name, alsoWithoutPlaces]] of Object.entries(unsafe))
+  for (const [edit, [before, after, name, alsoWithoutLocations]] of Object.entries(unsafe))
     it(`for ${edit}`, async () => {
       const run = await deployed(before, after)
       await assertStops(run, name)
       run.journal = run.journal.map(asOfLastRelease)
-      if (alsoWithoutPlaces) await assertStops(run, name)
+      if (alsoWithoutLocations) await assertStops(run, name)
     })
 
   it('for older code that has a step in the place of a recorded one', async () => {

@@ -28,10 +28,12 @@ function mainOf(
   seed: number,
   onBody: (position: string) => void,
   onSwap: (position: string) => void,
+  insertedAt?: string,
 ): Main {
   const random = seededRandom(seed)
   return (work) => {
     const play = async (program: Program, position: string): Promise<unknown> => {
+      if (position === insertedAt) await step('inserted', () => work(random.below(10), 0))
       if (program === 'sleep') return await step.sleep('same', random.below(10))
       if (typeof program === 'string') {
         const body = async ({ attempt }: { attempt: number }): Promise<string> => {
@@ -84,6 +86,28 @@ it('no recorded step runs again, no results swap, and a whole journal gives the 
       assert.deepEqual(resultOf(await run.finish({ isCodeChanged })), result)
       assert.equal(run.journal.length, length)
       assert.deepEqual(violations, [])
+    },
+  )
+  await fc.assert(property, { numRuns: 40 })
+})
+
+it('a step that is inserted anywhere lets the run stop or continue, and no results swap', async () => {
+  const property = fc.asyncProperty(
+    programs(2),
+    fc.array(fc.nat(1), { maxLength: 2 }),
+    fc.nat(),
+    async (program, path, seed) => {
+      let hasSwapped = false
+      const onSwap = (): void => void (hasSwapped = true)
+      const run = new VirtualRun(
+        mainOf(program, seed, () => undefined, onSwap),
+        seed,
+      )
+      await run.finish()
+      let hasActed = false
+      run.main = mainOf(program, seed, () => void (hasActed ||= hasSwapped), onSwap, ['root', ...path].join('.'))
+      const end = await run.finish({ isCodeChanged: true })
+      assert.ok(end?.kind === 'stopped' ? !hasActed : end?.kind === 'done' && !hasSwapped)
     },
   )
   await fc.assert(property, { numRuns: 40 })

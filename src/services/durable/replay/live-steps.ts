@@ -26,7 +26,7 @@ import {
 import { retryAdviceOf } from './retry-errors.ts'
 import { parseToken, type Token } from './token-text.ts'
 import type { StepErrors } from './step-errors.ts'
-import type { Place } from './step-places.ts'
+import type { Location } from './step-locations.ts'
 import type { StepContext } from './step.ts'
 import type { System } from '../../system.ts'
 
@@ -35,7 +35,7 @@ export interface PendingStep {
   readonly identity: StepIdentity
   readonly request: StepRequest
   readonly entrant: Entrant
-  readonly place: Place
+  readonly location: Location
   resolve(value: unknown): void
   reject(error: unknown): void
   /** Its body waits until this many entries are durable: those that decide its occurrence, and so its key. */
@@ -281,7 +281,7 @@ export class LiveSteps {
         kind: 'timing',
         id: step.id,
         // If the thread is stuck, the owner makes the entry of the attempt from this.
-        step: { ...step.identity, ...step.place, ...(patches && { patches }) },
+        step: { ...step.identity, ...step.location, ...(patches && { patches }) },
         attempt,
         timeoutMs,
         pauseMs: request.pauseMsAfter(attempt),
@@ -390,7 +390,7 @@ export class LiveSteps {
   }
 
   #record(step: PendingStep, entry: NonNullable<PendingStep['latest']>): void {
-    this.#context.writer.append(Object.assign(entry, step.place))
+    this.#context.writer.append(Object.assign(entry, step.location))
     step.needsLength = this.#context.writer.length
     step.latest = entry
     step.isInherited = false
@@ -438,7 +438,7 @@ export class LiveSteps {
     this.waiting.delete(step)
     const { type, name, occurrence } = step.identity
     const atMs = this.#context.clock.wallMs()
-    this.ended.set(step, Object.assign({ kind, type, name, occurrence, atMs, attempt: 1, value }, step.place, details))
+    this.ended.set(step, Object.assign({ kind, type, name, occurrence, atMs, attempt: 1, value }, step.location, details))
   }
 }
 

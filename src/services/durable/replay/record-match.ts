@@ -2,11 +2,11 @@
  * Decides whether changed code may have the records of a journal, and gives the reason if it may not.
  *
  * A record belongs to the step with its name and count. That is certain for a name that occurs once. The counts of a
- * repeated name shift when code is inserted, removed or moved, so such a step must also be asked for in its recorded place:
+ * repeated name shift when code is inserted, removed or moved, so such a step must also be asked for in its recorded location:
  * after the same outcome, and together with as many of its name. An inserted step is no outcome in this sense: what follows
  * it has its anchor, the last outcome before it that both versions know.
  *
- * Unchanged code asks for every step in its recorded place, so it is never stopped. A retry is the exception, since the
+ * Unchanged code asks for every step in its recorded location, so it is never stopped. A retry is the exception, since the
  * function then takes another path than its cleanup did. Records from that cleanup on are not compared.
  *
  * The function may have seen a wrong record by the time of a verdict. That is harmless, because verdicts come before it acts.
@@ -15,7 +15,7 @@ import type { StepEntry, StepIdentity } from '../../../platform/journal.ts'
 import { type Backlog, cancellationId, idOf, type Recorded } from './backlog.ts'
 import type { PendingStep } from './live-steps.ts'
 import type { Patches } from './patches.ts'
-import { hashOfCall } from './step-places.ts'
+import { hashOfCall } from './step-locations.ts'
 import { labelOf } from './step-requests.ts'
 
 /** A step, and the sentence that says what is wrong with its record. */
@@ -41,14 +41,14 @@ export class RecordMatch {
   readonly #backlog: Backlog
   readonly #counts: ReadonlyMap<string, number>
   readonly #newcomers = new Map<string, Newcomer>()
-  /** By name: the steps that were asked for in another place. That is harmless until the name is repeated. */
+  /** By name: the steps that were asked for in another location. That is harmless until the name is repeated. */
   readonly #moved = new Map<string, StepIdentity>()
   /** By name: the steps whose siblings of that name have not all been asked for. */
   readonly #incomplete = new Map<
     string,
     { readonly step: StepIdentity; readonly anchor: string; readonly count: number }
   >()
-  /** By name: for records without a place, a step that has overtaken a new one. */
+  /** By name: for records without a location, a step that has overtaken a new one. */
   readonly #overtakers = new Map<string, Mismatch>()
   /** By family and hash: the records that went to a step with another body, item or call. */
   readonly #reassigned = new Map<string, StepIdentity>()
@@ -122,8 +122,7 @@ export class RecordMatch {
     if (identity.type === 'sleep' || identity.type === 'receive') return undefined
     if (this.#backlog.firstOf(id) !== undefined) return first.step
     if (this.#backlog.holdsBack(cancellationId)) return undefined
-    const isOwed = [...this.#followersOf(first.anchor)]
-      .some(([name, count]) => this.#countOf(name) < count)
+    const isOwed = [...this.#followersOf(first.anchor)].some(([name, count]) => this.#countOf(name) < count)
     return isOwed || this.#insertedNames.has(identity.name) ? first.step : undefined
   }
 
@@ -136,7 +135,7 @@ export class RecordMatch {
       if (patches?.hasUnaskedAfter(unasked.after) === true) return { step: unasked }
       const mismatch = this.#whyNeverAsked(unasked, pending)
       if (mismatch !== undefined) return mismatch
-      for (const { step } of this.#inserted()) step.place.isInserted = true
+      for (const { step } of this.#inserted()) step.location.isInserted = true
     }
     for (const [name, { step, anchor, count }] of this.#incomplete)
       if (this.#countOf(name) >= count) this.#incomplete.delete(name)
@@ -172,7 +171,7 @@ export class RecordMatch {
     const backlog = this.#backlog
     const position = this.#positionOf(idOf(unasked))
     const leadsThere = ({ step, anchor }: Newcomer): boolean =>
-      (step.latest ?? step.place).isInserted === true || this.#positionOf(anchor) < position
+      (step.latest ?? step.location).isInserted === true || this.#positionOf(anchor) < position
     if (this.#inserted().some(leadsThere)) return undefined
     const namesake = [...pending].find(
       ({ id, identity }) => backlog.firstOf(id) === undefined && !backlog.isNewName(identity.name),
@@ -188,8 +187,8 @@ export class RecordMatch {
     return mayFollow && namesake === undefined ? undefined : { step: unasked }
   }
 
-  #hasMoved({ identity, place }: PendingStep, { after }: StepEntry): boolean {
-    if (after === undefined || after === place.after) return false
+  #hasMoved({ identity, location }: PendingStep, { after }: StepEntry): boolean {
+    if (after === undefined || after === location.after) return false
     const { anchor, path } = this.#origin
     const recorded = this.#anchorOf(after)
     if (recorded === anchor) return false
@@ -207,13 +206,13 @@ export class RecordMatch {
       return this.#doubt(identity, 'more branches now ask for this name at once')
     if (!this.#backlog.isRepeated(name)) return
     const recordedCount = this.#followersOf(anchor).get(name) ?? 0
-    const hasNoPlace = entry !== undefined && entry.after === undefined
+    const hasNoLocation = entry !== undefined && entry.after === undefined
     if (count < recordedCount) this.#incomplete.set(name, { step: identity, anchor, count: recordedCount })
-    else if (!hasNoPlace) return
+    else if (!hasNoLocation) return
     const rival = [...this.#newcomers.values()].find((other) => other.anchor === anchor && precedes(other.path, path))
     if (rival === undefined) return
     const doubt = `an earlier branch now asks for ${labelOf(rival.step.identity)} first`
-    if (hasNoPlace) this.#overtakers.set(name, { step: identity, doubt })
+    if (hasNoLocation) this.#overtakers.set(name, { step: identity, doubt })
     else this.#doubt(identity, doubt)
   }
 
@@ -238,9 +237,9 @@ export class RecordMatch {
   }
 
   /** A body, an item or a call may change. It must not turn up under the count or the index of another. */
-  #compareHash({ identity, request, place }: PendingStep, entry: StepEntry | undefined): void {
+  #compareHash({ identity, request, location }: PendingStep, entry: StepEntry | undefined): void {
     if (entry === undefined && this.#reassigned.size === 0) return
-    const hash = request.type === 'call' || request.type === 'start' ? hashOfCall(request) : place.hash
+    const hash = request.type === 'call' || request.type === 'start' ? hashOfCall(request) : location.hash
     const recorded = entry && hashOfEntry(entry)
     if (hash === undefined || hash === recorded) return
     const key = hashKeyOf(identity, hash)

@@ -36,7 +36,7 @@ import { OutputWriter, type Position } from './output-writer.ts'
 import { hasLost, isInDoubt, Lineage, mayBeRaced, mayHaveLost, unwatched } from './races.ts'
 import { Patches } from './patches.ts'
 import { type Mismatch, RecordMatch } from './record-match.ts'
-import { StepPlaces } from './step-places.ts'
+import { StepLocations } from './step-locations.ts'
 import { retryAdviceOf } from './retry-errors.ts'
 import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
 import { type KnownClasses, StepErrors } from './step-errors.ts'
@@ -110,7 +110,7 @@ export class Replayer {
   readonly #live: LiveSteps
   /** The steps whose outcome the function has not got yet, in the order in which it asked. */
   readonly #pending = new Map<string, PendingStep>()
-  readonly #places = new StepPlaces()
+  readonly #locations = new StepLocations<PendingStep>()
   /** Set if there are records that other code may have written. */
   #match: RecordMatch | undefined
   #patches: Patches | undefined
@@ -200,7 +200,7 @@ export class Replayer {
       this.#backlog = new Backlog(history.journal, history.isCodeChanged)
     if (history.journal.length > 0) {
       this.#isPastBacklog = false
-      if (history.isCodeChanged && !this.#isCalled) this.#match = new RecordMatch(this.#backlog, this.#places.counts)
+      if (history.isCodeChanged) this.#match = new RecordMatch(this.#backlog, this.#locations.counts)
       if (history.journal.some((entry) => entry.patches !== undefined))
         (this.#patches ??= new Patches(this.#writer)).inherit(history.journal)
     }
@@ -301,11 +301,11 @@ export class Replayer {
 
   #patched(name: string): boolean {
     const hasPassed = this.#backlog.unasked !== undefined || (!this.#isPastBacklog && this.#backlog.reachesFurther)
-    return (this.#patches ??= new Patches(this.#writer)).answer(name, this.#places.after, hasPassed)
+    return (this.#patches ??= new Patches(this.#writer)).answer(name, this.#locations.after, hasPassed)
   }
 
   #ask(name: string, request: StepRequest): Promise<unknown> {
-    const occurrence = this.#places.count(name)
+    const occurrence = this.#locations.count(name)
     this.#askedCount++
     const identity = { type: request.type, name, occurrence }
     if (request.type === 'step' && request.once) (this.#onceSteps ??= new WeakSet()).add(identity)
@@ -316,7 +316,7 @@ export class Replayer {
       identity,
       request: this.#thread.intercept?.(identity, request) ?? request,
       entrant: this.#lineage.onAsked(promise, identity),
-      place: this.#places.placeOf(request.type === 'step' ? request.body : undefined),
+      location: this.#locations.locationOf(request.type === 'step' ? request.body : undefined),
       resolve,
       reject(error) {
         // The function may await the step later, or never.
@@ -328,7 +328,7 @@ export class Replayer {
       isInherited: false,
     }
     this.#pending.set(step.id, step)
-    this.#places.onAsked(step)
+    this.#locations.onAsked(step)
     if (this.#patches?.openName !== undefined) this.#match?.onAskedDuringPatch(step, this.#patches.openName)
     if (!this.#backlog.holdsBack(step.id)) this.#live.waiting.add(step)
     this.#turnSoon()
@@ -345,7 +345,7 @@ export class Replayer {
     this.#isTurnDue = false
     this.#cancelTimer?.()
     if (this.#isEnded) return
-    const asked = this.#places.endTurn()
+    const asked = this.#locations.endTurn()
     this.#match?.onTurn(asked)
     if (this.#match?.mismatch !== undefined) return this.#diverge(this.#match.mismatch)
     if (this.#replayNext()) return this.#turnSoon()
@@ -450,7 +450,7 @@ export class Replayer {
   }
 
   #onOutcome(id: string): void {
-    this.#places.after = id
+    this.#locations.after = id
     this.#match?.onOutcome(id, this.#position !== undefined)
   }
 
@@ -521,7 +521,7 @@ export class Replayer {
   /** What has not ended since it was cancelled, other than children. */
   #stoppingCode(): string[] {
     if (this.#cleanup === undefined) return []
-    if (this.#isJobAborted && this.#returned === undefined && this.#places.counts.size === 0) return ['its function']
+    if (this.#isJobAborted && this.#returned === undefined && this.#locations.counts.size === 0) return ['its function']
     return this.#live.stoppingBodies.map(({ identity }) => labelOf(identity))
   }
 
@@ -545,7 +545,7 @@ export class Replayer {
   /** The function awaits something that is not a step. */
   #awaitFunction(): void {
     // A function without steps does its work here. It may finish like a step, and has only its job's signal.
-    const hasSteps = this.#places.counts.size > 0
+    const hasSteps = this.#locations.counts.size > 0
     if (this.#isDraining && hasSteps && !this.#isStopping()) return this.#suspend(0)
     this.#writer.flush()
     if (this.#cancelReason === undefined) return
@@ -681,7 +681,7 @@ export class Replayer {
 
   /** The run ends with its cancellation whatever the function throws, which must not hide that work was not undone. */
   #cleanupFailure(): string | undefined {
-    if (this.#returned === undefined || !('error' in this.#returned) || this.#places.counts.size === 0) return undefined
+    if (this.#returned === undefined || !('error' in this.#returned) || this.#locations.counts.size === 0) return undefined
     const { error } = this.#returned
     const step = this.#errors.stepThatCaused(error)
     if (step !== undefined) return `Its function then failed at ${labelOf(step)}: ${messageOf(error)}`

@@ -7,7 +7,7 @@
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { checkOptions, type Refusal } from '../../../platform/job-options.ts'
 import { entriesMax } from '../../../platform/journal.ts'
-import { itemTextOf } from './step-places.ts'
+import { itemTextOf } from './step-locations.ts'
 import { bodySourceKey, type StepContext, type StepMapOptions, type StepOptions, type WithSource } from './step.ts'
 
 const concurrencyDefault = 10

@@ -2,23 +2,22 @@
  * Notes where the function asks for each step. The note is stored with the step's entries, so that after a change of code
  * `record-match.ts` can tell the steps of one name apart.
  */
-import type { StepPlace } from '../../../platform/journal.ts'
-import type { PendingStep } from './live-steps.ts'
+import type { StepIdentity, StepLocation } from '../../../platform/journal.ts'
 import { bodySourceKey, type WithSource } from './step.ts'
 
-export type Place = { -readonly [Field in keyof StepPlace]: StepPlace[Field] } & { after: string }
+export type Location = { -readonly [Field in keyof StepLocation]: StepLocation[Field] } & { after: string }
 
 const itemFieldsMax = 16
 const fieldCharactersMax = 256
 const bytesHashedMax = 4_096
-const none: readonly PendingStep[] = []
+const none: readonly never[] = []
 
-export class StepPlaces {
+export class StepLocations<Step extends { readonly identity: StepIdentity; readonly location: Location }> {
   /** The id of the outcome that the function got last. Empty at its start. */
   after = ''
   /** How often it has asked for each name. */
   readonly counts = new Map<string, number>()
-  #turn: PendingStep[] | undefined
+  #turn: Step[] | undefined
 
   /** Returns the occurrence of the next step of this name. */
   count(name: string): number {
@@ -27,25 +26,25 @@ export class StepPlaces {
     return occurrence
   }
 
-  placeOf(body: WithSource | undefined): Place {
+  locationOf(body: WithSource | undefined): Location {
     if (body === undefined) return { after: this.after }
     const source = body[bodySourceKey] ?? body
     const text = typeof source === 'string' ? source : Function.prototype.toString.call(source)
     return { after: this.after, hash: hashOf(text) }
   }
 
-  onAsked(step: PendingStep): void {
+  onAsked(step: Step): void {
     ;(this.#turn ??= []).push(step)
   }
 
-  /** Completes the places of the steps that were asked for since the last call, and returns those steps. */
-  endTurn(): readonly PendingStep[] {
+  /** Completes the locations of the steps that were asked for since the last call, and returns those steps. */
+  endTurn(): readonly Step[] {
     const steps = this.#turn ?? none
     this.#turn = undefined
     if (steps.length < 2) return steps
-    for (const { identity, place } of steps) {
+    for (const { identity, location } of steps) {
       const count = this.counts.get(identity.name) ?? 0
-      if (count > identity.occurrence + 1) place.upTo = count
+      if (count > identity.occurrence + 1) location.upTo = count
     }
     return steps
   }
