@@ -321,7 +321,7 @@ describe('step.patched', () => {
           const answers = new Set<boolean>()
           for (const _ of range(40)) {
             answers.add(isNew && (await step.patched('faster')))
-            await step.sleep('rest', 5_000)
+            await step.sleep('rest', 100)
           }
           return [...answers]
         },
@@ -329,7 +329,7 @@ describe('step.patched', () => {
     const [old, next] = [release(false), release(true)]
     const served = await system.serve(old)
     const run = await system.open(old).order.start()
-    await world.sleep(12_000)
+    await world.sleep(500)
     await served.close()
     await system.serve(next)
     assert.deepEqual(await Promise.all([run.result(), system.open(next).order()]), [[false], [true]])

@@ -101,7 +101,8 @@ export class CheckProcess implements AsyncDisposable {
     const lose = (problem: string): void => resolve({ misfit: { verdict: 'fails', problem }, isLost: true })
     const onExit = (): void => lose('The code has ended its process.')
     // The user's code may send messages of its own, as for a process manager.
-    const onMessage = (message: { answer?: Answer } | null): void => (message?.answer ? resolve(message.answer) : undefined)
+    const onMessage = (message: { answer?: Answer } | null): void =>
+      message?.answer ? resolve(message.answer) : undefined
     const cause = isLoad ? 'Its top-level code does not end' : 'It loops, or awaits something that is not a step'
     const timer = setTimeout(() => lose(`The code did not answer within ${duration(timeoutMs)}. ${cause}.`), timeoutMs)
     child.on('message', onMessage).on('exit', onExit)

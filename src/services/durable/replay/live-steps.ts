@@ -438,7 +438,10 @@ export class LiveSteps {
     this.waiting.delete(step)
     const { type, name, occurrence } = step.identity
     const atMs = this.#context.clock.wallMs()
-    this.ended.set(step, Object.assign({ kind, type, name, occurrence, atMs, attempt: 1, value }, step.location, details))
+    this.ended.set(
+      step,
+      Object.assign({ kind, type, name, occurrence, atMs, attempt: 1, value }, step.location, details),
+    )
   }
 }
 

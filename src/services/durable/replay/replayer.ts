@@ -681,7 +681,8 @@ export class Replayer {
 
   /** The run ends with its cancellation whatever the function throws, which must not hide that work was not undone. */
   #cleanupFailure(): string | undefined {
-    if (this.#returned === undefined || !('error' in this.#returned) || this.#locations.counts.size === 0) return undefined
+    if (this.#returned === undefined || !('error' in this.#returned) || this.#locations.counts.size === 0)
+      return undefined
     const { error } = this.#returned
     const step = this.#errors.stepThatCaused(error)
     if (step !== undefined) return `Its function then failed at ${labelOf(step)}: ${messageOf(error)}`
