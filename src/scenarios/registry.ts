@@ -24,6 +24,7 @@ import { locksScenario } from './coordination/locks.ts'
 import { movingScenario } from './kernel/moving.ts'
 import { namesScenario } from './kernel/names.ts'
 import { eventsScenario } from './durable/events.ts'
+import { movesScenario } from './durable/moves.ts'
 import { neighboursScenario } from './durable/neighbours.ts'
 import { queuesScenario } from './durable/queues.ts'
 import { objectsScenario } from './durable/objects.ts'
@@ -62,6 +63,7 @@ export const productScenarios: readonly Scenario[] = [
   queuesScenario(),
   neighboursScenario(),
   deploymentsScenario(),
+  movesScenario(),
   eventsScenario(),
   schedulesScenario(),
   standstillScenario(),

@@ -6,11 +6,12 @@ import { simulate, type World } from 'cardumen/simulate'
 import { z } from 'zod'
 import { moveRuns, readMoves, recordMove, runsOfModule } from '../../src/services/durable/runs/inspect.ts'
 import { moveSchedules } from '../../src/services/durable/schedules/inspect.ts'
+import { slow } from '../support/effort.ts'
 
 const [from, to] = ['work:old', 'work:new']
 
-function play(name: string, director: (world: World, system: System) => Promise<void>): void {
-  it(name, async () => {
+function play(name: string, director: (world: World, system: System) => Promise<void>, options = {}): void {
+  it(name, options, async () => {
     await simulate({ members: 3, seeds: 1, faults: [], shrink: false, program: () => undefined }, (world) =>
       world.on('m2', (system) => director(world, system)),
     )
@@ -83,6 +84,7 @@ describe('a move', () => {
         assert.deepEqual(steps, [...new Set(steps)])
         assert.equal((await system.runs.get('sleeping').describe()).module, isRenamed ? to : from)
       },
+      isRenamed ? {} : slow,
     )
 
   play('may be followed by another, and reversed', async (world, system) => {

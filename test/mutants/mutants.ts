@@ -14,6 +14,7 @@ import { keeperMutants } from './keeper-mutants.ts'
 import { kernelMutants } from './kernel-mutants.ts'
 import { leaderMutants } from './leader-mutants.ts'
 import { lockMutants } from './lock-mutants.ts'
+import { moveMutants } from './move-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { neighbourMutants } from './neighbour-mutants.ts'
 import { objectMutants } from './object-mutants.ts'
@@ -34,6 +35,7 @@ export const mutants: readonly Mutant[] = [
   ...queueMutants,
   ...standstillMutants,
   ...controlMutants,
+  ...moveMutants,
   ...neighbourMutants,
   ...deploymentMutants,
   ...eventMutants,

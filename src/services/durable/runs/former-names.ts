@@ -63,7 +63,7 @@ export class FormerNames {
       for (const [index, name] of laterNamesOf(moves, former).entries()) {
         const live = own.get(name)
         if (live === undefined) continue
-        code.set(former, { ...live, imported: undefined, rank: live.rank + (index + 1) * rankPerMove })
+        code.set(former, { ...live, imported: undefined, movedTo: name, rank: live.rank + (index + 1) * rankPerMove })
         current.set(former, name)
       }
     this.#current = current

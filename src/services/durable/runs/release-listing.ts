@@ -46,10 +46,12 @@ export async function versionsInUse(
     found.set(`${version} ${module}`, use)
     return use
   }
+  const ofFormerNames = new Set<VersionInUse>()
   await runners.start()
   for (const runner of runners.all())
-    for (const [module, { version, isFailing }] of runner.code) {
+    for (const [module, { version, isFailing, movedTo }] of runner.code) {
       const use = useOf(module, version)
+      if (movedTo !== undefined) ofFormerNames.add(use)
       use.members.push(memberOf(runner.address))
       if (isFailing === true) use.failing.push(memberOf(runner.address))
       use.isCurrent ||= runners.of(module).includes(runner)
@@ -68,7 +70,8 @@ export async function versionsInUse(
     count += entries.length
   }
   const rankOf = ({ module, version }: VersionInUse): number => knownOf(module, version)?.rank ?? 0
-  return [...found.values()].toSorted((left, right) =>
+  const listed = [...found.values()].filter((use) => use.runs > 0 || !ofFormerNames.has(use))
+  return listed.toSorted((left, right) =>
     left.module === right.module ? rankOf(right) - rankOf(left) : left.module < right.module ? -1 : 1,
   )
 }

@@ -17,6 +17,8 @@ export interface LiveCode {
   readonly imported?: { readonly url: string; readonly host: string | undefined; readonly digest: string } | undefined
   /** The member leaves the runs to those that offer threads, unless no other has this version. */
   readonly isStandby?: boolean | undefined
+  /** The code is that of this module, to which the runs have moved (`former-names.ts`). */
+  readonly movedTo?: string | undefined
   /** The module has failed to load there a short while ago. */
   readonly isFailing?: boolean | undefined
 }

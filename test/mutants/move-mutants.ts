@@ -1,0 +1,21 @@
+/** Planted bugs of modules that move; `mutant.ts` explains the fields. */
+import type { Mutant } from './mutant.ts'
+
+export const moveMutants: readonly Mutant[] = [
+  {
+    name: 'moves-late-starts-stay-behind',
+    breaks: 'A run that is started under the former name gets the former code.',
+    file: 'src/services/durable/runs/former-names.ts',
+    find: 'current.set(former, name)',
+    replace: '',
+    scenarios: ['moves'],
+  },
+  {
+    name: 'moves-key-taken-by-former-name',
+    breaks: 'A start that is repeated under the other name does not find its run.',
+    file: 'src/services/durable/runs/starts.ts',
+    find: 'await underNameOf(engine, row, spec)',
+    replace: 'spec',
+    scenarios: ['moves'],
+  },
+]
