@@ -46,7 +46,7 @@ export class ProjectPackages implements Packages {
     if (name !== undefined && (packageFolder.test(real) || inProject?.includes('/node_modules/') === true))
       return { location: undefined, name }
     // A program that was started from another folder still has its own package as its project.
-    const isElsewhere = inProject === undefined || !fs.existsSync(join(this.#project.folder, 'package.json'))
+    const isElsewhere = inProject === undefined || !hasManifest(this.#project.folder)
     const isOfProgram = own !== undefined && own.folder === this.#programFolder
     return { location: isElsewhere && isOfProgram ? `./${inPackage}` : inProject, name }
   }
@@ -153,7 +153,7 @@ function upwards(folder: string): string[] {
 }
 
 function hasManifest(folder: string): boolean {
-  return fs.existsSync(join(folder, 'package.json'))
+  return isThere(join(folder, 'package.json'))
 }
 
 function nameIn(folder: string): string | undefined {
@@ -171,5 +171,10 @@ function urlIn(folder: string, path: string): string {
 }
 
 function exists(url: string): boolean {
-  return fs.existsSync(pathOfModule(url) ?? '')
+  return isThere(pathOfModule(url) ?? '')
+}
+
+/** Confined code is refused even this question about a path outside its folders. */
+function isThere(path: string): boolean {
+  return attempt(() => fs.existsSync(path)) === true
 }

@@ -63,7 +63,10 @@ class MovesRun extends SystemRun {
   async #start(system: System): Promise<void> {
     const key = `run-${++this.#starts}`
     const options = { key, ...this.pick([{}, { queue: '/queues/shop' }]) }
-    await system.import<Shop>(this.pick([from, from, to])).order.with(options).start(key)
+    await system
+      .import<Shop>(this.pick([from, from, to]))
+      .order.with(options)
+      .start(key)
     this.#keys.push(key)
   }
 
