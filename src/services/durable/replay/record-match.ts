@@ -93,6 +93,7 @@ export class RecordMatch {
     for (const step of steps) {
       const { id, identity } = step
       const entry = this.#comparable(id)
+      if (entry !== undefined && this.#isAsRecorded(step, entry)) continue
       const { anchor } = this.#origin
       const path = [...this.#origin.path, this.#requestCount++]
       const isMoved = entry !== undefined && this.#hasMoved(step, entry)
@@ -160,6 +161,12 @@ export class RecordMatch {
       const own = this.#newcomers.get(id)
       return own?.isMoved !== false || precedes(first, rankOf(own))
     }
+  }
+
+  /** The usual case, since functions by name are always replayed as changed code. */
+  #isAsRecorded({ location }: PendingStep, { kind, after, upTo, hash, isInserted }: StepEntry): boolean {
+    if (kind === 'child' || isInserted === true || this.#newcomers.size + this.#moved.size > 0) return false
+    return after === location.after && upTo === location.upTo && hash === location.hash
   }
 
   #inserted(): Newcomer[] {
