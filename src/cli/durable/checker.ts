@@ -75,7 +75,10 @@ export class Checker {
       }
       const { key, row } = run
       const { functionName } = row.continuation ?? row
-      const outcome = await this.#checkCall(row.module, functionName, () => savedRunOf(engine, contents, run))
+      const isPinned = 'pin' in row && row.pin !== undefined
+      const outcome = isPinned
+        ? 'pinned'
+        : await this.#checkCall(row.module, functionName, () => savedRunOf(engine, contents, run))
       yield { kind: 'run', key, code: `${row.module} ${functionName}`, outcome }
     }
     for await (const { entries } of pagesOf(engine, scheduleTable.prefix))
