@@ -16,6 +16,13 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     find: '(await this.#runners.routeOf(run.row)).mayFit',
     replace: 'false',
   },
+  {
+    name: 'deployments-records-unmatched',
+    breaks: 'Changed code gets records by name and count alone.',
+    file: 'src/services/durable/replay/replayer.ts',
+    find: 'if (history.isCodeChanged) this.#match =',
+    replace: 'if (false) this.#match =',
+  },
 ]
 
 export const deploymentMutants: readonly Mutant[] = bugs.map((bug) => ({ ...bug, scenarios: ['deployments'] }))
