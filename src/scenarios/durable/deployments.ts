@@ -27,6 +27,8 @@ const url = 'file:///simulated/shop.ts'
 const periodMs = 2_000
 /** Leases that faults have weakened end within this time, or never. */
 const settleMs = 15_000
+/** A member that has not closed by then is killed. */
+const graceMs = 500
 const finishMsMax = 60_000
 
 export const deploymentsScenario = scenarioFactory(() => DeploymentsRun, {
@@ -91,7 +93,7 @@ class DeploymentsRun extends SystemRun {
     for (const member of members) {
       await world.sleep(world.random.below(1_000))
       this.#wanted.set(member, release)
-      await world.on(member, (system) => system.close({ timeoutMs: 500 })).catch(tolerate)
+      await Promise.race([world.on(member, (system) => system.close()).catch(tolerate), world.sleep(graceMs)])
       world.crash(member)
       await world.restart(member).catch(tolerate)
     }
