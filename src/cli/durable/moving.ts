@@ -50,7 +50,7 @@ export async function move(system: System, source: string, target: string, optio
   if (!dryRun) await recordMove(engine, from, to)
   const schedules = await moveSchedules(engine, from, dryRun ? undefined : to)
   const functions = new Map<string, number>()
-  let [runs, executing] = [0, 0]
+  let [runs, unrenamed] = [0, 0]
   {
     using _progress = setInterval(() => note(`${counted(runs, 'run')} so far…`), noteEveryMs)
     for await (const page of runsOfModule(engine, from)) {
@@ -58,18 +58,19 @@ export async function move(system: System, source: string, target: string, optio
       for (const { functionName } of page.map(({ row }) => row.continuation ?? row))
         functions.set(functionName, (functions.get(functionName) ?? 0) + 1)
       runs += page.length
-      if (!dryRun) executing += page.length - (await moveRuns(engine, page, to))
+      if (!dryRun) unrenamed += page.length - (await moveRuns(engine, page, to))
     }
   }
   if (options.json === true)
-    print(JSON.stringify({ from, to, dryRun, runs, executing, functions: Object.fromEntries(functions), schedules }))
+    print(JSON.stringify({ from, to, dryRun, runs, unrenamed, functions: Object.fromEntries(functions), schedules }))
   else {
     const what = `${counted(runs, 'run')} and ${counted(schedules.length, 'schedule')}`
     print(oneLine(`${dryRun ? 'Would move' : 'Moved'} ${what} from ${from} to ${to}.`))
     for (const [name, count] of functions) print(oneLine(`  ${name}: ${counted(count, 'run')}`))
     for (const path of schedules) print(oneLine(`  schedule ${path}`))
   }
-  if (executing > 0) note(`Still listed under the former name, because a member was executing them: ${executing}.`)
+  if (unrenamed > 0)
+    note(`Still listed under the former name, because they are pinned or being executed: ${unrenamed}.`)
   if ((await client.problemOfModule(to)) !== undefined)
     note(oneLine(`No live member has ${to} yet; its runs wait for one.`))
   if (!interruption.signal.aborted) return exitCode.ok

@@ -91,7 +91,10 @@ export async function* runsOfModule(engine: Engine, module: string): AsyncGenera
     yield entries.flatMap((entry) => readableRunOf(entry) ?? []).filter(({ row }) => row.module === module)
 }
 
-/** Renames the runs that no member is executing, since a write would interrupt the others. Resolves to their number. */
+/**
+ * Resolves to the number of runs that it has renamed. It leaves out those that a member is executing, which a write would
+ * interrupt, and those that are pinned, whose code is kept under the former name.
+ */
 export async function moveRuns(engine: Engine, runs: readonly StoredRun[], to: string): Promise<number> {
   if (runs.length === 0) return 0
   const handedOut = new Set<string>()
@@ -101,6 +104,7 @@ export async function moveRuns(engine: Engine, runs: readonly StoredRun[], to: s
     for (let run: StoredRun | undefined = first; run?.row.module === first.row.module; ) {
       const { state, job } = run.row
       if (state.kind === 'running' || (state.kind === 'ready' && handedOut.has(run.key))) return false
+      if (state.kind !== 'done' && Reflect.get(run.row, 'pin') !== undefined) return false
       // Index rows are rewritten only with a new state, and only these have the module in their key.
       const isIndexed = state.kind === 'ready' || (state.kind === 'waiting' && job === undefined)
       const change = updateOf(run, { module: to, state: isIndexed ? { ...state } : state })
