@@ -4,12 +4,17 @@ import type { Runs } from '../services/durable/types.ts'
 
 export const changesAtOnce = 64
 
-/** Without `retry`, the runs are cancelled. */
-export type ChangeOptions = Readonly<Partial<Record<'retry' | 'skipUnasked' | 'force', boolean>>>
+/** Without `retry` or `unpin`, the runs are cancelled. */
+export type ChangeOptions = Readonly<Partial<Record<'retry' | 'unpin' | 'skipUnasked' | 'force', boolean>>>
 
 export const unlessRemoved = recoverWith(undefined, 'run-unknown')
 
 /** Resolves to false if the run's state does not allow the change. */
-export function changeQuietly(runs: Runs, key: string, { retry, skipUnasked, force }: ChangeOptions): Promise<boolean> {
+export function changeQuietly(
+  runs: Runs,
+  key: string,
+  { retry, unpin, skipUnasked, force }: ChangeOptions,
+): Promise<boolean> {
+  if (unpin) return runs.get(key).unpin()
   return retry ? runs.get(key).retry({ skipUnasked }) : runs.get(key).cancel({ force })
 }

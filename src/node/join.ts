@@ -280,7 +280,8 @@ function hostEnvironment(
   host?: string,
 ): Omit<SystemEnvironment, 'Wiring' | 'workers'> {
   const contentFiles = new ContentFolder(stateFolder, engine.systemId)
-  const projectFolder = bundleProject() ?? projectFolderOf(stateFolder)
+  const pinnedProject = threadGlobals[jobThreadKey]?.pinnedProject
+  const projectFolder = pinnedProject ?? bundleProject() ?? projectFolderOf(stateFolder)
   return {
     stateFolder,
     contentFiles,
@@ -294,6 +295,7 @@ function hostEnvironment(
     // Confined code counts as a host of its own, so that the modules which it sends are confined here too.
     project: new ProjectFiles(projectFolder, isConfined() ? `${host} (confined)` : host, process.argv[1]),
     isConfined: isConfined(),
+    isPinnedCode: pinnedProject !== undefined,
     threadsDefault: availableParallelism(),
     freeMegabytes: () => Math.floor(freemem() / 1_048_576),
     faultsTo: process.env[faultsVariable] || undefined,

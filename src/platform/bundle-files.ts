@@ -2,7 +2,7 @@
  * Bundles on a host's disk. A bundle is an archive of a module with everything that it imports, named by its SHA-256.
  */
 import type { ProcessSpec } from './processes.ts'
-import type { Workers } from './workers.ts'
+import type { WorkerOptions, Workers } from './workers.ts'
 
 /** A member that sends and receives no code never loads the implementation. */
 export interface LazyBundleFiles {
@@ -26,6 +26,10 @@ export interface BundleFiles {
    * `state-unwritable`, and what `fetch` throws.
    */
   open(digest: string, fetch: () => Promise<Uint8Array>, isConfined: boolean): Promise<OpenBundle>
+  /** Packs a module so that it still runs after weeks, on other hosts and a later Node. */
+  packPinned(module: string): Promise<PinnedArchive>
+  /** Like `open`, unconfined, for the bytes of a `PinnedArchive`. */
+  openPinned(digest: string, fetch: () => Promise<Uint8Array>): Promise<OpenBundle>
   /** Removes the bundles that no process has used for some time. */
   sweep(): Promise<void>
 }
@@ -37,7 +41,12 @@ export interface PackedModule {
   readonly isCurrent: () => boolean
 }
 
+/** A compressed archive with the digest of its original, or a sentence that says why there can be none. */
+export type PinnedArchive = { readonly digest: string; readonly bytes: Uint8Array } | { readonly obstacle: string }
+
 export interface OpenBundle {
+  /** What to add to the options of one of the member's own threads, so that it runs the bundle's module unconfined. */
+  readonly thread: Pick<WorkerOptions, 'sentModule' | 'pinnedProject'>
   /** Each of them is a confined process, which runs every job with the bundle's module. */
   readonly workers: Workers
   /** What to change in a program's specification, so that it runs the bundle's module. */

@@ -58,6 +58,7 @@ export function jobRequestOf(run: ExecutionRequest, cancel: CancelReason | undef
   const { key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, isUntouched } = run
   const args: unknown[] = [key, input, journal, inbox, isCodeChanged, valueBytesMax, isUnclaimed, cancel, isUntouched]
   args.push(run.executionId, run.isAwaited, run.generation, run.resumes, run.attempt, run.earlierEvents, isShared)
+  args.push(run.mayPin)
   if (run.isRollback === true) args.push(true)
   const job: JobRequest = terms === undefined ? [moduleUrl, functionName, args] : [moduleUrl, functionName, args, terms]
   return encode(traceContext === undefined ? job : [moduleUrl, functionName, args, terms, traceContext])
@@ -82,7 +83,8 @@ export function historyOf(args: readonly unknown[]): RunHistory {
     attempt: args[13],
     earlierEvents: args[14],
     isThreadShared: args[15],
-    isRollback: args[16],
+    mayPin: args[16],
+    isRollback: args[17],
   } as RunHistory
 }
 

@@ -126,6 +126,8 @@ export interface RunHistory {
   readonly isUnclaimed?: boolean | undefined
   /** No earlier execution can have begun a step, so a cancellation leaves nothing to clean up. */
   readonly isUntouched?: boolean | undefined
+  /** If the function is pinned, the run needs a pin before it goes on. */
+  readonly mayPin?: boolean | undefined
   /** A parent awaits it, and may undo its work when it has ended. */
   readonly isAwaited?: boolean | undefined
   /** Of a run with `attempts`, from the second on. */
@@ -177,7 +179,11 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly unfinished?: string | undefined
     }
   /** Execute it again now: the thread lacks the function that `resumes` names, or is no place for a `once` step. */
-  | { readonly kind: 'again' }
+  | {
+      readonly kind: 'again'
+      /** Or the function is pinned: this execution has done nothing, and the run needs its pin first. */
+      readonly needsPin?: true
+    }
   /** Execute it again at `wakeAtMs` (0: at once), or when the inbox has one of `messages` or the outcome of one of `children`. */
   | {
       readonly kind: 'suspended'

@@ -33,6 +33,8 @@ export interface WorkerOptions {
   readonly project?: Project | undefined
   /** The URL of a module in a bundle. Every job then runs this one, whatever module and terms it names. */
   readonly sentModule?: string | undefined
+  /** For the bundle of pinned runs, the folder in it that stands for the project. */
+  readonly pinnedProject?: string | undefined
 }
 
 /** What a caller wants to receive before the result: progress reports, or those and the items of a generator. */

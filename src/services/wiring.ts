@@ -86,6 +86,8 @@ export interface SystemEnvironment extends BundleEnvironment {
   readonly release?: string | undefined
   /** Set in a process that runs sent code with few rights. */
   readonly isConfined?: boolean
+  /** The member belongs to a thread that executes the bundle of an earlier release. */
+  readonly isPinnedCode?: boolean
   /** Left out on a host, which loads it at its first schedule. */
   readonly Cron?: CronClass
   /** Set in a process that a daemon has started as a copy of a kept service. */
@@ -153,7 +155,7 @@ export class Wiring {
     this.measure = measurerOf(member, () => machine.processStatus())
     this.contents = new Contents(member, machine.contentFiles)
     this.bundles = new Bundles(member, this.contents, machine)
-    const versions = (this.versions = new Versions(member, machine.project, machine.release))
+    const versions = (this.versions = new Versions(member, machine.project, machine.release, machine.isPinnedCode))
     const runners = (this.runners = new Runners(member, versions.order))
     // A simulation has no project, and counts a warning as a failure.
     const warn = machine.project && ((text: string) => machine.warn(text))
@@ -168,6 +170,7 @@ export class Wiring {
     const ownThreads = async (): Promise<Threads> => (await this.#ownRun.get()).threads
     this.runner = new DurableServer(member, {
       ...durable,
+      bundles: this.bundles,
       starts: this.runs.starts,
       ownThreads,
       isConfined: machine.isConfined === true,
@@ -310,6 +313,7 @@ export class Wiring {
       processes: this.faults.reporting(this.#machine.processes),
       project: this.#machine.project,
       openBundle: (bundle) => this.bundles.open(bundle, options.acceptCode),
+      acceptsCode: options.acceptCode,
       threadsMax: options.threads ?? this.#machine.threadsDefault,
       freeMegabytes: () => this.#machine.freeMegabytes(),
       memoryMegabytesMax: options.memoryMegabytesMax ?? options.heapMegabytesMax,

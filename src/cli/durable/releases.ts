@@ -28,8 +28,8 @@ export const releasesCommand = defineCommand({
   },
 })
 
-function stateOf({ members, failing, isCurrent }: VersionInUse): string {
-  if (members.length === 0) return 'gone'
+function stateOf({ members, failing, isCurrent, hasBundle }: VersionInUse): string {
+  if (members.length === 0) return hasBundle ? 'bundle' : 'gone'
   return failing.length === members.length ? 'fails to load' : isCurrent ? 'current' : 'alive'
 }
 

@@ -27,13 +27,17 @@ type Options = OptionsOf<typeof inputs>
 
 const tableRowsDefault = 100
 const rowsPerPage = 1_000
-const notWithOutput = ['retry', 'cancel', 'purge', 'limit']
+const notWithOutput = ['retry', 'cancel', 'unpin', 'purge', 'limit']
 const inputs = [
   argument('[key]', 'the key of one run'),
   option('--state <state>', 'only runs in this state').choices(runStates),
   option('--function <name>', 'only runs of this function'),
   option('--tag <tag>', 'only runs with this tag'),
   option('--prefix <text>', 'only runs whose key begins with this'),
+  option(
+    '--pinned-to <release>',
+    'only runs that are pinned to this release, or to a version that begins with this hash',
+  ).conflicts('purge'),
   option('--stuck', 'only runs that are stopped or damaged, that no live member can take, or that await such a run'),
   option(
     '--after <key>',
@@ -51,6 +55,12 @@ const inputs = [
   option('--skip-unasked', 'with --retry: the code may leave out steps that were recorded'),
   option('--cancel', 'cancel runs, and let them clean up'),
   option('--force', 'with --cancel: end them at once, without their code; remove those that are damaged'),
+  option('--unpin', 'release pinned runs, so that they continue on the newest code').conflicts([
+    'retry',
+    'cancel',
+    'fork',
+    'purge',
+  ]),
   option('--fork <step>', 'start a new run that has the records before this step').conflicts([
     'retry',
     'cancel',
@@ -77,7 +87,7 @@ export const runsCommand = defineCommand({
   name: 'runs',
   summary: 'list, show, retry, cancel and purge runs of durable functions',
   description:
-    'Lists the runs in the order of their keys, or shows one with its steps.\n--retry and --cancel apply to the run with the key, or to all that match the filters.\n--purge removes the runs that are done or cancelled, and failed ones if the key or --state names them. Their keys become free.\nIf etcd is 70 % full or more, --purge then compacts and defragments it, with its root password, and lets it take writes again.',
+    'Lists the runs in the order of their keys, or shows one with its steps.\n--retry, --cancel and --unpin apply to the run with the key, or to all that match the filters.\n--purge removes the runs that are done or cancelled, and failed ones if the key or --state names them. Their keys become free.\nIf etcd is 70 % full or more, --purge then compacts and defragments it, with its root password, and lets it take writes again.',
   inputs,
   examples: [
     ['cardumen work runs --stuck', 'the runs that need you'],
@@ -98,7 +108,7 @@ export const runsCommand = defineCommand({
       return await (options.events ? printEvents : printLog)(system.runs.get(key), options)
     }
     if (options.fork !== undefined) return await fork(options, key, options.fork)
-    if (options.retry ?? options.cancel) {
+    if (options.retry ?? options.cancel ?? options.unpin) {
       await using system = await joinExisting(options)
       if (key === undefined) return await changeAll(system.runs, options)
       return (await change(system.runs, key, options)) ? exitCode.ok : exitCode.failed
@@ -130,7 +140,14 @@ function filterOf({ state, function: functionName, tag, prefix, after }: Options
 }
 
 function checkUsage(options: Options, key: string | undefined): void {
-  const hasFilter = [options.state, options.function, options.tag, options.prefix, options.stuck].some(Boolean)
+  const hasFilter = [
+    options.state,
+    options.function,
+    options.tag,
+    options.prefix,
+    options.stuck,
+    options.pinnedTo,
+  ].some(Boolean)
   const wantsOutput = options.events ?? options.logs
   if (wantsOutput && key === undefined) throw usageError('--events and --logs need the key of a run.')
   if (options.follow && !wantsOutput) throw usageError('--follow needs --events or --logs.')
@@ -143,11 +160,11 @@ function checkUsage(options: Options, key: string | undefined): void {
     throw usageError('--older-than and --password-file need --purge.')
   if (options.purge && !['done', 'failed', 'cancelled'].includes(options.state ?? 'done'))
     throw usageError(`A run that is ${options.state} cannot be purged, since it has not ended.`, 'Cancel it first.')
-  const isChange = [options.retry, options.cancel, options.purge, options.fork].some(Boolean)
+  const isChange = [options.retry, options.cancel, options.unpin, options.purge, options.fork].some(Boolean)
   const isPaged = (options.after ?? options.limit) !== undefined
   if (key !== undefined && (hasFilter || (isPaged && isChange) || options.olderThan !== undefined))
     throw usageError('Give either a key or the options of a list, not both.')
-  if (key === undefined && !hasFilter && (options.retry || options.cancel))
+  if (key === undefined && !hasFilter && (options.retry || options.cancel || options.unpin))
     throw usageError('Say which runs to change: give a key, or a filter such as --state.')
 }
 
@@ -161,6 +178,7 @@ async function* pagesOf(
   let hasMore = false
   for await (const run of runs.list(filterOf(options))) {
     if (options.stuck && run.problem === undefined) continue
+    if ((options.pinnedTo ?? options.unpin) !== undefined && !isPinnedTo(run, options.pinnedTo)) continue
     // A parent continues by itself once its child is retried or cancelled.
     if (options.stuck && (options.retry ?? options.cancel) && run.stuckChild !== undefined) continue
     hasMore = count++ === options.limit
@@ -171,6 +189,12 @@ async function* pagesOf(
   if (page.length > 0) yield page
   if (count === 0 && options.json !== true) note('There are no such runs.')
   if (hasMore) note(`There are more: raise --limit, or continue with --after ${shellWord(last)}`)
+}
+
+/** `work releases` shows the first 8 characters of a hash. */
+function isPinnedTo({ pinnedTo, state }: RunSummary, wanted = pinnedTo): boolean {
+  if (pinnedTo === undefined || state === 'done') return false
+  return pinnedTo === wanted || (/^[0-9a-f]{8,}$/.test(wanted ?? '') && pinnedTo.startsWith(wanted ?? ''))
 }
 
 async function list(runs: Pick<Runs, 'list'>, options: Options): Promise<void> {
@@ -219,6 +243,7 @@ async function show(
     wakes: timeText(run.wakeAtMs),
     deadline: timeText(run.deadlineAtMs),
     ended: timeText(run.endedAtMs),
+    'pinned to': run.pinnedTo,
     versions: run.versions.join(', '),
     ...valueTexts(run),
   })
@@ -242,10 +267,11 @@ function isStuck({ problem, endedAtMs }: RunSummary): boolean {
   return problem !== undefined && endedAtMs === undefined
 }
 
-function adviceFor({ state, stuckChild, functionName }: RunSummary, key: string): string {
+function adviceFor({ state, stuckChild, functionName, pinnedTo }: RunSummary, key: string): string {
   if (stuckChild !== undefined) return '\nA run that waits for another continues by itself when that one does.'
   if (functionName === '') return '\nTo see and remove rows that cannot be read: cardumen work damaged'
   const command = `cardumen work runs ${key}`
+  if (pinnedTo !== undefined) return `\nTo continue a pinned run on the newest code: ${command} --unpin`
   const lines =
     state === 'stopped'
       ? [

@@ -10,17 +10,19 @@ import { existsSync, renameSync, statSync, utimesSync } from 'node:fs'
 import { mkdir, readdir, realpath, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
+import { gunzip, gzip } from 'node:zlib'
 import { isCardumenError } from '../../base/cardumen-error.ts'
-import type { BundleFiles, OpenBundle, PackedModule } from '../../platform/bundle-files.ts'
+import type { BundleFiles, OpenBundle, PackedModule, PinnedArchive } from '../../platform/bundle-files.ts'
 import { cannotSend } from '../../services/compute/bundles/interface.ts'
 import { isCertainlyDead, ownLife } from '../../os/process-life.ts'
 import { writeFailure } from '../../os/write-failure.ts'
-import type { ArchiveIndex } from './archive.ts'
+import { type ArchiveIndex, damagedBundle, readHead } from './archive.ts'
 import { bundlesPath, confinedVariable, projectVariable } from './bundle-variables.ts'
 import { confinedWorkers } from './confined-workers.ts'
 import { type HostPaths, jobArguments, programArguments } from './confinement.ts'
 import { ownFolder } from './own-package.ts'
-import { pack, thisPlatform } from './pack.ts'
+import { bundleBytesMax, pack, thisPlatform } from './pack.ts'
 import { filesOf, unpack, verified } from './unpacked.ts'
 
 export const bundleUnusedMsMax = 3_600_000
@@ -62,6 +64,23 @@ export class BundleFolder implements BundleFiles {
     }
   }
 
+  async packPinned(module: string): Promise<PinnedArchive> {
+    const { archive } = await this.pack(module)
+    if ('obstacle' in archive) return archive
+    const { addon } = readHead(archive).index
+    if (addon !== undefined)
+      return { obstacle: `${addon.path} is a native addon, which may not load on the hosts of a later release.` }
+    return { digest: createHash('sha256').update(archive).digest('hex'), bytes: await promisify(gzip)(archive) }
+  }
+
+  openPinned(digest: string, fetch: () => Promise<Uint8Array>): Promise<OpenBundle> {
+    const expanded = async (): Promise<Uint8Array> =>
+      await promisify(gunzip)(await fetch(), { maxOutputLength: bundleBytesMax }).catch(() => {
+        throw damagedBundle('it cannot be decompressed')
+      })
+    return this.open(digest, expanded, false)
+  }
+
   async sweep(): Promise<void> {
     for (const name of await readdir(this.#path)) {
       const [, life] = name.split('.')
@@ -84,6 +103,7 @@ export class BundleFolder implements BundleFiles {
     // NODE_OPTIONS could grant more, or preload a file that the process may not read.
     const variables = { [projectVariable]: project, [confinedVariable]: '1', TMPDIR: scratch, NODE_OPTIONS: '' }
     return {
+      thread: { sentModule: pathToFileURL(module).href + index.query, pinnedProject: project },
       workers: confinedWorkers({
         module: pathToFileURL(module).href + index.query,
         nodeArguments: () => jobArguments(rights),

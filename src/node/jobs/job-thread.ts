@@ -9,6 +9,8 @@ import type { System } from '../../services/system.ts'
 export interface JobThread {
   /** Undefined for confined code, which must not get the rights of the member that runs it. */
   readonly owner: ThreadOwner | undefined
+  /** Set if the thread executes pinned runs from a bundle: the folder in it that stands for the project. */
+  readonly pinnedProject?: string | undefined
   /** Has the thread call `leave` before it ends in an orderly way. */
   onJoining(leave: () => Promise<void>): void
   /** Has the owner execute the runs of this module. */

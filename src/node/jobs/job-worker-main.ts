@@ -96,11 +96,14 @@ const arrived: Parcel[] = []
 const leavers: (() => Promise<void>)[] = []
 const thread: JobThread = {
   owner: (workerData as WorkerStart).owner,
+  pinnedProject: (workerData as WorkerStart).pinnedProject,
   onJoining(leave) {
     leavers.push(leave)
     send(parcel(0, fromWorker.joining))
   },
-  onImported: (url) => send(parcel(0, fromWorker.imported, toUtf8(url))),
+  onImported(url) {
+    if (sentModule === undefined) send(parcel(0, fromWorker.imported, toUtf8(url)))
+  },
 }
 const system = lent(() => {
   if (thread.system !== undefined) return thread.system()

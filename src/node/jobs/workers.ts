@@ -78,7 +78,7 @@ class WorkerThread implements JobWorker {
     this.#events = events
     this.#owner = owner
     this.#leaving = leaving
-    const { name, member, memoryMegabytesMax, project, sentModule } = options
+    const { name, member, memoryMegabytesMax, project, sentModule, pinnedProject } = options
     const workerData: WorkerStart = {
       owner: owner?.describe(),
       claims: this.#claims,
@@ -87,6 +87,7 @@ class WorkerThread implements JobWorker {
       host: project?.host,
       member,
       sentModule,
+      pinnedProject,
       variables: this.#tree.variables,
     }
     this.#name = name

@@ -87,6 +87,7 @@ export interface WorkerStart {
   readonly projectFolder: string
   readonly host: string | undefined
   readonly member: string | undefined
+  readonly pinnedProject?: string | undefined
   readonly sentModule: string | undefined
   /** Added to the thread's own environment, which the processes that its jobs start inherit. */
   readonly variables: Readonly<Record<string, string>>

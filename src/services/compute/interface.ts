@@ -17,6 +17,7 @@
  */
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
+import type { OpenBundle } from '../../platform/bundle-files.ts'
 import type { Execute } from '../../platform/journal.ts'
 import { executablePriorities, signalNames } from '../../platform/processes.ts'
 import { defineService } from '../../kernel/service.ts'
@@ -44,7 +45,20 @@ export interface Threads {
   readonly execute: Execute
   /** Loads the module on one thread, whose idle time begins again. False if the module fails to load. */
   load(url: string): Promise<boolean>
+  /**
+   * Threads for the team's own code in a bundle, with the rights of this member. They end when they are not used.
+   * @throws what `open` throws; CardumenError `try-again` while too many other bundles have jobs.
+   */
+  ofBundle(version: string, digest: string, open: () => Promise<OpenBundle | undefined>): Promise<BundleThreads>
+  /** The option `acceptCode` of their offer. */
+  readonly acceptsCode: boolean | undefined
   readonly closed: Signal
+}
+
+export interface BundleThreads {
+  readonly execute: Execute
+  /** @throws CardumenError `module-failed`, `worker-exited`, `try-again`. */
+  load(module: string): Promise<unknown>
 }
 
 export const jobsPerMessageMax = 256

@@ -21,7 +21,7 @@ import { type Parcel, parcel } from '../../base/parcels.ts'
 import { type BundleReference, cannotSend } from './bundles/interface.ts'
 import { capabilitiesText, capabilitiesVariable, capabilitySet } from '../naming/environment.ts'
 import { differenceOf, moduleDiffers } from './jobs/expected-version.ts'
-import { jobLabel, Process, processesListedMax, Run, runName, type Threads } from './interface.ts'
+import { type BundleThreads, jobLabel, Process, processesListedMax, Run, runName, type Threads } from './interface.ts'
 import { JobBatch, runOne } from './jobs/job-messages.ts'
 import { JobPool } from './jobs/job-pool.ts'
 import { errorOfFailure } from '../../platform/job-replies.ts'
@@ -54,6 +54,7 @@ export interface RunServerOptions {
   readonly project?: Project | undefined
   /** Resolves to undefined in a simulation, where the module itself is run. */
   openBundle?(bundle: BundleReference): Promise<OpenBundle | undefined>
+  readonly acceptsCode?: boolean | undefined
   readonly threadsMax: number
   /** Free memory of the machine. Called at most once a second. */
   freeMegabytes(): number
@@ -74,6 +75,8 @@ export class RunServer {
   readonly #options: RunServerOptions
   readonly #pool: JobPool
   readonly #sent: SentPools
+  /** Apart from `#sent`, whose tickets any caller can name, because these are not confined. */
+  readonly #pinned: SentPools
   readonly #programs: ProgramTable
   readonly #closers: (() => Promise<void> | void)[] = []
   readonly #closed = signalSource()
@@ -94,6 +97,7 @@ export class RunServer {
     }
     this.#pool = new JobPool(options.workers, member.clock, poolOptions)
     this.#sent = new SentPools(member.clock, poolOptions)
+    this.#pinned = new SentPools(member.clock, poolOptions)
     this.#programs = new ProgramTable(options.processes, member.clock)
   }
 
@@ -114,6 +118,8 @@ export class RunServer {
     return {
       execute: (request, events) => this.#pool.execute(request, events),
       load: (url) => this.#keepLoaded(url),
+      ofBundle: (version, digest, open) => this.#threadsOfBundle(version, digest, open),
+      acceptsCode: this.#options.acceptsCode,
       closed: this.#closed.signal,
     }
   }
@@ -123,6 +129,7 @@ export class RunServer {
     this.#closed.abort()
     this.#pool.close()
     this.#sent.close()
+    this.#pinned.close()
     this.#programs.close()
     for (const close of this.#closers.splice(0)) await close()
   }
@@ -154,6 +161,7 @@ export class RunServer {
   async #onClosing(): Promise<void> {
     this.#pool.giveBack()
     this.#sent.giveBack()
+    this.#pinned.giveBack()
     this.#programs.onMemberLeft(this.#member.address)
     await Promise.all(this.#programs.entries().map(([, program]) => program.wait()))
   }
@@ -237,9 +245,9 @@ export class RunServer {
   }
 
   /** Starts all threads that are not running yet, and loads the module in each. */
-  async #prepare(module: string): Promise<readonly string[]> {
+  async #prepare(module: string, pool = this.#pool, count = this.#options.threadsMax): Promise<readonly string[]> {
     const request: JobRequest = [module, undefined, []]
-    const replies = Array.from({ length: this.#options.threadsMax }, () => this.#runAlone(encode(request)))
+    const replies = Array.from({ length: count }, () => this.#runAlone(encode(request), pool))
     const [first] = await Promise.all(replies)
     const [failed, result] = decode(first ?? encode([0, []])) as JobReply
     if (failed === 1) throw errorOfFailure(result, module, this.#member.id)
@@ -254,9 +262,21 @@ export class RunServer {
     return reply === undefined || (decode(reply) as JobReply)[0] === 0
   }
 
-  #runAlone(request: Uint8Array): Promise<Uint8Array> {
+  async #threadsOfBundle(...[version, digest, open]: Parameters<Threads['ofBundle']>): Promise<BundleThreads> {
+    const ticket = await this.#pinned.ticketFor(`${digest} ${version}`, async () => {
+      const bundle = await open()
+      const start: Workers['start'] = (options, events) =>
+        this.#options.workers.start({ ...options, ...bundle?.thread, name: `${options.name} of ${version}` }, events)
+      return { workers: { start }, close: () => bundle?.close() }
+    })
+    const pool = this.#pinned.poolOf(ticket)
+    if (pool === undefined) throw new CardumenError('try-again', 'This member is leaving, or runs many other bundles.')
+    return { execute: (run, events) => pool.execute(run, events), load: (module) => this.#prepare(module, pool, 1) }
+  }
+
+  #runAlone(request: Uint8Array, pool = this.#pool): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
-      const job = this.#pool.submit(request, (_, reply) => resolve(reply))
+      const job = pool.submit(request, (_, reply) => resolve(reply))
       if (job === undefined) reject(new CardumenError('try-again', 'The job queue of this member is full.'))
     })
   }

@@ -130,6 +130,11 @@ export interface RunHandle<Result = unknown> {
    */
   retry(options?: RetryOptions): Promise<boolean>
   /**
+   * Releases the run from the version that it is pinned to, so that it continues on the newest code. It waits while the run
+   * is being executed. Resolves to false if the run is not pinned, or is done.
+   */
+  unpin(options?: RunCallOptions): Promise<boolean>
+  /**
    * Starts a new run with the records of the steps that had ended before this one, which is executed again, like all later
    * ones. This run stays as it is.
    * @throws CardumenError `step-unknown`, `run-exists`.
@@ -199,6 +204,8 @@ export interface RunSummary {
   readonly tags?: readonly string[]
   /** The key of the run of which it is a fork. */
   readonly forkedFrom?: string
+  /** The release that it is pinned to, or the hash of the version if the program has stated none. */
+  readonly pinnedTo?: string
   /** Set for a queued job. */
   readonly group?: string
   readonly priority?: number

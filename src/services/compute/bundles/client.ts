@@ -5,7 +5,7 @@ import type { Instant } from '../../../base/identifiers.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import type { Member } from '../../../kernel/member.ts'
-import type { LazyBundleFiles, OpenBundle } from '../../../platform/bundle-files.ts'
+import type { LazyBundleFiles, OpenBundle, PinnedArchive } from '../../../platform/bundle-files.ts'
 import type { Project } from '../../../platform/project.ts'
 import type { Contents } from '../../contents/client.ts'
 import { holdKey } from '../../contents/interface.ts'
@@ -101,6 +101,23 @@ export class Bundles {
     return await files
       .open(bundle.digest, () => this.#contents.load(bundle), isConfined)
       .finally(() => this.startUpkeep())
+  }
+
+  /** Packs a module for its pinned runs. In a simulation the archive is its URL. */
+  async packPinned(url: string): Promise<PinnedArchive> {
+    if (this.#files !== undefined) return await (await this.#files.load()).packPinned(url)
+    return { digest: await this.#contents.files.digestOf(toUtf8(url)), bytes: toUtf8(url) }
+  }
+
+  /** Like `open`, for what `packPinned` has returned. The caller has asked `accepts`. */
+  async openPinned(digest: string, fetch: () => Promise<Uint8Array>): Promise<OpenBundle | undefined> {
+    if (this.#files === undefined) return void (await fetch())
+    return await (await this.#files.load()).openPinned(digest, fetch).finally(() => this.startUpkeep())
+  }
+
+  /** Whether this member runs code that was stored on that host. */
+  accepts(host: string | undefined, acceptsCode = this.#files?.acceptsCode): boolean {
+    return this.#host === undefined || host === this.#host || acceptsCode === true
   }
 
   /** From now on, removes unused bundles at intervals. Does nothing on a host that has never unpacked one. */

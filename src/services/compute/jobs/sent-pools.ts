@@ -13,9 +13,11 @@ export const sentPoolsMax = 16
 /** A pool that was not used between two checks is closed. */
 const checkMs = 30_000
 
+type PoolBundle = Pick<OpenBundle, 'workers' | 'close'>
+
 interface SentPool {
   readonly digest: string
-  readonly bundle: OpenBundle
+  readonly bundle: PoolBundle
   readonly pool: JobPool
   wasUsed: boolean
 }
@@ -36,7 +38,7 @@ export class SentPools {
   }
 
   /** @throws what `open` throws; CardumenError `try-again` while `sentPoolsMax` others have jobs. */
-  ticketFor(digest: string, open: () => Promise<OpenBundle>): number | Promise<number> {
+  ticketFor(digest: string, open: () => Promise<PoolBundle>): number | Promise<number> {
     for (const [ticket, each] of this.#pools) if (each.digest === digest) return ticket
     const opening =
       this.#opening.get(digest) ??
@@ -70,7 +72,7 @@ export class SentPools {
     for (const entry of this.#pools) this.#remove(entry)
   }
 
-  #add(digest: string, bundle: OpenBundle): number {
+  #add(digest: string, bundle: PoolBundle): number {
     const idle = [...this.#pools].find(([, { pool }]) => pool.unfinished === 0)
     if (this.#pools.size >= sentPoolsMax && idle !== undefined) this.#remove(idle)
     if (this.#isClosed || this.#pools.size >= sentPoolsMax) {

@@ -33,6 +33,7 @@ import {
 import { dueMsOf, LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
 import { cancellationOf, type FromReplayer, type ToReplayer } from '../../../platform/execution-messages.ts'
 import { OutputWriter, type Position } from './output-writer.ts'
+import { isPinned } from './pinned.ts'
 import { hasLost, isInDoubt, Lineage, mayBeRaced, mayHaveLost, unwatched } from './races.ts'
 import { Patches } from './patches.ts'
 import { type Mismatch, RecordMatch } from './record-match.ts'
@@ -132,6 +133,7 @@ export class Replayer {
   #onceSteps: WeakSet<StepIdentity> | undefined
   #askedCount = 0
   #isUnclaimed = false
+  #needsPin = false
   #isJobAborted = false
   #isCalled = false
   #isDraining = false
@@ -219,6 +221,9 @@ export class Replayer {
   start(target: (...args: readonly unknown[]) => unknown): void {
     if (this.#history.resumes !== undefined && !this.#isCalled) return this.#end({ kind: 'again', entries: [] })
     if (this.#cancelReason !== undefined && this.#history.isUntouched === true) return this.#endCancelled()
+    this.#needsPin = this.#history.mayPin === true && isPinned(target)
+    // A run with records is pinned only when they have been found to fit.
+    if (this.#needsPin && this.#inheritedLength === 0) return this.#end({ kind: 'again', entries: [], needsPin: true })
     this.#send({ kind: 'begun' })
     this.#turnSoon()
     if (!this.#isCalled) void this.#call(target)
@@ -357,6 +362,7 @@ export class Replayer {
       unasked === undefined ? this.#match?.beforeSteps(this.#pending.values(), this.#patches) : { step: unasked }
     if (mismatch !== undefined) return this.#diverge(mismatch)
     if (this.#thread.onReplayed !== undefined && this.#backlog.unasked === undefined) return this.#thread.onReplayed()
+    if (this.#needsPin) return this.#end({ kind: 'again', entries: [], needsPin: true })
     if (this.#deliverNext() || this.#cancelIfAsked()) return this.#turnSoon()
     this.#advance()
   }

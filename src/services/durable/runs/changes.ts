@@ -19,6 +19,7 @@ import {
   indexKeyOf,
   livePrefixOf,
   misfitKeyOf,
+  pinKeyOf,
   runKeyOf,
   type RunRow,
   type RunSpec,
@@ -82,6 +83,11 @@ export function writesOf(key: string, before: RunRow | undefined, after: RunRow)
     const [had, has] = [tagKeysOf(key, before), tagKeysOf(key, after)]
     for (const each of had) if (!has.includes(each)) writes.push({ kind: 'delete', key: each })
     for (const each of has) if (!had.includes(each)) writes.push({ kind: 'put', key: each, value: empty })
+  }
+  if ((before?.pin ?? after.pin) !== undefined) {
+    const [had, has] = [before && pinKeyOf(key, before), pinKeyOf(key, after)]
+    if (had !== undefined && had !== has) writes.push({ kind: 'delete', key: had })
+    if (has !== undefined && had !== has) writes.push({ kind: 'put', key: has, value: empty })
   }
   if (before?.state === after.state) return writes
   const [left, entered] = [before && jobKeyOf(key, before), jobKeyOf(key, after)]

@@ -77,11 +77,14 @@ export async function startOfChild(
   const resolved = settings && (await stores.starts.resolve(settings, stores.closed))
   const template = { module, functionName, input: value, deadlineMs: Infinity, retentionMs, traceContext, ...resolved }
   const spec = { ...stores.starts.specOf(template, input, atMs), parent: link }
+  // Newer code may no longer have the function that a pinned parent calls.
+  const { pin } = parent.row
+  const first = pin !== undefined && module === parent.row.module ? { ...firstRow(spec), pin } : firstRow(spec)
   const child = await readRun(stores.engine, key)
-  if (child === undefined) return startOf(key, firstRow(spec))
+  if (child === undefined) return startOf(key, first)
   if (isOver(child.row, atMs, isOfEarlierParent(child.row, parent) ? ['ended'] : [])) {
     await vacate(stores, child, atMs)
-    return startOf(key, firstRow(spec))
+    return startOf(key, first)
   }
   if (
     !isSameCall(child.row, await underNameOf(stores.engine, child.row, spec)) ||

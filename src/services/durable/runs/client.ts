@@ -20,6 +20,7 @@ import { Endings, type FinalState } from './endings.ts'
 import { Enqueuer } from './enqueuer.ts'
 import { forkRun } from './fork.ts'
 import { type Message, storeMessage } from './messages.ts'
+import { pinProblemOf, unpinRun } from './pins.ts'
 import { startWithMessage } from './start-with-message.ts'
 import { completeToken } from './tokens.ts'
 import { startTriggered, type Trigger, triggerOf } from './triggers.ts'
@@ -244,6 +245,10 @@ export class DurableClient implements Runs {
         readEvents(parts.member, this.#endings, key, options) as AsyncIterable<RunEvent<Value>>,
       logs: (options = {}) => readLog(parts.member, this.#endings, key, options),
       retry: (options = {}) => this.#retry(key, options),
+      unpin: (options = {}) => {
+        warnOfRequestOptions('unpin', options)
+        return request(parts.member, about('unpin', key, options), (progress) => unpinRun(parts.member, key, progress))
+      },
       fork: (step, options = {}) => this.#fork(key, step, options),
       describe: (options = {}) => {
         warnOfUnknownOptions('describe', options, ['stepsLimit', 'stepsAfter', 'signal', 'timeoutMs'])
@@ -358,13 +363,20 @@ export class DurableClient implements Runs {
   }
 
   /** Why the run cannot continue; undefined if it can, or has ended. */
-  async problemOf({ state, module, job }: Pick<RunRow, 'state' | 'module' | 'job'>): Promise<string | undefined> {
-    const { member } = this.#parts
+  async problemOf({
+    state,
+    module,
+    job,
+    pin,
+  }: Pick<RunRow, 'state' | 'module' | 'job' | 'pin'>): Promise<string | undefined> {
+    const { member, runners } = this.#parts
     if (hasEnded(state)) return undefined
     const stored = storedProblemOf({ state })
     if (stored !== undefined) return stored
     if (state.kind === 'running' && member.members().some(({ address }) => address === state.owner)) return undefined
-    return await this.problemOfModule(module, job?.queue)
+    if (pin === undefined) return await this.problemOfModule(module, job?.queue)
+    await runners.start()
+    return runners.withVersion(module, pin.version, job?.queue).length > 0 ? undefined : pinProblemOf(module, pin)
   }
 
   /** Why no member can take runs of the module; undefined if one can. */

@@ -37,7 +37,7 @@ const answerMsMax = 500
 /** The oldest runner, if possible one that other hosts can dial. One without modules may be leaving, so it comes last. */
 export function dispatcherAmong(runners: readonly KnownRunner[]): Address | undefined {
   const byAge = runners.toSorted((left, right) => incarnationOf(left.address) - incarnationOf(right.address))
-  const able = byAge.filter(({ modules }) => modules.size > 0)
+  const able = byAge.filter(({ modules, bundles }) => modules.size + bundles.size > 0)
   return (able.find((runner) => !runner.isUnreachable()) ?? able[0] ?? byAge[0])?.address
 }
 
@@ -53,12 +53,14 @@ export class Dispatcher {
   #isSearching = false
   #mustSearch = false
 
-  constructor(member: Member, runners: Runners) {
+  /** @param onSweep - called at the intervals at which ended runs are removed. */
+  constructor(member: Member, runners: Runners, onSweep: () => Promise<void>) {
     this.#member = member
     this.#runners = runners
     this.#misfits = new Misfits(member, runners, this.closed)
     void removeExpiredRuns(member, this.closed, async () => {
       if ((await restoreSetAside(member.engine)) && !this.closed.aborted) this.onRunnersChanged()
+      await onSweep()
     })
     new DueIndex(member, {
       prefix: deadlinePrefix,
@@ -75,7 +77,7 @@ export class Dispatcher {
 
   /** Call this at the beginning too: a lease may have ended while no member lived. */
   onRunnersChanged(): void {
-    const modules = new Set(this.#runners.all().flatMap((runner) => [...runner.modules]))
+    const modules = new Set(this.#runners.all().flatMap((runner) => [...runner.modules, ...runner.bundles.keys()]))
     for (const [module, stop] of this.#followed) if (!modules.has(module)) stop()
     for (const module of modules) if (!this.#followed.has(module)) this.#follow(module)
     this.#misfits.onCodeChanged()

@@ -229,7 +229,7 @@ export interface IndexedRun {
   /** The last members that were seen to work on it, in order. */
   readonly members: readonly string[]
   /** What decides whether it is stuck; undefined once it has ended. Runs with the same `id` get the same answer. */
-  readonly situation: (Pick<RunRow, 'state' | 'module' | 'job'> & { readonly id: string }) | undefined
+  readonly situation: (Pick<RunRow, 'state' | 'module' | 'job' | 'pin'> & { readonly id: string }) | undefined
 }
 
 export function indexedRunOf(entry: Entry, before?: IndexedRun): IndexedRun {
@@ -248,7 +248,7 @@ export function indexedRunOf(entry: Entry, before?: IndexedRun): IndexedRun {
       situation,
     }
   }
-  const { state, module, tail, job, formerJob, parent, startedAtMs } = run.row
+  const { state, module, tail, job, formerJob, parent, startedAtMs, pin } = run.row
   const isEnded = hasEnded(state)
   const recorders = before?.members.length ? [...before.members, tail.at(-1)?.member] : tail.map(({ member }) => member)
   const members = [...recorders, state.kind === 'running' ? memberOf(state.owner) : undefined].filter(
@@ -263,7 +263,7 @@ export function indexedRunOf(entry: Entry, before?: IndexedRun): IndexedRun {
     members: members.filter((member, at) => members.indexOf(member, at + 1) < 0).slice(-membersPerRunMax),
     situation: isEnded
       ? undefined
-      : { state, module, job, id: `${state.kind} ${module} ${job?.queue} ${causeOf(state)}` },
+      : { state, module, job, pin, id: `${state.kind} ${module} ${job?.queue} ${pin?.version} ${causeOf(state)}` },
   }
 }
 
@@ -343,6 +343,7 @@ function summaryOf({ key, row }: StoredRun, problem: string | undefined): RunSum
     ...(parent !== undefined && { parent: parent.key }),
     ...(row.tags !== undefined && { tags: row.tags }),
     ...(row.forkedFrom !== undefined && { forkedFrom: row.forkedFrom.key }),
+    ...(row.pin !== undefined && { pinnedTo: row.pin.release ?? row.pin.version }),
     ...(job !== undefined && { priority: job.priority, ...(job.group !== '' && { group: job.group }) }),
     ...(retries !== undefined && { attempt: (failures?.count ?? 0) + 1 }),
     ...(problem !== undefined && { problem }),

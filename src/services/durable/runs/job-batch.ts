@@ -122,7 +122,12 @@ export class JobBatch {
     const run = this.#admitted(entry)
     if (run === undefined) return
     const { input, functionName, deadlineAtMs, traceContext } = run.row
-    if (!(input instanceof Uint8Array) || this.#needsOwner(run.row) || this.#rung.has(run.key))
+    if (
+      !(input instanceof Uint8Array) ||
+      this.#needsOwner(run.row) ||
+      code.kind === 'absent' ||
+      this.#rung.has(run.key)
+    )
       return this.#claim(run, code)
     const request = {
       key: run.key,
@@ -137,6 +142,7 @@ export class JobBatch {
       isCodeChanged: false,
       isUnclaimed: true,
       isUntouched: true,
+      mayPin: true,
       attempt: run.row.failures && run.row.failures.count + 1,
       valueBytesMax: contentBytesMax,
     }
@@ -147,8 +153,8 @@ export class JobBatch {
   }
 
   /** A job that has had an owner may have a journal, output or a request to cancel. One that was lost may need a trial. */
-  #needsOwner({ versions, losses, parent, deadlineAtMs, hasOutput }: RunRow): boolean {
-    if (hasOutput === true) return true
+  #needsOwner({ versions, losses, parent, deadlineAtMs, hasOutput, pin, unpinnedFrom }: RunRow): boolean {
+    if (hasOutput === true || (pin ?? unpinnedFrom) !== undefined) return true
     const isLate = deadlineAtMs !== undefined && deadlineAtMs <= this.#context.member.clock.wallMs()
     return versions.length > 0 || losses > 0 || parent?.awaits === true || isLate
   }

@@ -21,6 +21,7 @@ import type { JobFailure } from '../../../platform/workers.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import type { ExpectedVersion } from '../../compute/client.ts'
 import { contentBytesMax } from '../../contents/interface.ts'
+import { noChange } from './changes.ts'
 import {
   afterFailure,
   afterLoadFailure,
@@ -33,6 +34,8 @@ import {
 } from './decisions.ts'
 import type { EarlyExecution } from './early-execution.ts'
 import { unreadOf } from './messages.ts'
+import type { PinnedBundles } from './pinned-bundles.ts'
+import { pinProblemOf, unpinnableProblemOf } from './pins.ts'
 import type { ReleaseOrder } from './release-order.ts'
 import { misfitOf, type Route } from './routing.ts'
 import { type EndedState, hasEnded, isUntouched, type RunRow, type StoredRun, type StoredState } from './rows.ts'
@@ -52,6 +55,11 @@ const differencesMax = 3
 export interface Code {
   readonly url: string
   readonly version: string
+  readonly release?: string | undefined
+  /** `absent`: this member has only bundles of the module, and nothing for a run without a pin. */
+  readonly kind?: 'bundle' | 'absent'
+  /** Executes exactly this version. */
+  readonly execute?: Execute
   readonly terms?: string
   readonly expected?: ExpectedVersion
   readonly limits?: WorkerLimits
@@ -72,6 +80,7 @@ export interface RunContext extends RecordContext {
   warn(subject: string, text: string): void
   readonly runners: Runners
   readonly order: ReleaseOrder
+  readonly bundles: PinnedBundles
   /** Undefined if this member does not have the module, or is leaving. */
   codeOf(module: string): Promise<Code | undefined>
   /** Resolves when the other members can see that this one cannot load the module. */
@@ -167,17 +176,21 @@ export class OwnedRun {
   }
 
   /** Executes the run once. If it is still running afterwards, it needs another execution. */
-  async #advance(code: Code | undefined): Promise<void> {
-    if (code === undefined) return await this.#handBack()
+  async #advance(own: Code | undefined): Promise<void> {
+    if (own === undefined) return await this.#handBack()
     const record = this.#record
     const reason = this.#cancelReason
     this.#isUntouched ||= isUntouched(record.row)
     if (reason !== undefined && this.#early === undefined && this.#isUntouched)
       return await this.#endWithoutCode([], reason)
+    const isRight = own.kind !== 'absent' && (record.row.pin ?? own).version === own.version
+    const code = isRight ? own : await this.#bundleOrSetAside()
+    if (code === undefined) return
     if (record.row.losses > 0 && !(await this.#beginTrialIfDue())) return
     const { memory } = this.#context
     const executionId = ++memory.executionCount
     const end = await this.#execute(await this.#requestFor(code, executionId), code)
+    if (end.kind === 'again' && end.needsPin === true) return await this.#pin(code)
     this.#isUntouched = false
     if (end.kind !== 'lost' && record.row.loadFailures !== undefined) await record.update({ loadFailures: undefined })
     switch (end.kind) {
@@ -213,6 +226,34 @@ export class OwnedRun {
         await this.#setAside([], { state: postponedState(this.#nowMs + postponeMs, `${file} keeps changing.`) })
       }
     }
+  }
+
+  /** If the bundle or the files have changed meanwhile, nothing is written, and the next execution asks again. */
+  async #pin(code: Code): Promise<void> {
+    const { module } = this.#record.row
+    const { version, release } = code
+    const kept = code.terms === undefined ? noChange : await this.#context.bundles.keep(module, code)
+    if (kept === 'changed') return
+    if ('obstacle' in kept) await this.#onMisfit([], unpinnableProblemOf(module, kept.obstacle), code)
+    else await this.#record.update({ pin: { version, release } }, kept)
+  }
+
+  /** A run without code waits in the index of misfits, so that it holds up no other, and continues when its code is back. */
+  async #bundleOrSetAside(): Promise<Code | undefined> {
+    const { module, pin } = this.#record.row
+    try {
+      const code = pin && (await this.#context.bundles.codeOf({ module, version: pin.version }))
+      if (code !== undefined) return code
+    } catch (error) {
+      if (!isCardumenError(error)) throw error
+      const trouble = `The bundle that it is pinned to cannot be opened. ${error.message}`
+      return void (await this.#setAside([], { state: postponedState(this.#nowMs + postponeMs, trouble) }))
+    }
+    const trouble = pin
+      ? pinProblemOf(module, pin)
+      : `No live member can take it: none runs the functions of ${module}.`
+    const state = { kind: 'waiting', wakeAtMs: undefined, messages: [], children: 0, trouble, isMisfit: true } as const
+    return void (await this.#setAside([], { state }))
   }
 
   /** Returns false if the run was postponed, because another is on trial here. */
@@ -306,6 +347,7 @@ export class OwnedRun {
       valueBytesMax: contentBytesMax,
       isUnclaimed: isUntouched(row),
       isUntouched: this.#isUntouched,
+      mayPin: row.pin === undefined && row.unpinnedFrom !== code.version,
       isAwaited: row.parent?.awaits,
       generation: continuation?.generation,
       threadLosses: memberLossesOf(row) > 0 ? 0 : row.losses,
@@ -331,7 +373,7 @@ export class OwnedRun {
       isLost: false,
       trouble: undefined,
     }
-    const execution = this.#begin(request, {
+    const execution = this.#begin(request, code, {
       onClaimNeeded: () => {
         reported.needsClaim = true
         this.#wake?.()
@@ -389,10 +431,10 @@ export class OwnedRun {
     }
   }
 
-  #begin(request: ExecutionRequest, events: ExecutionEvents): Execution | undefined {
+  #begin(request: ExecutionRequest, code: Code, events: ExecutionEvents): Execution | undefined {
     const execution = this.#early?.handTo(events)
     this.#early = undefined
-    if (execution === undefined) return this.#context.execute(request, events)
+    if (execution === undefined) return (code.execute ?? this.#context.execute)(request, events)
     for (const arrival of request.inbox) execution.deliver(arrival)
     if (request.cancel !== undefined) execution.cancel(request.cancel)
     if (this.#isDraining) execution.drain()
@@ -468,8 +510,8 @@ export class OwnedRun {
 
   async #onLoadFailed(failure: JobFailure, code: Code): Promise<void> {
     const { row } = this.#record
-    await this.#context.onLoadFailed(row.module, code)
-    const { takers } = await this.#routeOf(row)
+    if (code.kind !== 'bundle') await this.#context.onLoadFailed(row.module, code)
+    const takers = code.kind === 'bundle' ? [] : (await this.#routeOf(row)).takers
     const { address } = this.#context.member
     if (takers.some(({ isFailing, runner }) => isFailing !== true && runner.address !== address)) await this.#handBack()
     else await this.#setAside([], afterLoadFailure(row, failure, this.#cancelReason !== undefined, this.#nowMs))
@@ -489,7 +531,10 @@ export class OwnedRun {
     if ((await this.#routeOf({ ...record.row, misfits })).mayFit)
       return void (await record.write([], { misfits, state: { kind: 'ready', sinceMs: this.#nowMs } }))
     const newest = (await retryInBackground(member.clock, closed, () => order.of(module))).at(-1)?.version ?? version
-    const isRollback = newest !== version && runners.candidatesOf(module).every((each) => each.version !== newest)
+    const isRollback =
+      record.row.pin === undefined &&
+      newest !== version &&
+      runners.candidatesOf(module).every((each) => each.version !== newest)
     const cause = isRollback ? `Only older code than version ${newest} is alive. ` : ''
     const trouble = `${cause}It continues when code is deployed that it fits. ${message}`
     const state: StoredState =

@@ -2,6 +2,7 @@
 import { memberOf } from '../../../base/identifiers.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../platform/engine.ts'
+import { bundleOf, bundlePrefix } from './bundle-rows.ts'
 import { type KnownVersion, releasesPrefix, versionsIn } from './release-order.ts'
 import { misfitOf } from './routing.ts'
 import { hasEnded, isUntouched, readableRunOf, runPrefix, type RunRow } from './rows.ts'
@@ -21,13 +22,15 @@ export interface VersionInUse {
   readonly failing: string[]
   /** New runs go to it. */
   isCurrent: boolean
+  /** Its code is stored, so its pinned runs need no member that has it. */
+  hasBundle: boolean
   /** The unfinished runs that it was the last to work on, how many of them cannot do without it, and the first of those. */
   runs: number
   needed: number
   readonly neededBy: string[]
 }
 
-/** By module, newest first. Versions without members and runs are left out. */
+/** By module, newest first. Versions without members, runs and a bundle are left out. */
 export async function versionsInUse(
   engine: Engine,
   runners: Runners,
@@ -41,7 +44,7 @@ export async function versionsInUse(
   const found = new Map<string, VersionInUse>()
   const useOf = (module: string, version: string): VersionInUse => {
     const { release, appearedAtMs } = knownOf(module, version) ?? {}
-    const counts = { members: [], failing: [], isCurrent: false, runs: 0, needed: 0, neededBy: [] }
+    const counts = { members: [], failing: [], isCurrent: false, hasBundle: false, runs: 0, needed: 0, neededBy: [] }
     const use = found.get(`${version} ${module}`) ?? { module, version, release, appearedAtMs, ...counts }
     found.set(`${version} ${module}`, use)
     return use
@@ -56,14 +59,17 @@ export async function versionsInUse(
       if (isFailing === true) use.failing.push(memberOf(runner.address))
       use.isCurrent ||= runners.of(module).includes(runner)
     }
+  for await (const { entries } of pagesOf(engine, bundlePrefix))
+    for (const { module, version, state } of entries.flatMap((entry) => bundleOf(entry) ?? []))
+      if (state === 'stored') useOf(module, version).hasBundle = true
   let count = 0
   for await (const { entries } of pagesOf(engine, runPrefix)) {
     for (const { key, row } of entries.flatMap((entry) => readableRunOf(entry) ?? [])) {
-      const version = row.versions.at(-1)
-      if (version === undefined || hasEnded(row.state) || isUntouched(row)) continue
+      const version = row.pin?.version ?? (isUntouched(row) ? undefined : row.versions.at(-1))
+      if (version === undefined || hasEnded(row.state)) continue
       const use = useOf(row.module, version)
       use.runs++
-      if (!needs(row, version, runners.candidatesOf(row.module, row.job?.queue))) continue
+      if (row.pin === undefined && !needs(row, version, runners.candidatesOf(row.module, row.job?.queue))) continue
       if (use.needed++ < keysNamedMax) use.neededBy.push(key)
     }
     if ((count % runsPerReport) + entries.length >= runsPerReport) onRunsRead(count + entries.length)

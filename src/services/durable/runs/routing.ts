@@ -60,6 +60,6 @@ export function misfitOf(module: string, version: string, member: Address): stri
   return workNameOf(module) === undefined ? version : `${version} ${member}`
 }
 
-function preferring<Each>(all: readonly Each[], isPreferred: (each: Each) => boolean): readonly Each[] {
+export function preferring<Each>(all: readonly Each[], isPreferred: (each: Each) => boolean): readonly Each[] {
   return all.some(isPreferred) ? all.filter(isPreferred) : all
 }

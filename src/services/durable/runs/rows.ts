@@ -17,6 +17,7 @@
  *
  *     durable/deadline/TIME/KEY         a second index row, for a run that may wait beyond its deadline (`deadlines.ts`)
  *     durable/misfit/KEY                a second index row, for a run that waits for other code (`misfits.ts`)
+ *     durable/pin/"MODULE"/"VERSION"/KEY  empty; keeps the bundle of the version that the run is pinned to (`bundle-rows.ts`)
  *     durable/tag/"TAG"/KEY             empty; one for each tag, for as long as the run exists
  *     durable/ended/~aside/KEY          takes the place of the index rows of a run that cannot be read (`index-repair.ts`)
  *     durable/ended/~replaced.ID/KEY    the outcome of a run whose key another has taken (`key-reuse.ts`)
@@ -122,12 +123,21 @@ export interface RunSpec {
   readonly traceContext?: TraceContext | undefined
 }
 
+/** The only version of the code that may execute a run (`pins.ts`). */
+export interface Pin {
+  readonly version: string
+  readonly release?: string | undefined
+}
+
 export interface RunRow extends RunSpec {
   readonly state: StoredState
   /** The versions of the code that has worked on the run, in order. */
   readonly versions: readonly string[]
   /** The code that it has been found not to fit (`misfitOf`). */
   readonly misfits?: readonly string[] | undefined
+  readonly pin?: Pin | undefined
+  /** The version of a pin that an operator has removed. The run is not pinned to it again. */
+  readonly unpinnedFrom?: string | undefined
   /** The journal is this many pages, followed by `tail`. */
   readonly pages: number
   readonly tail: readonly StoredEntry[]
@@ -254,9 +264,23 @@ export function misfitKeyOf(key: string, { state }: Pick<RunRow, 'state'>): stri
   return 'isMisfit' in state ? misfitPrefix + key : undefined
 }
 
+/** A run that has failed or was cancelled keeps its pin, for a retry. */
+export function pinOf({ pin, state }: Pick<RunRow, 'pin' | 'state'>): Pin | undefined {
+  return state.kind === 'done' ? undefined : pin
+}
+
+export function pinPrefixOf(module: string, version: string): string {
+  return scoped(scoped('durable/pin/', module), version)
+}
+
+export function pinKeyOf(key: string, row: RunRow): string | undefined {
+  const pin = pinOf(row)
+  return pin && pinPrefixOf(row.module, pin.version) + key
+}
+
 export function indexKeysOf(key: string, row: RunRow): string[] {
   const keys = [indexKeyOf(key, row), jobKeyOf(key, row), deadlineKeyOf(key, row), misfitKeyOf(key, row)]
-  return [...keys.filter((each) => each !== undefined), ...tagKeysOf(key, row)]
+  return [...[...keys, pinKeyOf(key, row)].filter((each) => each !== undefined), ...tagKeysOf(key, row)]
 }
 
 export function tagPrefixOf(tag: string): string {

@@ -146,12 +146,11 @@ export class RunRecord {
     return false
   }
 
-  /** Changes fields of the row while this member keeps the run. */
+  /** Changes fields of the row while this member keeps the run, unless a condition of `also` fails. */
   async update(fields: Partial<RunRow>, also: RunChange = noChange): Promise<void> {
     const row = { ...this.#row, ...fields }
     const change = together({ conditions: [], then: writesOf(this.#key, this.#row, row) }, also)
-    await this.#retryInBackground(() => this.#commit(change))
-    this.#row = row
+    if (await this.#retryInBackground(() => this.#commit(change))) this.#row = row
   }
 
   /** Puts another call in the place of the run's own, with an empty journal. What a crash leaves over is harmless. */
@@ -178,6 +177,7 @@ export class RunRecord {
       failures: undefined,
       misfits: undefined,
       hasSteps: undefined,
+      ...((before.pin ?? before.unpinnedFrom) !== undefined && { pin: undefined, unpinnedFrom: undefined }),
       unfinished: unfinished ?? before.unfinished,
     })
     await this.update(row, { conditions: [], then: [{ kind: 'put', key: holder, value: encodeRow([]) }] })

@@ -71,7 +71,7 @@ export class RunTable {
   start(key: string, spec: RunSpec): Promise<boolean> {
     return this.#admit(key, true, async () => {
       const code = await this.#context.codeOf(spec.module)
-      if (code === undefined || !this.#context.runners.takes(spec.module)) return undefined
+      if (code === undefined || code.kind === 'absent' || !this.#context.runners.takes(spec.module)) return undefined
       if (!(await this.#takeSlot(key, code, 0))) return undefined
       const row = this.#context.memory.marked(firstRow(spec, this.#context.member.address), code)
       return await this.#claim(key, row, startOf(key, row), code, true)
@@ -145,7 +145,8 @@ export class RunTable {
       held.run?.ring()
       await held.outcome
     }
-    const versions = row.versions.length === 0 || isUntouched(row) ? [code.version] : row.versions
+    const isFirst = code.kind !== 'absent' && row.pin === undefined && (row.versions.length === 0 || isUntouched(row))
+    const versions = isFirst ? [code.version] : row.versions
     const claimed = memory.marked({ ...row, versions, state: { kind: 'running', owner: member.address } }, code)
     const claim = async (): Promise<Claimed | undefined> =>
       (await this.#takeSlot(key, code, offerWaitMs))

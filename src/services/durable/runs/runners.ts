@@ -17,7 +17,7 @@ import type { Entry } from '../../../platform/engine.ts'
 import { decodeRow } from '../../../store/rows.ts'
 import { Runner } from './interface.ts'
 import type { ReleaseOrder } from './release-order.ts'
-import { type Candidate, type LiveCode, newestOf, type Route, routeAmong } from './routing.ts'
+import { type Candidate, type LiveCode, newestOf, preferring, type Route, routeAmong } from './routing.ts'
 import { type EndedState, isUntouched, type RunRow, type RunSpec } from './rows.ts'
 
 const runnerPrefix = 'durable/runner/'
@@ -48,6 +48,8 @@ export interface RunnerRow {
   /** By module. Earlier releases leave it out. */
   readonly code?: Readonly<Record<string, LiveCode>>
   readonly offersThreads?: boolean
+  /** By module, the versions that it would execute from their bundles. */
+  readonly bundles?: Readonly<Record<string, readonly string[]>> | undefined
   /** By module. */
   readonly limits?: Readonly<Record<string, WorkerLimits>>
 }
@@ -57,6 +59,7 @@ export interface KnownRunner {
   readonly modules: ReadonlySet<string>
   readonly code: ReadonlyMap<string, LiveCode>
   readonly offersThreads: boolean
+  readonly bundles: ReadonlyMap<string, readonly string[]>
   readonly limits: Readonly<Record<string, WorkerLimits | undefined>>
   readonly client: Client<(typeof Runner)['operations']>
   isUnreachable(): boolean
@@ -65,7 +68,7 @@ export interface KnownRunner {
 }
 
 export type LiveCandidate = Candidate<KnownRunner>
-type RoutedRun = Pick<RunRow, 'module' | 'job' | 'versions' | 'misfits' | 'hasSteps' | 'pages' | 'tail'>
+type RoutedRun = Pick<RunRow, 'module' | 'job' | 'versions' | 'misfits' | 'hasSteps' | 'pages' | 'tail' | 'pin'>
 
 function takesQueue(limits: WorkerLimits | undefined, queue: string): boolean {
   return limits?.queues?.includes(queue) ?? true
@@ -143,12 +146,34 @@ export class Runners {
     })
   }
 
-  /** The members that take runs of the module: those with its newest version. Empty while they only stand by. */
+  /** Members that would execute a bundle of the module. Those that have the module in any version have its environment. */
+  #withBundles(module: string, version?: string): readonly LiveCandidate[] {
+    const able = this.all().filter(({ bundles }) => bundles.get(module)?.some((each) => each === (version ?? each)))
+    const chosen = preferring(
+      preferring(able, ({ code }) => code.has(module)),
+      ({ offersThreads }) => offersThreads,
+    )
+    return chosen.map((runner) => ({ version: version ?? '', rank: 0, runner }))
+  }
+
+  /** The members that have this version of the module, or else those that would execute its bundle. */
+  withVersion(module: string, version: string, queue?: string): readonly LiveCandidate[] {
+    const live = this.candidatesOf(module, queue).filter((each) => each.version === version)
+    return live.length > 0 ? live : this.#withBundles(module, version)
+  }
+
+  /** Those with the newest version. Without any, pinned runs may still have bundles; the others are then set aside. */
+  #firstOf(module: string, queue: string | undefined): readonly LiveCandidate[] {
+    const candidates = this.candidatesOf(module, queue)
+    return candidates.length > 0 ? newestOf(candidates) : this.#withBundles(module)
+  }
+
+  /** The members to which runs of the module are offered. Empty while they only stand by. */
   of(module: string, queue?: string): readonly KnownRunner[] {
     const id = queue === undefined ? module : `${queue} ${module}`
     let takers = this.#takers.get(id)
     if (takers === undefined) {
-      takers = newestOf(this.candidatesOf(module, queue)).flatMap((each) => (each.isStandby ? [] : each.runner))
+      takers = this.#firstOf(module, queue).flatMap((each) => (each.isStandby ? [] : each.runner))
       this.#takers.set(id, takers)
     }
     return takers
@@ -161,13 +186,16 @@ export class Runners {
 
   /** Whether this member, which has `version`, may have the run without asking `routeOf`. */
   isUsual(row: RoutedRun, version: string): boolean {
-    const isAtHome = row.misfits === undefined && (row.versions.at(-1) ?? version) === version
+    const isAtHome = (row.misfits ?? row.pin) === undefined && (row.versions.at(-1) ?? version) === version
     return isAtHome && this.takes(row.module, row.job?.queue)
   }
 
   /** The members that may have this run. @throws CardumenError what the engine throws. */
   async routeOf(row: RoutedRun): Promise<Route<LiveCandidate>> {
-    const { module, job } = row
+    const { module, job, pin } = row
+    const able = pin ? this.withVersion(module, pin.version, job?.queue) : this.candidatesOf(module, job?.queue)
+    if (able.length === 0) return { takers: this.#firstOf(module, job?.queue), mayFit: false }
+    if (pin !== undefined) return routeAmong(able, row, 0)
     const seen = isUntouched(row) ? undefined : row.versions.at(-1)
     const seenRank = seen === undefined ? 0 : await this.#order.rankOf(module, seen)
     let candidates = this.candidatesOf(module, job?.queue)
@@ -225,7 +253,14 @@ export class Runners {
   /** A row in a later format is ignored. */
   #runnerOf(entry: Pick<Entry, 'key' | 'value'>): KnownRunner | undefined {
     try {
-      const { capability, modules, code, offersThreads = false, limits = {} } = decodeRow(entry) as RunnerRow
+      const {
+        capability,
+        modules,
+        code,
+        offersThreads = false,
+        limits = {},
+        bundles = {},
+      } = decodeRow(entry) as RunnerRow
       const address = entry.key.slice(runnerPrefix.length) as Address
       return {
         address,
@@ -234,6 +269,7 @@ export class Runners {
           code === undefined ? modules.map((module) => [module, { version: '', rank: 0 }]) : Object.entries(code),
         ),
         offersThreads,
+        bundles: new Map(Object.entries(bundles)),
         limits,
         client: this.#known.get(entry.key)?.client ?? this.#member.open(Runner, capability),
         isUnreachable: () => this.#member.reach.isUnreachable(address),

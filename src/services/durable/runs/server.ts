@@ -19,6 +19,7 @@ import { workNameOf } from '../../../platform/work-targets.ts'
 import { request } from '../../../store/request.ts'
 import { encodeRow } from '../../../store/rows.ts'
 import type { Contents } from '../../contents/client.ts'
+import type { Bundles } from '../../compute/bundles/client.ts'
 import { runName, type Threads } from '../../compute/interface.ts'
 import { Dispatcher, dispatcherAmong } from './dispatcher.ts'
 import { durableFeature, Runner, modulePrefix } from './interface.ts'
@@ -27,6 +28,7 @@ import { JobBatches } from './job-batch.ts'
 import type { Moves } from './module-moves.ts'
 import { OwnCode, type ChosenCode } from './own-code.ts'
 import type { Code, LocalWork, RunContext } from './owned-run.ts'
+import { PinnedBundles } from './pinned-bundles.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import { bellPrefixOf, livePrefix } from './rows.ts'
 import { RunTable } from './run-table.ts'
@@ -46,6 +48,7 @@ const sampleEntries = 64
 
 export interface DurableServerOptions {
   readonly contents: Contents
+  readonly bundles: Bundles
   readonly starts: Starts
   readonly versions: Versions
   readonly runners: Runners
@@ -77,6 +80,8 @@ export class DurableServer {
   readonly #formerNames: FormerNames
   /** By module, the digest of the files from which this member has last started a run. */
   readonly #starting = new Map<string, string>()
+  /** The modules of which this member would execute bundles. */
+  #bundled: ReadonlySet<string> = new Set()
   #published: string | undefined
   #threads: Threads | undefined
   #moduleRows: Following | undefined
@@ -99,6 +104,18 @@ export class DurableServer {
       member,
       runners,
       order: versions.order,
+      bundles: new PinnedBundles({
+        member,
+        runners,
+        bundles: options.bundles,
+        host: versions.host,
+        isConfined: options.isConfined,
+        closed: this.#closing.signal,
+        threads: async () => [...this.#offered][0] ?? (await options.ownThreads()),
+        acceptsCode: () => [...this.#offered][0]?.acceptsCode,
+        versionOf: async (module) => (await this.#context.codeOf(module))?.version,
+        onChanged: () => this.#review(),
+      }),
       engine: member.engine,
       contents: options.contents,
       starts: options.starts,
@@ -106,7 +123,11 @@ export class DurableServer {
       trials: { current: undefined },
       execute: (run, events) =>
         (run.terms === undefined ? this.#works.get(run.moduleUrl) : this.#threads)?.execute(run, events),
-      codeOf: (module) => this.#codeOf(this.#formerNames.currentOf(module)),
+      codeOf: (module) => {
+        const own = this.#codeOf(this.#formerNames.currentOf(module))
+        if (!this.#bundled.has(module) || this.#isLeaving) return own
+        return own.then((code) => code ?? { url: module, version: '', kind: 'absent' })
+      },
       onLoadFailed: (module, code) => {
         this.#ownCode.onLoadFailed(this.#formerNames.currentOf(module), code)
         return this.#reviewed()
@@ -187,6 +208,7 @@ export class DurableServer {
       this.#bells?.close(),
       this.#batches.close(),
       this.#formerNames.close(),
+      this.#context.bundles.close(),
     ])
   }
 
@@ -227,7 +249,11 @@ export class DurableServer {
     const moves = await this.#formerNames.moves()
     const owned = this.#isLeaving ? new Map<string, ChosenCode>() : await this.#modulesHere(offersThreads, moves)
     const works = this.#isLeaving ? [] : [...this.#works.values()]
-    if (owned.size + works.length === 0 && !offersThreads && this.#served === undefined) return
+    const stored = await this.#context.bundles.versions()
+    // A process that only serves works may be unable to start threads.
+    const bundles = !this.#isLeaving && (offersThreads || this.#importedUrls.size > 0) ? stored : undefined
+    this.#bundled = new Set(Object.keys(bundles ?? {}))
+    if (owned.size + works.length + this.#bundled.size === 0 && !offersThreads && this.#served === undefined) return
     const code = new Map([...owned].map(([module, { live }]) => [module, live]))
     for (const work of works) code.set(work.url, await this.#ownCode.workOf(work))
     this.#served ??= await this.#serve()
@@ -240,6 +266,7 @@ export class DurableServer {
       modules: [...code].flatMap(([module, { isStandby }]) => (isStandby === true ? [] : module)),
       code: Object.fromEntries(code),
       offersThreads,
+      ...(bundles && { bundles }),
       ...(works.length > 0 && { limits: Object.fromEntries(limits) }),
     }
     const text = JSON.stringify(offer)
@@ -303,7 +330,8 @@ export class DurableServer {
     this.#threads = offered ?? (await this.#options.ownThreads())
     if (!isCurrent(owned)) return undefined
     const expected = versions.expectedAt(owned.files.url)
-    return { url: owned.files.url, version: owned.live.version, terms: expected.terms(), expected }
+    const { version, release } = owned.live
+    return { url: owned.files.url, version, release, terms: expected.terms(), expected }
   }
 
   async #serve(): Promise<Served> {
@@ -348,7 +376,7 @@ export class DurableServer {
       this.#dispatcher = undefined
       return
     }
-    this.#dispatcher ??= new Dispatcher(this.#member, runners)
+    this.#dispatcher ??= new Dispatcher(this.#member, runners, () => this.#context.bundles.collect())
     this.#dispatcher.onRunnersChanged()
   }
 

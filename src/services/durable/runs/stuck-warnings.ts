@@ -104,9 +104,11 @@ export class StuckWarnings {
     const isUntaken = (module: string): boolean => runners.candidatesOf(module).length === 0
     for (const key of keys) {
       const row = (await readRun(member.engine, key).catch(unlessUnreadable))?.row
-      if (row !== undefined && !hasEnded(row.state) && isUntaken(row.module)) this.#warnOf(row.module)
+      if (row !== undefined && !hasEnded(row.state) && row.pin === undefined && isUntaken(row.module))
+        this.#warnOf(row.module)
     }
-    for (const module of modules) if (isUntaken(module) && (await this.#hasRuns(module))) this.#warnOf(module)
+    for (const module of modules)
+      if (isUntaken(module) && runners.of(module).length === 0 && (await this.#hasRuns(module))) this.#warnOf(module)
   }
 
   async #hasRuns(module: string): Promise<boolean> {

@@ -48,6 +48,7 @@ export class Versions {
   release: string | undefined
   readonly order: ReleaseOrder
   readonly #engine: Engine
+  readonly #isPinnedCode: boolean
   readonly #project: Project | undefined
   /** Reads that have not been sent yet, so that calls made together share one. */
   readonly #reads = new Map<string, Promise<LastStart | undefined>>()
@@ -55,7 +56,9 @@ export class Versions {
   readonly #identities: ModuleIdentities | undefined
   readonly #expected = new BoundedMap<string, ExpectedVersion>(modulesKeptMax)
 
-  constructor(member: Member, project: Project | undefined, release: string | undefined) {
+  /** @param isPinnedCode - the files are those of a bundle, which must not count as a new version when they start runs. */
+  constructor(member: Member, project: Project | undefined, release: string | undefined, isPinnedCode = false) {
+    this.#isPinnedCode = isPinnedCode
     this.release = release
     this.order = new ReleaseOrder(member)
     this.#engine = member.engine
@@ -89,11 +92,12 @@ export class Versions {
   async announce(id: string, url: string): Promise<void> {
     if (id.length > idCharactersMax)
       throw invalidOption("The length of the module's URL", id.length, `at most ${idCharactersMax} for a durable run`)
+    if (this.#isPinnedCode && (await this.lastStart(id)) !== undefined) return
     const digest = this.#digestOf(url)
     if (digest === undefined)
       throw new CardumenError('module-failed', `The module ${url} does not exist or cannot be read.`)
     const { host, release } = this
-    await this.order.add(id, versionOf(digest, release), release)
+    if (!this.#isPinnedCode) await this.order.add(id, versionOf(digest, release), release)
     const row = await this.lastStart(id)
     const isSame = row !== undefined && row.release === release && this.#hasDigest(url, row.digest)
     const name = this.#identities?.nameOf(id)

@@ -33,6 +33,7 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
   const local: LocalWork = {
     url: executor.module,
     version: versionOf(executor.digest, parts.release),
+    release: parts.release,
     limits: { queues: ids, concurrency },
     slots: concurrency === undefined ? undefined : new Slots(member.clock, concurrency),
     execute: (request, events) => executor.execute(request, events),
