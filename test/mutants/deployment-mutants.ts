@@ -23,6 +23,20 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     find: 'if (history.isCodeChanged) this.#match =',
     replace: 'if (false) this.#match =',
   },
+  {
+    name: 'deployments-pin-not-inherited',
+    breaks: 'The child of a pinned run goes to the newest release.',
+    file: 'src/services/durable/runs/children.ts',
+    find: 'module === parent.row.module ?',
+    replace: 'false ?',
+  },
+  {
+    name: 'deployments-pinned-bundle-removed',
+    breaks: 'A bundle is removed although a run is pinned to it.',
+    file: 'src/services/durable/runs/bundle-rows.ts',
+    find: 'pins.entries.length > 0',
+    replace: 'false',
+  },
 ]
 
 export const deploymentMutants: readonly Mutant[] = bugs.map((bug) => ({ ...bug, scenarios: ['deployments'] }))

@@ -6,5 +6,5 @@ import { deploymentsScenario, shapes } from './deployments.ts'
 
 it('runs and schedules outlast deployments under every kind of fault', slow, async () => {
   const counts = new Map<string, number>()
-  await assertHolds(deploymentsScenario('right', counts), 12, counts, [...shapes, 'rollback'])
+  await assertHolds(deploymentsScenario('right', counts), 12, counts, [...shapes, 'rollback', 'from a bundle'])
 })

@@ -2,12 +2,15 @@
  * The scenario `deployments`: members are replaced one by one with other releases, newer and older, under load and faults.
  *
  * A release has one of four shapes of code. `audited` fits the journals of all but `checked`, and `checked` its own. So
- * once both have been deployed, every run must have ended, without any retry.
+ * once both have been deployed, every run must have ended, without any retry. The pinned `contract` fits no other release
+ * than its own, which is usually gone when it wakes.
  */
 import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { sleep } from '../../kernel/sleep.ts'
+import { pinned } from '../../services/durable/replay/pinned.ts'
 import type { Step } from '../../services/durable/replay/step.ts'
+import { versionsInUse } from '../../services/durable/runs/inspect.ts'
 import type { Planned } from '../../services/durable/schedules/interface.ts'
 import type { System } from '../../services/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
@@ -20,6 +23,7 @@ type Shape = (typeof shapes)[number]
 interface Shop {
   order(key: string, sleepMs: number): string
   refund(key: string, sleepMs: number): string
+  contract(key: string, sleepMs: number): string
   tick(planned: Planned): void
 }
 
@@ -47,6 +51,8 @@ class DeploymentsRun extends SystemRun {
   readonly #running = new Map<string, number>()
   readonly #keys: string[] = []
   readonly #ticks = new Set<number>()
+  /** By the key of a pinned run, the release on which its first body has begun. */
+  readonly #pins = new Map<string, number>()
   /** While set, every run that begins must begin on this release. */
   #newest: number | undefined
   #starts = 0
@@ -76,6 +82,7 @@ class DeploymentsRun extends SystemRun {
     }
     await this.#expectEnds()
     if (this.clockJumpsMs === 0) this.#expectTicks(fromMs, fromMs + world.nowMs - startedMs)
+    await this.#expectNoOldBundles()
   }
 
   async #deployAtRandom(): Promise<void> {
@@ -114,7 +121,7 @@ class DeploymentsRun extends SystemRun {
   async #start(member: string, prefix = 'run'): Promise<void> {
     const key = `${prefix}-${++this.#starts}`
     const isAudited = this.#shapes[this.#running.get(member) ?? 0] === 'audited'
-    const name = isAudited ? this.pick(['order', 'refund']) : 'order'
+    const name = this.pick<Exclude<keyof Shop, 'tick'>>(['order', 'contract', isAudited ? 'refund' : 'order'])
     const options = { key, ...this.pick([{}, { queue: '/queues/shop' }]) }
     const sleepMs = this.pick([10, 2_000, 6_000])
     await this.world.on(member, (system) => system.import<Shop>(url)[name].with(options).start(key, sleepMs))
@@ -123,7 +130,8 @@ class DeploymentsRun extends SystemRun {
 
   #shop({ name, clock, durableStep }: ModuleSurroundings): Record<string, unknown> {
     assert(durableStep !== undefined, 'the thread belongs to a simulated member')
-    const release = this.#running.get(/^m\d+/.exec(name)?.[0] ?? '') ?? 0
+    const bundled = / of (\d+)/.exec(name)?.[1]
+    const release = Number(bundled ?? this.#running.get(/^m\d+/.exec(name)?.[0] ?? '') ?? 0)
     const shape = this.#shapes[release]
     const label = async (step: Step, key: string, user: string): Promise<void> => {
       if (shape === 'checked' && user === 'ana') await step('check', () => true)
@@ -140,8 +148,22 @@ class DeploymentsRun extends SystemRun {
       if (shape === 'audited' || shape === 'checked') await step('audit', () => true)
       return await step('ship', () => key)
     }
+    const sign = (key: string): string => {
+      const first = this.#pins.get(key) ?? release
+      this.#pins.set(key, first)
+      this.world.expect(first === release, 'pin-holds', `${key} began on release ${first}, and went on on ${release}`)
+      if (bundled !== undefined) this.count('from a bundle')
+      return key
+    }
+    const contract = pinned(async (key: string, sleepMs: number): Promise<string> => {
+      const step = durableStep()
+      await step('draft', () => sign(key))
+      await step.sleep('wait', sleepMs * 5)
+      return await step.call('sign', sign, key)
+    })
     const tick = ({ plannedAtMs }: Planned): void => void this.#ticks.add(plannedAtMs)
-    return shape === 'audited' ? { order, tick, refund: (key: string) => key } : { order, tick }
+    const functions = { order, tick, contract, sign }
+    return shape === 'audited' ? { ...functions, refund: (key: string) => key } : functions
   }
 
   async #expectEnds(): Promise<void> {
@@ -158,6 +180,16 @@ class DeploymentsRun extends SystemRun {
       world.expect(false, 'not-stuck', `${key} is ${state} after ${versions.join()}: ${problem ?? outcome}`)
     }
     await world.on('m1', (system) => Promise.all(this.#keys.map((key) => check(system, key))))
+  }
+
+  async #expectNoOldBundles(): Promise<void> {
+    const { world } = this
+    await world.sleep(2 * settleMs)
+    const versions = await world.on('m1', ({ internals: { member, runners } }) =>
+      versionsInUse(member.engine, runners, () => undefined),
+    )
+    for (const { version, hasBundle, members, needed } of versions)
+      world.expect(!hasBundle || members.length + needed > 0, 'bundle-collected', `release ${version} is still stored`)
   }
 
   #expectTicks(fromMs: number, untilMs: number): void {

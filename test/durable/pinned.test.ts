@@ -1,0 +1,159 @@
+/** Pinned functions of works and of modules, through deployments on one machine. */
+import assert from 'node:assert/strict'
+import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { dirname, join as joinPath } from 'node:path'
+import { describe, it } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { z } from 'zod'
+import { defineWork, join, pinned, type RunHandle, step, type System } from '../../src/cardumen.ts'
+import { versionsInUse } from '../../src/services/durable/runs/inspect.ts'
+import { Sandbox } from '../cli/fixtures/sandbox.ts'
+import { slow } from '../support/effort.ts'
+import { temporaryFolder } from '../support/temporary-folder.ts'
+import { until } from '../support/until.ts'
+
+const shop = defineWork<Record<'order' | 'loose' | 'parent' | 'cycle', () => Promise<string>>>('shop')
+
+class Deployment extends AsyncDisposableStack {
+  readonly home = this.use(temporaryFolder()).path
+
+  /** Each function waits for a message, and answers with its release. */
+  async serve(release: string, isMarked = true): Promise<System> {
+    const system = this.use(await join({ home: this.home, release }))
+    const loose = (): Promise<string> => step.receive('go', z.boolean()).then(() => release)
+    const functions = {
+      loose,
+      order: isMarked ? pinned(() => loose()) : loose,
+      parent: pinned(() => step.receive('go', z.boolean()).then(() => step.call('child', functions.answer))),
+      cycle: pinned(() => step.receive('go', z.boolean()).then(() => step.continueAs(functions.answer))),
+      answer: (): string => release,
+    }
+    await system.serve(defineWork('shop', functions))
+    return system
+  }
+}
+
+async function waiting(starting: Promise<RunHandle>): Promise<string> {
+  const run = await starting
+  await until(async () => (await run.describe()).state === 'waiting', `${run.key} to wait`)
+  return run.key
+}
+
+async function finish({ runs }: System, key: string): Promise<unknown> {
+  await runs.get(key).send('go', true)
+  return await runs.get(key).result()
+}
+
+describe('a pinned function of a work', () => {
+  it('must be a function', () => {
+    assert.throws(() => pinned({} as never), { code: 'option-invalid' })
+  })
+
+  it('finishes on its release with its children, and leaves it by continueAs', async () => {
+    await using deployment = new Deployment()
+    const { order, loose, parent, cycle } = (await deployment.serve('1')).open(shop)
+    const functions = [order, order.with({ queue: '/queues/shop' }), parent, cycle, loose]
+    const keys = await Promise.all(functions.map((each) => waiting(each.start())))
+    const system = await deployment.serve('2')
+    const { member, runners } = system.internals
+    const [, old] = await versionsInUse(member.engine, runners, () => undefined)
+    assert.deepEqual(old?.neededBy, keys.slice(0, 4).toSorted())
+    assert.deepEqual(await Promise.all(keys.map((key) => finish(system, key))), ['1', '1', '1', '2', '2'])
+    assert.deepEqual((await member.engine.list('durable/pin/', { entriesMax: 1 })).entries, [])
+  })
+
+  it('waits for its release, holds up no other run, and goes on when it is back or unpinned', slow, async () => {
+    await using deployment = new Deployment()
+    const old = await deployment.serve('1')
+    const queue = '/queues/shop'
+    const start = (options = {}): Promise<string> => waiting(old.open(shop).order.with(options).start())
+    const [plain, queued, released] = [await start(), await start({ queue }), await start()]
+    await old.close()
+    const system = await deployment.serve('2')
+    const { pinnedTo, problem = '' } = await system.runs.get(plain).describe()
+    assert.equal(pinnedTo, '1')
+    assert.match(problem, /pinned to release 1, and no live member serves that version of the work shop/)
+    const results = Promise.all([plain, queued, released].map((key) => finish(system, key)))
+    for (const options of [{}, { queue }])
+      assert.equal(await finish(system, await waiting(system.open(shop).order.with(options).start())), '2')
+    assert.equal(await system.runs.get(released).unpin(), true)
+    await system.runs.get(released).result()
+    assert.equal(await system.runs.get(released).unpin(), false)
+    await deployment.serve('1')
+    assert.deepEqual(await results, ['1', '1', '2'])
+  })
+
+  it('pins a run that began unmarked to the first release that continues it', slow, async () => {
+    await using deployment = new Deployment()
+    const key = await waiting((await deployment.serve('1', false)).open(shop).order.start())
+    const system = await deployment.serve('2')
+    assert.equal(await finish(system, key), '2')
+    assert.equal((await system.runs.get(key).describe()).pinnedTo, '2')
+  })
+})
+
+const checkout = fileURLToPath(new URL('../..', import.meta.url))
+const flows = `import { pinned, step } from 'cardumen'
+import { rate } from './rates.js'
+const anything = { '~standard': { version: 1, vendor: 'shop', validate: (value) => ({ value }) } }
+export const tax = () => rate
+export const order = pinned(async () => {
+  await step.receive('go', anything)
+  const started = await step('start', async ({ system }) => (await system.import(new URL(import.meta.url)).tax.start()).key)
+  return [await step.call('tax', tax), await step('secret', () => started && process.env.SECRET)].join()
+})`
+/** Starts runs and leaves them waiting, or finishes them. */
+const main = `import { join } from 'cardumen'
+const [action, ...keys] = process.argv.slice(2)
+await using system = await join({ release: process.env.RELEASE })
+const flows = system.import(new URL('./flows.js', import.meta.url))
+for (const key of keys) {
+  const options = key === 'queued' ? { key, queue: '/queues/shop' } : { key }
+  const run = action === 'finish' ? system.runs.get(key) : await flows.order.with(options).start()
+  if (action === 'finish') await run.send('go', true)
+  if (action !== 'start') console.log(await run.result({ timeoutMs: 30_000 }).catch((error) => error.message))
+  else while ((await run.describe()).state !== 'waiting') await system.sleep(20)
+}`
+
+/** Replaces the folder of the release before, and runs its program. */
+async function deploy(box: Sandbox, release: string, files: Record<string, string>, words: string): Promise<string> {
+  const folder = joinPath(box.folder, 'releases', release)
+  rmSync(dirname(folder), { recursive: true, force: true })
+  mkdirSync(joinPath(folder, 'node_modules'), { recursive: true })
+  symlinkSync(checkout, joinPath(folder, 'node_modules/cardumen'), 'junction')
+  for (const [name, text] of Object.entries({ 'package.json': '{ "type": "module" }', 'main.js': main, ...files }))
+    writeFileSync(joinPath(folder, name), text)
+  const node = `RELEASE=${release} SECRET=s${release} "${process.execPath}"`
+  const { code, stdout, stderr } = await box.shell(`cd "${folder}" && ${node} main.js ${words}`)
+  assert.equal(code, 0, stderr)
+  return stdout.trim()
+}
+
+describe('a pinned function of a module', slow, () => {
+  const filesOf = (rate: string): Record<string, string> => ({
+    'flows.js': flows,
+    'rates.js': `export const rate = '${rate}'`,
+  })
+
+  it('finishes from its bundle when its folder is gone, also if the module is', async () => {
+    await using box = new Sandbox()
+    await deploy(box, '1', filesOf('old'), 'start first released last queued')
+    assert.match((await box.run(['work', 'releases'])).stdout, /flows\.js +1 +bundle .* first, last, queued and 1 more/)
+    assert.match((await box.run(['work', 'runs', 'first'])).stdout, /pinned to +1\n/)
+    const unpinning = await box.run(['work', 'runs', '--pinned-to', '1', '--prefix', 'rel', '--unpin'])
+    assert.equal(unpinning.stdout, 'released: unpinned\n')
+    assert.equal(await deploy(box, '2', filesOf('new'), 'finish first released'), 'old,s2\nnew,s2')
+    // A start from within the bundle names the same module, and does not make the old files a new version.
+    assert.equal((await box.run(['work', 'releases'])).stdout.match(/^\.\/flows\.js/gm)?.length, 2)
+    assert.equal((await box.run(['work', 'runs', '--function', 'tax', '--json'])).stdout.match(/"\.\/flows\.js"/g)?.length, 4)
+    assert.equal(await deploy(box, '3', {}, 'finish last queued'), 'old,s3\nold,s3')
+  })
+
+  it('stops before its first body if the module cannot be kept', async () => {
+    await using box = new Sandbox()
+    const computed = { ...filesOf(''), 'rates.js': 'export const rate = (name) => import(name)' }
+    assert.match(await deploy(box, '1', computed, 'await a'), /cannot be kept as a bundle: rates\.js imports a computed/)
+    const reads = "import { readFileSync } from 'node:fs'\nexport const rate = readFileSync(import.meta.dirname + '/rate')"
+    assert.match(await deploy(box, '2', { ...filesOf(''), 'rates.js': reads, rate: '1' }, 'await b'), /does not load/)
+  })
+})
