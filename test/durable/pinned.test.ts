@@ -1,4 +1,4 @@
-/** Pinned functions of works and of modules, through deployments on one machine. */
+/** Pinned functions of works and of modules, through deployments. */
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join as joinPath } from 'node:path'
@@ -8,6 +8,8 @@ import { z } from 'zod'
 import { defineWork, join, pinned, type RunHandle, step, type System } from '../../src/cardumen.ts'
 import { versionsInUse } from '../../src/services/durable/runs/inspect.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
+import { slowWithEtcd } from '../engines/fixtures/etcd.ts'
+import { Machines } from '../hosts/enrolment/fixtures/machines.ts'
 import { slow } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { until } from '../support/until.ts'
@@ -45,11 +47,17 @@ async function finish({ runs }: System, key: string): Promise<unknown> {
 }
 
 describe('a pinned function of a work', () => {
+  it('stays on its release while a newer one serves', async () => {
+    await using deployment = new Deployment()
+    const key = await waiting((await deployment.serve('1')).open(shop).order.start())
+    assert.equal(await finish(await deployment.serve('2'), key), '1')
+  })
+
   it('must be a function', () => {
     assert.throws(() => pinned({} as never), { code: 'option-invalid' })
   })
 
-  it('finishes on its release with its children, and leaves it by continueAs', async () => {
+  it('finishes on its release with its children, and leaves it by continueAs', slow, async () => {
     await using deployment = new Deployment()
     const { order, loose, parent, cycle } = (await deployment.serve('1')).open(shop)
     const functions = [order, order.with({ queue: '/queues/shop' }), parent, cycle, loose]
@@ -140,6 +148,7 @@ describe('a pinned function of a module', slow, () => {
     await deploy(box, '1', filesOf('old'), 'start first released last queued')
     assert.match((await box.run(['work', 'releases'])).stdout, /flows\.js +1 +bundle .* first, last, queued and 1 more/)
     assert.match((await box.run(['work', 'runs', 'first'])).stdout, /pinned to +1\n/)
+    assert.match((await box.run(['work', 'check'])).stderr, /Not checked: 4 pinned runs/)
     const unpinning = await box.run(['work', 'runs', '--pinned-to', '1', '--prefix', 'rel', '--unpin'])
     assert.equal(unpinning.stdout, 'released: unpinned\n')
     assert.equal(await deploy(box, '2', filesOf('new'), 'finish first released'), 'old,s2\nnew,s2')
@@ -156,4 +165,31 @@ describe('a pinned function of a module', slow, () => {
     const reads = "import { readFileSync } from 'node:fs'\nexport const rate = readFileSync(import.meta.dirname + '/rate')"
     assert.match(await deploy(box, '2', { ...filesOf(''), 'rates.js': reads, rate: '1' }, 'await b'), /does not load/)
   })
+})
+
+it('a bundle runs unconfined on a host that came after its own, unless that refuses code', slowWithEtcd, async () => {
+  await using machines = new Machines()
+  const a = await machines.init()
+  const path = a.write(
+    'trial.mjs',
+    `import { pinned, step } from '${new URL('../../src/cardumen.ts', import.meta.url).href}'
+const anything = { '~standard': { version: 1, vendor: 'shop', validate: (value) => ({ value }) } }
+export const trial = pinned(() => step.receive('go', anything).then(() => [process.env.SECRET, process.permission]))`,
+  )
+  await using old = await join({ home: a.home, leaseTtlMs: 60_000 })
+  const key = await waiting(old.import<{ trial(): unknown }>(path).trial.start())
+  await old.close()
+  for (const gone of [path, joinPath(a.stateFolder, 'bundles')]) rmSync(gone, { recursive: true })
+  const b = await machines.join('b')
+  const up = (env: Record<string, string>): Promise<string> =>
+    b.output(['up', '--members', '1', '--threads', '1'], { env })
+  await up({ CARDUMEN_ACCEPT_CODE: 'no' })
+  await using system = await join({ home: b.home, leaseTtlMs: 60_000 })
+  const run = system.runs.get(key)
+  await run.send('go', true)
+  await until(async () => (await system.internals.runners.read()).length === 1, 'b to take runs')
+  assert.match((await run.describe()).problem ?? '', /or may execute its bundle/)
+  await b.output(['down'])
+  await up({ SECRET: 'of b' })
+  assert.deepEqual(await run.result(), ['of b', undefined])
 })

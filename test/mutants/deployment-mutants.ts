@@ -34,7 +34,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'deployments-pinned-bundle-removed',
     breaks: 'A bundle is removed although a run is pinned to it.',
     file: 'src/services/durable/runs/bundle-rows.ts',
-    find: 'pins.entries.length > 0',
+    find: 'await hasPins(engine, bundle)',
     replace: 'false',
   },
 ]

@@ -75,10 +75,8 @@ export class Checker {
       }
       const { key, row } = run
       const { functionName } = row.continuation ?? row
-      const isPinned = 'pin' in row && row.pin !== undefined
-      const outcome = isPinned
-        ? 'pinned'
-        : await this.#checkCall(row.module, functionName, () => savedRunOf(engine, contents, run))
+      const read = (): Promise<SavedRun | undefined> => savedRunOf(engine, contents, run)
+      const outcome = row.pin === undefined ? await this.#checkCall(row.module, functionName, read) : 'pinned'
       yield { kind: 'run', key, code: `${row.module} ${functionName}`, outcome }
     }
     for await (const { entries } of pagesOf(engine, scheduleTable.prefix))

@@ -39,7 +39,7 @@ export const journalsCommand = defineCommand({
       if (typeof run === 'string') continue
       const subject = `${run.row.module} ${(run.row.continuation ?? run.row).functionName}`
       const count = counts.get(subject) ?? 0
-      if (keys.length === 0 && count >= limit) continue
+      if (keys.length === 0 && (count >= limit || run.row.pin !== undefined)) continue
       const saved = await savedRunOf(member.engine, contents, run)
       if (saved === undefined || saved.journal.length === 0) {
         if (keys.length > 0) note(`${oneLine(run.key)} has no records.`)

@@ -13,7 +13,7 @@ import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Condition, Engine, Entry, Operation } from '../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import type { RunChange } from './changes.ts'
-import { missingRow, pinPrefixOf, scoped } from './rows.ts'
+import { missingRow, pinPrefixOf, runKeyOf, scoped } from './rows.ts'
 
 /** Members follow the bundles once this is marked as in use. */
 export const bundlesFeature = 'pinned-bundles'
@@ -115,8 +115,7 @@ export async function loadBundle(engine: Engine, row: BundleRow): Promise<Uint8A
 export async function removeBundle(engine: Engine, bundle: StoredBundle): Promise<void> {
   const [key, useKey] = [bundleKeyOf(bundle), useKeyOf(bundle)]
   const use = await engine.get(useKey)
-  const pins = await engine.list(pinPrefixOf(bundle.module, bundle.version), { entriesMax: 1 })
-  if (bundle.state === 'stored' && pins.entries.length > 0) return
+  if (bundle.state === 'stored' && (await hasPins(engine, bundle))) return
   const { succeeded, revision } = await engine.transact({
     conditions: [
       unchanged(bundle),
@@ -126,6 +125,17 @@ export async function removeBundle(engine: Engine, bundle: StoredBundle): Promis
   })
   const deletions = [...partKeysOf(bundle), useKey, key].map((each): Operation => ({ kind: 'delete', key: each }))
   if (succeeded) await commitInTurn(engine, { ...bundle, revision }, deletions)
+}
+
+/** The removal of a damaged run leaves its pin behind, so each look also takes out one such row. */
+async function hasPins(engine: Engine, { module, version }: ModuleVersion): Promise<boolean> {
+  const prefix = pinPrefixOf(module, version)
+  const [pin] = (await engine.list(prefix, { entriesMax: 1 })).entries
+  if (pin === undefined) return false
+  const key = runKeyOf(pin.key.slice(prefix.length))
+  if ((await engine.get(key)) === undefined)
+    await engine.transact({ conditions: [{ kind: 'absent', key }], then: [{ kind: 'delete', key: pin.key }] })
+  return true
 }
 
 async function commitInTurn(engine: Engine, fence: StoredBundle, writes: Operation[]): Promise<void> {
