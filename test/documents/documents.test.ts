@@ -90,6 +90,8 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Durable runs on the threads of a member', 'src/platform/workers.ts', 'executionsMax'],
   ['Records of a durable run', 'src/platform/journal.ts', 'entriesMax'],
   ['Size of an event', 'src/platform/run-output.ts', 'eventBytesMax'],
+  ['Bundle of a pinned function', 'src/services/durable/runs/bundle-rows.ts', 'storedBundleBytesMax'],
+  ['Bundles that a member executes at a time', 'src/services/compute/jobs/sent-pools.ts', 'sentPoolsMax'],
   ['Events of a run', 'src/platform/run-output.ts', 'eventsBytesMax'],
   ['Log of a run', 'src/platform/run-output.ts', 'logBytesMax'],
   ['Characters in the name of a step', 'src/services/durable/replay/step-requests.ts', 'nameLengthMax'],

@@ -154,15 +154,22 @@ describe('a pinned function of a module', slow, () => {
     assert.equal(await deploy(box, '2', filesOf('new'), 'finish first released'), 'old,s2\nnew,s2')
     // A start from within the bundle names the same module, and does not make the old files a new version.
     assert.equal((await box.run(['work', 'releases'])).stdout.match(/^\.\/flows\.js/gm)?.length, 2)
-    assert.equal((await box.run(['work', 'runs', '--function', 'tax', '--json'])).stdout.match(/"\.\/flows\.js"/g)?.length, 4)
+    assert.equal(
+      (await box.run(['work', 'runs', '--function', 'tax', '--json'])).stdout.match(/"\.\/flows\.js"/g)?.length,
+      4,
+    )
     assert.equal(await deploy(box, '3', {}, 'finish last queued'), 'old,s3\nold,s3')
   })
 
   it('stops before its first body if the module cannot be kept', async () => {
     await using box = new Sandbox()
     const computed = { ...filesOf(''), 'rates.js': 'export const rate = (name) => import(name)' }
-    assert.match(await deploy(box, '1', computed, 'await a'), /cannot be kept as a bundle: rates\.js imports a computed/)
-    const reads = "import { readFileSync } from 'node:fs'\nexport const rate = readFileSync(import.meta.dirname + '/rate')"
+    assert.match(
+      await deploy(box, '1', computed, 'await a'),
+      /cannot be kept as a bundle: rates\.js imports a computed/,
+    )
+    const reads =
+      "import { readFileSync } from 'node:fs'\nexport const rate = readFileSync(import.meta.dirname + '/rate')"
     assert.match(await deploy(box, '2', { ...filesOf(''), 'rates.js': reads, rate: '1' }, 'await b'), /does not load/)
   })
 })

@@ -242,8 +242,8 @@ export class OwnedRun {
   async #bundleOrSetAside(): Promise<Code | undefined> {
     const { module, pin } = this.#record.row
     try {
-      const code = pin && (await this.#context.bundles.codeOf({ module, version: pin.version }))
-      if (code !== undefined) return code
+      const execute = pin && (await this.#context.bundles.executorOf({ module, version: pin.version }))
+      if (pin !== undefined && execute !== undefined) return { ...pin, url: module, terms: '', execute, kind: 'bundle' }
     } catch (error) {
       if (!isCardumenError(error)) throw error
       const trouble = `The bundle that it is pinned to cannot be opened. ${error.message}`

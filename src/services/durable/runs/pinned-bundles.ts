@@ -12,6 +12,7 @@ import { follow, type Following } from '../../../kernel/follow.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { Entry } from '../../../platform/engine.ts'
+import type { Execute } from '../../../platform/journal.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import type { Bundles } from '../../compute/bundles/client.ts'
 import type { BundleThreads, Threads } from '../../compute/interface.ts'
@@ -29,7 +30,6 @@ import {
   useOf,
 } from './bundle-rows.ts'
 import { noChange, type RunChange } from './changes.ts'
-import type { Code } from './owned-run.ts'
 import { runnerKeyOf, type Runners } from './runners.ts'
 
 /** Another member that is storing the same version gets this long. */
@@ -41,6 +41,11 @@ const obstaclesKeptMax = 256
 
 /** `changed`: the files are no longer those of the version. */
 type Refusal = { readonly obstacle: string } | 'changed'
+
+interface LocalFiles {
+  readonly url: string
+  readonly version: string
+}
 
 interface Parts {
   readonly member: Member
@@ -85,7 +90,7 @@ export class PinnedBundles {
   }
 
   /** Stores the bundle of this code, unless it is there. Resolves to what must be committed with a pin to it. */
-  async keep(module: string, code: Code): Promise<RunChange | Refusal> {
+  async keep(module: string, code: LocalFiles): Promise<RunChange | Refusal> {
     const { member, closed, isConfined } = this.#parts
     if (isConfined) return noChange
     const key = bundleKeyOf({ module, version: code.version })
@@ -101,14 +106,14 @@ export class PinnedBundles {
    * Undefined if there is no such bundle, or this member may not execute it.
    * @throws CardumenError `try-again`, and those of `BundleFiles.open`.
    */
-  async codeOf(wanted: ModuleVersion): Promise<Code | undefined> {
+  async executorOf(wanted: ModuleVersion): Promise<Execute | undefined> {
     const { member, closed } = this.#parts
     const bundle = this.#known.get(bundleKeyOf(wanted))
     if (bundle === undefined || !this.#isUsable(bundle)) return undefined
     const { execute } = await this.#threadsOf(bundle, () =>
       retryInBackground(member.clock, closed, () => loadBundle(member.engine, bundle)),
     )
-    return { url: bundle.module, version: bundle.version, terms: '', execute, kind: 'bundle' }
+    return execute
   }
 
   /** Removes the bundles to which no run is pinned. That of a live version stays for its next run. */
@@ -128,7 +133,7 @@ export class PinnedBundles {
     return state === 'stored' && !isConfined && bundles.accepts(host, this.#parts.acceptsCode())
   }
 
-  async #store(module: string, code: Code): Promise<StoredBundle | Refusal> {
+  async #store(module: string, code: LocalFiles): Promise<StoredBundle | Refusal> {
     const { member, closed, host } = this.#parts
     const { engine, clock, address } = member
     const of = { module, version: code.version }
@@ -154,7 +159,7 @@ export class PinnedBundles {
   }
 
   /** The bundle is loaded once, so that a file which it lacks shows now, and not after the next deployment. */
-  async #pack(module: string, { url, version }: Code): ReturnType<Bundles['packPinned']> {
+  async #pack(module: string, { url, version }: LocalFiles): ReturnType<Bundles['packPinned']> {
     const packed = await this.#parts.bundles.packPinned(url)
     if ('obstacle' in packed) return packed
     const { digest, bytes } = packed
