@@ -247,13 +247,15 @@ export class OwnedRun {
     } catch (error) {
       if (!isCardumenError(error)) throw error
       const trouble = `The bundle that it is pinned to cannot be opened. ${error.message}`
-      return void (await this.#setAside([], { state: postponedState(this.#nowMs + postponeMs, trouble) }))
+      await this.#setAside([], { state: postponedState(this.#nowMs + postponeMs, trouble) })
+      return undefined
     }
     const trouble = pin
       ? pinProblemOf(module, pin)
       : `No live member can take it: none runs the functions of ${module}.`
     const state = { kind: 'waiting', wakeAtMs: undefined, messages: [], children: 0, trouble, isMisfit: true } as const
-    return void (await this.#setAside([], { state }))
+    await this.#setAside([], { state })
+    return undefined
   }
 
   /** Returns false if the run was postponed, because another is on trial here. */
