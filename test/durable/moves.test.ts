@@ -1,7 +1,7 @@
 /** Runs follow a module or work to its new name, in a simulated world: `m1` has the old code, and `m3` the new. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { defineWork, step, type System } from 'cardumen'
+import { defineWork, pinned, step, type System } from 'cardumen'
 import { simulate, type World } from 'cardumen/simulate'
 import { z } from 'zod'
 import { moveRuns, readMoves, recordMove, runsOfModule } from '../../src/services/durable/runs/inspect.ts'
@@ -86,6 +86,18 @@ describe('a move', () => {
       },
       isRenamed ? {} : slow,
     )
+
+  play('leaves a pinned run with its name and its code', async (world, system) => {
+    const pinnedWork = (name: string) =>
+      defineWork(name, { nap: pinned(() => step.sleep('nap', 5_000).then(() => name)) })
+    await world.on('m1', (other) => other.serve(pinnedWork('old')))
+    const run = await system.open(pinnedWork('old')).nap.start()
+    await world.sleep(1_000)
+    await world.on('m3', (other) => other.serve(workOf(world, 'new')))
+    await recordMove(system.internals.member.engine, from, to)
+    await rename(system)
+    assert.deepEqual([await run.result({ timeoutMs: 10_000 }), (await run.describe()).module], ['old', from])
+  })
 
   play('may be followed by another, and reversed', async (world, system) => {
     const { engine } = system.internals.member

@@ -13,7 +13,7 @@ import { updateOf } from './changes.ts'
 import { modulePrefix } from './interface.ts'
 import { batchOf } from './queue-rows.ts'
 import { releasesPrefix } from './release-order.ts'
-import { readableRunOf, readRun, runPrefix, type StoredRun, unlessUnreadable } from './rows.ts'
+import { pinOf, readableRunOf, readRun, runPrefix, type StoredRun, unlessUnreadable } from './rows.ts'
 
 export const movedPrefix = 'durable/moved/'
 /** Members look for moves once this is marked as in use. */
@@ -104,7 +104,7 @@ export async function moveRuns(engine: Engine, runs: readonly StoredRun[], to: s
     for (let run: StoredRun | undefined = first; run?.row.module === first.row.module; ) {
       const { state, job } = run.row
       if (state.kind === 'running' || (state.kind === 'ready' && handedOut.has(run.key))) return false
-      if (state.kind !== 'done' && Reflect.get(run.row, 'pin') !== undefined) return false
+      if (pinOf(run.row) !== undefined) return false
       // Index rows are rewritten only with a new state, and only these have the module in their key.
       const isIndexed = state.kind === 'ready' || (state.kind === 'waiting' && job === undefined)
       const change = updateOf(run, { module: to, state: isIndexed ? { ...state } : state })
