@@ -74,8 +74,11 @@ class KeptServicesRun extends SystemRun {
 
   async #loseKeeperOnProbation(good: string): Promise<void> {
     const { world } = this
-    const crashing = await this.#declare('crashing')
-    for (let polls = 0; polls < 100 && (await this.#describe()).module !== crashing; polls++) await world.sleep(50)
+    // The second takes over during the probation of the first.
+    for (let round = 0; round < 2; round++) {
+      const crashing = await this.#declare('crashing')
+      for (let polls = 0; polls < 100 && (await this.#describe()).module !== crashing; polls++) await world.sleep(50)
+    }
     for (const name of world.names) world.crash(name)
     await world.sleep(2 * probationMs)
     await Promise.all(world.names.map((name) => world.restart(name)))
