@@ -9,6 +9,8 @@ import { CardumenError, ignoreCardumenError, invalidOption, isCardumenError } fr
 import { showCallSite } from '../../../base/call-site.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import { checkCount, checkOneOf, checkOptionNames, warnOfUnknownOptions } from '../../../base/options.ts'
+import { timerMsMax } from '../../../kernel/sleep.ts'
+import type { Cancel } from '../../../platform/clock.ts'
 import { tagCharactersMax } from '../../../platform/job-options.ts'
 import { runSpan, type Span, within } from '../../../platform/tracer.ts'
 import { workNameOf } from '../../../platform/work-targets.ts'
@@ -101,6 +103,7 @@ export class DurableClient implements Runs {
   /** The last message that is being sent to each run, or trigger of each key. The next one waits for it, so that they keep their order. */
   readonly #sending = new Map<string, Promise<unknown>>()
   #outcomeCalls = 0
+  #endKeepAlive: Cancel | undefined
 
   constructor(parts: DurableParts) {
     this.#parts = parts
@@ -286,13 +289,14 @@ export class DurableClient implements Runs {
     runId: string | undefined,
   ): Promise<FinalState | undefined> {
     if (owner === undefined || this.#outcomeCalls >= outcomeCallsMax) return undefined
-    this.#outcomeCalls++
+    // All else may be background work, and a simulation would then take the caller for stuck.
+    if (this.#outcomeCalls++ === 0) this.#endKeepAlive = this.#parts.member.clock.after(timerMsMax, () => undefined)
     try {
       const told = await owner.outcome(key)?.catch(ignoreCardumenError)
       // The member may be executing a later run with this key.
       return told?.startId === undefined || told.startId === runId ? told : undefined
     } finally {
-      this.#outcomeCalls--
+      if (--this.#outcomeCalls === 0) this.#endKeepAlive?.()
     }
   }
 

@@ -15,7 +15,7 @@ import type { Runners } from './runners.ts'
 import type { Files, Versions } from './versions.ts'
 
 /** Members that offer threads get this long to take up a program's version. */
-const stepInMs = 2_000
+const stepInMs = 5_000
 /** After a module has failed to load, other members are preferred for this long, and twice as long each time. */
 const failingMsMin = 10_000
 const failingMsMax = 300_000
