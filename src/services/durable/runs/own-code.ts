@@ -12,7 +12,7 @@ import type { Code, LocalWork } from './owned-run.ts'
 import { versionOf } from './release-order.ts'
 import type { LiveCode } from './routing.ts'
 import type { Runners } from './runners.ts'
-import type { Files, Versions } from './versions.ts'
+import type { Files, LastStart, Versions } from './versions.ts'
 
 /** Members that offer threads get this long to take up a program's version. */
 const stepInMs = 5_000
@@ -114,12 +114,25 @@ export class OwnCode {
       ...programs.map((each) => each.imported && { ...each.imported, release: each.release }),
       start,
     ]) {
-      const files = source && versions.copyOf(module, source)
-      if (files !== undefined) options.push(await this.#ranked(module, files, source?.release))
+      const option = source && (await this.#copyOf(module, source))
+      if (option !== undefined) options.push(option)
     }
     const [newest] = options.toSorted((left, right) => right.live.rank - left.live.rank)
     const chosen = newest ?? (own && (await this.#ranked(module, own)))
     return chosen && { ...chosen, startRevision }
+  }
+
+  /** Under other loaders the very same files may have another digest. They then take the rank of the source. */
+  async #copyOf(module: string, source: Omit<LastStart, 'format' | 'revision'>): Promise<ChosenCode | undefined> {
+    const { versions } = this.#parts
+    const { url, host, digest, release } = source
+    const files = versions.copyOf(module, source) ?? (host === versions.host ? versions.filesAt(url) : undefined)
+    if (files === undefined) return undefined
+    const { live } = await this.#ranked(module, files, release)
+    return {
+      files,
+      live: { ...live, rank: live.rank || (await versions.order.rankOf(module, versionOf(digest, release))) },
+    }
   }
 
   async #ranked(module: string, files: Files, release?: string): Promise<ChosenCode> {
