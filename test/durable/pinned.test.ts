@@ -113,7 +113,7 @@ export const order = pinned(async () => {
 /** Starts runs and leaves them waiting, or finishes them. */
 const main = `import { join } from 'cardumen'
 const [action, ...keys] = process.argv.slice(2)
-await using system = await join({ release: process.env.RELEASE })
+await using system = await join({ release: process.env.RELEASE || undefined })
 const flows = system.import(new URL('./flows.js', import.meta.url))
 for (const key of keys) {
   const options = key === 'queued' ? { key, queue: '/queues/shop' } : { key }
@@ -125,7 +125,7 @@ for (const key of keys) {
 
 /** Replaces the folder of the release before, and runs its program. */
 async function deploy(box: Sandbox, release: string, files: Record<string, string>, words: string): Promise<string> {
-  const folder = joinPath(box.folder, 'releases', release)
+  const folder = joinPath(box.folder, 'releases', release || 'unnamed')
   rmSync(dirname(folder), { recursive: true, force: true })
   mkdirSync(joinPath(folder, 'node_modules'), { recursive: true })
   symlinkSync(checkout, joinPath(folder, 'node_modules/cardumen'), 'junction')
@@ -159,6 +159,18 @@ describe('a pinned function of a module', slow, () => {
       4,
     )
     assert.equal(await deploy(box, '3', {}, 'finish last queued'), 'old,s3\nold,s3')
+  })
+
+  it('is released by the hash that work releases shows, and work check finds a module that cannot be kept', async () => {
+    await using box = new Sandbox()
+    await deploy(box, '', filesOf('old'), 'start first')
+    const workingFolder = joinPath(box.folder, 'releases', 'unnamed')
+    writeFileSync(joinPath(workingFolder, 'rates.js'), 'export const rate = (name) => import(name)')
+    const { code, stdout } = await box.run(['work', 'check'], { workingFolder })
+    assert.equal(code, 1)
+    assert.match(stdout, /stops: 1 module: \.\/flows\.js\n.*computed name: import\(name\)\. Move/)
+    const [, hash] = /flows\.js +(\S+) +bundle/.exec((await box.run(['work', 'releases'])).stdout) ?? []
+    assert.equal((await box.run(['work', 'runs', `--pinned-to=${hash}`, '--unpin'])).stdout, 'first: unpinned\n')
   })
 
   it('stops before its first body if the module cannot be kept', async () => {

@@ -1,6 +1,6 @@
 /** Two releases of a work serve at the same time, each in a member of its own. */
 import assert from 'node:assert/strict'
-import { writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join as joinPath } from 'node:path'
 import { it } from 'node:test'
 import { pathToFileURL } from 'node:url'
@@ -75,7 +75,7 @@ it(
     assert.equal(await finish(order), 'a')
     const result = finish(refund)
     await until(
-      async () => /Only older code than version b.*refund/.test((await refund.describe()).problem ?? ''),
+      async () => /Only older code than release b.*refund/.test((await refund.describe()).problem ?? ''),
       'its problem',
     )
     await deployment.serve('c', ['refund'])
@@ -103,4 +103,77 @@ export const who = () => workerData.owner.name`,
   const program = await deployment.member()
   const run = await program.import<{ who(): string }>(pathToFileURL(file)).who.start()
   assert.equal(await run.result(), program.name)
+})
+
+it('a run that a syntax error has stopped continues when the module is mended', slow, async () => {
+  await using deployment = new Deployment()
+  const file = joinPath(deployment.home, 'saved.mjs')
+  writeFileSync(file, 'export const who = ')
+  const before = await deployment.member()
+  const run = await before.import<{ who(): string }>(pathToFileURL(file)).who.start()
+  await assert.rejects(run.result(), { code: 'run-stopped' })
+  await before.close()
+  writeFileSync(file, "export const who = () => 'mended'")
+  const after = await deployment.member()
+  after.import(pathToFileURL(file))
+  await until(async () => (await after.runs.get(run.key).describe()).state === 'done', 'the run to continue')
+})
+
+it('a daemon returns to the files of the older program when the newer has ended', slow, async () => {
+  await using deployment = new Deployment()
+  const daemon = await deployment.member()
+  await daemon.offerRun({ threads: 1 })
+  const deploy = async (release: string): Promise<System> => {
+    const folder = joinPath(deployment.home, release)
+    mkdirSync(folder)
+    writeFileSync(joinPath(folder, 'package.json'), '{ "name": "shop" }')
+    writeFileSync(joinPath(folder, 'flows.mjs'), `export const who = () => '${release}'`)
+    const program = await deployment.member(release)
+    const run = await program.import<{ who(): string }>(pathToFileURL(joinPath(folder, 'flows.mjs'))).who.start()
+    assert.equal(await run.result(), release)
+    return program
+  }
+  const { member, runners } = daemon.internals
+  const untilDaemonHas = (wanted: string): Promise<unknown> =>
+    until(async () => {
+      const versions = await versionsInUse(member.engine, runners, () => undefined)
+      return versions.some(({ release, members }) => release === wanted && members.includes(daemon.name))
+    }, `the daemon to have release ${wanted}`)
+  await deploy('1')
+  const newer = await deploy('2')
+  await untilDaemonHas('2')
+  await newer.close()
+  await untilDaemonHas('1')
+})
+
+it('a schedule says so if a rollback has removed its function', slow, async () => {
+  await using deployment = new Deployment()
+  const old = await deployment.serve('1', ['order'])
+  const fresh = await deployment.serve('2', ['refund'])
+  await fresh.schedule('/schedules/refunds', '* * * * * *', fresh.open(shop).refund)
+  await fresh.close()
+  const schedule = old.schedules.get('/schedules/refunds')
+  await until(
+    async () => /last run .* Only older code than release 2 .*refund/.test((await schedule.describe()).problem ?? ''),
+    'its problem',
+  )
+})
+
+it('files that no program has announced yet do not count as a rollback', slow, async () => {
+  await using deployment = new Deployment()
+  const file = joinPath(deployment.home, 'edited.mjs')
+  writeFileSync(file, 'export const who = () => 1')
+  const daemon = await deployment.member()
+  const program = await deployment.member()
+  await daemon.offerRun({ threads: 1 })
+  const queue = program.queue('/queues/edits')
+  await queue.pause()
+  const { key } = await program
+    .import<{ who(): number }>(pathToFileURL(file))
+    .who.with({ queue: '/queues/edits' })
+    .start()
+  await program.close()
+  writeFileSync(file, 'export const other = () => 1')
+  await daemon.queue('/queues/edits').resume()
+  await assert.rejects(daemon.runs.get(key).result({ timeoutMs: 20_000 }), { code: 'run-stopped' })
 })

@@ -27,6 +27,7 @@ export interface Exported {
   readonly works: readonly string[]
   readonly services: readonly string[]
   readonly hasFunctions: boolean
+  readonly hasPinned: boolean
 }
 
 export interface Answer {

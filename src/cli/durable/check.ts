@@ -67,7 +67,7 @@ class Report {
 
   async add({ kind, key, code, outcome }: Checked): Promise<void> {
     if (outcome === 'skipped' || outcome === 'pinned') this.#counts[outcome]++
-    else this.#counts[`${kind}s`]++
+    else if (kind !== 'module') this.#counts[`${kind}s`]++
     if (outcome === 'skipped') {
       const owner = kind === 'object' ? `objects of ${code}` : `${kind}s of ${code.split(' ')[0]}`
       this.#skipped.set(owner, (this.#skipped.get(owner) ?? 0) + 1)

@@ -8,15 +8,21 @@ import { pagesOf } from '../../kernel/engine-rows.ts'
 import type { Project } from '../../platform/project.ts'
 import { workNameOf } from '../../platform/work-targets.ts'
 import { readableObjects } from '../../services/durable/objects/inspect.ts'
-import { liveRuns, ModuleFinder, type SavedRun, savedRunOf } from '../../services/durable/runs/inspect.ts'
+import {
+  liveRuns,
+  ModuleFinder,
+  type SavedRun,
+  savedRunOf,
+  unpinnableProblemOf,
+} from '../../services/durable/runs/inspect.ts'
 import { type ScheduleRow, scheduleTable } from '../../services/durable/schedules/inspect.ts'
 import type { System } from '../../services/system.ts'
 import type { Misfit } from '../../testing/dry-run.ts'
 import type { CheckProcess, Question } from './check-process.ts'
 
 export interface Checked {
-  readonly kind: 'run' | 'schedule' | 'object'
-  /** The key of a run, or a path. */
+  readonly kind: 'run' | 'schedule' | 'object' | 'module'
+  /** The key of a run, a path, or the identifier of a module. */
   readonly key: string
   /** The module or the work and the function, or the service. */
   readonly code: string
@@ -37,6 +43,8 @@ export class Checker {
   readonly #fileUrls: string[] = []
   /** By the identifier of a module or a work: its name in the process, or why it does not load. */
   readonly #codes = new Map<string, string | Misfit | undefined>()
+  /** The URLs of the loaded modules that export pinned functions, by their identifiers. */
+  readonly #withPins = new Map<string, string>()
   readonly #services = new Set<string>()
   readonly #losses = new Map<string, { readonly count: number; readonly misfit: Misfit }>()
   /** What is known of functions for which only their existence counts. */
@@ -60,7 +68,9 @@ export class Checker {
     if (!exported.hasFunctions && exported.works.length + exported.services.length === 0)
       throw usageError(`${file} exports no function, no work with functions and no service of objects.`)
     this.#fileUrls.push(url)
-    this.#codes.set(await this.#finder.idOf(url), url)
+    const module = await this.#finder.idOf(url)
+    this.#codes.set(module, url)
+    if (exported.hasPinned) this.#withPins.set(module, url)
     for (const work of exported.works) this.#codes.set(work, work)
     for (const service of exported.services) this.#services.add(service)
   }
@@ -76,6 +86,8 @@ export class Checker {
       const { key, row } = run
       const { functionName } = row.continuation ?? row
       const read = (): Promise<SavedRun | undefined> => savedRunOf(engine, contents, run)
+      // The next runs of a pinned function need a bundle of the new code.
+      if (row.pin !== undefined) await this.#codeOf(row.module)
       const outcome = row.pin === undefined ? await this.#checkCall(row.module, functionName, read) : 'pinned'
       yield { kind: 'run', key, code: `${row.module} ${functionName}`, outcome }
     }
@@ -99,6 +111,12 @@ export class Checker {
       })
       const outcome = this.#services.has(row.service) ? await this.#ask(row.service, question) : 'skipped'
       yield { kind: 'object', key: row.path, code: row.service, outcome }
+    }
+    for (const [module, url] of this.#withPins) {
+      const packed = await this.#parts.bundles.packPinned(url)
+      if (!('obstacle' in packed)) continue
+      const problem = unpinnableProblemOf(module, packed.obstacle)
+      yield { kind: 'module', key: module, code: '', outcome: { verdict: 'stops', problem } }
     }
   }
 
@@ -132,7 +150,9 @@ export class Checker {
         verdict: 'stops',
         problem: `This project has no module ${module}. If it was renamed, see "cardumen work move".`,
       }
-    return (await this.#process.ask({ kind: 'load', url })).misfit ?? url
+    const { exported, misfit } = await this.#process.ask({ kind: 'load', url })
+    if (exported?.hasPinned === true) this.#withPins.set(module, url)
+    return misfit ?? url
   }
 
   async #ask(subject: string, prepare: () => Question | Promise<Question | undefined>): Promise<Outcome> {

@@ -40,7 +40,10 @@ function neededText({ needed, neededBy }: VersionInUse): string {
 
 const columns: readonly Column<VersionInUse>[] = [
   { title: 'MODULE', isWhole: true, cell: ({ module }) => module },
-  { title: 'RELEASE', cell: ({ release, version }) => release ?? version.slice(0, digestCharactersShown) },
+  {
+    title: 'RELEASE',
+    cell: ({ release, version }) => release ?? (version.slice(0, digestCharactersShown) || 'unknown'),
+  },
   { title: 'STATE', cell: stateOf },
   { title: 'APPEARED', cell: ({ appearedAtMs }) => (appearedAtMs === undefined ? '' : timeText(appearedAtMs)) },
   { title: 'MEMBERS', cell: ({ members }) => String(members.length) },

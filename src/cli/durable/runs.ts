@@ -191,10 +191,16 @@ async function* pagesOf(
   if (hasMore) note(`There are more: raise --limit, or continue with --after ${shellWord(last)}`)
 }
 
+/** That of a commit or a work, or that of a module. */
+const hashPattern = /^(?:[0-9a-f]{16,}|[\w-]{27})$/
+
 /** `work releases` shows the first 8 characters of a hash. */
 function isPinnedTo({ pinnedTo, state }: RunSummary, wanted = pinnedTo): boolean {
   if (pinnedTo === undefined || state === 'done') return false
-  return pinnedTo === wanted || (/^[0-9a-f]{8,}$/.test(wanted ?? '') && pinnedTo.startsWith(wanted ?? ''))
+  return (
+    pinnedTo === wanted ||
+    (hashPattern.test(pinnedTo) && wanted !== undefined && wanted.length >= 8 && pinnedTo.startsWith(wanted))
+  )
 }
 
 async function list(runs: Pick<Runs, 'list'>, options: Options): Promise<void> {
@@ -271,21 +277,26 @@ function adviceFor({ state, stuckChild, functionName, pinnedTo }: RunSummary, ke
   if (stuckChild !== undefined) return '\nA run that waits for another continues by itself when that one does.'
   if (functionName === '') return '\nTo see and remove rows that cannot be read: cardumen work damaged'
   const command = `cardumen work runs ${key}`
-  if (pinnedTo !== undefined) return `\nTo continue a pinned run on the newest code: ${command} --unpin`
   const lines =
-    state === 'stopped'
+    pinnedTo !== undefined
       ? [
-          'To continue a stopped run:',
-          `restore its function and steps, then: ${command} --retry`,
-          `or drop the missing steps: ${command} --retry --skip-unasked`,
-          `or give it up: ${command} --cancel`,
-        ]
-      : [
-          'If no member can take the run:',
-          'start a member that has its code: cardumen up',
-          `or move it to the code on this host: ${command} --retry`,
+          'A pinned run needs its release, also to clean up after a cancellation or its deadline. Without it:',
+          `continue on the newest code: ${command} --unpin`,
           `or give it up: ${command} --cancel --force`,
         ]
+      : state === 'stopped'
+        ? [
+            'To continue a stopped run:',
+            `deploy code that it fits; after any other cause: ${command} --retry`,
+            `or drop the missing steps: ${command} --retry --skip-unasked`,
+            `or give it up: ${command} --cancel`,
+          ]
+        : [
+            'If no member can take the run:',
+            'deploy code that it fits, or start a member that has it: cardumen up',
+            `or move it to the code on this host: ${command} --retry`,
+            `or give it up: ${command} --cancel --force`,
+          ]
   return `\n${lines.join('\n  ')}`
 }
 

@@ -44,6 +44,8 @@ export { removeDamagedRow, type UnreadableRow, unreadableRows } from './damaged-
 export { type VersionInUse, versionsInUse } from './release-listing.ts'
 export { forgetMove, knownModules, moveRuns, readMoves, recordMove, runsOfModule } from './module-moves.ts'
 export { holdupBy } from './stuck-children.ts'
+export { unpinnableProblemOf } from './pins.ts'
+export { isPinned } from '../replay/pinned.ts'
 
 const runsPerPage = 128
 const purgeAttempts = 3

@@ -42,6 +42,8 @@ export class OwnCode {
   readonly #failures = new Map<string, { readonly version: string; readonly count: number; readonly untilMs: number }>()
   /** By module, the version that this member has last announced by itself. */
   readonly #announced = new Map<string, string>()
+  /** The imported modules of which another live program has a newer version. */
+  readonly #superseded = new Set<string>()
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -65,6 +67,7 @@ export class OwnCode {
     const imported = importedUrl === undefined ? undefined : await this.#announce(module, versions.filesAt(importedUrl))
     const chosen = imported ?? (role === 'offers' ? await this.#chooseFor(module) : undefined)
     if (chosen === undefined) return undefined
+    if (chosen === imported) await this.#announceAfterRollback(module, chosen)
     const failure = this.#failures.get(module)
     const failingMs = failure?.version === chosen.live.version ? failure.untilMs - member.clock.now() : 0
     if (failingMs > 0) this.#parts.reviewAfter(failingMs)
@@ -96,6 +99,19 @@ export class OwnCode {
     if (this.#announced.get(module) !== version) await versions.announce(module, files.url)
     this.#announced.set(module, version)
     return await this.#ranked(module, files, versions.release)
+  }
+
+  /** Without this, members that offer threads would keep the files of the last start, which are those that were rolled back. */
+  async #announceAfterRollback(module: string, { files, live }: ChosenCode): Promise<void> {
+    const { member, versions, runners } = this.#parts
+    const programs = runners
+      .candidatesOf(module)
+      .filter((each) => each.imported && each.runner.address !== member.address)
+    if (programs.some(({ rank }) => rank > live.rank)) this.#superseded.add(module)
+    else if (this.#superseded.has(module)) {
+      await versions.announce(module, files.url)
+      this.#superseded.delete(module)
+    }
   }
 
   async #chooseFor(module: string): Promise<ChosenCode | undefined> {

@@ -36,7 +36,7 @@ import type { EarlyExecution } from './early-execution.ts'
 import { unreadOf } from './messages.ts'
 import type { PinnedBundles } from './pinned-bundles.ts'
 import { pinProblemOf, unpinnableProblemOf } from './pins.ts'
-import type { ReleaseOrder } from './release-order.ts'
+import { type ReleaseOrder, versionText } from './release-order.ts'
 import { misfitOf, type Route } from './routing.ts'
 import { type EndedState, hasEnded, isUntouched, type RunRow, type StoredRun, type StoredState } from './rows.ts'
 import { type Parting, type RecordContext, RunRecord } from './run-record.ts'
@@ -515,8 +515,21 @@ export class OwnedRun {
     if (code.kind !== 'bundle') await this.#context.onLoadFailed(row.module, code)
     const takers = code.kind === 'bundle' ? [] : (await this.#routeOf(row)).takers
     const { address } = this.#context.member
-    if (takers.some(({ isFailing, runner }) => isFailing !== true && runner.address !== address)) await this.#handBack()
-    else await this.#setAside([], afterLoadFailure(row, failure, this.#cancelReason !== undefined, this.#nowMs))
+    if (takers.some(({ isFailing, runner }) => isFailing !== true && runner.address !== address))
+      return await this.#handBack()
+    const { state, loadFailures } = afterLoadFailure(row, failure, this.#cancelReason !== undefined, this.#nowMs)
+    if (state.kind !== 'stopped') return await this.#setAside([], { state, loadFailures })
+    // As a misfit, the run continues by itself when the module has been mended.
+    const misfits = this.#misfitsWith(code.version)
+    await this.#setAside([], { state: { ...state, isMisfit: true }, loadFailures, misfits })
+  }
+
+  /** The live code that the run does not fit, including this member's. */
+  #misfitsWith(version: string): readonly string[] {
+    const { member, runners } = this.#context
+    const { module, misfits = [] } = this.#record.row
+    const alive = runners.candidatesOf(module).map((each) => misfitOf(module, each.version, each.runner.address))
+    return [...new Set([...misfits.filter((each) => alive.includes(each)), misfitOf(module, version, member.address)])]
   }
 
   /** Passes the run on to other live code. Without any, it waits if this is a rollback, and is stopped otherwise. */
@@ -525,19 +538,18 @@ export class OwnedRun {
     const record = this.#record
     if (entries.length > 0) await record.write(entries)
     const { module, deadlineAtMs } = record.row
-    const alive = new Set(
-      runners.candidatesOf(module).map((each) => misfitOf(module, each.version, each.runner.address)),
-    )
-    const earlier = record.row.misfits?.filter((each) => alive.has(each)) ?? []
-    const misfits = [...new Set([...earlier, misfitOf(module, version, member.address)])]
+    const misfits = this.#misfitsWith(version)
     if ((await this.#routeOf({ ...record.row, misfits })).mayFit)
       return void (await record.write([], { misfits, state: { kind: 'ready', sinceMs: this.#nowMs } }))
-    const newest = (await retryInBackground(member.clock, closed, () => order.of(module))).at(-1)?.version ?? version
+    const known = await retryInBackground(member.clock, closed, () => order.of(module))
+    // Files that have just been saved have no place in the order yet, and are not older than any.
+    const newest = known.some((each) => each.version === version) ? known.at(-1) : undefined
     const isRollback =
       record.row.pin === undefined &&
-      newest !== version &&
-      runners.candidatesOf(module).every((each) => each.version !== newest)
-    const cause = isRollback ? `Only older code than version ${newest} is alive. ` : ''
+      newest !== undefined &&
+      newest.version !== version &&
+      runners.candidatesOf(module).every((each) => each.version !== newest.version)
+    const cause = isRollback ? `Only older code than ${versionText(newest)} is alive. ` : ''
     const trouble = `${cause}It continues when code is deployed that it fits. ${message}`
     const state: StoredState =
       (isRollback || isWaiting) && this.#cancelReason === undefined

@@ -7,23 +7,23 @@ import { sleep } from '../../../kernel/sleep.ts'
 import { workNameOf } from '../../../platform/work-targets.ts'
 import type { WriteGuard } from '../../../store/request.ts'
 import { updateOf } from './changes.ts'
+import { versionText } from './release-order.ts'
 import { existingRun, type Pin, pinOf } from './rows.ts'
 
 const runningPollMs = 50
 
 /** Why a pinned run waits. */
-export function pinProblemOf(module: string, { version, release }: Pin): string {
-  const pin = `It is pinned to ${release === undefined ? `version ${version}` : `release ${release}`}`
+export function pinProblemOf(module: string, pin: Pin): string {
   const work = workNameOf(module)
   const cause =
     work === undefined
       ? `and no live member has that version of ${module} or may execute its bundle. It continues when one does, such as "cardumen up"`
       : `and no live member serves that version of the work ${work}. It continues when one does`
-  return `${pin}, ${cause}, or when you unpin it.`
+  return `It is pinned to ${versionText(pin)}, ${cause}, or when you unpin it.`
 }
 
 export function unpinnableProblemOf(module: string, obstacle: string): string {
-  return `The function is pinned, but ${module} cannot be kept as a bundle: ${obstacle} Move the function to a module without that import, or remove "pinned".`
+  return `The function is pinned, but ${module} cannot be kept as a bundle: ${obstacle.replace(/\.?$/, '.')} Move the function to a module without that import, or remove "pinned".`
 }
 
 /** False if the run has no pin. Rewriting its row would cut off a running step, so this waits until it has no owner. */

@@ -96,3 +96,14 @@ function numbersOf(release = ''): number[] | undefined {
 export function versionOf(digest: string, release: string | undefined): string {
   return release === undefined ? digest : digest === '' ? release : `${release}+${digest}`
 }
+
+/** How a message names a version. */
+export function versionText({
+  version,
+  release,
+}: {
+  readonly version: string
+  readonly release?: string | undefined
+}): string {
+  return release === undefined ? `version ${version}` : `release ${release}`
+}

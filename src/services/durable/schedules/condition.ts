@@ -2,7 +2,7 @@
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { readQueue, readyRunsOf, type StoredQueue } from '../queues/inspect.ts'
-import { unfinishedRun } from '../runs/client.ts'
+import { readRun, unfinishedRun, unlessUnreadable } from '../runs/client.ts'
 import { storedProblemOf } from '../runs/inspect.ts'
 import { readBacklog, unfinishedAt } from './backlog.ts'
 import { ambiguityIn, instantText } from './calendar.ts'
@@ -65,7 +65,10 @@ async function readCondition({ engine, clock }: Member, id: string, row: Schedul
     )
   if (queue?.isPaused === true) problems.set('paused', `Its runs wait, because the queue ${queue.path} is paused.`)
   const obstacle = current && storedProblemOf(current.row)
+  const last = lastRun === undefined ? undefined : await readRun(engine, lastRun).catch(unlessUnreadable)
   if (obstacle !== undefined) problems.set('run', `Its run ${current?.key} cannot continue: ${obstacle}`)
+  else if (last !== undefined && 'isMisfit' in last.row.state)
+    problems.set('run', `Its last run ${last.key} cannot continue: ${storedProblemOf(last.row)}`)
   if (backlog > unreportedRunsMax) {
     const cause = current === undefined ? `in the queue ${queue?.path ?? 'of its function'}` : `for ${current.key}`
     const advice =
