@@ -118,7 +118,8 @@ it('shows stuck runs, and each command that it suggests works', slow, async () =
   writeShop(box)
   await workRuns(box, '--stuck --retry')
   assert.equal(await restored.result(), 'sent')
-  assert.equal(new Set((await restored.describe()).versions).size, 2)
+  // The version that stopped it has recorded nothing.
+  assert.equal(new Set((await restored.describe()).versions).size, 1)
 })
 
 async function warning(pattern: RegExp): Promise<void> {
