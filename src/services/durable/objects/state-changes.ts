@@ -16,6 +16,9 @@ export interface Changes {
 
 type Fields = Record<string, unknown>
 
+/** A search for an item that the schema has converted goes through the whole list in vain. */
+const missesMax = 16
+
 export function changesBetween(before: unknown, after: unknown): Changes {
   const changes: Changes = { removed: [], added: [], replaced: [] }
   const compare = (left: unknown, right: unknown, path: Path): void => {
@@ -34,6 +37,42 @@ export function changesBetween(before: unknown, after: unknown): Changes {
   }
   compare(before, after, [])
   return changes
+}
+
+/** A schema may sort or filter an array. This does the same to the arrays of its input, in place, so that positions match. */
+export function alignItems(input: unknown, output: unknown): void {
+  if (Array.isArray(input) && Array.isArray(output) && output.some(hasFields) && !agrees(input, output)) {
+    const sources = sourcesOf(output, input)
+    if (sources !== undefined) Object.assign(input, sources, { length: sources.length })
+  }
+  for (const [key, child] of hasFields(output) ? Object.entries(output) : (itemsOf(output) ?? []))
+    if (typeof child === 'object') alignItems(childOf(input, key), child)
+}
+
+/** For each item, the candidate that it was made from. Items that were converted get the remaining ones in order. */
+function sourcesOf(items: readonly unknown[], candidates: readonly unknown[]): unknown[] | undefined {
+  const isSameLength = items.length === candidates.length
+  const stays = items.map((item, index) => isSameLength && agrees(candidates[index], item))
+  const left = candidates.filter((_, index) => stays[index] !== true)
+  const sources = items.map((item, index) => (stays[index] === true ? candidates[index] : item))
+  const missed: number[] = []
+  for (const [index, item] of items.entries()) {
+    if (stays[index] === true) continue
+    const found = left.findIndex((candidate) => agrees(candidate, item))
+    if (found !== -1) sources[index] = left.splice(found, 1)[0]
+    else if (missed.push(index) > missesMax) return undefined
+  }
+  if (isSameLength) for (const index of missed) sources[index] = left.shift()
+  return sources
+}
+
+/** Whether the fields that both have are equal. */
+function agrees(left: unknown, right: unknown): boolean {
+  if (hasFields(left) && hasFields(right))
+    return Object.keys(right).every((name) => left[name] === undefined || agrees(left[name], right[name]))
+  if (Array.isArray(left) && Array.isArray(right))
+    return left.length === right.length && right.every((item, index) => agrees(left[index], item))
+  return Object(left) === left ? changesBetween(left, right).replaced.length === 0 : Object.is(left, right)
 }
 
 /**

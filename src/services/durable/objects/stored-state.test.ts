@@ -68,6 +68,17 @@ describe('a field that the schema does not know', () => {
     assert.deepEqual(rotated, { items: [{ id: 2 }, noted(3), { id: 4 }] })
   })
 
+  it('stays with its item when the schema sorts or shortens the list', async () => {
+    const sorted = z.array(item).transform((items) => items.toSorted((left, right) => left.id - right.id))
+    const moved = await changed(sorted, [noted(2), noted(1)], ({ state }) => Object.assign(state[0] ?? {}, { id: 3 }))
+    assert.deepEqual(moved, [noted(2), { id: 3, note: 'n1' }])
+    const latest = z.object({ items: z.array(item).transform((items) => items.slice(-2)) })
+    const pushed = await changed(latest, stored, ({ state }) => state.items.push({ id: 4 }))
+    assert.deepEqual(pushed, { items: [noted(3), { id: 4 }] })
+    const rounded = z.array(z.object({ id: z.number().transform(Math.floor) }))
+    assert.deepEqual(await changed(rounded, [noted(1.5), noted(1)], () => 0), [{ id: 1, note: 'n1.5' }, noted(1)])
+  })
+
   it('outlasts a new root, while an optional field of the same name can be deleted', async () => {
     assert.deepEqual(await changed(item, noted(1), (context) => (context.state = { id: 2 })), { id: 2, note: 'n1' })
     const schema = z.object({ note: z.string().optional(), one: item })
@@ -114,6 +125,14 @@ describe('the examination of a stored state', () => {
     ],
     ['accepts a schema that moves a field', serviceOf(z.preprocess(moved, credit)), old, /^kept ;/],
     ['accepts a schema that converts a value', serviceOf(z.object({ balance: z.coerce.string() })), old, /^kept ;/],
+    [
+      'keeps a nested field that has the name of a moved one',
+      serviceOf(z.preprocess(moved, credit.extend({ one: item }))),
+      rowOf({ one: { id: 1, balance: 2 }, balance: 500 }, { unknownNames: ['balance'] }),
+      /^kept state\.one\.balance;/,
+    ],
+    ['accepts a conversion to true', serviceOf(z.object({ balance: z.coerce.boolean() })), old, /^kept ;/],
+    ['refuses a fallback to true', serviceOf(z.object({ balance: z.boolean().catch(true) })), old, /a fallback/],
     [
       'reports what a migration leaves behind',
       serviceOf(credit.extend({ limit: count }), [

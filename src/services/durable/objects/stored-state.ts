@@ -6,13 +6,14 @@
  * fields pays for none of this in its changes.
  */
 import { equalBytes } from '../../../base/bytes.ts'
-import { CardumenError, type Executed, isCardumenError, restated } from '../../../base/cardumen-error.ts'
+import { CardumenError, type Executed, isCardumenError } from '../../../base/cardumen-error.ts'
 import { refused } from '../../../base/schema-check.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import type { ObjectService } from '../../../kernel/service.ts'
 import type { Contents } from '../../contents/client.ts'
 import type { ObjectRow } from './rows.ts'
 import {
+  alignItems,
   changesBetween,
   nameOf,
   overwrittenFields,
@@ -117,6 +118,7 @@ export async function encodeKeeping(
   const split = async (bytes: Uint8Array): Promise<{ whole: unknown; known: unknown; unknown: Path[] }> => {
     const whole = copyOfState(bytes)
     const known = copyOfState(await encodeState(service, copyOfState(bytes), subject, 'yes'))
+    alignItems(whole, known)
     const unknown = changesBetween(whole, known).removed.filter((path) => change.unknownNames.includes(nameOf(path)))
     return { whole, known, unknown }
   }
@@ -154,26 +156,31 @@ async function withUnknownFields(
   accepted: Uint8Array,
 ): Promise<OpenedState> {
   const [whole, known] = [copyOfState(given), copyOfState(accepted)]
-  const { removed, added, replaced } = changesBetween(whole, known)
   const check = async (value: unknown): Promise<Uint8Array> => await encodeState(service, value, subject, 'no')
-  const probe = async (path: Path): Promise<Uint8Array | undefined> => {
-    const value = withValueAt(copyOfState(given), path, probeValue)
-    return valueAt(value, path) === probeValue ? await check(value).catch(() => undefined) : undefined
+  const probe = async (state: Uint8Array, path: Path, other: unknown): Promise<Uint8Array | undefined> => {
+    const value = withValueAt(copyOfState(state), path, other)
+    return Object.is(valueAt(value, path), other) ? await check(value).catch(() => undefined) : undefined
   }
-  for (const path of samplesOf(replaced)) {
-    const probed = await probe(path)
-    if (probed !== undefined && textOf(valueAt(copyOfState(probed), path)) === textOf(valueAt(known, path)))
+  const ignores = async (path: Path, other: unknown): Promise<boolean> => {
+    const probed = await probe(given, path, other)
+    return probed !== undefined && textOf(valueAt(copyOfState(probed), path)) === textOf(valueAt(known, path))
+  }
+  // A conversion to a boolean makes the same of all truthy values, so it takes a falsy one to tell it from a fallback.
+  for (const path of samplesOf(changesBetween(whole, known).replaced))
+    if ((await ignores(path, probeValue)) && (valueAt(known, path) !== true || (await ignores(path, Number.NaN))))
       throw refusalOf(subject, 'no', `the schema would replace the stored ${listOf([path])} with a fallback`)
-  }
+  alignItems(whole, known)
+  const aligned = encodeBounded(whole, `The state of ${subject}`, 'no')
+  const { removed, added } = changesBetween(whole, known)
   const converted = new Set<string>()
   for (const path of samplesOf(removed)) {
-    const probed = await probe(path)
+    const probed = await probe(aligned, path, probeValue)
     // Defaults such as the time or a random number differ with each check.
     const isRead =
-      probed === undefined || (!equalBytes(probed, accepted) && equalBytes(await check(copyOfState(given)), accepted))
-    if (isRead) converted.add(nameOf(path))
+      probed === undefined || (!equalBytes(probed, accepted) && equalBytes(await check(copyOfState(aligned)), accepted))
+    if (isRead) converted.add(kindOf(path))
   }
-  const kept = removed.filter((path) => !converted.has(nameOf(path)))
+  const kept = removed.filter((path) => !converted.has(kindOf(path)))
   copyFields(whole, known, kept)
   return { state: encodeBounded(known, `The state of ${subject}`, 'no'), kept, defaulted: added }
 }
@@ -204,9 +211,14 @@ function copyFields(from: unknown, to: unknown, fields: readonly Path[]): void {
   for (const path of fields) withValueAt(to, path, valueAt(from, path))
 }
 
-/** One path for each name. */
+/** The same for one field of all the items of a list or a record. */
+function kindOf(path: Path): string {
+  return `${path.length} ${nameOf(path)}`
+}
+
+/** One path of each kind. */
 function samplesOf(paths: readonly Path[]): Path[] {
-  return [...new Map(paths.map((path) => [nameOf(path), path])).values()].slice(0, probesMax)
+  return [...new Map(paths.map((path) => [kindOf(path), path])).values()].slice(0, probesMax)
 }
 
 function listOf(paths: readonly Path[]): string {
