@@ -1,5 +1,6 @@
 /** Kept services on one machine, with real daemons and processes. */
 import assert from 'node:assert/strict'
+import { rmSync } from 'node:fs'
 import { text } from 'node:stream/consumers'
 import { after, afterEach, before, describe, test } from 'node:test'
 import { isCardumenError, join, type KeepOptions, type ServiceDescription, type System } from '../../src/cardumen.ts'
@@ -328,6 +329,8 @@ describe('kept services', () => {
     assert.equal(await labelAt('/s/env'), 'secret,more,,second')
     await system.services.rollback('/s/env')
     assert.equal(await labelAt('/s/env'), 'secret,given,file,first')
+    rmSync(write('setup.js', ''))
+    assert.match(await refusal('upgrade', '/s/env', file), /no file .*setup\.js.*keeps --import/s)
   })
 
   test('a wait for a service that keeps failing ends, while its restarts go on', slow, async () => {

@@ -1,6 +1,6 @@
 /** Declares and steers kept services. Changes go to the engine alone, so no other member has to be alive. */
 import { equalBytes, toHex } from '../../../base/bytes.ts'
-import { CardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { checkOptionNames } from '../../../base/options.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
@@ -37,7 +37,7 @@ import {
   type Version,
   View,
 } from './rows.ts'
-import { checkPath, checkSettings, importsOf, launchOf, placementOf } from './settings.ts'
+import { checkPath, checkSettings, keptImports, launchOf, placementOf } from './settings.ts'
 import { SupervisorService } from './supervisor.ts'
 
 export { circleThrough, dependencyCircle } from './descriptions.ts'
@@ -172,13 +172,11 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
       const { id } = resource
       const holder = `${holderPrefix}${id}/${life}`
       const before = operation === 'upgrade' ? (await View.read(member.engine)).services.get(id) : undefined
-      const imports = importsOf(options, (before?.next ?? before?.current)?.launch)
+      const inherited = before && options.import === undefined ? keptImports(before.next ?? before.current, module) : []
+      const imports = [options.import ?? inherited].flat()
       const preloads = imports.map((each) => urlOf(each, 'A module in "import"'))
-      const code: Code = {
-        module,
-        holder,
-        bundle: await this.#parts.bundles().store({ href: module, preloads }, holder),
-      }
+      const stored = this.#parts.bundles().store({ href: module, preloads }, holder)
+      const code: Code = { module, holder, bundle: await stored.catch((error) => explainImports(error, inherited)) }
       const named: Dependency[] = []
       for (const other of options.after ?? [])
         named.push({
@@ -334,6 +332,12 @@ function urlOf(module: ModuleUrl, what = 'The module'): string {
     typeof module === 'string' ? module : (module as ModuleUrl | undefined as { href?: string })?.href
   if (typeof url === 'string' && /^(file:|\/)/.test(url)) return url
   throw invalidOption(what, url, "the URL or absolute path of a file, such as new URL('./a.ts', import.meta.url)")
+}
+
+function explainImports(error: unknown, inherited: readonly string[]): never {
+  if (inherited.length === 0 || !isCardumenError(error, 'module-differs')) throw error
+  const hint = `The upgrade keeps --import ${inherited.join(' ')}. If such a module has moved, give the option again.`
+  throw restated(error, { hint: `${hint} ${error.hint ?? ''}`.trimEnd() })
 }
 
 function missing(path: string): never {

@@ -5,7 +5,7 @@ import { capabilitiesText, capabilitySet, type CapabilitySet } from '../../namin
 import { checkTarget } from '../../naming/resources/interface.ts'
 import { argumentsMax, checkVariables, environmentMax } from '../interface.ts'
 import type { KeepOptions } from './interface.ts'
-import type { Launch, Placement } from './rows.ts'
+import type { Launch, Placement, Version } from './rows.ts'
 
 export const copiesMax = 64
 export const dependenciesMax = 64
@@ -89,7 +89,7 @@ export function launchOf(options: KeepOptions, own: CapabilitySet, before: Launc
   const variables = Object.entries({ ...env, ...options.env }).filter(
     ([name]) => options.unsetEnv?.includes(name) !== true,
   )
-  const imports = importsOf(options, before)
+  const imports = [options.import ?? []].flat()
   const launch = {
     args: options.args ?? args,
     env: Object.fromEntries(variables),
@@ -103,8 +103,17 @@ export function launchOf(options: KeepOptions, own: CapabilitySet, before: Launc
   return launch
 }
 
-export function importsOf(options: KeepOptions, before: Launch | undefined): readonly string[] {
-  return [options.import ?? before?.imports ?? []].flat()
+/** The imports that an upgrade to `module` keeps. If that is in another release's folder, they are that release's files. */
+export function keptImports(
+  before: Pick<Version, 'module'> & { launch: Pick<Launch, 'imports'> },
+  module: string,
+): string[] {
+  const [from, to] = [before.module.split('/').slice(0, -1), module.split('/').slice(0, -1)]
+  while (from.length > 0 && from.at(-1) === to.at(-1)) for (const folders of [from, to]) folders.pop()
+  const [left, entered] = [[...from, ''].join('/'), [...to, ''].join('/')]
+  const hasMoved = !left.startsWith(entered) && !entered.startsWith(left)
+  const { imports = [] } = before.launch
+  return imports.map((url) => (hasMoved && url.startsWith(left) ? entered + url.slice(left.length) : url))
 }
 
 /** Does not show the texts, which may be secret. */
