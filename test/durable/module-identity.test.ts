@@ -68,6 +68,10 @@ describe('the runs of a module', slow, () => {
     assert.match(await move('flows.js orders.js --dry-run'), /^Would move 1 run and 0 schedules from package:admin/)
     assert.equal(await move(''), 'No module has moved.\n')
     assert.match(await move('flows.js orders.js'), /^Moved 1 run .* to \.\/orders\.js\.\n {2}order: 1 run\n/)
+    assert.match(
+      await move('flows.js work:orders'),
+      /already moved to \.\/orders\.js.*work move \.\/orders\.js work:orders/s,
+    )
     assert.equal(await node(box, 'green/apps/admin', 'main.js ./orders.js b finish'), 'admin green in ./orders.js')
     assert.match(await move('flows.js --forget'), /no longer leads to/)
   })

@@ -12,6 +12,7 @@ import { workModuleOf, workNameOf } from '../../platform/work-targets.ts'
 import {
   forgetMove,
   knownModules,
+  laterNamesOf,
   moveRuns,
   readMoves,
   recordMove,
@@ -46,6 +47,12 @@ export async function move(system: System, source: string, target: string, optio
   const from = await sourceOf(system, source)
   const to = await targetOf(system, target, !dryRun)
   if (from === to) throw usageError(`Both arguments mean ${from}.`)
+  const later = laterNamesOf(await readMoves(engine), from)
+  // Its runs have another name by now, and a new move would leave them there.
+  if (later.length > 0 && !later.includes(to))
+    throw new CardumenError('option-invalid', `${from} has already moved to ${later.at(-1)}.`, {
+      hint: `To correct that, run "cardumen work move ${later.at(-1)} ${target}". If ${from} is now another module, --forget the move first.`,
+    })
   using interruption = new Interruption()
   if (!dryRun) await recordMove(engine, from, to)
   const schedules = await moveSchedules(engine, from, dryRun ? undefined : to)

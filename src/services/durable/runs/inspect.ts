@@ -42,7 +42,15 @@ export { afterFailure, arrivalOf, awaitsAny, type Outcome, type Suspension } fro
 export { stepsOfJournal } from './step-pages.ts'
 export { removeDamagedRow, type UnreadableRow, unreadableRows } from './damaged-rows.ts'
 export { type VersionInUse, versionsInUse } from './release-listing.ts'
-export { forgetMove, knownModules, moveRuns, readMoves, recordMove, runsOfModule } from './module-moves.ts'
+export {
+  forgetMove,
+  knownModules,
+  laterNamesOf,
+  moveRuns,
+  readMoves,
+  recordMove,
+  runsOfModule,
+} from './module-moves.ts'
 export { holdupBy } from './stuck-children.ts'
 export { unpinnableProblemOf } from './pins.ts'
 export { isPinned } from '../replay/pinned.ts'
