@@ -6,6 +6,7 @@ import { usageError } from '../../admin/errors.ts'
 import { importSettings } from '../../admin/text-file.ts'
 import { checkOptionNames } from '../../base/options.ts'
 import { messageOf } from '../../base/thrown.ts'
+import { listOfNames } from '../../node/daemons/member-environment.ts'
 import { projectFolderOf, stateFolderOf, type SystemLocation } from '../../node/state-folder.ts'
 import { resolveImport } from '../../os/node-arguments.ts'
 import type { Config, MemberSettings } from '../../services/compute/keeper/interface.ts'
@@ -47,8 +48,5 @@ async function membersIn(file: string, isGiven: boolean): Promise<MemberSettings
 }
 
 function namesOf(members: MemberSettings, setting: keyof MemberSettings): readonly string[] | undefined {
-  if (members[setting] === undefined) return undefined
-  const names: readonly unknown[] = [members[setting]].flat()
-  if (names.every((name) => typeof name === 'string' && name !== '')) return names as string[]
-  throw usageError(`"members.${setting}" in the configuration file must be a name, or an array of names.`)
+  return members[setting] === undefined ? undefined : listOfNames(`members.${setting}`, members[setting])
 }

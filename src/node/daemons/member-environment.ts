@@ -86,5 +86,9 @@ function checksumOf(value: string): string {
 export function listOfNames(option: string, given: unknown): readonly string[] {
   const list = [given ?? []].flat()
   if (list.every((each) => typeof each === 'string' && each !== '')) return list as string[]
-  throw invalidOption(option, given, 'a name that is not empty, or an array of such names')
+  throw invalidOption(
+    option,
+    list.includes('') ? 'empty' : given,
+    'a name that is not empty, or an array of such names',
+  )
 }
