@@ -191,7 +191,7 @@ it('a bundle runs unconfined on a host that came after its own, unless that refu
   const a = await machines.init()
   const path = a.write(
     'trial.mjs',
-    `import { pinned, step } from '${new URL('../../src/cardumen.ts', import.meta.url).href}'
+    `import { pinned, step } from 'cardumen'
 const anything = { '~standard': { version: 1, vendor: 'shop', validate: (value) => ({ value }) } }
 export const trial = pinned(() => step.receive('go', anything).then(() => [process.env.SECRET, process.permission]))`,
   )
