@@ -17,6 +17,7 @@ import type { Workers } from '../platform/workers.ts'
 import { type BundleEnvironment, Bundles } from './compute/bundles/client.ts'
 import { RunClient } from './compute/client.ts'
 import { Faults } from './compute/faults/client.ts'
+import type { ServiceClient } from './compute/keeper/client.ts'
 import { type OfferOptions, RunServer } from './compute/server.ts'
 import { Contents } from './contents/client.ts'
 import { contentHandlers } from './contents/server.ts'
@@ -60,6 +61,8 @@ export interface SystemEnvironment extends BundleEnvironment {
   readonly Wiring: typeof Wiring
   /** Left out on a host, which loads it at its first use of a file. */
   readonly FileStore?: typeof FileStore
+  /** Left out on a host, which loads it at its first use of a kept service. */
+  readonly ServiceClient?: typeof ServiceClient
   /** Left out on a host, which loads it when it first serves a work. */
   readonly serveWork?: typeof serveWork
   /** Makes `jobSignal` work for the functions of a work. Left out in a simulation. */
@@ -183,7 +186,11 @@ export class Wiring {
       schedule: (id) => this.schedules.onDestroyed(id),
       service: async (id) => (await this.kept.client()).onDestroyed(id),
     })
-    this.kept = new KeptServices({ member, resources: this.resources, bundles: () => this.bundles }, machine.copy)
+    this.kept = new KeptServices(
+      { member, resources: this.resources, bundles: () => this.bundles },
+      machine.copy,
+      machine.ServiceClient,
+    )
     const timed = { member, resources: this.resources, runners, durable: this.runs, Cron: machine.Cron, warn }
     this.schedules = new ScheduleClient(timed)
     const scheduleServer = new ScheduleServer(timed)

@@ -8,6 +8,7 @@
 import { Cron } from 'croner'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { Member, type MemberPlatform } from '../../kernel/member.ts'
+import { ServiceClient } from '../../services/compute/keeper/client.ts'
 import { serveWork } from '../../services/durable/work/server.ts'
 import { FileStore } from '../../services/files/client.ts'
 import { System } from '../../services/system.ts'
@@ -184,6 +185,7 @@ export class MemberLife {
           Cron,
           Groups,
           FileStore,
+          ServiceClient,
           serveWork,
           threadsDefault: threadsOfMember,
           freeMegabytes: () => freeMegabytes,

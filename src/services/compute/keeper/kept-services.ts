@@ -10,10 +10,12 @@ export class KeptServices {
   readonly #parts: KeeperParts
   /** Set in a process that is a copy. */
   readonly #copy: string | undefined
+  readonly #Client: typeof ServiceClient | undefined
   #served: { readonly capability?: Capability | undefined; readonly contracts: readonly Contract[] } = { contracts: [] }
   #lastReport = Promise.resolve()
 
-  constructor(parts: KeeperParts, copy: string | undefined) {
+  constructor(parts: KeeperParts, copy: string | undefined, Client: typeof ServiceClient | undefined) {
+    this.#Client = Client
     this.#parts = parts
     this.#copy = copy
   }
@@ -31,7 +33,7 @@ export class KeptServices {
   }
 
   async client(): Promise<ServiceClient> {
-    return new (await import('./client.ts')).ServiceClient(this.#parts)
+    return new (this.#Client ?? (await import('./client.ts')).ServiceClient)(this.#parts)
   }
 
   /** Undefined if the capability is not that of a kept service. */
