@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { z } from 'zod'
-import { Capability, defineService, defineTopic, type System } from '../../src/cardumen.ts'
+import { Capability, defineService, defineTopic, defineWork, type System } from '../../src/cardumen.ts'
 import { workOperations } from '../../src/console/work/operations.ts'
 import { RunIndex, runsPerStateMax } from '../../src/console/work/run-index.ts'
 import { runKeyOf } from '../../src/services/durable/runs/rows.ts'
@@ -49,10 +49,8 @@ describe('the operations of the view Work', slow, () => {
   after(() => sandbox[Symbol.asyncDispose]())
 
   it('lists stuck, failed and waiting runs before those that are done', async () => {
-    const lost = join(sandbox.folder, 'lost.mjs')
-    writeFileSync(lost, 'export function later() {}')
-    await system.import<{ later(): void }>(lost).later.with({ key: 'order-e', delayMs: 86_400_000 }).start()
-    writeFileSync(lost, 'export function other() {}')
+    const unserved = system.open(defineWork<{ later(): void }>('unserved'))
+    await unserved.later.with({ key: 'order-e', delayMs: 86_400_000 }).start()
     await (await shop().echo.with({ key: 'order-a' }).start(1)).result()
     await shop().awaitAnswer.with({ key: 'order-b' }).start()
     await shop().fail.with({ key: 'order-c' }).start('no stock')
