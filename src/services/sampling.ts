@@ -3,7 +3,7 @@ import type { Signal } from '../base/signal.ts'
 import type { Member } from '../kernel/member.ts'
 import { readServingCopies } from './compute/keeper/inspect.ts'
 import { readQueueLevels } from './durable/queues/inspect.ts'
-import { moduleTable } from './durable/runs/inspect.ts'
+import { moduleTable } from './durable/runs/read/inspect.ts'
 import { sampleInTurn } from './members/metrics/sampler.ts'
 
 /**

@@ -7,7 +7,7 @@ import { attempt, messageOf } from '../base/thrown.ts'
 import { readTextSync } from '../os/text-decoding.ts'
 import type { Entry } from '../platform/journal.ts'
 import { parseToken, tokenSecretBytes, tokenTextOf } from '../services/durable/replay/token-text.ts'
-import type { SavedRun } from '../services/durable/runs/inspect.ts'
+import type { SavedRun } from '../services/durable/runs/read/inspect.ts'
 
 const format = 'cardumen-journal'
 const version = 1

@@ -1,6 +1,6 @@
 /**
  * The owner of a run in a test. It keeps journal and inbox in memory, and does with the replayer's reports what
- * `src/services/durable/runs/owned-run.ts` does with them in the engine.
+ * `src/services/durable/runs/owner/owned-run.ts` does with them in the engine.
  */
 import { randomBytes, randomUUID } from 'node:crypto'
 import { encode } from '../base/codec/codec.ts'
@@ -24,7 +24,7 @@ import {
   type Outcome,
   type SavedRun,
   type Suspension,
-} from '../services/durable/runs/inspect.ts'
+} from '../services/durable/runs/read/inspect.ts'
 import type { System } from '../services/system.ts'
 import type { MisspeltSteps } from './misspelt-steps.ts'
 import { hang, isHanging, type Replacement } from './replacements.ts'

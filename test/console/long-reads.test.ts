@@ -4,7 +4,7 @@ import { it } from 'node:test'
 import { join } from '../../src/cardumen.ts'
 import { scan } from '../../src/console/work/listing.ts'
 import { RunIndex } from '../../src/console/work/run-index.ts'
-import { runPrefix } from '../../src/services/durable/runs/rows.ts'
+import { runPrefix } from '../../src/services/durable/runs/state/rows.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { numbered, storeRuns } from './fixtures/stored-runs.ts'
 

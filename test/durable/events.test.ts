@@ -5,7 +5,7 @@ import { defineWork, emit, reportProgress, type RunEvent, type RunHandle, step, 
 import { simulate, type World } from 'cardumen/simulate'
 import { testRun } from 'cardumen/testing'
 import { z } from 'zod'
-import { headKeyOf } from '../../src/services/durable/runs/output-rows.ts'
+import { headKeyOf } from '../../src/services/durable/runs/state/output-rows.ts'
 import { slow } from '../support/effort.ts'
 
 type Director = (world: World, system: System) => Promise<void>

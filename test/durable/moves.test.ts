@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { defineWork, pinned, step, type System } from 'cardumen'
 import { simulate, type World } from 'cardumen/simulate'
 import { z } from 'zod'
-import { moveRuns, readMoves, recordMove, runsOfModule } from '../../src/services/durable/runs/inspect.ts'
+import { moveRuns, readMoves, recordMove, runsOfModule } from '../../src/services/durable/runs/read/inspect.ts'
 import { moveSchedules } from '../../src/services/durable/schedules/inspect.ts'
 import { slow } from '../support/effort.ts'
 

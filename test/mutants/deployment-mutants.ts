@@ -5,14 +5,14 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'deployments-oldest-first',
     breaks: 'Runs go to the oldest live release.',
-    file: 'src/services/durable/runs/routing.ts',
+    file: 'src/services/durable/runs/code/routing.ts',
     find: 'Math.max(...loading',
     replace: 'Math.min(...loading',
   },
   {
     name: 'deployments-misfit-stays',
     breaks: 'A run that did not fit stays stopped when fitting code is deployed.',
-    file: 'src/services/durable/runs/misfits.ts',
+    file: 'src/services/durable/runs/code/misfits.ts',
     find: '(await this.#runners.routeOf(run.row)).mayFit',
     replace: 'false',
   },
@@ -26,14 +26,14 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'deployments-pin-not-inherited',
     breaks: 'The child of a pinned run goes to the newest release.',
-    file: 'src/services/durable/runs/children.ts',
+    file: 'src/services/durable/runs/state/children.ts',
     find: 'module === parent.row.module ?',
     replace: 'false ?',
   },
   {
     name: 'deployments-pinned-bundle-removed',
     breaks: 'A bundle is removed although a run is pinned to it.',
-    file: 'src/services/durable/runs/bundle-rows.ts',
+    file: 'src/services/durable/runs/state/bundle-rows.ts',
     find: 'await hasPins(engine, bundle)',
     replace: 'false',
   },

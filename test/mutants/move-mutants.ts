@@ -5,7 +5,7 @@ export const moveMutants: readonly Mutant[] = [
   {
     name: 'moves-late-starts-stay-behind',
     breaks: 'A run that is started under the former name gets the former code.',
-    file: 'src/services/durable/runs/former-names.ts',
+    file: 'src/services/durable/runs/code/former-names.ts',
     find: 'current.set(former, name)',
     replace: '',
     scenarios: ['moves'],
@@ -13,7 +13,7 @@ export const moveMutants: readonly Mutant[] = [
   {
     name: 'moves-key-taken-by-former-name',
     breaks: 'A start that is repeated under the other name does not find its run.',
-    file: 'src/services/durable/runs/starts.ts',
+    file: 'src/services/durable/runs/start/starts.ts',
     find: 'await underNameOf(engine, row, spec)',
     replace: 'spec',
     scenarios: ['moves'],

@@ -106,14 +106,14 @@ const segmentBugs: typeof bugs = [
   {
     name: 'segments-overwrite-cancellation',
     breaks: 'A runner records the result of a job that was cancelled after its segment began.',
-    file: 'src/services/durable/runs/job-batch.ts',
+    file: 'src/services/durable/runs/owner/job-batch.ts',
     find: 'places.has(jobKeyOf(key, row)) && ',
     replace: '',
   },
   {
     name: 'segments-end-unnoticed',
     breaks: 'A process that awaits many jobs misses the end of a segment with given keys.',
-    file: 'src/services/durable/runs/endings.ts',
+    file: 'src/services/durable/runs/read/endings.ts',
     find: 'if (!isPut) return',
     replace: 'if (isPut) return',
   },

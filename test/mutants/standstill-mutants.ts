@@ -5,7 +5,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'standstill-grandchild-unnamed',
     breaks: 'A parent has no problem although its grandchild is stopped.',
-    file: 'src/services/durable/runs/stuck-children.ts',
+    file: 'src/services/durable/runs/read/stuck-children.ts',
     find: 'await holdupOf(engine, child, problemOf)',
     replace: 'undefined',
   },
@@ -19,21 +19,21 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'standstill-restored-run-forgotten',
     breaks: 'A run that was set aside does not continue when its row can be read again.',
-    file: 'src/services/durable/runs/index-repair.ts',
+    file: 'src/services/durable/runs/state/index-repair.ts',
     find: '[asideMarkOf(key)]',
     replace: '[]',
   },
   {
     name: 'standstill-deadline-not-indexed',
     breaks: 'A job in a paused queue outlives its deadline.',
-    file: 'src/services/durable/runs/changes.ts',
+    file: 'src/services/durable/runs/state/changes.ts',
     find: '[deadlineKeyOf, misfitKeyOf, stateKeyOf]',
     replace: '[misfitKeyOf, stateKeyOf]',
   },
   {
     name: 'standstill-cleanup-waits-in-queue',
     breaks: 'A cancelled job waits for a slot to clean up.',
-    file: 'src/services/durable/runs/changes.ts',
+    file: 'src/services/durable/runs/state/changes.ts',
     find: '...outOfQueue(run.row), ',
     replace: '',
   },

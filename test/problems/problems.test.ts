@@ -10,7 +10,7 @@ import { Surveyor } from '../../src/admin/problems/survey.ts'
 import { CardumenError, defineService, defineTopic, defineWork, join, step, type System } from '../../src/cardumen.ts'
 import { wholeNumber } from '../../src/kernel/schemas.ts'
 import { stemOf } from '../../src/node/member-name.ts'
-import { countRuns } from '../../src/services/durable/runs/inspect.ts'
+import { countRuns } from '../../src/services/durable/runs/read/inspect.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { eventually } from '../support/eventually.ts'
 

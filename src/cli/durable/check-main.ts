@@ -5,7 +5,7 @@ import { hasState, type ObjectService, type Service } from '../../kernel/service
 import { ProgramModule } from '../../os/workers/program-module.ts'
 import { workModuleOf } from '../../platform/work-targets.ts'
 import { examineState, type ObjectRow } from '../../services/durable/objects/inspect.ts'
-import { isPinned } from '../../services/durable/runs/inspect.ts'
+import { isPinned } from '../../services/durable/runs/read/inspect.ts'
 import { isWork, workKey } from '../../services/durable/work/interface.ts'
 import { type CheckedCode, codeOfWork, dryRun, type Misfit } from '../../testing/dry-run.ts'
 import type { Answer, Exported, Question } from './check-process.ts'

@@ -13,7 +13,7 @@ import type { MemberEnvironment } from '../../node/daemons/member-environment.ts
 import { inheritedArguments } from '../../os/node-arguments.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import type { ObjectRow } from '../../services/durable/objects/inspect.ts'
-import type { SavedRun } from '../../services/durable/runs/inspect.ts'
+import type { SavedRun } from '../../services/durable/runs/read/inspect.ts'
 import type { Misfit } from '../../testing/dry-run.ts'
 
 export type Question =

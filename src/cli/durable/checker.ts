@@ -14,7 +14,7 @@ import {
   type SavedRun,
   savedRunOf,
   unpinnableProblemOf,
-} from '../../services/durable/runs/inspect.ts'
+} from '../../services/durable/runs/read/inspect.ts'
 import { type ScheduleRow, scheduleTable } from '../../services/durable/schedules/inspect.ts'
 import type { System } from '../../services/system.ts'
 import type { Misfit } from '../../testing/dry-run.ts'

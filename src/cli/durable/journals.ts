@@ -26,7 +26,7 @@ export const journalsCommand = defineCommand({
   ],
   async run({ limit, json, ...options }, folder: string, keys: string[]) {
     if (folder === '') throw usageError('The name of the folder is empty.')
-    const { existingRun, liveRuns, savedRunOf } = await import('../../services/durable/runs/inspect.ts')
+    const { existingRun, liveRuns, savedRunOf } = await import('../../services/durable/runs/read/inspect.ts')
     const { writeJournalFile } = await import('../../testing/journal-file.ts')
     await using system = await joinExisting(options)
     const { member, contents } = system.internals

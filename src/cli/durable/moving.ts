@@ -18,7 +18,7 @@ import {
   readMoves,
   recordMove,
   runsOfModule,
-} from '../../services/durable/runs/inspect.ts'
+} from '../../services/durable/runs/read/inspect.ts'
 import { moveSchedules } from '../../services/durable/schedules/inspect.ts'
 import type { System } from '../../services/system.ts'
 import { exitCode } from '../shell/exit-code.ts'

@@ -1,6 +1,6 @@
 /** `cardumen work releases`: which releases of each module and work are alive, and which runs still need each. */
 import { releaseNameOf, releaseStateOf } from '../../admin/releases.ts'
-import type { VersionInUse } from '../../services/durable/runs/inspect.ts'
+import type { VersionInUse } from '../../services/durable/runs/read/inspect.ts'
 import { defineCommand, option } from '../shell/command.ts'
 import { timeText } from '../shell/facts.ts'
 import { joinExisting } from '../shell/joined.ts'
@@ -18,7 +18,7 @@ export const releasesCommand = defineCommand({
   examples: [['cardumen work releases', 'whether the old release can be stopped']],
   exitCodes: '0 done, 2 wrong usage, 3 there is no system.',
   async run({ json, ...options }) {
-    const { versionsInUse } = await import('../../services/durable/runs/inspect.ts')
+    const { versionsInUse } = await import('../../services/durable/runs/read/inspect.ts')
     await using system = await joinExisting(options)
     const { member, runners } = system.internals
     const versions = await versionsInUse(member.engine, runners, (count) => note(`${count} runs read…`))

@@ -128,7 +128,7 @@ async function fork(options: Options, key: string | undefined, step: string): Pr
 }
 
 async function readWhileFull(options: Options, key: string | undefined): Promise<void> {
-  const { describeRun, listRuns } = await import('../../services/durable/runs/inspect.ts')
+  const { describeRun, listRuns } = await import('../../services/durable/runs/read/inspect.ts')
   await using engine = await openExisting(options)
   if (key === undefined) await list({ list: (filter = {}) => listRuns(engine, filter) }, options)
   else await show((range) => describeRun(engine, key, range), options)

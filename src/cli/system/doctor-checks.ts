@@ -18,7 +18,7 @@ import { canRunMembers, isSqliteSound, nodeNeeded } from '../../os/node-version.
 import { hostOf, openEngine } from '../../node/join.ts'
 import { openSocketFolder } from '../../os/socket-folder.ts'
 import { isEnrolled, networkFileSystem, postgresAddressOf, stateFolderOf } from '../../node/state-folder.ts'
-import { unreadableRows } from '../../services/durable/runs/inspect.ts'
+import { unreadableRows } from '../../services/durable/runs/read/inspect.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import type { NodeLooks } from './doctor-host-checks.ts'
 import { nextStepOf } from '../shell/failure.ts'

@@ -2,7 +2,7 @@
 import type { Survey, Surveyor } from '../../admin/problems/survey.ts'
 import { ignoreCardumenError } from '../../base/cardumen-error.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
-import { countRuns, type RunCounts } from '../../services/durable/runs/inspect.ts'
+import { countRuns, type RunCounts } from '../../services/durable/runs/read/inspect.ts'
 import type { System } from '../../services/system.ts'
 
 export type Labels = Readonly<Record<string, string>>

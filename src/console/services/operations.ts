@@ -10,7 +10,7 @@ import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { compareCodePoints } from '../../base/text.ts'
 import { objectOf, oneOf, text, wholeNumber } from '../../kernel/schemas.ts'
 import { ServiceClient } from '../../services/compute/keeper/client.ts'
-import { type VersionInUse, versionsInUse } from '../../services/durable/runs/inspect.ts'
+import { type VersionInUse, versionsInUse } from '../../services/durable/runs/read/inspect.ts'
 import { change, type ConsoleContext, query } from '../operation.ts'
 
 const logLinesMax = 5_000

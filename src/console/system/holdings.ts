@@ -7,7 +7,7 @@ import { type Address, memberOf } from '../../base/identifiers.ts'
 import type { Engine } from '../../platform/engine.ts'
 import type { ListedQueue } from '../../services/coordination/locks/inspect.ts'
 import { readObject } from '../../services/durable/objects/inspect.ts'
-import { progressOf, runningTable } from '../../services/durable/runs/inspect.ts'
+import { progressOf, runningTable } from '../../services/durable/runs/read/inspect.ts'
 import { claimTable, readClaim } from '../../services/naming/resources/inspect.ts'
 import { scanLocks } from '../work/locks.ts'
 

@@ -13,7 +13,7 @@ import {
   type TimedStep,
   Timeline,
   type TimelinePage,
-} from '../../services/durable/runs/inspect.ts'
+} from '../../services/durable/runs/read/inspect.ts'
 import type { LogLine, RunEvent, RunHandle } from '../../services/durable/types.ts'
 import { type ConsoleContext, query } from '../operation.ts'
 import { rowsPerPage } from './listing.ts'

@@ -17,7 +17,7 @@ import {
   runEntriesOf,
   runningTable,
   runPrefix,
-} from '../../services/durable/runs/inspect.ts'
+} from '../../services/durable/runs/read/inspect.ts'
 import { type RunState, runStates } from '../../services/durable/types.ts'
 import { pagesYielding } from './listing.ts'
 

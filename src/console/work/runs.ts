@@ -10,7 +10,7 @@ import {
   indexedRunOf,
   pageOfRuns,
   type RunPage,
-} from '../../services/durable/runs/inspect.ts'
+} from '../../services/durable/runs/read/inspect.ts'
 import { runStates, type RunSummary } from '../../services/durable/types.ts'
 import { refusedWrites } from '../../store/staged-rows.ts'
 import { change, type ConsoleContext, query } from '../operation.ts'

@@ -1,6 +1,6 @@
 /** Finds out what a bare text is: a key, a path, a member, a function, a tag, the beginning of one, or part of an error. */
 import { lastName } from '../../admin/path-text.ts'
-import { keyOfRun, pageOfRuns } from '../../services/durable/runs/inspect.ts'
+import { keyOfRun, pageOfRuns } from '../../services/durable/runs/read/inspect.ts'
 import type { Resource } from '../../services/naming/resources/interface.ts'
 import type { ConsoleContext } from '../operation.ts'
 import { failedWith, failureGroupsOf } from './failure-groups.ts'

@@ -5,7 +5,7 @@
 import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { wholeNumber } from '../../kernel/schemas.ts'
-import { moveRuns, recordMove, runsOfModule } from '../../services/durable/runs/inspect.ts'
+import { moveRuns, recordMove, runsOfModule } from '../../services/durable/runs/read/inspect.ts'
 import type { System } from '../../services/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
 import { persistently, scenarioFactory, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'

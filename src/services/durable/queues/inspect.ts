@@ -8,7 +8,7 @@ import type { Engine, Entry, Listing } from '../../../platform/engine.ts'
 import { decodeRow, type RowTable, tableById } from '../../../store/rows.ts'
 import type { QueueLevel } from '../../members/metrics/inspect.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
-import { beyond, type JobPlacement, queuePrefixOf, quotedAt, readyPrefixOf } from '../runs/queue-rows.ts'
+import { beyond, type JobPlacement, queuePrefixOf, quotedAt, readyPrefixOf } from '../runs/state/queue-rows.ts'
 import type { QueueCounts, QueueOptions } from '../types.ts'
 import { describeQueue } from './client.ts'
 import {

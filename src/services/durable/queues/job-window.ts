@@ -10,7 +10,7 @@ import { firstNotBefore } from '../../../base/binary-search.ts'
 import type { Revision } from '../../../base/identifiers.ts'
 import { compareCodePoints } from '../../../base/text.ts'
 import { beyond, quotedAt, type ReadyJob } from './rows.ts'
-import { jobCountAt } from '../runs/queue-rows.ts'
+import { jobCountAt } from '../runs/state/queue-rows.ts'
 
 export interface WindowBounds {
   /** Not counting groups at their limit, of which there are no more than running jobs and paused groups. */

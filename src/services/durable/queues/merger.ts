@@ -6,7 +6,7 @@
  */
 import type { Condition, Engine } from '../../../platform/engine.ts'
 import { type EarlierMembers, mergingOf } from '../runs/client.ts'
-import { queuePrefixOf, runOfJobKey } from '../runs/queue-rows.ts'
+import { queuePrefixOf, runOfJobKey } from '../runs/state/queue-rows.ts'
 import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 
 /** A pass waits until no job has arrived for this long, so that a burst fills whole segments. */

@@ -32,7 +32,7 @@ import {
   untilFinished,
   updateOf,
 } from '../runs/client.ts'
-import { type Batch, endOfBatch, jobCountAt, jobKeyOf, queuePrefixOf, runnerJobsMax } from '../runs/queue-rows.ts'
+import { type Batch, endOfBatch, jobCountAt, jobKeyOf, queuePrefixOf, runnerJobsMax } from '../runs/state/queue-rows.ts'
 import type { QueueOptions } from '../types.ts'
 import type { Read } from './job-window.ts'
 import { forgetGroupStarts, GroupRates } from './group-rates.ts'

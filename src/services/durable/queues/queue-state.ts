@@ -10,7 +10,7 @@
 import type { Revision } from '../../../base/identifiers.ts'
 import type { Change, Listing, WatchBatch } from '../../../platform/engine.ts'
 import { decodeRow } from '../../../store/rows.ts'
-import { isUnpackedFrom, jobCountAt, noGroup, queuePrefixOf } from '../runs/queue-rows.ts'
+import { isUnpackedFrom, jobCountAt, noGroup, queuePrefixOf } from '../runs/state/queue-rows.ts'
 import type { QueueOptions } from '../types.ts'
 import { JobWindow, type Line, type Read, type WindowBounds, windowBounds } from './job-window.ts'
 import { KeptSlots } from './kept-slots.ts'

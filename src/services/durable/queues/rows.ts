@@ -1,5 +1,5 @@
 /**
- * The rows of a queue itself, and how the keys of `../runs/queue-rows.ts` are read.
+ * The rows of a queue itself, and how the keys of `../runs/state/queue-rows.ts` are read.
  *
  *     queues/ID           its path; tells the members that the queue needs an owner
  *     queue-owner/ID      the owner's address, under its lease
@@ -23,7 +23,7 @@ import {
   positionOf,
   queuePrefixOf,
   runOfJobKey,
-} from '../runs/queue-rows.ts'
+} from '../runs/state/queue-rows.ts'
 import {
   drawnKeysOf,
   keysOfJobs,
@@ -37,7 +37,7 @@ import {
   unpack,
 } from '../runs/client.ts'
 
-export { beyond, idsWithRows, quotedAt, runOfJobKey } from '../runs/queue-rows.ts'
+export { beyond, idsWithRows, quotedAt, runOfJobKey } from '../runs/state/queue-rows.ts'
 
 /** Members look for queues once this is marked as in use (`inUseMark`). */
 export const queuesFeature = 'queues'

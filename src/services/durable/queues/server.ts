@@ -1,5 +1,5 @@
 /**
- * Owns this member's share of the queues (`../runs/duties.ts`). Members may disagree for a moment on whose a queue
+ * Owns this member's share of the queues (`../runs/code/duties.ts`). Members may disagree for a moment on whose a queue
  * is, so it also claims each. Nothing here reads or watches until the system has a queue.
  */
 import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
@@ -12,7 +12,7 @@ import type { Engine } from '../../../platform/engine.ts'
 import { offerDuty, type Duty } from '../../../store/duty.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import { EarlierMembers, type Runners, seniorAmong, shareOf } from '../runs/client.ts'
-import { queuePrefixOf } from '../runs/queue-rows.ts'
+import { queuePrefixOf } from '../runs/state/queue-rows.ts'
 import { type OwnerParts, ownQueue } from './owner.ts'
 import {
   idsWithRows,

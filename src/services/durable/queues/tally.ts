@@ -13,7 +13,7 @@ import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
 import type { WatchBatch } from '../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
-import { isWrittenAgain, jobCountAt, queuePrefixOf } from '../runs/queue-rows.ts'
+import { isWrittenAgain, jobCountAt, queuePrefixOf } from '../runs/state/queue-rows.ts'
 import type { QueueCounts } from '../types.ts'
 import { ownerKeyOf, settingKeyOf } from './rows.ts'
 

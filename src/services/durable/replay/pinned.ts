@@ -1,4 +1,4 @@
-/** The mark of a pinned function. The replayer finds it, and asks the run's owner for the pin (`runs/pins.ts`). */
+/** The mark of a pinned function. The replayer finds it, and asks the run's owner for the pin (`runs/code/pins.ts`). */
 import { invalidOption } from '../../../base/cardumen-error.ts'
 
 /** It is global, because a module may use another copy of the package than the member that executes it. */

@@ -6,11 +6,11 @@ import type { Participant } from '../../../store/participant.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import type { Values } from '../../contents/client.ts'
-import { deliveryOf, retryOf, together, updateOf } from './changes.ts'
-import type { Endings } from './endings.ts'
-import { awaitedChildren, reportToParent, withdrawalFromParent } from './children.ts'
+import { deliveryOf, retryOf, together, updateOf } from './state/changes.ts'
+import type { Endings } from './read/endings.ts'
+import { awaitedChildren, reportToParent, withdrawalFromParent } from './state/children.ts'
 import type { WriteGuard } from '../../../store/request.ts'
-import { queuePrefixOf } from './queue-rows.ts'
+import { queuePrefixOf } from './state/queue-rows.ts'
 import {
   bellPrefixOf,
   cancelItem,
@@ -22,8 +22,8 @@ import {
   isUntouched,
   type StoredRun,
   unknownRun,
-} from './rows.ts'
-import { unpackedRun } from './segments.ts'
+} from './state/rows.ts'
+import { unpackedRun } from './state/segments.ts'
 
 const batchesReadMax = 1_000
 const bellsMax = 64

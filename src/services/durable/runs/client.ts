@@ -23,17 +23,17 @@ import { runSpan, type Span, within } from '../../../platform/tracer.ts'
 import { workNameOf } from '../../../platform/work-targets.ts'
 import type { Staged, StagedWrites } from '../../../store/staged-writes.ts'
 import type { RemoteTarget } from '../../compute/client.ts'
-import { readEvents, readLog } from './output-reader.ts'
-import { firstRow, startOf } from './changes.ts'
-import { removeDamagedRun } from './damaged-rows.ts'
-import { Endings, type FinalState } from './endings.ts'
-import { Enqueuer } from './enqueuer.ts'
-import { forkRun } from './fork.ts'
-import { type Message, storeMessage } from './messages.ts'
-import { pinProblemOf, unpinRun } from './pins.ts'
-import { startWithMessage } from './start-with-message.ts'
-import { completeToken } from './tokens.ts'
-import { startTriggered, type Trigger, triggerOf } from './triggers.ts'
+import { readEvents, readLog } from './read/output-reader.ts'
+import { firstRow, startOf } from './state/changes.ts'
+import { removeDamagedRun } from './read/damaged-rows.ts'
+import { Endings, type FinalState } from './read/endings.ts'
+import { Enqueuer } from './start/enqueuer.ts'
+import { forkRun } from './start/fork.ts'
+import { type Message, storeMessage } from './state/messages.ts'
+import { pinProblemOf, unpinRun } from './code/pins.ts'
+import { startWithMessage } from './start/start-with-message.ts'
+import { completeToken } from './state/tokens.ts'
+import { startTriggered, type Trigger, triggerOf } from './start/triggers.ts'
 import { parseToken, tokenRefusal } from '../replay/token-text.ts'
 import {
   checkText,
@@ -54,12 +54,12 @@ import {
   type RunRow,
   stoppedRun,
   type StoredRun,
-} from './rows.ts'
-import { type FirstOwner, type Runners } from './runners.ts'
-import { checkNewKey, type PlannedStart, type Started, type StartParts, Starts } from './starts.ts'
+} from './state/rows.ts'
+import { type FirstOwner, type Runners } from './code/runners.ts'
+import { checkNewKey, type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
 import { afterTrial, cancelRun, retryRun } from './cancel-and-retry.ts'
-import { describeRun, type PageReader, readerOf, storedProblemOf, summariesOf } from './inspect.ts'
-import type { StuckWarnings } from './stuck-warnings.ts'
+import { describeRun, type PageReader, readerOf, storedProblemOf, summariesOf } from './read/inspect.ts'
+import type { StuckWarnings } from './owner/stuck-warnings.ts'
 import type {
   CancelOptions,
   DescribeOptions,
@@ -79,13 +79,13 @@ import type {
   StartOptions,
 } from '../types.ts'
 import { runStates } from '../types.ts'
-import { unpack } from './segments.ts'
-import { segmentOfDrawnKey } from './segment-keys.ts'
+import { unpack } from './state/segments.ts'
+import { segmentOfDrawnKey } from './state/segment-keys.ts'
 
-export { delayedState, noChange, type RunChange, together, updateOf } from './changes.ts'
-export { afterMemberLoss } from './decisions.ts'
-export { repairIndexRows } from './index-repair.ts'
-export { seniorAmong, shareOf } from './duties.ts'
+export { delayedState, noChange, type RunChange, together, updateOf } from './state/changes.ts'
+export { afterMemberLoss } from './state/decisions.ts'
+export { repairIndexRows } from './state/index-repair.ts'
+export { seniorAmong, shareOf } from './code/duties.ts'
 export {
   flawOf,
   keysOfJobs,
@@ -95,16 +95,16 @@ export {
   scoped,
   type StoredRun,
   unlessUnreadable,
-} from './rows.ts'
-export { unfinishedRun, untilFinished } from './unfinished.ts'
-export type { LocalWork } from './owned-run.ts'
-export { versionOf } from './release-order.ts'
-export { EarlierMembers } from './earlier-members.ts'
-export { drawnKeysOf, segmentJobsMax } from './segment-keys.ts'
-export { mergingOf, unpack } from './segments.ts'
-export { Slots } from './slots.ts'
-export { type KnownRunner, readBlocked, runnerKeyOf, Runners } from './runners.ts'
-export type { Destination, PlannedStart, RunTemplate, Starts } from './starts.ts'
+} from './state/rows.ts'
+export { unfinishedRun, untilFinished } from './state/unfinished.ts'
+export type { LocalWork } from './owner/owned-run.ts'
+export { versionOf } from './code/release-order.ts'
+export { EarlierMembers } from './code/earlier-members.ts'
+export { drawnKeysOf, segmentJobsMax } from './state/segment-keys.ts'
+export { mergingOf, unpack } from './state/segments.ts'
+export { Slots } from './owner/slots.ts'
+export { type KnownRunner, readBlocked, runnerKeyOf, Runners } from './code/runners.ts'
+export type { Destination, PlannedStart, RunTemplate, Starts } from './start/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
 
 /** For the keys of children, and the names and keys of messages. */
@@ -126,7 +126,7 @@ interface StartedOn extends Started {
   readonly key?: string
 }
 
-const stagedRuns = new Lazy(() => import('./staged-runs.ts'))
+const stagedRuns = new Lazy(() => import('./start/staged-runs.ts'))
 
 export class DurableClient implements Runs {
   readonly starts: Starts

@@ -1,4 +1,4 @@
-/** Renames the module of schedules, after it has moved (`runs/module-moves.ts`). */
+/** Renames the module of schedules, after it has moved (`runs/code/module-moves.ts`). */
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { unlessUnreadable } from '../runs/client.ts'

@@ -1,5 +1,5 @@
 /**
- * Starts the runs of schedules that are due. For each module, one of the runners that have it does this (`../runs/duties.ts`).
+ * Starts the runs of schedules that are due. For each module, one of the runners that have it does this (`../runs/code/duties.ts`).
  *
  * Schedules need no claim: the runs and the next instant are one transaction on the revision of the schedule's row, so
  * two members that both believe that they own it only cost a failed write.

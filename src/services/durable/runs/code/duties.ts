@@ -1,0 +1,42 @@
+/**
+ * Which runner owns a queue, follows the timers of a module, or fires its schedules. Each member computes this from the
+ * runners' rows. Members may disagree for a moment, so a duty either is harmless twice, or also has a claim.
+ */
+import { crc32 } from '../../../../base/crc32.ts'
+import { type Address, incarnationOf } from '../../../../base/identifiers.ts'
+import { toUtf8 } from '../../../../base/text.ts'
+import { scoreOf } from '../../../../store/rendezvous.ts'
+import { preferring } from './routing.ts'
+import type { KnownRunner } from './runners.ts'
+
+/** Most important first. A runner without code may be leaving. */
+const preferences: readonly ((runner: KnownRunner) => boolean)[] = [
+  ({ blockedAfter }) => blockedAfter === undefined,
+  ({ modules, bundles }) => modules.size + bundles.size > 0,
+  (runner) => !runner.isUnreachable(),
+  ({ wasBlocked }) => !wasBlocked,
+]
+
+/** Runners of earlier releases get no duty: their oldest takes all of them unasked, and the others none. */
+function fittestOf(runners: readonly KnownRunner[]): readonly KnownRunner[] {
+  const sharing: readonly KnownRunner[] = runners.filter(({ sharesDuties }) => sharesDuties)
+  return preferences.reduce(preferring, sharing)
+}
+
+/** The runner that has the duties of which a system has only one: the oldest that is fit. */
+export function seniorAmong(runners: readonly KnownRunner[]): Address | undefined {
+  const fittest = fittestOf(runners)
+  const ages: number[] = fittest.map(({ address }) => incarnationOf(address))
+  return fittest[ages.indexOf(Math.min(...ages))]?.address
+}
+
+/** Tells by the name of a duty whether it falls to this member. */
+export function shareOf(member: Address, runners: readonly KnownRunner[]): (duty: string) => boolean {
+  const able = fittestOf(runners)
+  if (!able.some(({ address }) => address === member)) return () => false
+  return (duty) => {
+    const hash = crc32(toUtf8(duty))
+    const own = scoreOf(hash, member)
+    return able.every(({ address }) => scoreOf(hash, address) <= own)
+  }
+}

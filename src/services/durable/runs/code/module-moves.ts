@@ -1,0 +1,130 @@
+/**
+ * The modules and works that have another name now: the row `durable/moved/FROM` says which.
+ *
+ * A member that has the new module also takes the runs of its former names, as their newest code. So that one row moves
+ * everything at once, including what an old release still starts. `moveRuns` only renames the stored runs afterwards.
+ */
+import { attempt } from '../../../../base/thrown.ts'
+import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import { decodeRow, encodeRow } from '../../../../store/rows.ts'
+import { updateOf } from '../state/changes.ts'
+import { modulePrefix } from '../state/interface.ts'
+import { type Batch, batchOf, isInBatch } from '../state/queue-rows.ts'
+import { releasesPrefix } from './release-order.ts'
+import {
+  countOfRuns,
+  isSegment,
+  pinOf,
+  readableRunOf,
+  readRun,
+  runPrefix,
+  type StoredRun,
+  unlessUnreadable,
+} from '../state/rows.ts'
+
+export const movedPrefix = 'durable/moved/'
+/** Members look for moves once this is marked as in use. */
+export const movesFeature = 'module-moves'
+
+/** The next name of each module that has moved. */
+export type Moves = ReadonlyMap<string, string>
+
+/** A row that cannot be read is left out. */
+export async function readMoves(engine: Engine): Promise<Moves> {
+  const moves = new Map<string, string>()
+  for await (const { entries } of pagesOf(engine, movedPrefix))
+    for (const entry of entries) {
+      const to = attempt(() => (decodeRow(entry) as { readonly to?: unknown }).to)
+      if (typeof to === 'string') moves.set(entry.key.slice(movedPrefix.length), to)
+    }
+  return moves
+}
+
+/** The names that a module has had since, in order. */
+export function laterNamesOf(moves: Moves, module: string): readonly string[] {
+  const names = new Set([module])
+  for (const name of names) names.add(moves.get(name) ?? name)
+  return [...names].slice(1)
+}
+
+function latestNameOf(moves: Moves, module: string): string {
+  return laterNamesOf(moves, module).at(-1) ?? module
+}
+
+/** All names of one module, beginning with the latest. */
+export function namesOf(moves: Moves, module: string): readonly string[] {
+  const latest = latestNameOf(moves, module)
+  return [latest, ...[...moves.keys()].filter((name) => name !== latest && latestNameOf(moves, name) === latest)]
+}
+
+/** `wanted` with the module of `stored`, if both are names of one module. It reads nothing if they are equal. */
+export async function underNameOf<Call extends { readonly module: string }>(
+  engine: Engine,
+  { module }: { readonly module: string },
+  wanted: Call,
+): Promise<Call> {
+  if (module === wanted.module || !namesOf(await readMoves(engine), module).includes(wanted.module)) return wanted
+  return { ...wanted, module }
+}
+
+/** A move back to a former name ends the move away from it. Safe to repeat. */
+export async function recordMove(engine: Engine, from: string, to: string): Promise<void> {
+  const isReturn = laterNamesOf(await readMoves(engine), to).includes(from)
+  await engine.transact({
+    then: [
+      { kind: 'put', key: movedPrefix + from, value: encodeRow({ to }) },
+      ...(isReturn ? [{ kind: 'delete', key: movedPrefix + to } as const] : []),
+      inUseMark(movesFeature),
+    ],
+  })
+}
+
+export async function forgetMove(engine: Engine, from: string): Promise<void> {
+  await engine.transact({ then: [{ kind: 'delete', key: movedPrefix + from }] })
+}
+
+/** The modules and works that members have used, or that have moved. */
+export async function knownModules(engine: Engine): Promise<readonly string[]> {
+  const known = new Set((await readMoves(engine)).values())
+  for (const prefix of [modulePrefix, releasesPrefix, movedPrefix])
+    for await (const { entries } of pagesOf(engine, prefix))
+      for (const { key } of entries) known.add(key.slice(prefix.length))
+  return [...known].toSorted()
+}
+
+/** The runs of a module, a page at a time. A page may be empty. */
+export async function* runsOfModule(engine: Engine, module: string): AsyncGenerator<readonly StoredRun[]> {
+  for await (const { entries } of pagesOf(engine, runPrefix))
+    yield entries.flatMap((entry) => readableRunOf(entry) ?? []).filter(({ row }) => row.module === module)
+}
+
+/**
+ * Resolves to the number of runs that it has renamed. It leaves out those that a member is executing, which a write would
+ * interrupt, and those that are pinned, whose code is kept under the former name.
+ */
+export async function moveRuns(engine: Engine, runs: readonly StoredRun[], to: string): Promise<number> {
+  if (runs.length === 0) return 0
+  const batches: Batch[] = []
+  for await (const { entries } of pagesOf(engine, 'durable/batch/'))
+    batches.push(...entries.flatMap((entry) => batchOf(entry) ?? []))
+  const isHandedOut = ({ key, row }: StoredRun): boolean => batches.some((batch) => isInBatch(batch, key, row))
+  const move = async (first: StoredRun): Promise<boolean> => {
+    for (let run: StoredRun | undefined = first; run?.row.module === first.row.module; ) {
+      const { state, job } = run.row
+      if (state.kind === 'running' || (state.kind === 'ready' && isHandedOut(run))) return false
+      if ((pinOf(run.row) ?? run.segment) !== undefined) return false
+      // Index rows are rewritten only with a new state, and only these have the module in their key.
+      const isIndexed = state.kind === 'ready' || (state.kind === 'waiting' && job === undefined)
+      const change = updateOf(run, { module: to, state: isIndexed ? { ...state } : state })
+      if ((await engine.transact(change)).succeeded) return true
+      run = await readRun(engine, run.key).catch(unlessUnreadable)
+      // The jobs of a segment that was unpacked meanwhile are left for the next attempt.
+      if (run === undefined && isSegment(first)) return false
+    }
+    return true
+  }
+  const isMoved = await Promise.all(runs.map(move))
+  return countOfRuns(runs.filter((_, index) => isMoved[index]))
+}

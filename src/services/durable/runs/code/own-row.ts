@@ -1,0 +1,113 @@
+/**
+ * Writes this member's row as a runner, and has the engine mark it if the member's event loop gets blocked.
+ *
+ * The mark takes the member's duties away, and lets queues take back the batches that it has not begun. So it names the latest
+ * batch that was begun, and no batch begins until the mark is gone. Its condition is the row's value, which is never the same
+ * twice: a late mark cannot replace a later row.
+ */
+import { Listeners } from '../../../../kernel/listeners.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import type { Entry, StandingWrite } from '../../../../platform/engine.ts'
+import { encodeRow } from '../../../../store/rows.ts'
+import { runnerKeyOf, type RunnerRow } from './runners.ts'
+
+/** After a block, others have the duties for this long, so that a member which blocks often does not stall them each time. */
+const probationMs = 30_000
+
+export class OwnRow {
+  /** Tells that the row may have been marked, and must be written again. */
+  readonly marked: Listeners<void>
+  readonly #member: Member
+  readonly #key: string
+  /** What the engine may have: the latest acknowledged row, and those sent since. */
+  #candidates: { readonly row: RunnerRow; readonly value: Uint8Array }[] = []
+  #marks: StandingWrite[] = []
+  #edition = 0
+  /** The edition that was the latest when a mark was last noticed. */
+  #markedEdition = 0
+  #markedAtMs = Number.NEGATIVE_INFINITY
+  #clearing: PromiseWithResolvers<void> | undefined
+  #clearedRevision = 0
+  #begunRevision = 0
+  #hasPeers = false
+  #isClosed = false
+
+  constructor(member: Member) {
+    this.#member = member
+    this.#key = runnerKeyOf(member.address)
+    this.marked = new Listeners(member.clock)
+  }
+
+  get isMarked(): boolean {
+    return this.#clearing !== undefined
+  }
+
+  /** The rest of the probation. */
+  get probationLeftMs(): number {
+    return Math.max(0, this.#markedAtMs + probationMs - this.#member.clock.now())
+  }
+
+  /** Calls must not overlap. @throws CardumenError what the engine throws. */
+  async write(content: RunnerRow): Promise<Pick<Entry, 'key' | 'value'>> {
+    const { engine, ownership } = this.#member
+    const edition = ++this.#edition
+    const row = { ...content, edition }
+    const written = { row, value: encodeRow(row) }
+    // Many failed writes in a row are an outage, in which no mark could be written either.
+    this.#candidates = [...this.#candidates.slice(0, 1), ...this.#candidates.slice(1).slice(-1), written]
+    this.#renewMarks()
+    const revision = await engine.put(this.#key, written.value, { lease: ownership.leaseId })
+    this.#candidates = [written]
+    this.#renewMarks()
+    if (this.#clearing !== undefined && this.#markedEdition < edition) {
+      this.#clearedRevision = revision
+      this.#clearing.resolve()
+      this.#clearing = undefined
+    }
+    return { key: this.#key, value: written.value }
+  }
+
+  /** Without peers nothing can be taken back, so a batch costs no new mark. */
+  onPeers(hasPeers: boolean): void {
+    if (hasPeers === this.#hasPeers) return
+    this.#hasPeers = hasPeers
+    this.#renewMarks()
+  }
+
+  /** Call this before a batch begins. If it returns a promise, the batch may have been taken back: await it, and read the batch again. */
+  beforeBatch(revision: number): Promise<void> | undefined {
+    if (revision > this.#begunRevision) {
+      this.#begunRevision = revision
+      if (this.#hasPeers) this.#renewMarks()
+    }
+    return this.#clearing?.promise ?? (revision <= this.#clearedRevision ? Promise.resolve() : undefined)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const mark of this.#marks.splice(0)) mark.cancel()
+    this.#clearing?.resolve()
+  }
+
+  #renewMarks(): void {
+    if (this.#isClosed) return
+    const { engine, ownership } = this.#member
+    const wereMade = this.#marks.filter((mark) => !mark.cancel()).length > 0
+    const [key, blockedAfter] = [this.#key, this.#hasPeers ? this.#begunRevision : Number.MAX_SAFE_INTEGER]
+    this.#marks = this.#candidates.flatMap(
+      ({ row, value }) =>
+        engine.whenBlocked?.(
+          {
+            conditions: [{ kind: 'value', key, equals: value }],
+            then: [{ kind: 'put', key, value: encodeRow({ ...row, blockedAfter }), lease: ownership.leaseId }],
+          },
+          () => this.#renewMarks(),
+        ) ?? [],
+    )
+    if (!wereMade) return
+    this.#markedEdition = this.#edition
+    this.#markedAtMs = this.#member.clock.now()
+    this.#clearing ??= Promise.withResolvers()
+    this.marked.tell()
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * The order of the versions of each module, in the row `durable/releases/MODULE`.
+ *
+ * A version gets its rank when it first appears, and keeps it. It is the newest, unless its release is a number that is
+ * lower than that of an earlier one. So an old instance that restarts during a deployment stays old.
+ */
+import { BoundedMap } from '../../../../base/bounded-map.ts'
+import { attempt } from '../../../../base/thrown.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import type { Entry } from '../../../../platform/engine.ts'
+import { decodeRow, encodeRow } from '../../../../store/rows.ts'
+
+export const releasesPrefix = 'durable/releases/'
+const releasesKeptMax = 256
+const ranksKeptMax = 4_096
+
+/** Stored: fields may be added, never renamed. */
+export interface KnownVersion {
+  readonly version: string
+  readonly release: string | undefined
+  readonly rank: number
+  readonly appearedAtMs: number
+}
+
+export class ReleaseOrder {
+  readonly #member: Pick<Member, 'engine' | 'clock'>
+  readonly #ranks = new BoundedMap<string, number>(ranksKeptMax)
+
+  constructor(member: Pick<Member, 'engine' | 'clock'>) {
+    this.#member = member
+  }
+
+  /** 0 for a version that has not been added, or has been forgotten. */
+  async rankOf(module: string, version: string): Promise<number> {
+    const known = this.#ranks.get(`${version} ${module}`)
+    if (known !== undefined) return known
+    const rank = (await this.of(module)).find((each) => each.version === version)?.rank
+    if (rank !== undefined) this.#ranks.set(`${version} ${module}`, rank)
+    return rank ?? 0
+  }
+
+  /** Oldest first. */
+  async of(module: string): Promise<readonly KnownVersion[]> {
+    return versionsIn(await this.#member.engine.get(releasesPrefix + module))
+  }
+
+  /** Resolves to the rank of the version. Safe to repeat. */
+  async add(module: string, version: string, release: string | undefined): Promise<number> {
+    const { engine, clock } = this.#member
+    const key = releasesPrefix + module
+    for (;;) {
+      const rank = await this.rankOf(module, version)
+      if (rank > 0) return rank
+      const entry = await engine.get(key)
+      const known = versionsIn(entry)
+      if (known.some((each) => each.version === version)) continue
+      const added = { version, release, rank: rankAmong(known, release), appearedAtMs: clock.wallMs() }
+      const versions = [...known.slice(1 - releasesKeptMax), added].toSorted((left, right) => left.rank - right.rank)
+      await engine.transact({
+        conditions: [entry === undefined ? { kind: 'absent', key } : { kind: 'revision', key, equals: entry.revision }],
+        then: [{ kind: 'put', key, value: encodeRow({ versions }) }],
+      })
+    }
+  }
+}
+
+/** A row that cannot be read counts as empty, and is written again. */
+export function versionsIn(entry: Entry | undefined): readonly KnownVersion[] {
+  const versions = entry && attempt(() => (decodeRow(entry) as { readonly versions?: KnownVersion[] }).versions)
+  return Array.isArray(versions) ? versions.filter((each: KnownVersion | undefined) => Number(each?.rank) > 0) : []
+}
+
+/** @param known - oldest first. */
+export function rankAmong(
+  known: readonly Pick<KnownVersion, 'release' | 'rank'>[],
+  release: string | undefined,
+): number {
+  const next = known.findIndex((each) => isLower(release, each.release))
+  if (next === -1) return Math.floor(known.at(-1)?.rank ?? 0) + 1
+  return ((known[next - 1]?.rank ?? 0) + (known[next]?.rank ?? 0)) / 2
+}
+
+function isLower(release: string | undefined, other: string | undefined): boolean {
+  const [own, others] = [numbersOf(release), numbersOf(other)]
+  if (own === undefined || others === undefined) return false
+  const at = others.findIndex((number, index) => number !== (own[index] ?? 0))
+  return at !== -1 && (own[at] ?? 0) < (others[at] as number)
+}
+
+/** Of releases such as 412, v1.10.2 and 2026-12-26.3. */
+function numbersOf(release = ''): number[] | undefined {
+  return /^v?\d+(?:[._-]\d+)*$/.test(release) ? release.match(/\d+/g)?.map(Number) : undefined
+}
+
+/** The name under which runs and members know one version of a module. */
+export function versionOf(digest: string, release: string | undefined): string {
+  return release === undefined ? digest : digest === '' ? release : `${release}+${digest}`
+}
+
+/** How a message names a version. */
+export function versionText({
+  version,
+  release,
+}: {
+  readonly version: string
+  readonly release?: string | undefined
+}): string {
+  return release === undefined ? `version ${version}` : `release ${release}`
+}

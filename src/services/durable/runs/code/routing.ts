@@ -1,0 +1,65 @@
+/**
+ * Which of the live versions of a module gets a run. These functions only choose; `runners.ts` knows what is alive.
+ *
+ * Work goes to the newest version. A run that does not fit it goes to the newest that it has not tried, but never to an
+ * older one than it has seen while one as new as that is alive.
+ */
+import type { Address } from '../../../../base/identifiers.ts'
+import { workNameOf } from '../../../../platform/work-targets.ts'
+
+/** The version of one module that a member has. It is stored: fields may be added, never renamed. */
+export interface LiveCode {
+  readonly version: string
+  /** Greater for newer versions; 0 if the system does not know where it belongs (`release-order.ts`). */
+  readonly rank: number
+  readonly release?: string | undefined
+  /** Where a program has imported it from. Members on that host that offer threads load it from there. */
+  readonly imported?: { readonly url: string; readonly host: string | undefined; readonly digest: string } | undefined
+  /** The member leaves the runs to those that offer threads, unless no other has this version. */
+  readonly isStandby?: boolean | undefined
+  /** The code is that of this module, to which the runs have moved (`former-names.ts`). */
+  readonly movedTo?: string | undefined
+  /** The module has failed to load there a short while ago. */
+  readonly isFailing?: boolean | undefined
+}
+
+export interface Candidate<Runner extends { readonly address: Address } = { readonly address: Address }>
+  extends LiveCode {
+  readonly runner: Runner
+}
+
+/** Those with the newest version that loads. */
+export function newestOf<Each extends Candidate>(candidates: readonly Each[]): readonly Each[] {
+  const loading = preferring(candidates, ({ isFailing }) => isFailing !== true)
+  const rank = Math.max(...loading.map((each) => each.rank))
+  return preferring(
+    loading.filter((each) => each.rank === rank),
+    ({ isStandby }) => isStandby !== true,
+  )
+}
+
+export interface Route<Each> {
+  readonly takers: readonly Each[]
+  /** If false, the run has failed to fit all code that may have it. The takers can then only end it, or set it aside again. */
+  readonly mayFit: boolean
+}
+
+/** @param seenRank - that of the version which has last added to the run's journal. */
+export function routeAmong<Each extends Candidate>(
+  candidates: readonly Each[],
+  { module, misfits = [] }: { readonly module: string; readonly misfits?: readonly string[] | undefined },
+  seenRank: number,
+): Route<Each> {
+  const allowed = preferring(candidates, ({ rank }) => rank >= seenRank)
+  const untried = allowed.filter(({ version, runner }) => !misfits.includes(misfitOf(module, version, runner.address)))
+  return { takers: newestOf(untried.length > 0 ? untried : allowed), mayFit: untried.length > 0 }
+}
+
+/** What a run notes of code that it does not fit. The version of a work leaves out what it calls, so each member counts. */
+export function misfitOf(module: string, version: string, member: Address): string {
+  return workNameOf(module) === undefined ? version : `${version} ${member}`
+}
+
+export function preferring<Each>(all: readonly Each[], isPreferred: (each: Each) => boolean): readonly Each[] {
+  return all.some(isPreferred) ? all.filter(isPreferred) : all
+}

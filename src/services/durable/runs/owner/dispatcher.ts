@@ -1,0 +1,203 @@
+/**
+ * Finds the runs that need a member, and spreads them over the runners: those that are ready, those whose time has come,
+ * and those whose owner's lease has ended.
+ *
+ * Each runner follows the indexes of its share of the modules, and the senior does the rest (`duties.ts`). They make offers and
+ * conditional writes, so they need no fence: two with one duty for a moment cost some failed claims.
+ */
+import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import type { Address } from '../../../../base/identifiers.ts'
+import { signalSource, type SignalSource } from '../../../../base/signal.ts'
+import { fromUtf8 } from '../../../../base/text.ts'
+import { entriesAt } from '../../../../kernel/engine-rows.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import { settlesWithin } from '../../../../kernel/sleep.ts'
+import { DueIndex } from '../../../../store/due-index.ts'
+import { enforceDeadline } from '../state/deadlines.ts'
+import { seniorAmong, shareOf } from '../code/duties.ts'
+import { repairIndexRows, restoreSetAside } from '../state/index-repair.ts'
+import { runsPerOfferMax } from '../state/interface.ts'
+import { retryInBackground, pause } from '../../../../store/retry.ts'
+import { Misfits } from '../code/misfits.ts'
+import { removeExpiredRuns } from '../state/retention.ts'
+import {
+  deadlinePrefix,
+  livePrefix,
+  livePrefixOf,
+  readableRunOf,
+  readyPrefix,
+  runKeyOf,
+  scoped,
+  timerPrefix,
+} from '../state/rows.ts'
+import { type KnownRunner, runnerKeyOf, type Runners } from '../code/runners.ts'
+import { keepStateIndex } from '../state/state-index.ts'
+
+/** A runner that takes longer to answer gets no further offers until it has. */
+const answerMsMax = 500
+
+export class Dispatcher {
+  readonly #member: Member
+  readonly #runners: Runners
+  readonly #onSweep: () => Promise<void>
+  /** This member's share of the modules, each with the function that stops following its indexes. */
+  readonly #followed = new Map<string, () => void>()
+  readonly #late = new Set<Address>()
+  /** Set while this member is the senior. */
+  #upkeep: { readonly stopper: SignalSource; readonly misfits: Misfits } | undefined
+  #rotation = 0
+  #isSearching = false
+  #mustSearch = false
+
+  /** @param onSweep - called on the senior at the intervals at which ended runs are removed. */
+  constructor(member: Member, runners: Runners, onSweep: () => Promise<void>) {
+    this.#member = member
+    this.#runners = runners
+    this.#onSweep = onSweep
+  }
+
+  /** Call this at the beginning too: a lease may have ended while no member lived. */
+  onRunnersChanged(): void {
+    const { address } = this.#member
+    const all = this.#runners.all()
+    const hostsByModule = Map.groupBy(
+      all.flatMap((runner) =>
+        [...new Set([...runner.modules, ...runner.bundles.keys()])].map((module) => ({ module, runner })),
+      ),
+      ({ module }) => module,
+    )
+    const modules = new Set<string>()
+    for (const [module, pairs] of hostsByModule) {
+      const hosts = pairs.flatMap(({ runner }) => (runner.sharesDuties ? runner : []))
+      if (shareOf(address, hosts.length > 0 ? hosts : all)(`runs ${module}`)) modules.add(module)
+    }
+    for (const [module, stop] of this.#followed) if (!modules.has(module)) stop()
+    for (const module of modules) if (!this.#followed.has(module)) this.#follow(module)
+    if (seniorAmong(all) !== address) return this.#endUpkeep()
+    this.#upkeep ??= this.#beginUpkeep()
+    this.#upkeep.misfits.onCodeChanged()
+    this.#mustSearch = true
+    if (!this.#isSearching) void this.#searchOrphans()
+  }
+
+  close(): void {
+    this.#endUpkeep()
+    for (const stop of this.#followed.values()) stop()
+  }
+
+  #beginUpkeep(): { readonly stopper: SignalSource; readonly misfits: Misfits } {
+    const member = this.#member
+    const stopper = signalSource()
+    const { signal } = stopper
+    const misfits = new Misfits(member, this.#runners, signal)
+    void removeExpiredRuns(member, signal, async () => {
+      if ((await restoreSetAside(member.engine)) && !signal.aborted) this.onRunnersChanged()
+      await this.#onSweep()
+    })
+    keepStateIndex(member, signal)
+    const offer = (keys: readonly string[]): Promise<number> => this.#enforceDeadlines(keys)
+    new DueIndex(member, { prefix: deadlinePrefix, isTimed: true, signal, offer, onRefused: this.#repair }).start()
+    return { stopper, misfits }
+  }
+
+  #endUpkeep(): void {
+    this.#upkeep?.stopper.abort()
+    this.#upkeep = undefined
+  }
+
+  #follow(module: string): void {
+    const stopper = signalSource()
+    this.#followed.set(module, () => {
+      this.#followed.delete(module)
+      stopper.abort()
+    })
+    for (const prefix of [readyPrefix, timerPrefix])
+      new DueIndex(this.#member, {
+        prefix: scoped(prefix, module),
+        isTimed: prefix === timerPrefix,
+        signal: stopper.signal,
+        offer: (keys) => this.#spread(keys, this.#runners.of(module)),
+        onRefused: this.#repair,
+      }).start()
+  }
+
+  readonly #repair = (keys: readonly string[], indexKeys: readonly string[]): Promise<number> =>
+    repairIndexRows(this.#member.engine, keys, indexKeys)
+
+  async #enforceDeadlines(keys: readonly string[]): Promise<number> {
+    const { engine, clock } = this.#member
+    const runs = (await entriesAt(engine, keys.map(runKeyOf))).flatMap((entry) => readableRunOf(entry) ?? [])
+    return (await Promise.all(runs.map((run) => enforceDeadline(engine, run, clock.wallMs())))).filter(Boolean).length
+  }
+
+  async #searchOrphans(): Promise<void> {
+    const { clock } = this.#member
+    this.#isSearching = true
+    for (let rounds = 0; this.#mustSearch && this.#upkeep !== undefined; ) {
+      const { signal } = this.#upkeep.stopper
+      this.#mustSearch = false
+      try {
+        const { found, taken } = await retryInBackground(clock, signal, () => this.#offerOrphans())
+        if (found > 0) this.#mustSearch = true
+        if (found > 0 && taken === 0) await pause(clock, rounds++, signal)
+      } catch (error) {
+        // This member may be the senior again by now.
+        ignoreCardumenError(error)
+      }
+    }
+    this.#isSearching = false
+  }
+
+  /** Offers a page of the runs of each owner that is gone. */
+  async #offerOrphans(): Promise<{ readonly found: number; readonly taken: number }> {
+    const { engine } = this.#member
+    const counts = { found: 0, taken: 0 }
+    for await (const owner of this.#owners()) {
+      if (this.#runners.all().some(({ address }) => address === owner)) continue
+      if ((await engine.get(runnerKeyOf(owner))) !== undefined) continue
+      const prefix = livePrefixOf(owner)
+      const { entries } = await engine.list(prefix, { entriesMax: runsPerOfferMax })
+      counts.found += entries.length
+      for (const [module, rows] of Map.groupBy(entries, ({ value }) => fromUtf8(value) ?? '')) {
+        const keys = rows.map(({ key }) => key.slice(prefix.length))
+        const able = this.#runners.of(module)
+        // A runner without the code makes them ready.
+        const taken = await this.#spread(keys, able.length > 0 ? able : this.#runners.all())
+        const indexKeys = rows.map(({ key }) => key)
+        counts.taken += taken || (await this.#repair(keys, indexKeys))
+      }
+    }
+    return counts
+  }
+
+  /** The members that have runs in the index, with one read for each. */
+  async *#owners(): AsyncGenerator<Address> {
+    for (let after = livePrefix; ; ) {
+      const [first] = (await this.#member.engine.list(livePrefix, { after, entriesMax: 1 })).entries
+      if (first === undefined) return
+      const [owner] = first.key.slice(livePrefix.length).split('/', 1)
+      yield owner as Address
+      // "0" is the character after "/".
+      after = `${livePrefix}${owner}0`
+    }
+  }
+
+  /** Deals the runs out, beginning with another runner each time. Resolves to the number that were taken. */
+  async #spread(keys: readonly string[], runners: readonly KnownRunner[]): Promise<number> {
+    const able = runners.filter(({ address, blockedAfter }) => blockedAfter === undefined && !this.#late.has(address))
+    const rotation = this.#rotation++
+    const shares = Map.groupBy(keys, (_, index) => able[(rotation + index) % able.length])
+    const counts = await Promise.all(
+      [...shares].map(async ([runner, share]) => (runner === undefined ? 0 : await this.#offer(runner, share))),
+    )
+    return counts.reduce((sum, count) => sum + count, 0)
+  }
+
+  async #offer({ address, client }: KnownRunner, keys: readonly string[]): Promise<number> {
+    const answer = client.take(keys).catch(ignoreCardumenError)
+    if (await settlesWithin(this.#member.clock, answerMsMax, answer)) return (await answer) ?? 0
+    this.#late.add(address)
+    void answer.finally(() => this.#late.delete(address))
+    return 0
+  }
+}

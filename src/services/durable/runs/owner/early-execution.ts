@@ -1,0 +1,75 @@
+/** The execution of a job that began before its run was claimed. It keeps its output and its end until an owner takes it over. */
+import type { OutputItem } from '../../../../platform/run-output.ts'
+import type {
+  Entry,
+  Execute,
+  Execution,
+  ExecutionEnd,
+  ExecutionEvents,
+  ExecutionRequest,
+} from '../../../../platform/journal.ts'
+import { PendingOutput } from './pending-output.ts'
+
+export class EarlyExecution implements ExecutionEvents {
+  /** Undefined if the member had no room. */
+  readonly execution: Execution | undefined
+  /** Undefined if there is none. */
+  output: PendingOutput | undefined
+  #end: ExecutionEnd | undefined
+  #owner: ExecutionEvents | undefined
+  #hasReachedStep = false
+  #onEvent: (end?: ExecutionEnd) => void
+
+  /** @param onEvent - called when the function reaches its first step, and with its end. */
+  constructor(execute: Execute, request: ExecutionRequest, onEvent: (end?: ExecutionEnd) => void) {
+    this.#onEvent = onEvent
+    this.execution = execute(request, this)
+  }
+
+  onClaimNeeded(): void {
+    this.#hasReachedStep = true
+    if (this.#owner === undefined) this.#onEvent()
+    else this.#owner.onClaimNeeded?.()
+  }
+
+  onTrouble(trouble: string | undefined): void {
+    this.#owner?.onTrouble?.(trouble)
+  }
+
+  onEntries(entries: readonly Entry[]): void {
+    this.#owner?.onEntries(entries)
+  }
+
+  onOutput(item: OutputItem): void {
+    if (this.#owner === undefined) (this.output ??= new PendingOutput()).add(item)
+    else this.#owner.onOutput?.(item)
+  }
+
+  onEnd(end: ExecutionEnd): void {
+    this.#end = end
+    if (this.#owner === undefined) this.#onEvent(end)
+    else this.#owner.onEnd(end)
+  }
+
+  /** Aborts the function unless it has an owner. If it gets one later, that one makes the job ready again. */
+  interrupt(): void {
+    if (this.#owner !== undefined) return
+    this.execution?.abandon()
+    this.#end ??= { kind: 'suspended', entries: [], wakeAtMs: 0, messages: [], children: [] }
+  }
+
+  /** Replaces `onEvent`, and repeats the last call of it. */
+  redirect(onEvent: (end?: ExecutionEnd) => void): void {
+    this.#onEvent = onEvent
+    if (this.#end !== undefined || this.#hasReachedStep) onEvent(this.#end)
+  }
+
+  handTo(owner: ExecutionEvents): Execution | undefined {
+    this.#owner = owner
+    for (const item of this.output?.parts().flat() ?? []) owner.onOutput?.(item)
+    this.output = undefined
+    if (this.#end !== undefined) owner.onEnd(this.#end)
+    else if (this.#hasReachedStep) owner.onClaimNeeded?.()
+    return this.execution
+  }
+}

@@ -1,0 +1,180 @@
+/**
+ * The output of one run, as its owner stores it. The owner makes one call at a time, except for `add`.
+ *
+ * Items wait for a moment, so that many share a commit. If entries of the journal are written sooner, the items go
+ * before or with them: a step's events are durable no later than its outcome, and a short step's cost no commit.
+ */
+import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import type { Cancel, Clock } from '../../../../platform/clock.ts'
+import type { Engine, Operation } from '../../../../platform/engine.ts'
+import type { Entry } from '../../../../platform/journal.ts'
+import { type EarlierEvents, eventsBytesMax, logBytesMax, type OutputItem } from '../../../../platform/run-output.ts'
+import { recoverWith } from '../../../../base/cardumen-error.ts'
+import type { RunRow } from '../state/rows.ts'
+import { PendingOutput } from './pending-output.ts'
+import {
+  type Extent,
+  firstHead,
+  type Head,
+  inGeneration,
+  lastOffsetOf,
+  putHead,
+  readHead,
+  type Stream,
+  streamPrefixOf,
+  streams,
+  withItems,
+} from '../state/output-rows.ts'
+
+/** How long an item waits at least, and how long after the last commit that was made only for output. */
+const eventPace = { holdMs: 0, everyMs: 200 }
+const otherPace = { holdMs: 200, everyMs: 1_000 }
+const keptBytesMax = { events: eventsBytesMax, log: logBytesMax }
+/** A stream is trimmed when it is this much over its size, so that one commit removes many rows. */
+const trimRatio = 1.25
+const deletionsAtOnce = 100
+/** More entries may need all operations of their transaction. */
+const entriesBesideItemsMax = 8
+
+export interface OutputOwner {
+  readonly engine: Engine
+  readonly clock: Clock
+  readonly key: string
+  row(): RunRow
+  /** Repeats a read while the engine is away. */
+  read<Result>(work: () => Promise<Result>): Promise<Result>
+  /** Commits under the fence, and sees to `hasOutput`. */
+  commit(writes: readonly Operation[]): Promise<void>
+  /** `isDue` has become true. */
+  onDue(): void
+}
+
+/** Writes that must be committed with some entries. */
+export interface OutputShare {
+  readonly writes: readonly Operation[]
+  onCommitted(): void
+  /** Call this if their transaction was refused. */
+  storeAlone(): Promise<void>
+}
+
+export class OutputRecord {
+  /** Whether the owner should call `flush` now. */
+  isDue = false
+  readonly #owner: OutputOwner
+  #pending: PendingOutput | undefined
+  #head: Head | undefined
+  #timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined
+  #flushedAtMs = -Infinity
+
+  constructor(owner: OutputOwner) {
+    this.#owner = owner
+  }
+
+  add(item: OutputItem): void {
+    const { clock } = this.#owner
+    ;(this.#pending ??= new PendingOutput()).add(item)
+    const { holdMs, everyMs } = item.kind === 'event' || item.kind === 'drop' ? eventPace : otherPace
+    const nowMs = clock.now()
+    const dueMs = Math.max(nowMs + holdMs, this.#flushedAtMs + everyMs)
+    if (dueMs >= (this.#timer?.dueMs ?? Infinity)) return
+    this.#timer?.cancel()
+    const cancel = clock.after(Math.ceil(dueMs - nowMs), () => {
+      this.isDue = true
+      this.#owner.onDue()
+    })
+    this.#timer = { dueMs, cancel }
+  }
+
+  async flush(): Promise<void> {
+    if (this.#timer !== undefined) this.#flushedAtMs = this.#owner.clock.now()
+    for (const part of this.#takeParts()) await this.#store(part)
+  }
+
+  /** Stores what is pending, since the next execution must know of every step that has events. */
+  async earlierEvents(): Promise<EarlierEvents> {
+    await this.flush()
+    const { open, usedBytes } = await this.#currentHead()
+    return { open, usedBytes }
+  }
+
+  /** Stores what is pending, except for what fits into the transaction of these entries. */
+  async shareOf(entries: readonly Entry[]): Promise<OutputShare> {
+    const parts = this.#takeParts()
+    const last = (entries.length > entriesBesideItemsMax ? undefined : parts.pop()) ?? []
+    for (const part of parts) await this.#store(part)
+    const { head, writes } = withItems(this.#owner.key, await this.#trimmedHead(), last, entries)
+    return {
+      writes,
+      onCommitted: () => void (this.#head = head),
+      storeAlone: () => (last.length > 0 ? this.#store(last) : Promise.resolve()),
+    }
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.isDue = false
+  }
+
+  #takeParts(): OutputItem[][] {
+    const parts = this.#pending?.parts() ?? []
+    this.#pending = undefined
+    this.close()
+    return parts
+  }
+
+  async #store(items: readonly OutputItem[]): Promise<void> {
+    const { head, writes } = withItems(this.#owner.key, await this.#trimmedHead(), items, [])
+    await this.#owner.commit(writes)
+    this.#head = head
+  }
+
+  async #currentHead(): Promise<Head> {
+    const { hasOutput, continuation } = this.#owner.row()
+    this.#head ??= hasOutput === true ? await this.#owner.read(() => this.#readHead()) : firstHead
+    return inGeneration(this.#head, continuation?.generation ?? 0)
+  }
+
+  /** A damaged head must not stop the run, so it is made again from the rows. */
+  async #readHead(): Promise<Head> {
+    const head = await readHead(this.#owner.engine, this.#owner.key).catch(recoverWith(undefined, 'state-damaged'))
+    if (head !== undefined) return head
+    const [events, log] = [await this.#measure('events'), await this.#measure('log')]
+    const generation = this.#owner.row().continuation?.generation ?? 0
+    return { ...firstHead, events, log, generation, open: events.last > 0 ? 'all' : [] }
+  }
+
+  async #measure(stream: Stream): Promise<Extent> {
+    let extent = firstHead[stream]
+    for await (const { entries } of pagesOf(this.#owner.engine, streamPrefixOf(this.#owner.key, stream)))
+      for (const entry of entries)
+        extent = { last: lastOffsetOf(entry), keptBytes: extent.keptBytes + entry.value.length }
+    return extent
+  }
+
+  /** Removes the oldest lines, and the oldest events of earlier generations, from streams that are too large. */
+  async #trimmedHead(): Promise<Head> {
+    const { engine, key } = this.#owner
+    let head = await this.#currentHead()
+    for (const stream of streams)
+      for (let hasMore = head[stream].keptBytes > keptBytesMax[stream] * trimRatio; hasMore; ) {
+        const { entries } = await this.#owner.read(() =>
+          engine.list(streamPrefixOf(key, stream), { entriesMax: deletionsAtOnce }),
+        )
+        const deletions: Operation[] = []
+        let { keptBytes } = head[stream]
+        for (const entry of entries) {
+          const isCurrent = stream === 'events' && lastOffsetOf(entry) > head.continuedAt
+          if (isCurrent || keptBytes - entry.value.length < keptBytesMax[stream]) break
+          keptBytes -= entry.value.length
+          deletions.push({ kind: 'delete', key: entry.key })
+        }
+        if (deletions.length === 0) break
+        head = { ...head, [stream]: { ...head[stream], keptBytes } }
+        await this.#owner.commit([...deletions, putHead(key, head)])
+        this.#head = head
+        hasMore = deletions.length === deletionsAtOnce
+      }
+    return head
+  }
+}

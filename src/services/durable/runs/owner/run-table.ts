@@ -1,0 +1,296 @@
+/**
+ * The runs that this member owns or is claiming.
+ *
+ * A claim is a compare-and-set on the run's row, so it is harmless to offer a run twice, or to several members. The table
+ * is bounded; runs that find no room stay in the engine as ready.
+ */
+import { ignoreCardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
+import { memberOf } from '../../../../base/identifiers.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import type { Transaction } from '../../../../platform/engine.ts'
+import { executionsMax } from '../../../../platform/workers.ts'
+import { firstRow, noChange, outOfQueue, type RunChange, startOf, together, updateOf } from '../state/changes.ts'
+import { afterMemberLoss } from '../state/decisions.ts'
+import type { EarlyExecution } from './early-execution.ts'
+import { type Code, OwnedRun, type RunContext } from './owned-run.ts'
+import { retryInBackground } from '../../../../store/retry.ts'
+import {
+  cancelItem,
+  inboxPrefixOf,
+  isUntouched,
+  readRun,
+  type RunRow,
+  runKeyOf,
+  runOf,
+  type RunSpec,
+  type StoredRun,
+} from '../state/rows.ts'
+import { type KnownRunner, runnerKeyOf, type ToldOutcome } from '../code/runners.ts'
+import type { Slots } from './slots.ts'
+
+interface Claimed {
+  readonly run: StoredRun
+  readonly code: Code
+  /** Before the claim, which may have marked it as having steps. */
+  readonly wasUntouched: boolean
+}
+
+interface Held {
+  readonly queue: string | undefined
+  early: EarlyExecution | undefined
+  run: OwnedRun | undefined
+  /** The bell can ring before the answer to the claim arrives. */
+  isRung: boolean
+  outcome: Promise<ToldOutcome | undefined> | undefined
+}
+
+/** A run that is offered waits this long for a slot of its work. The dispatcher expects an answer soon after. */
+const offerWaitMs = 300
+const passOnMsMax = 2_000
+/** A queue may fill this many places for each that stays free. So one takes at most 7/8 of them, and any number leave some. */
+const placesPerFreePlace = 7
+
+export class RunTable {
+  readonly #context: RunContext
+  readonly #entries = new Map<string, Held>()
+  /** By key, the slots of the runs whose work limits its concurrency. */
+  readonly #limited = new Map<string, Slots>()
+  /** By queue, the places that its jobs fill. */
+  readonly #filled = new Map<string, number>()
+  #unclaimed = 0
+  #isDraining = false
+
+  constructor(context: RunContext) {
+    this.#context = context
+  }
+
+  get size(): number {
+    return this.#entries.size + this.#unclaimed
+  }
+
+  /** @param queue - undefined for a run that is not a job. */
+  hasRoomFor(queue: string | undefined): boolean {
+    const filled = queue === undefined ? 0 : (this.#filled.get(queue) ?? 0)
+    return !this.#isDraining && filled < placesPerFreePlace * (executionsMax - this.size)
+  }
+
+  /** Counts the jobs that this member executes without having claimed them (`job-batch.ts`). */
+  countUnclaimed(queue: string | undefined, change: number): void {
+    this.#unclaimed += change
+    this.#count(queue, change)
+  }
+
+  #count(queue: string | undefined, change: number): void {
+    if (queue === undefined) return
+    const filled = (this.#filled.get(queue) ?? 0) + change
+    if (filled === 0) this.#filled.delete(queue)
+    else this.#filled.set(queue, filled)
+  }
+
+  start(key: string, spec: RunSpec): Promise<boolean> {
+    return this.#admit(key, true, async () => {
+      const code = await this.#context.codeOf(spec.module)
+      if (code === undefined || code.kind === 'absent' || !this.#context.runners.takes(spec.module)) return undefined
+      if (!(await this.#takeSlot(key, code, 0))) return undefined
+      const row = this.#context.memory.marked(firstRow(spec, this.#context.member.address), code)
+      return await this.#claim(key, row, startOf(key, row), code, true)
+    })
+  }
+
+  /** Takes a run if it is due by this member's clock, or if its owner is gone. A job only goes back to its queue. */
+  async take(key: string, isPassedOn = false): Promise<boolean> {
+    const { member, engine, memory, runners } = this.#context
+    let others: readonly KnownRunner[] = []
+    // If the run is here and is offered nevertheless, it may have been taken away from this member.
+    this.#entries.get(key)?.run?.ring()
+    const isTaken = await this.#admit(key, false, async () => {
+      const run = await readRun(engine, key)
+      if (run === undefined) return undefined
+      const orphan = withoutOwner(member, run)
+      const { guard } = orphan
+      const isCleaningUp =
+        orphan.row !== run.row &&
+        run.row.job !== undefined &&
+        (await engine.get(inboxPrefixOf(key) + cancelItem.id)) !== undefined
+      const row = isCleaningUp ? { ...orphan.row, ...outOfQueue(run.row) } : orphan.row
+      const code =
+        row.job === undefined && isDue(row, member.clock.wallMs()) ? await this.#context.codeOf(row.module) : undefined
+      const elsewhere = code && !runners.isUsual(row, code.version) ? await this.#othersFor(row) : undefined
+      others = elsewhere ?? []
+      if (code === undefined || elsewhere !== undefined)
+        return row === run.row ? undefined : void (await engine.transact(together(guard, updateOf(run, row))))
+      if (!(await this.#takeSlot(key, code, offerWaitMs))) return undefined
+      const claimed = memory.marked({ ...row, state: { kind: 'running', owner: member.address } }, code)
+      return await this.#claim(key, claimed, together(guard, updateOf(run, claimed)), code, isUntouched(row))
+    })
+    return isTaken || (!isPassedOn && (await this.#passOn(key, others)))
+  }
+
+  /** Takes a run or job that was offered to a member with other code. */
+  async takeOver(key: string): Promise<boolean> {
+    const run = await readRun(this.#context.engine, key)
+    if (run?.row.job === undefined || run.row.state.kind !== 'ready' || run.segment !== undefined)
+      return await this.take(key, true)
+    const code = await this.#context.codeOf(run.row.module)
+    return code !== undefined && (await this.#othersFor(run.row)) === undefined && (await this.#claimJob(run, code))
+  }
+
+  /** The members that should have the run; undefined if this is one of them. */
+  async #othersFor(row: RunRow): Promise<readonly KnownRunner[] | undefined> {
+    const { member, runners } = this.#context
+    const takers = (await runners.routeOf(row)).takers.map(({ runner }) => runner)
+    return takers.some(({ address }) => address === member.address) ? undefined : takers
+  }
+
+  async #passOn(key: string, others: readonly KnownRunner[]): Promise<boolean> {
+    if (others.length === 0) return false
+    const other = others[this.#context.member.random.below(others.length)]
+    return (await other?.client.takeOver(key, { timeoutMs: passOnMsMax }).catch(ignoreCardumenError)) === true
+  }
+
+  /** Claims a job that its queue has handed to this member, with its execution if that has begun. */
+  async takeJob(run: StoredRun, code: Code, early: EarlyExecution | undefined): Promise<boolean> {
+    if (early !== undefined || this.#context.runners.isUsual(run.row, code.version))
+      return await this.#claimJob(run, code, early)
+    const others = await this.#othersFor(run.row).catch((error: unknown) => ignoreCardumenError(error) ?? [])
+    // Its batch holds the job's slot in the queue until the other member has claimed it.
+    return await (others === undefined ? this.#claimJob(run, code) : this.#passOn(run.key, others))
+  }
+
+  async #claimJob(run: StoredRun, code: Code, early?: EarlyExecution): Promise<boolean> {
+    const { member, closed, memory } = this.#context
+    const { key, row } = run
+    // The answer to the write with which this member last gave the job up may still be on its way.
+    for (let held = this.#entries.get(key); held !== undefined; held = this.#entries.get(key)) {
+      held.run?.ring()
+      await held.outcome
+    }
+    const isFirst = code.kind !== 'absent' && row.pin === undefined && (row.versions.length === 0 || isUntouched(row))
+    const versions = isFirst ? [code.version] : row.versions
+    const claimed = memory.marked({ ...row, versions, state: { kind: 'running', owner: member.address } }, code)
+    const claim = async (): Promise<Claimed | undefined> =>
+      (await this.#takeSlot(key, code, offerWaitMs))
+        ? await this.#claim(key, claimed, updateOf(run, claimed), code, isUntouched(row))
+        : undefined
+    return await this.#admit(key, false, () => retryInBackground(member.clock, closed, claim), row.job?.queue, early)
+  }
+
+  has(key: string): boolean {
+    return this.#entries.has(key)
+  }
+
+  outcome(key: string): Promise<ToldOutcome | undefined> | undefined {
+    return this.#entries.get(key)?.outcome
+  }
+
+  ring(key: string): void {
+    const held = this.#entries.get(key)
+    if (held?.run !== undefined) held.run.ring()
+    else if (held !== undefined) held.isRung = true
+  }
+
+  /** Takes no more runs, and resolves when all are given up. */
+  async drain(): Promise<void> {
+    this.#isDraining = true
+    for (const { run } of this.#entries.values()) run?.drain()
+    for (const { outcome } of this.#entries.values()) await outcome
+  }
+
+  /** The runs that are left are taken over when this member's lease ends. */
+  close(): void {
+    this.#isDraining = true
+    for (const { run } of this.#entries.values()) run?.abandon()
+  }
+
+  #takeSlot(key: string, { slots }: Code, withinMs: number): boolean | Promise<boolean> {
+    if (slots === undefined) return true
+    this.#limited.set(key, slots)
+    return slots.take(key, withinMs)
+  }
+
+  async #admit(
+    key: string,
+    isNew: boolean,
+    claim: () => Promise<Claimed | undefined>,
+    queue?: string,
+    early?: EarlyExecution,
+  ): Promise<boolean> {
+    if (this.#entries.has(key) || (!this.hasRoomFor(queue) && early === undefined)) return false
+    this.#count(queue, 1)
+    const held: Held = { queue, early, run: undefined, isRung: false, outcome: undefined }
+    this.#entries.set(key, held)
+    const claiming = claim().catch(ignoreCardumenError)
+    held.outcome = this.#hold(key, held, claiming, isNew)
+    return (await claiming) !== undefined
+  }
+
+  async #hold(
+    key: string,
+    held: Held,
+    claiming: Promise<Claimed | undefined>,
+    isNew: boolean,
+  ): Promise<ToldOutcome | undefined> {
+    const { member, meter } = this.#context
+    const sinceMs = held.queue === undefined ? undefined : member.clock.now()
+    try {
+      const claimed = await claiming
+      if (claimed === undefined) return undefined
+      held.run = new OwnedRun(this.#context, claimed.run, claimed.wasUntouched, held.early)
+      if (held.isRung) held.run.ring()
+      if (this.#isDraining) held.run.drain()
+      const { startId } = claimed.run.row
+      const end = await held.run.execute(claimed.code, isNew)
+      return startId === undefined ? end : end && { ...end, startId }
+    } catch (error) {
+      return ignoreCardumenError(error)
+    } finally {
+      held.early?.interrupt()
+      this.#entries.delete(key)
+      this.#count(held.queue, -1)
+      if (sinceMs !== undefined) meter.onBusy(held.queue, member.clock.now() - sinceMs)
+      this.#limited.get(key)?.release(key)
+      this.#limited.delete(key)
+      // The map's former tables still refer to the held, and would keep all of the run until V8's next full collection.
+      held.run = held.early = held.outcome = undefined
+    }
+  }
+
+  /** A claim that surely failed is dropped. One in doubt must be settled: no other member would take that run. */
+  async #claim(
+    key: string,
+    row: RunRow,
+    change: RunChange,
+    code: Code,
+    wasUntouched: boolean,
+  ): Promise<Claimed | undefined> {
+    const { member, engine, closed } = this.#context
+    const transaction: Transaction = {
+      conditions: [{ kind: 'present', key: runnerKeyOf(member.address) }, ...change.conditions],
+      then: change.then,
+    }
+    const { succeeded, revision, reads } = await engine.transact(transaction).catch((error: unknown) => {
+      if (!isCardumenError(error) || error.executed === 'no') throw error
+      return retryInBackground(member.clock, closed, () =>
+        engine.transact({ ...transaction, otherwise: [{ kind: 'get', key: runKeyOf(key) }] }),
+      )
+    })
+    const run = succeeded ? { key, row, revision } : reads[0] && runOf(reads[0])
+    return run?.row.state.kind === 'running' && run.row.state.owner === member.address
+      ? { run, code, wasUntouched }
+      : undefined
+  }
+}
+
+/** The row of a running run after the loss of its owner, and the condition that the owner's lease has ended. */
+function withoutOwner({ clock }: Member, { row }: StoredRun): { readonly row: RunRow; readonly guard: RunChange } {
+  if (row.state.kind !== 'running') return { row, guard: noChange }
+  const { owner } = row.state
+  return {
+    row: { ...row, ...afterMemberLoss(row, memberOf(owner), clock.wallMs()) },
+    guard: { conditions: [{ kind: 'absent', key: runnerKeyOf(owner) }], then: [] },
+  }
+}
+
+function isDue({ state }: RunRow, nowMs: number): boolean {
+  return state.kind === 'ready' || (state.kind === 'waiting' && state.wakeAtMs !== undefined && state.wakeAtMs <= nowMs)
+}

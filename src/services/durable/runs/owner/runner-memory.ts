@@ -1,0 +1,60 @@
+/** What a runner remembers from one execution to the next. It only saves work: a runner that forgets it is still right. */
+import { BoundedMap } from '../../../../base/bounded-map.ts'
+import type { RunRow } from '../state/rows.ts'
+
+const functionsMax = 1_024
+const warmRunsMax = 4_096
+
+interface Version {
+  readonly version: string
+}
+
+/** The end of a run's journal at the time when a thread kept its function. */
+export interface WarmPosition {
+  readonly executionId: number
+  readonly pages: number
+  readonly tailLength: number
+  readonly identity: string
+}
+
+export class RunnerMemory {
+  executionCount = 0
+  readonly #withSteps = new BoundedMap<string, true>(functionsMax)
+  readonly #positions = new BoundedMap<string, WarmPosition>(warmRunsMax)
+
+  onStepReached(row: RunRow, code: Version): void {
+    this.#withSteps.set(functionIdOf(row, code), true)
+  }
+
+  /** Sets `hasSteps` in a row that is written anyway, if the function is known to have steps. That saves a commit. */
+  marked(row: RunRow, code: Version): RunRow {
+    return row.hasSteps !== true && this.#withSteps.has(functionIdOf(row, code)) ? { ...row, hasSteps: true } : row
+  }
+
+  onWarm(key: string, row: RunRow, code: Version, executionId: number): void {
+    this.#positions.set(key, {
+      executionId,
+      pages: row.pages,
+      tailLength: row.tail.length,
+      identity: identityOf(row, code),
+    })
+  }
+
+  /** Undefined unless all later entries are of the same run, and were written by this version of the code. */
+  takePosition(key: string, row: RunRow, code: Version): WarmPosition | undefined {
+    const position = this.#positions.get(key)
+    if (position === undefined) return undefined
+    this.#positions.delete(key)
+    const hasGrown = row.pages !== position.pages || row.tail.length !== position.tailLength
+    const fits = position.identity === identityOf(row, code) && (!hasGrown || row.versions.at(-1) === code.version)
+    return fits ? position : undefined
+  }
+}
+
+function functionIdOf({ module, functionName, continuation }: RunRow, { version }: Version): string {
+  return `${version} ${continuation?.functionName ?? functionName} ${module}`
+}
+
+function identityOf({ startedAtMs, continuation, versions }: RunRow, { version }: Version): string {
+  return `${startedAtMs} ${continuation?.generation} ${version} ${versions.join()}`
+}

@@ -1,0 +1,134 @@
+/**
+ * Warns of runs that no member can take, and of awaited runs that a child holds up. They wait without an error, so a program would
+ * otherwise hang in silence. The warnings are a courtesy: a look that fails is not repeated.
+ */
+import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { fromUtf8 } from '../../../../base/text.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import type { Cancel } from '../../../../platform/clock.ts'
+import { workNameOf } from '../../../../platform/work-targets.ts'
+import { storedProblemOf } from '../read/inspect.ts'
+import { hasEnded, livePrefix, readRun, readyPrefix, scoped, timerPrefix, unlessUnreadable } from '../state/rows.ts'
+import type { Runners } from '../code/runners.ts'
+import { holdupOf } from '../read/stuck-children.ts'
+
+/** Members that are just starting get this long to take a module. */
+const graceMs = 3_000
+const runsPerLookMax = 16
+/** An awaited run is looked at again for as long as the wait lasts, at intervals that double up to this. */
+const lookAgainMsMax = 60_000
+
+interface Parts {
+  readonly member: Member
+  readonly runners: Runners
+}
+
+export class StuckWarnings {
+  readonly #parts: Parts
+  readonly #warn: (text: string) => void
+  /** The runs and modules for the next look. */
+  readonly #keys = new Set<string>()
+  readonly #modules = new Set<string>()
+  readonly #warned = new Set<string>()
+  #isLookDue = false
+  #followedCount = 0
+
+  constructor(parts: Parts, warn: (text: string) => void) {
+    this.#parts = parts
+    this.#warn = warn
+  }
+
+  /** A caller waits for the result of this run, until it calls the function that this returns. */
+  onAwaited(key: string): (() => void) | undefined {
+    if (this.#keys.size < runsPerLookMax) this.#keys.add(key)
+    this.#lookLater()
+    return this.#followedCount < runsPerLookMax ? this.#followChildren(key) : undefined
+  }
+
+  #followChildren(key: string): () => void {
+    const { engine, clock } = this.#parts.member
+    let cancel: Cancel | undefined
+    let named: string | undefined
+    const look = async (): Promise<void> => {
+      const run = await readRun(engine, key)
+      if (run?.row.state.kind === 'waiting' && run.row.state.isMisfit === true && cancel !== undefined)
+        this.warnOnce(`misfit ${run.row.module}`, `The run ${JSON.stringify(key)} waits. ${run.row.state.trouble}`)
+      const holdup = run && (await holdupOf(engine, run, storedProblemOf))
+      if (holdup !== undefined && holdup.stuckChild !== named && cancel !== undefined)
+        this.#warn(`The run ${JSON.stringify(key)} stands still. ${holdup.problem} See: cardumen work runs --stuck`)
+      named = holdup?.stuckChild
+    }
+    const lookAfter = (ms: number): void => {
+      const onDue = (): void => {
+        look().catch(ignoreCardumenError)
+        lookAfter(Math.min(lookAgainMsMax, 2 * ms))
+      }
+      cancel = clock.after(ms, onDue, { background: true })
+    }
+    this.#followedCount++
+    lookAfter(graceMs)
+    return () => {
+      this.#followedCount--
+      cancel?.()
+      cancel = undefined
+    }
+  }
+
+  /** This member would take the module's runs, but has no copy of it. */
+  onMissing(module: string): void {
+    this.#modules.add(module)
+    this.#lookLater()
+  }
+
+  /** Warns only of the first event that has this subject. */
+  warnOnce(subject: string, text: string): void {
+    if (this.#warned.has(subject)) return
+    this.#warned.add(subject)
+    this.#warn(text)
+  }
+
+  #lookLater(): void {
+    if (this.#isLookDue) return
+    this.#isLookDue = true
+    this.#parts.member.clock.after(graceMs, () => void this.#look().catch(ignoreCardumenError), { background: true })
+  }
+
+  async #look(): Promise<void> {
+    const { member, runners } = this.#parts
+    const [keys, modules] = [[...this.#keys], [...this.#modules]]
+    this.#keys.clear()
+    this.#modules.clear()
+    this.#isLookDue = false
+    if (member.endError !== undefined) return
+    await runners.start()
+    const isUntaken = (module: string): boolean => runners.candidatesOf(module).length === 0
+    for (const key of keys) {
+      const row = (await readRun(member.engine, key).catch(unlessUnreadable))?.row
+      if (row !== undefined && !hasEnded(row.state) && row.pin === undefined && isUntaken(row.module))
+        this.#warnOf(row.module)
+    }
+    for (const module of modules)
+      if (isUntaken(module) && runners.of(module).length === 0 && (await this.#hasRuns(module))) this.#warnOf(module)
+  }
+
+  async #hasRuns(module: string): Promise<boolean> {
+    const { engine } = this.#parts.member
+    for (const prefix of [readyPrefix, timerPrefix])
+      if ((await engine.list(scoped(prefix, module), { entriesMax: 1 })).entries.length > 0) return true
+    // While there is no runner at all, the runs of a dead member stay in its index.
+    const { entries } = await engine.list(livePrefix, { entriesMax: runsPerLookMax })
+    return entries.some(({ value }) => fromUtf8(value) === module)
+  }
+
+  #warnOf(module: string): void {
+    const advice =
+      workNameOf(module) === undefined
+        ? 'Import the module with system.import, or start "cardumen up" in a project that has it.'
+        : 'Serve it in some process, with system.serve.'
+    if (this.#parts.member.endError === undefined)
+      this.warnOnce(
+        module,
+        `Runs of ${module} wait, because no live member can take them. ${advice} If it was renamed, use "cardumen work move".`,
+      )
+  }
+}

@@ -1,0 +1,176 @@
+/** What a process receives while it awaits results, in a simulated world: `m1` executes the runs, and `m2` awaits them. */
+import assert from 'node:assert/strict'
+import { describe, it, mock } from 'node:test'
+import { wholeNumber } from '../../../../kernel/schemas.ts'
+import { sleep } from '../../../../kernel/sleep.ts'
+import type { Engine, WatchBatch, WatchOptions } from '../../../../platform/engine.ts'
+import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
+import type { World } from '../../../../simulator/members/world.ts'
+import type { ModuleFactory } from '../../../../simulator/running/virtual-worker.ts'
+import type { Step } from '../../replay/step.ts'
+import type { RunHandle, StartOptions } from '../../types.ts'
+import { ownWatchesMax } from './endings.ts'
+import { livePrefix, runKeyOf } from '../state/rows.ts'
+
+const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
+
+type Name = 'echo' | 'receive' | 'steps'
+
+const work: ModuleFactory = ({ clock, durableStep }) => {
+  const currentStep = durableStep as () => Step
+  return {
+    echo: (input: number) => input,
+    receive: () => currentStep().receive('number', wholeNumber()),
+    async steps(count: number) {
+      const step = currentStep()
+      for (const n of range(count)) await step('step', () => sleep(clock, 100, undefined).then(() => n))
+      return count
+    },
+  }
+}
+
+interface Stage {
+  readonly world: World
+  readonly engine: Engine
+  /** Its handle knows no owner, so it waits through the engine. */
+  readonly start: (name: Name, key: string, input?: number, options?: StartOptions) => Promise<RunHandle>
+  /** Resolves when the run `k`, of this many steps, has an owner. */
+  readonly startRunning: (steps: number) => Promise<RunHandle>
+  /** Has `m1` start and finish runs whose keys begin with this text. */
+  readonly finishOthers: (prefix: string) => Promise<unknown>
+  /** The watches of `m2` on runs, and the keys that they have delivered. */
+  readonly watches: { open: number; openMax: number; readonly keys: string[] }
+  readonly untilOpen: (count: number) => Promise<unknown>
+}
+
+function play(test: (stage: Stage) => Promise<void>): Promise<void> {
+  type Work = Record<Name, (input: number) => unknown>
+  const finishOthers = (world: World, prefix: string): Promise<unknown> =>
+    world.on('m1', (system) => {
+      const { echo } = system.import<Work>('file:///work.ts')
+      return Promise.all(range(20).map(async (n) => (await echo.with({ key: prefix + n }).start(n)).result()))
+    })
+  return playOnHosts(
+    (world) =>
+      world.on('m2', (system) => {
+        const { engine } = system.internals.member
+        const module = system.import<Work>('file:///work.ts')
+        const watches = observe(engine)
+        return test({
+          ...{ world, engine, watches },
+          untilOpen: (count) => world.until(() => watches.open === count, { withinMs: 5_000 }),
+          finishOthers: (prefix) => finishOthers(world, prefix),
+          async startRunning(steps) {
+            const run = await module.steps.with({ key: 'k' }).start(steps)
+            while ((await run.describe()).state !== 'running') await world.sleep(20)
+            return system.runs.get('k')
+          },
+          async start(name, key, input = 0, options = {}) {
+            await module[name].with({ ...options, key }).start(input)
+            return system.runs.get(key)
+          },
+        })
+      }),
+    {
+      members: 2,
+      program: async (system) => void (system.name === 'm1' && (await system.offerRun({ threads: 1 }))),
+      modules: { 'work.ts': work },
+    },
+  )
+}
+
+function observe(engine: Engine): Stage['watches'] {
+  const watches = { open: 0, openMax: 0, keys: [] as string[] }
+  const watch = engine.watch.bind(engine)
+  async function* counted(prefix: string, options?: WatchOptions): AsyncGenerator<WatchBatch> {
+    watches.openMax = Math.max(watches.openMax, ++watches.open)
+    try {
+      for await (const batch of watch(prefix, options)) {
+        watches.keys.push(...batch.changes.map(({ key }) => key))
+        yield batch
+      }
+    } finally {
+      watches.open--
+    }
+  }
+  mock.method(engine, 'watch', (prefix: string, options?: WatchOptions) =>
+    (/^durable\/(run|live|ended)\//.test(prefix) ? counted : watch)(prefix, options),
+  )
+  return watches
+}
+
+describe('a process that awaits one run', () => {
+  for (const [route, options] of Object.entries({ 'a run': {}, 'a queued job': { queue: '/queues/q' } }))
+    it(`receives nothing about others while ${route} waits, even if their keys begin with its key`, () =>
+      play(async ({ world, start, finishOthers, watches, untilOpen }) => {
+        const run = await start('receive', 'k', 0, options)
+        await world.sleep(3_000)
+        const results = Promise.all(range(3 * ownWatchesMax).map(() => run.result()))
+        await untilOpen(1)
+        await finishOthers('k')
+        assert.deepEqual(watches.keys, [])
+        await run.send('number', 7)
+        assert.deepEqual(new Set(await results), new Set([7]))
+        assert.equal(watches.openMax, 1)
+        await untilOpen(0)
+      }))
+
+  it('receives one change for a run of many steps, also as a reader of its events', () =>
+    play(async ({ startRunning, finishOthers, watches }) => {
+      const run = await startRunning(30)
+      const reading = run.events()[Symbol.asyncIterator]().next()
+      const [result] = await Promise.all([run.result(), reading, finishOthers('k')])
+      assert.equal(result, 30)
+      assert.deepEqual(
+        watches.keys.map((key) => key.startsWith(livePrefix) && key.endsWith('/k')),
+        [true],
+      )
+    }))
+
+  it('gets the result of a running run whose index row is missing', () =>
+    play(async ({ engine, startRunning, watches }) => {
+      const run = await startRunning(5)
+      const [row] = (await engine.list(livePrefix)).entries
+      await engine.delete(row?.key ?? assert.fail())
+      assert.equal(await run.result(), 5)
+      assert.ok(watches.keys.length <= 6, watches.keys.join())
+    }))
+
+  it('learns that the row of a running run was damaged', () =>
+    play(async ({ engine, startRunning, untilOpen }) => {
+      const told = assert.rejects((await startRunning(1_000)).result(), { code: 'state-damaged' })
+      await untilOpen(1)
+      await engine.put(runKeyOf('k'), Uint8Array.of(0xc1))
+      await told
+    }))
+})
+
+describe('a process that awaits many runs', () => {
+  it('has one watch for all, and leaves it when few are left and others end', () =>
+    play(async ({ world, start, finishOthers, watches }) => {
+      const [last, ...runs] = await Promise.all(range(3 * ownWatchesMax).map((n) => start('receive', `k${n}`)))
+      const [lastResult, results] = [last?.result(), Promise.all(runs.map((run) => run.result()))]
+      await Promise.all(runs.map((run, n) => run.send('number', n)))
+      assert.deepEqual(await results, range(runs.length))
+      assert.equal(watches.openMax, 1)
+      await finishOthers('first')
+      await world.sleep(3_000)
+      watches.keys.length = 0
+      await finishOthers('second')
+      assert.deepEqual(watches.keys, [])
+      await last?.send('number', 7)
+      assert.equal(await lastResult, 7)
+    }))
+
+  it('closes the watches of the first few when more come', () =>
+    play(async ({ world, start, untilOpen }) => {
+      const runs = await Promise.all(range(ownWatchesMax + 1).map((n) => start('receive', `k${n}`)))
+      await world.sleep(3_000)
+      const results = runs.slice(1).map((run) => run.result())
+      await untilOpen(ownWatchesMax)
+      results.unshift((runs[0] as RunHandle).result())
+      await untilOpen(1)
+      await Promise.all(runs.map((run, n) => run.send('number', n)))
+      assert.deepEqual(await Promise.all(results), range(runs.length))
+    }))
+})

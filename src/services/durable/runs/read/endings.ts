@@ -1,0 +1,191 @@
+/**
+ * Tells callers when runs have ended or stopped. Its watches exist only while callers wait.
+ *
+ * While few runs are awaited, each has a watch of one row that changes with its state: its entry in the index of running
+ * runs while it runs, since every step rewrites its own row, and otherwise that row. Many runs share one watch on the
+ * index of ended runs, which carries a key for every run of the system.
+ */
+import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import type { Revision } from '../../../../base/identifiers.ts'
+import { type Signal, signalSource, type SignalSource } from '../../../../base/signal.ts'
+import { untilChanged, watchFromNow } from '../../../../kernel/follow.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import { sleep, timerMsMax } from '../../../../kernel/sleep.ts'
+import type { Cancel } from '../../../../platform/clock.ts'
+import { decodeRow } from '../../../../store/rows.ts'
+import { enforceDeadline } from '../state/deadlines.ts'
+import type { ReplacedRow } from '../state/retention.ts'
+import {
+  deadlineKeyOf,
+  endedPrefix,
+  hasEnded,
+  keysOfJobs,
+  livePrefixOf,
+  readRun,
+  replacedKeyOf,
+  runIdOf,
+  runKeyOf,
+  type StoredRun,
+  type StoredState,
+  unknownRun,
+} from '../state/rows.ts'
+import { drawnKeysOf, isSegmentKey } from '../state/segment-keys.ts'
+
+export type FinalState = Extract<StoredState, { readonly kind: 'done' | 'failed' | 'cancelled' | 'stopped' }>
+
+const retryDelayMs = 200
+/** The dispatcher gets this long to act on a deadline. */
+const deadlineGraceMs = 1_000
+/** With more awaited runs than this, they share a watch. They stop sharing it at half as many. */
+export const ownWatchesMax = 16
+/** The index of running runs does not show that a run's row was damaged, or then removed. */
+const rereadMs = 10_000
+
+interface Awaited {
+  /** Each function makes a waiting caller read the run again. A spurious call is harmless. */
+  readonly waiters: Set<() => void>
+  /** Wakes them when the run leaves the state that it had at `revision`. */
+  watch?: SignalSource | undefined
+  revision?: Revision
+}
+
+export class Endings {
+  readonly #member: Participant
+  readonly #awaited = new Map<string, Awaited>()
+  #sharedWatch: SignalSource | undefined
+
+  constructor(member: Participant) {
+    this.#member = member
+  }
+
+  /**
+   * @param runId - which run with this key is meant. Default: the one that has the key now.
+   * @throws CardumenError `run-unknown`, the member's `endError`, and what the engine throws; the signal's reason.
+   */
+  async wait(key: string, signal: Signal, runId?: string): Promise<FinalState> {
+    const { engine } = this.#member
+    let cancelTimer: Cancel | undefined
+    let onWake = (): void => {}
+    const wake = (): void => onWake()
+    const awaited: Awaited = this.#awaited.get(key) ?? { waiters: new Set() }
+    awaited.waiters.add(wake)
+    this.#awaited.set(key, awaited)
+    signal.addEventListener('abort', wake)
+    try {
+      for (;;) {
+        const woken = new Promise<void>((resolve) => (onWake = resolve))
+        if (signal.aborted) throw signal.reason
+        if (this.#member.endError !== undefined) throw this.#member.endError
+        const run = await readRun(engine, key)
+        if (runId !== undefined && runId !== (run && runIdOf(run.row))) {
+          const replaced = await engine.get(replacedKeyOf(key, runId))
+          if (replaced !== undefined) return (decodeRow(replaced) as ReplacedRow).state
+        }
+        if (run === undefined) throw unknownRun()
+        runId = runIdOf(run.row)
+        const { state } = run.row
+        if (hasEnded(state) || state.kind === 'stopped') return state
+        this.#ensureWatch(awaited, run)
+        cancelTimer?.()
+        cancelTimer = this.#afterDeadline(run, wake)
+        await woken
+      }
+    } finally {
+      cancelTimer?.()
+      signal.removeEventListener('abort', wake)
+      awaited.waiters.delete(wake)
+      if (awaited.waiters.size === 0) {
+        awaited.watch?.abort()
+        this.#awaited.delete(key)
+      }
+      if (this.#awaited.size === 0) this.#endSharedWatch()
+    }
+  }
+
+  #ensureWatch(awaited: Awaited, run: StoredRun): void {
+    if (this.#sharedWatch !== undefined) return
+    if (this.#awaited.size > ownWatchesMax) return void this.#watchAll((this.#sharedWatch = signalSource()).signal)
+    // A watch that began at a later revision would not report what has happened since this read.
+    if (awaited.watch !== undefined && (awaited.revision ?? 0) <= run.revision) return
+    const { state } = run.row
+    // If the last watch has ended although the run is unchanged, its index row may be missing.
+    const isIndexed = state.kind === 'running' && awaited.revision !== run.revision
+    awaited.watch?.abort()
+    awaited.watch = signalSource()
+    awaited.revision = run.revision
+    void this.#watchOne(run, isIndexed ? livePrefixOf(state.owner) + run.key : undefined, awaited.watch.signal)
+  }
+
+  /** The callers' own reads tell them if the engine has closed or failed. */
+  async #watchOne({ key, revision, segment }: StoredRun, indexKey: string | undefined, signal: Signal): Promise<void> {
+    const { engine, clock } = this.#member
+    // The timer also keeps the process alive, which a watch alone may not.
+    const cancel = clock.after(indexKey === undefined ? timerMsMax : rereadMs, () => this.#wake(key))
+    signal.addEventListener('abort', cancel)
+    await untilChanged(engine, indexKey ?? runKeyOf(segment ?? key), revision, signal).catch((error: unknown) => {
+      ignoreCardumenError(error)
+      return sleep(clock, retryDelayMs, signal).catch(() => undefined)
+    })
+    if (!signal.aborted) this.#wake(key)
+  }
+
+  #afterDeadline(run: StoredRun, wake: () => void): Cancel | undefined {
+    const { engine, clock } = this.#member
+    const { deadlineAtMs } = run.row
+    if (deadlineAtMs === undefined || deadlineKeyOf(run.key, run.row) === undefined) return undefined
+    const leftMs = Math.max(0, Math.ceil(deadlineAtMs - clock.wallMs()))
+    return clock.after(Math.min(timerMsMax, leftMs + deadlineGraceMs), () => {
+      void enforceDeadline(engine, run, clock.wallMs()).catch(ignoreCardumenError).then(wake)
+    })
+  }
+
+  async #watchAll(signal: Signal): Promise<void> {
+    const { engine, clock } = this.#member
+    const keepAlive = (): void => void sleep(clock, timerMsMax, signal).then(keepAlive, () => undefined)
+    keepAlive()
+    while (!signal.aborted) {
+      await watchFromNow(engine, endedPrefix, signal, {
+        onListing: () => this.#wakeAll(),
+        onChange: ({ kind, key }) =>
+          this.#onIndexed(key.slice(key.indexOf('/', endedPrefix.length) + 1), kind === 'put'),
+      }).catch(ignoreCardumenError)
+      this.#wakeAll()
+      await sleep(clock, retryDelayMs, signal).catch(() => undefined)
+    }
+  }
+
+  /** The last few of many runs keep the shared watch for as long as it brings nothing else. */
+  #onEnded(keys: readonly string[]): void {
+    const awaited = keys.filter((key) => this.#awaited.has(key))
+    for (const key of awaited) this.#wake(key)
+    if (awaited.length === 0 && this.#awaited.size <= ownWatchesMax / 2) this.#endSharedWatch()
+  }
+
+  /** A job may have been merged into a segment since it was read, so only the segment knows its jobs. */
+  #onIndexed(key: string, isPut: boolean): void {
+    const keys = isSegmentKey(key) ? drawnKeysOf(key) : [key]
+    if (keys !== undefined) return this.#onEnded(keys)
+    if (!isPut) return
+    readRun(this.#member.engine, key).then(
+      (segment) => (segment === undefined ? this.#wakeAll() : this.#onEnded(keysOfJobs(segment))),
+      () => this.#wakeAll(),
+    )
+  }
+
+  #endSharedWatch(): void {
+    this.#sharedWatch?.abort()
+    this.#sharedWatch = undefined
+  }
+
+  #wake(key: string): void {
+    const awaited = this.#awaited.get(key)
+    if (awaited === undefined) return
+    awaited.watch?.abort()
+    awaited.watch = undefined
+    for (const wake of awaited.waiters) wake()
+  }
+
+  #wakeAll(): void {
+    for (const key of this.#awaited.keys()) this.#wake(key)
+  }
+}

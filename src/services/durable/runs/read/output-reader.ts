@@ -1,0 +1,235 @@
+/**
+ * Reads the events or the log of a run, in any process. It needs only the engine, and holds one page at a time, so a
+ * slow reader delays nothing but itself. Once it has caught up, it watches the head and waits for the run's end.
+ */
+import { CardumenError, ignoreCardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
+import { decode } from '../../../../base/codec/codec.ts'
+import { withColours } from '../../../../base/colours.ts'
+import { checkFlag, checkOptionNames, checkWait } from '../../../../base/options.ts'
+import { safeText } from '../../../../base/safe-text.ts'
+import { linkedSignal, type Signal } from '../../../../base/signal.ts'
+import { watchFromNow } from '../../../../kernel/follow.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import { sleep } from '../../../../kernel/sleep.ts'
+import type { Entry } from '../../../../platform/engine.ts'
+import { type EventItem, isOfStep, type LineItem } from '../../../../platform/run-output.ts'
+import { throwIfCancelled } from '../../../../platform/running-job.ts'
+import { request } from '../../../../store/request.ts'
+import type { Endings } from './endings.ts'
+import {
+  existingRun,
+  hasEnded,
+  missingRow,
+  runIdOf,
+  type RunRow,
+  stoppedRun,
+  unknownRun,
+  unlessUnreadable,
+} from '../state/rows.ts'
+import type { EventsOptions, LogLine, LogsOptions, RunEvent } from '../../types.ts'
+import {
+  chunkKeyOf,
+  type Head,
+  headKeyOf,
+  headOf,
+  itemsOf,
+  lastOffsetOf,
+  type Stream,
+  streamPrefixOf,
+} from '../state/output-rows.ts'
+
+const rowsPerPage = 32
+const retryDelayMs = 200
+
+interface Page<Item> {
+  /** They follow the offset `after`, which is later than the one asked for if older items were removed. */
+  readonly items: readonly Item[]
+  readonly after: number
+  readonly head: Head | undefined
+  readonly row: RunRow
+  readonly hasMore: boolean
+}
+
+export async function* readEvents(
+  member: Participant,
+  endings: Endings,
+  key: string,
+  options: EventsOptions,
+): AsyncGenerator<RunEvent> {
+  checkOptionNames('events', options, ['after', 'follow', 'signal'])
+  const { signal, follow = true } = options
+  let offset = offsetOf(options.after)
+  /** The steps of which a new reader has events. What one that resumes has is unknown. */
+  const seen = offset === 0 ? new Set<string>() : undefined
+  const reader = new StreamReader<EventItem>(member, endings, key, 'events', signal)
+  for await (const page of reader.pages(offset, follow)) {
+    if (offset > 0 && page.after > offset)
+      throw new CardumenError(
+        'compacted',
+        `The run ${JSON.stringify(key)} no longer keeps the events after ${offset}: read them again without "after".`,
+      )
+    const drops = new Map(page.head?.drops)
+    offset = page.after
+    for (const item of page.items) {
+      throwIfCancelled(signal)
+      const { step, atMs } = item
+      offset++
+      if (item.kind === 'drop') {
+        if (seen?.delete(step) !== false) yield { kind: 'drop', offset, step, atMs }
+      } else if (offset > (drops.get(step) ?? 0)) {
+        seen?.add(step)
+        yield { kind: 'event', offset, step, atMs, value: decode(item.value) }
+      }
+    }
+    if (follow && !page.hasMore && page.row.state.kind === 'stopped') throw stoppedRun(page.row.state.message)
+  }
+}
+
+export async function* readLog(
+  member: Participant,
+  endings: Endings,
+  key: string,
+  options: LogsOptions,
+): AsyncGenerator<LogLine> {
+  checkOptionNames('logs', options, ['after', 'follow', 'step', 'colours', 'signal'])
+  const { signal, follow = false, step: wanted, colours = false } = options
+  checkFlag('colours', colours)
+  if (wanted !== undefined && typeof wanted !== 'string') throw invalidOption('step', wanted, 'the name of a step')
+  const reader = new StreamReader<LineItem>(member, endings, key, 'log', signal)
+  for await (const page of reader.pages(offsetOf(options.after), follow))
+    for (const [index, { atMs, level, text, coloured, step, attempt = 1 }] of page.items.entries()) {
+      throwIfCancelled(signal)
+      if (wanted !== undefined && !isOfStep(step, wanted)) continue
+      const source = step === undefined ? {} : { step, attempt }
+      const shown = colours && coloured !== undefined ? withColours(coloured) : safeText(text)
+      yield { offset: page.after + index + 1, atMs, ...source, level, text: shown }
+    }
+}
+
+function offsetOf(after: EventsOptions['after']): number {
+  const offset = typeof after === 'string' && /^\d*$/.test(after) ? Number(after) : (after ?? 0)
+  if (typeof offset === 'number' && Number.isSafeInteger(offset) && offset >= 0) return offset
+  throw invalidOption('after', after, 'an offset: a whole number, or its digits')
+}
+
+class StreamReader<Item> {
+  readonly #member: Participant
+  readonly #endings: Endings
+  readonly #key: string
+  readonly #stream: Stream
+  readonly #signal: Signal | undefined
+  /** Which of the runs with this key it reads. */
+  #runId: string | undefined
+  #isAwaitingEnd = false
+  /** Makes it read again. A spurious call is harmless. */
+  #wake = (): void => {}
+
+  constructor(member: Participant, endings: Endings, key: string, stream: Stream, signal: Signal | undefined) {
+    this.#member = member
+    this.#endings = endings
+    this.#key = key
+    this.#stream = stream
+    this.#signal = signal
+  }
+
+  async *pages(from: number, follows: boolean): AsyncGenerator<Page<Item>> {
+    const signal = this.#signal
+    checkFlag('follow', follows)
+    checkWait({ signal })
+    const asked = { subject: `${this.#stream} of run ${JSON.stringify(this.#key)}`, signal }
+    const timeoutMs = follows ? Infinity : undefined
+    using reading = linkedSignal(signal)
+    reading.signal.addEventListener('abort', () => this.#wake())
+    let isWatching = false
+    for (let after = from; ; ) {
+      const woken = new Promise<void>((resolve) => (this.#wake = resolve))
+      const page = await request(this.#member, { ...asked, timeoutMs }, () => this.#read(after))
+      after = page.after + page.items.length
+      yield page
+      if (page.hasMore) continue
+      if (!follows || hasEnded(page.row.state) || page.row.state.kind === 'stopped') return
+      if (!isWatching) void this.#watchHead(reading.signal)
+      isWatching = true
+      if (!this.#isAwaitingEnd) void this.#awaitEnd(reading.signal)
+      await woken
+    }
+  }
+
+  /** The run is read after the rows, so they are its own. If it has ended by then, the head is final. */
+  async #read(after: number): Promise<Page<Item>> {
+    const { engine } = this.#member
+    const [key, stream] = [this.#key, this.#stream]
+    this.#runId ??= runIdOf((await existingRun(engine, key)).row)
+    const range = { after: chunkKeyOf(key, stream, after), entriesMax: rowsPerPage }
+    const listing = await engine.list(streamPrefixOf(key, stream), range)
+    const { row } = await existingRun(engine, key)
+    const headRow = row.hasOutput === true ? await engine.get(headKeyOf(key)) : undefined
+    if (row.isBeingRemoved === true) throw unknownRun()
+    if (runIdOf(row) !== this.#runId) {
+      if (after > 0) throw new CardumenError('run-unknown', 'The run was removed, and another has taken its key.')
+      this.#runId = runIdOf(row)
+      return { items: [], after, head: undefined, row, hasMore: true }
+    }
+    // The head goes with the run, which may have been removed since it was read.
+    if (
+      row.hasOutput === true &&
+      headRow === undefined &&
+      runIdOf((await existingRun(engine, key)).row) !== this.#runId
+    )
+      return { items: [], after, head: undefined, row, hasMore: true }
+    const head = headRow && readable(() => headOf(headRow))
+    const page = this.#consecutive(listing.entries, after)
+    const end = page.after + page.items.length
+    const last = head?.[stream].last ?? (row.hasOutput === true ? undefined : 0)
+    if (last !== undefined && after > last)
+      throw invalidOption('after', after, `at most ${last}, the last offset of the run that has this key now`)
+    const isBehind = last === undefined ? page.items.length > 0 : end < last
+    if (isBehind && page.items.length === 0 && (headRow?.revision ?? 0) <= listing.revision)
+      throw missingRow(chunkKeyOf(key, stream, last ?? 0))
+    return { ...page, head, row, hasMore: isBehind }
+  }
+
+  /** Stops before a gap or a row that cannot be read, so that the caller gets all items before it. */
+  #consecutive(rows: readonly Entry[], after: number): Pick<Page<Item>, 'items' | 'after'> {
+    const page = { items: [] as Item[], after }
+    for (const row of rows) {
+      const isFirst = page.items.length === 0
+      const items = isFirst ? itemsOf<Item>(row) : readable(() => itemsOf<Item>(row))
+      const before = lastOffsetOf(row) - (items?.length ?? 0)
+      if (isFirst) page.after = Math.max(after, before)
+      else if (before !== page.after + page.items.length) break
+      page.items.push(...(items ?? []).slice(Math.max(0, after - before)))
+    }
+    return page
+  }
+
+  /** The errors of this wait and the next are left to the read that follows. */
+  async #watchHead(signal: Signal): Promise<void> {
+    const member = this.#member
+    const wake = (): void => this.#wake()
+    while (!signal.aborted && member.endError === undefined) {
+      const follower = { onListing: wake, onChange: wake }
+      await watchFromNow(member.engine, headKeyOf(this.#key), signal, follower).catch(ignoreCardumenError)
+      wake()
+      await sleep(member.clock, retryDelayMs, signal, { background: true }).catch(() => undefined)
+    }
+  }
+
+  /** Keeps the process alive. */
+  async #awaitEnd(signal: Signal): Promise<void> {
+    this.#isAwaitingEnd = true
+    await this.#endings
+      .wait(this.#key, signal, this.#runId)
+      .catch(() => sleep(this.#member.clock, retryDelayMs, signal).catch(() => undefined))
+    this.#isAwaitingEnd = false
+    this.#wake()
+  }
+}
+
+function readable<Content>(read: () => Content): Content | undefined {
+  try {
+    return read()
+  } catch (error) {
+    return unlessUnreadable(error)
+  }
+}

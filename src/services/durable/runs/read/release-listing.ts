@@ -1,0 +1,92 @@
+/** Which versions of each module are alive, and which unfinished runs have them or need them. */
+import { memberOf } from '../../../../base/identifiers.ts'
+import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import { bundleOf, bundlePrefix } from '../state/bundle-rows.ts'
+import { type KnownVersion, releasesPrefix, versionsIn } from '../code/release-order.ts'
+import { misfitOf } from '../code/routing.ts'
+import { hasEnded, isUntouched, readableRunOf, runPrefix, type RunRow } from '../state/rows.ts'
+import type { LiveCandidate, Runners } from '../code/runners.ts'
+
+/** Of the runs that need a version, this many are named. */
+const keysNamedMax = 100
+const runsPerReport = 100_000
+
+export interface VersionInUse {
+  readonly module: string
+  readonly version: string
+  readonly release?: string | undefined
+  readonly appearedAtMs?: number | undefined
+  /** The live members that have it, and those of them on which it has just failed to load. */
+  readonly members: string[]
+  readonly failing: string[]
+  /** New runs go to it. */
+  isCurrent: boolean
+  /** Its code is stored, so its pinned runs need no member that has it. */
+  hasBundle: boolean
+  /** The unfinished runs that it was the last to work on, how many of them cannot do without it, and the first of those. */
+  runs: number
+  needed: number
+  readonly neededBy: string[]
+}
+
+/** By module, newest first. Versions without members, runs and a bundle are left out. */
+export async function versionsInUse(
+  engine: Engine,
+  runners: Runners,
+  onRunsRead: (count: number) => void,
+): Promise<readonly VersionInUse[]> {
+  const order = new Map<string, readonly KnownVersion[]>()
+  for await (const { entries } of pagesOf(engine, releasesPrefix))
+    for (const entry of entries) order.set(entry.key.slice(releasesPrefix.length), versionsIn(entry))
+  const knownOf = (module: string, version: string): KnownVersion | undefined =>
+    order.get(module)?.find((each) => each.version === version)
+  const found = new Map<string, VersionInUse>()
+  const useOf = (module: string, version: string): VersionInUse => {
+    const { release, appearedAtMs } = knownOf(module, version) ?? {}
+    const counts = { members: [], failing: [], isCurrent: false, hasBundle: false, runs: 0, needed: 0, neededBy: [] }
+    const use = found.get(`${version} ${module}`) ?? { module, version, release, appearedAtMs, ...counts }
+    found.set(`${version} ${module}`, use)
+    return use
+  }
+  const ofFormerNames = new Set<VersionInUse>()
+  await runners.start()
+  for (const runner of runners.all())
+    for (const [module, { version, isFailing, movedTo }] of runner.code) {
+      const use = useOf(module, version)
+      if (movedTo !== undefined) ofFormerNames.add(use)
+      use.members.push(memberOf(runner.address))
+      if (isFailing === true) use.failing.push(memberOf(runner.address))
+      use.isCurrent ||= runners.of(module).includes(runner)
+    }
+  for await (const { entries } of pagesOf(engine, bundlePrefix))
+    for (const { module, version, state } of entries.flatMap((entry) => bundleOf(entry) ?? []))
+      if (state === 'stored') useOf(module, version).hasBundle = true
+  let count = 0
+  for await (const { entries } of pagesOf(engine, runPrefix)) {
+    for (const { key, row } of entries.flatMap((entry) => readableRunOf(entry) ?? [])) {
+      const version = row.pin?.version ?? (isUntouched(row) ? undefined : row.versions.at(-1))
+      if (version === undefined || hasEnded(row.state)) continue
+      const use = useOf(row.module, version)
+      use.runs++
+      if (row.pin === undefined && !needs(row, version, runners.candidatesOf(row.module, row.job?.queue))) continue
+      if (use.needed++ < keysNamedMax) use.neededBy.push(key)
+    }
+    if ((count % runsPerReport) + entries.length >= runsPerReport) onRunsRead(count + entries.length)
+    count += entries.length
+  }
+  const rankOf = ({ module, version }: VersionInUse): number => knownOf(module, version)?.rank ?? 0
+  const listed = [...found.values()].filter((use) => use.runs > 0 || !ofFormerNames.has(use))
+  return listed.toSorted((left, right) =>
+    left.module === right.module ? rankOf(right) - rankOf(left) : left.module < right.module ? -1 : 1,
+  )
+}
+
+/** Whether the run has tried other code, and fits none of the other versions that are alive. */
+function needs({ module, misfits, state }: RunRow, own: string, candidates: readonly LiveCandidate[]): boolean {
+  const others = candidates.filter(({ version }) => version !== own)
+  const isRefused = ({ version, runner }: LiveCandidate): boolean =>
+    misfits?.includes(misfitOf(module, version, runner.address)) === true
+  if ('isMisfit' in state) return misfits?.some((each) => each.split(' ')[0] === own) !== true
+  return others.length > 0 && others.every(isRefused)
+}

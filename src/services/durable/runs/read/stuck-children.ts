@@ -1,0 +1,76 @@
+/**
+ * Finds the run that holds up a parent: a child that it awaits, at any depth, and that has a problem.
+ *
+ * Nothing about this is stored in the parent. So it cannot be out of date, and it covers problems that no row records, such
+ * as missing code. The parent continues like any other when the outcome of its child arrives.
+ */
+import { entriesAt } from '../../../../kernel/engine-rows.ts'
+import { type Engine, operationsPerTransactionMax } from '../../../../platform/engine.ts'
+import { idOf } from '../../replay/backlog.ts'
+import {
+  flawOf,
+  hasEnded,
+  journalPageOf,
+  missingRow,
+  pageKeyOf,
+  readableRunOf,
+  runKeyOf,
+  runOf,
+  type RunRow,
+  type StoredRun,
+  unlessUnreadable,
+} from '../state/rows.ts'
+import type { RunSummary } from '../../types.ts'
+
+const pagesPerRead = 16
+
+/** Why a run itself cannot continue. */
+export type ProblemOf = (row: RunRow) => string | undefined | Promise<string | undefined>
+
+export type Holdup = Required<Pick<RunSummary, 'problem' | 'stuckChild'>>
+
+export function holdupBy(stuckChild: string, cause: string): Holdup {
+  return { stuckChild, problem: `It waits for the run ${JSON.stringify(stuckChild)}, which cannot continue: ${cause}` }
+}
+
+export async function holdupOf(engine: Engine, run: StoredRun, problemOf: ProblemOf): Promise<Holdup | undefined> {
+  const { state } = run.row
+  if (state.kind !== 'waiting' || state.children === 0) return undefined
+  const keys = (await awaitedKeysOf(engine, run, state.children).catch(unlessUnreadable)) ?? []
+  while (keys.length > 0) {
+    const some = keys.splice(-operationsPerTransactionMax).reverse()
+    const entries = new Map((await entriesAt(engine, some.map(runKeyOf))).map((entry) => [entry.key, entry]))
+    for (const key of some) {
+      const entry = entries.get(runKeyOf(key))
+      const child = entry && readableRunOf(entry)
+      if (child === undefined) {
+        // A child that has ended and was removed has changed its parent first.
+        if (entry === undefined && (await engine.get(runKeyOf(run.key)))?.revision !== run.revision) return undefined
+        return holdupBy(key, ((entry && flawOf(() => runOf(entry))) ?? missingRow(runKeyOf(key))).message)
+      }
+      if (hasEnded(child.row.state) || child.row.parent?.key !== run.key) continue
+      const cause = await problemOf(child.row)
+      const holdup = cause === undefined ? await holdupOf(engine, child, problemOf) : holdupBy(key, cause)
+      if (holdup !== undefined) return holdup
+    }
+  }
+  return undefined
+}
+
+/** The keys of the children whose outcome the run has not recorded, newest first. Reads back only until it has `count`. */
+export async function awaitedKeysOf(engine: Engine, { key, row }: StoredRun, count = Infinity): Promise<string[]> {
+  const keys: string[] = []
+  const seen = new Set<string>()
+  for (let [entries, end] = [row.tail, row.pages]; ; ) {
+    for (const entry of entries.toReversed()) {
+      if (!('type' in entry) || entry.type !== 'call' || seen.has(idOf(entry))) continue
+      seen.add(idOf(entry))
+      if (entry.kind === 'child') keys.push(entry.key)
+    }
+    if (keys.length >= count || end === 0) return keys
+    const from = Math.max(0, end - pagesPerRead)
+    const pageKeys = Array.from({ length: end - from }, (_, index) => pageKeyOf(key, from + index))
+    entries = (await entriesAt(engine, pageKeys)).flatMap(journalPageOf)
+    end = from
+  }
+}

@@ -1,0 +1,147 @@
+/**
+ * Starts a new run with the records that another had before one of its steps.
+ *
+ * A long journal takes several transactions. Meanwhile the key belongs to a run that counts as being removed, so nothing
+ * executes half a copy, and the sweep removes what a crash leaves over.
+ */
+import { CardumenError } from '../../../../base/cardumen-error.ts'
+import { encode } from '../../../../base/codec/codec.ts'
+import type { Operation } from '../../../../platform/engine.ts'
+import type { Entry } from '../../../../platform/journal.ts'
+import type { WriteGuard } from '../../../../store/request.ts'
+import { recordsInForce } from '../../replay/backlog.ts'
+import { firstRow, type RunChange, startOf, unchanged, writesOf } from '../state/changes.ts'
+import { appended } from '../state/decisions.ts'
+import { isOver, vacate } from '../state/key-reuse.ts'
+import type { MessageParts } from '../state/messages.ts'
+import {
+  existingRun,
+  holderKeyOf,
+  pageKeyOf,
+  readJournal,
+  readRun,
+  runIdOf,
+  type RunRow,
+  type RunSpec,
+  type StoredEntry,
+  type StoredRun,
+  unknownRun,
+} from '../state/rows.ts'
+import type { Started, StartParts } from './starts.ts'
+
+/** A page has at most 16 KiB and one inline value. */
+const pagesPerCommit = 8
+const unfinishedCopyKeptMs = 3_600_000
+
+export interface Fork {
+  readonly key: string
+  readonly startId: string
+  readonly from: NonNullable<RunSpec['forkedFrom']>
+}
+
+/** @throws CardumenError `run-unknown`, `step-unknown`, `run-exists`. */
+export async function forkRun(parts: StartParts, fork: Fork, progress: WriteGuard): Promise<Started> {
+  const { member, contents, versions } = parts
+  const { engine, clock } = member
+  const { key, startId, from } = fork
+  for (;;) {
+    const existing = await readRun(engine, key)
+    if (existing !== undefined && isOver(existing.row, clock.wallMs()) && key !== from.key) {
+      await vacate({ engine, contents }, existing, clock.wallMs())
+      continue
+    }
+    if (existing !== undefined) return sameFork(existing, fork)
+    const source = await existingRun(engine, from.key)
+    if (source.row.isBeingRemoved === true) throw unknownRun()
+    const journal = await readJournal(engine, source.key, source.row)
+    // A run that continues as another call writes over its pages.
+    if (generationOf(await existingRun(engine, from.key)) !== generationOf(source)) continue
+    const entries = recordsBefore(journal, from, clock.wallMs())
+    await progress.write(() => versions.adopt(source.row.module))
+    if (await copy(parts, fork, source.row, entries, progress)) return { isNew: true, runId: startId }
+  }
+}
+
+function generationOf({ row }: StoredRun): string {
+  return `${runIdOf(row)} ${row.continuation?.generation}`
+}
+
+function sameFork({ key, row }: StoredRun, { from, startId }: Fork): Started {
+  const { forkedFrom: own } = row
+  if (own?.key === from.key && own.step === from.step && own.occurrence === from.occurrence)
+    return { isNew: row.startId === startId, runId: runIdOf(row) }
+  throw new CardumenError('run-exists', `The key ${JSON.stringify(key)} belongs to another run.`, {
+    hint: 'Choose another key for the fork, or leave it out.',
+  })
+}
+
+/** The records of the steps that had ended before the first record of the chosen one, and before any cancellation. */
+function recordsBefore(
+  journal: readonly StoredEntry[],
+  { step, occurrence }: Fork['from'],
+  nowMs: number,
+): StoredEntry[] {
+  const isChosen = (entry: StoredEntry): boolean =>
+    'name' in entry && entry.name === step && entry.occurrence === occurrence
+  if (!journal.some(isChosen)) {
+    const message = `The run has no record of a step ${JSON.stringify(step)}${occurrence === 0 ? '' : ` (number ${occurrence + 1})`}.`
+    throw new CardumenError('step-unknown', message, { hint: '"cardumen work runs KEY" lists its steps.' })
+  }
+  const inForce = recordsInForce(journal as readonly Entry[])
+  const end = inForce.findIndex(({ entry }) => isChosen(entry) || entry.kind === 'cancelled')
+  const endPosition = inForce.some(({ entry }) => isChosen(entry)) ? Infinity : journal.findIndex(isChosen)
+  const before = inForce.slice(0, end === -1 ? undefined : end).filter(({ position }) => position < endPosition)
+  const ended = new Set(before.flatMap(({ id, entry }) => (entry.kind === 'done' || entry.kind === 'failed' ? id : [])))
+  const kept = before.filter(({ id }) => ended.has(id))
+  const entries: StoredEntry[] = kept.map(({ entry }) => entry)
+  // Such as the cleanup after a failure that was retried.
+  if (kept.some(({ isOptional }) => isOptional)) {
+    const cleanup = kept.some(({ isCleanup }) => isCleanup) && ({ hasCleanup: true } as const)
+    entries.push({ kind: 'retried', atMs: nowMs, skipsUnasked: true, ...cleanup })
+  }
+  // An answer of `step.patched` is stored with a later entry, which may not be among those that are kept.
+  const patches = journal
+    .flatMap((entry) => entry.patches ?? [])
+    .filter(({ after }) => after === '' || ended.has(after))
+  if (patches.length > 0) entries.push({ kind: 'retried', atMs: nowMs, patches })
+  return entries
+}
+
+/** False if the key was taken meanwhile. */
+async function copy(
+  { member: { clock }, contents }: MessageParts,
+  { key, startId, from }: Fork,
+  source: RunRow,
+  entries: readonly StoredEntry[],
+  progress: WriteGuard,
+): Promise<boolean> {
+  const { module, retentionMs, retries, tags, deadlineAtMs, versions } = source
+  const call = source.continuation ?? source
+  const held = async (value: RunSpec['input']): Promise<RunSpec['input']> =>
+    value instanceof Uint8Array ? value : await contents.store(await contents.load(value), holderKeyOf(key))
+  const startedAtMs = clock.wallMs()
+  const spec: RunSpec = {
+    ...{ module, functionName: call.functionName, input: await held(call.input), startedAtMs, retentionMs, startId },
+    ...(deadlineAtMs !== undefined && { deadlineAtMs: startedAtMs + deadlineAtMs - source.startedAtMs }),
+    ...(retries !== undefined && { retries }),
+    ...(tags !== undefined && { tags }),
+    job: source.job ?? source.formerJob,
+    forkedFrom: from,
+  }
+  const value = encode(new CardumenError('cancelled', 'The records of this fork have not all been copied.'))
+  const state = { kind: 'cancelled', atMs: startedAtMs, value } as const
+  const first = firstRow(spec)
+  const unfinished: RunRow = { ...first, state, retentionMs: unfinishedCopyKeptMs, isBeingRemoved: true }
+  const { succeeded, revision } = await progress.transact(startOf(key, unfinished))
+  if (!succeeded) return false
+
+  const copies: StoredEntry[] = []
+  for (const entry of entries) copies.push('value' in entry ? { ...entry, value: await held(entry.value) } : entry)
+  const grown = appended(key, first, copies, '')
+  const pageKeys = new Set(Array.from({ length: grown.row.pages }, (_, page) => pageKeyOf(key, page)))
+  const pages = grown.writes.filter((write) => pageKeys.has(write.key))
+  const change = (then: readonly Operation[]): RunChange => ({ conditions: [unchanged({ key, revision })], then })
+  while (pages.length > 0) if (!(await progress.transact(change(pages.splice(-pagesPerCommit)))).succeeded) return false
+  const row = { ...first, pages: grown.row.pages, tail: grown.row.tail, versions: entries.length > 0 ? versions : [] }
+  return (await progress.transact(change(writesOf(key, unfinished, row)))).succeeded
+}

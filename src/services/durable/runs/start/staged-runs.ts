@@ -1,0 +1,123 @@
+/**
+ * Starts and messages that wait for a transaction of the program (`src/store/staged-writes.ts`).
+ *
+ * What can be refused already is refused before it is staged, so that the program can still roll back. A large value stays
+ * in the staged row until that takes effect, so a rollback leaves nothing behind.
+ */
+import { toHex } from '../../../../base/bytes.ts'
+import type { Applier } from '../../../../store/absorber.ts'
+import { type Request, request, WriteGuard } from '../../../../store/request.ts'
+import type { StagedWrite } from '../../../../store/staged-rows.ts'
+import type { Staged, StagedWrites } from '../../../../store/staged-writes.ts'
+import { checkValueSize, inlineBytesMax } from '../../../contents/interface.ts'
+import { noChange } from '../state/changes.ts'
+import { isOver, isPending } from '../state/key-reuse.ts'
+import { endedRun, type Message, type MessageParts, sentPrefixOf, storeMessage } from '../state/messages.ts'
+import { underNameOf } from '../code/module-moves.ts'
+import { existingRun, hasEnded, readRun, runLaneOf } from '../state/rows.ts'
+import { startWithMessage } from './start-with-message.ts'
+import { checkSameCall, type Claim, type PlannedStart, type RunTemplate, type Starts } from './starts.ts'
+
+type Parts = MessageParts & { readonly starts: Starts }
+
+interface StagedStart extends StagedWrite {
+  readonly kind: 'start'
+  readonly claim: Claim
+  readonly template: Omit<RunTemplate, 'input'>
+  readonly message: Message | undefined
+}
+
+interface StagedMessage extends StagedWrite, Message {
+  readonly kind: 'send'
+  readonly run: string
+}
+
+export async function stageStart(
+  parts: Parts & { readonly staged: StagedWrites },
+  transaction: unknown,
+  plan: PlannedStart,
+  message: Message | undefined,
+  asked: Request,
+): Promise<Staged & { readonly isNew: boolean }> {
+  const { member, starts, staged } = parts
+  const { key, isKeyDrawn, startId, replace } = plan
+  const claim = { key, isKeyDrawn, startId, replace, startedAtMs: member.clock.wallMs() }
+  const lane = runLaneOf(key)
+  let isNew = true
+  checkValueSize(plan.input)
+  if (message !== undefined) checkValueSize(message.bytes)
+  const row = await staged.stage(transaction, () =>
+    request(member, asked, async () => {
+      const whole = await starts.templateOf(plan)
+      // An earlier staged write may still change the run.
+      if (!isKeyDrawn && !staged.isPending(lane)) isNew = await wouldCreate(parts, claim, whole, message !== undefined)
+      const { input: bytes, ...template } = whole
+      const write: StagedStart = { kind: 'start', subject: asked.subject, bytes, claim, template, message }
+      return [lane, write] as const
+    }),
+  )
+  return { ...row, isNew }
+}
+
+export async function stageMessage(
+  { member, staged }: Pick<Parts, 'member'> & { readonly staged: StagedWrites },
+  transaction: unknown,
+  run: string,
+  message: Message,
+  asked: Request,
+): Promise<void> {
+  const { engine } = member
+  const lane = runLaneOf(run)
+  checkValueSize(message.bytes)
+  await staged.stage(transaction, () =>
+    request(member, asked, async () => {
+      const isOpen = async (): Promise<boolean> => {
+        const found = await readRun(engine, run)
+        return found !== undefined && !hasEnded(found.row.state)
+      }
+      if (!staged.isPending(lane) && !(await isOpen())) {
+        await staged.catchUp(lane)
+        const { state } = (await existingRun(engine, run)).row
+        if (hasEnded(state) && (await engine.get(sentPrefixOf(run) + message.key)) === undefined) throw endedRun(state)
+      }
+      const subject = `send ${JSON.stringify(message.name)} to run ${JSON.stringify(run)}`
+      const write: StagedMessage = { kind: 'send', subject, run, ...message }
+      return [lane, write] as const
+    }),
+  )
+}
+
+export function runAppliers(parts: Parts): { start: Applier<StagedStart>; send: Applier<StagedMessage> } {
+  return {
+    start: {
+      async apply([{ claim, template: rest, bytes: input, message }], writer) {
+        const template = { ...rest, input }
+        if (message !== undefined)
+          return await startWithMessage(parts, claim, template, message, new WriteGuard(writer))
+        for (;;) {
+          const change = await parts.starts.changeFor(template, claim)
+          if (change === noChange || (await writer.transact(change)).succeeded) return undefined
+        }
+      },
+    },
+    send: { apply: ([message], writer) => storeMessage(parts, message.run, message, new WriteGuard(writer)) },
+  }
+}
+
+/** What `Starts.meet` would decide now, without its writes. @throws CardumenError `run-exists`. */
+async function wouldCreate(
+  { member: { engine, clock, crypto }, starts }: Parts,
+  { key, replace }: Claim,
+  template: RunTemplate,
+  hasMessage: boolean,
+): Promise<boolean> {
+  const run = await readRun(engine, key)
+  if (run === undefined || isOver(run.row, clock.wallMs(), replace ?? (hasMessage ? ['ended'] : []))) return true
+  if (replace?.includes('pending') === true && (await isPending(engine, run))) return true
+  const bytes = template.input
+  const input =
+    bytes.length <= inlineBytesMax ? bytes : { digest: toHex(crypto.sha256(bytes)), sizeBytes: bytes.length }
+  const spec = starts.specOf(template, hasMessage ? run.row.input : input)
+  checkSameCall(run.row, await underNameOf(engine, run.row, spec), key)
+  return false
+}

@@ -1,0 +1,83 @@
+/**
+ * A start that brings a message: one transaction stores it for the run that has the key, or creates the run with it.
+ *
+ * The function of that run may be just about to return. So its owner ends it only while the bell is silent, and lets it
+ * begin again if such a message is unread. `unreadStarts` in the row keeps that from repeating without end.
+ */
+import { CardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
+import type { Arrival, Entry } from '../../../../platform/journal.ts'
+import type { WriteGuard } from '../../../../store/request.ts'
+import { firstRow, noChange, type RunChange, startOf, together } from '../state/changes.ts'
+import { arrivalOf } from '../state/decisions.ts'
+import { isOver, vacate } from '../state/key-reuse.ts'
+import {
+  deliveryOfMessage,
+  type Message,
+  messageIdOf,
+  type MessageParts,
+  sentPrefixOf,
+  storeMessage,
+} from '../state/messages.ts'
+import { underNameOf } from '../code/module-moves.ts'
+import { hasEnded, readRun, runIdOf, runKeyOf, type StoredRun } from '../state/rows.ts'
+import type { Claim, RunTemplate, Started, Starts } from './starts.ts'
+
+/** @throws CardumenError `run-exists` for a run of another function; `run-ended` for one that is not to be replaced. */
+export async function startWithMessage(
+  parts: MessageParts & { readonly starts: Starts },
+  claim: Claim,
+  template: RunTemplate,
+  given: Message,
+  progress: WriteGuard,
+): Promise<Started> {
+  const { member, contents, starts } = parts
+  const { engine, clock } = member
+  const { key, startId, startedAtMs, replace = ['ended'] } = claim
+  const message = { ...given, startsRun: replace.includes('ended') }
+  for (;;) {
+    const run = await readRun(engine, key)
+    if (run === undefined) {
+      const spec = starts.specOf(template, await contents.store(template.input, runKeyOf(key)), startedAtMs, startId)
+      const row = { ...firstRow(spec), unreadStarts: fingerprintOf([messageIdOf(0)]) }
+      const delivery = await deliveryOfMessage(parts, { key, row, revision: 0 as never }, message, 0)
+      // The run has no revision yet; that it is absent takes the place of that condition.
+      const conditions = delivery.conditions.filter((condition) => condition.key !== runKeyOf(key))
+      if ((await progress.transact(together(startOf(key, row), { ...delivery, conditions }))).succeeded)
+        return { isNew: true, runId: startId }
+      continue
+    }
+    const found = { isNew: run.row.startId === startId, runId: runIdOf(run.row) }
+    if ((await engine.get(sentPrefixOf(key) + message.key)) !== undefined) return found
+    if (isOver(run.row, clock.wallMs(), replace)) {
+      await vacate({ engine, contents }, run, clock.wallMs())
+      continue
+    }
+    const admit = async ({ row }: StoredRun): Promise<RunChange | Error> => {
+      if (runIdOf(row) !== found.runId) return new CardumenError('run-unknown', 'The run was replaced.')
+      const { module, functionName } = await underNameOf(engine, row, template)
+      if (row.module === module && row.functionName === functionName) return noChange
+      const text = `The key ${JSON.stringify(key)} belongs to a run of ${row.functionName} in ${row.module}.`
+      return new CardumenError('run-exists', text)
+    }
+    try {
+      await storeMessage(parts, key, message, progress, admit)
+      return found
+    } catch (error) {
+      const hasJustEnded = isCardumenError(error, 'run-ended') && !hasEnded(run.row.state)
+      if (!hasJustEnded && !isCardumenError(error, 'run-unknown')) throw error
+    }
+  }
+}
+
+/** Identifies the messages of starts that stay unread after these entries. Undefined if there are none. */
+export function unreadStartsOf(inbox: ReadonlyMap<string, Arrival>, entries: readonly Entry[]): string | undefined {
+  if (inbox.size === 0) return undefined
+  const consumed = new Set(entries.map(arrivalOf))
+  const unread = [...inbox.values()].filter((item) => 'startsRun' in item && !consumed.has(item.id))
+  return unread.length === 0 ? undefined : fingerprintOf(unread.map(({ id }) => id))
+}
+
+/** It changes when a message is taken or added, since a later one has a later id. */
+function fingerprintOf(ids: readonly string[]): string {
+  return `${ids.length} ${ids.at(-1)}`
+}

@@ -1,0 +1,372 @@
+/**
+ * Turns the call of a remote function into the change that creates its run, so that any transaction can include it.
+ *
+ *     plan        checks the options and encodes the arguments, without waiting
+ *     template    records the module's version and finds the queue; it can be stored, and used on any member
+ *     change      adds the key and the time
+ */
+import { CardumenError, invalidOption, isCardumenError, restated } from '../../../../base/cardumen-error.ts'
+import { checkDuration } from '../../../../base/options.ts'
+import { incarnationOf } from '../../../../base/identifiers.ts'
+import type { Signal } from '../../../../base/signal.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import { jobOptionNames, type JobSettings, jobSettingsOf } from '../../../../platform/job-options.ts'
+import { runSpan, type TraceContext } from '../../../../platform/tracer.ts'
+import { targetKey, workNameOf } from '../../../../platform/work-targets.ts'
+import type { RemoteTarget } from '../../../compute/client.ts'
+import type { Values } from '../../../contents/client.ts'
+import type { StoredValue } from '../../../contents/interface.ts'
+import { firstRow, isSameCall, noChange, type RunChange, startOf } from '../state/changes.ts'
+import { refuseCopiedModule } from '../code/copied-modules.ts'
+import { checkText, encodeAs } from '../../../../store/request.ts'
+import { isOver, isPending, replaceablesOf, replacementOf, vacate } from '../state/key-reuse.ts'
+import { movesFeature, underNameOf } from '../code/module-moves.ts'
+import { deadlinePrefix, readRun, runIdOf, runKeyOf, type RunSpec, type StoredRun } from '../state/rows.ts'
+import type { QueueTarget, Replaceable, RunCallOptions, StartOptions } from '../../types.ts'
+import type { Versions } from '../code/versions.ts'
+import { unpack } from '../state/segments.ts'
+
+const keyCharactersMax = 200
+const retentionDaysDefault = 7
+const retentionMsDefault = retentionDaysDefault * 86_400_000
+/** These need a transaction of their own. */
+const ownStartOptions = ['message', 'debounce', 'throttle', 'transaction'] as const
+const optionNames = [
+  'key',
+  'replace',
+  'deadlineMs',
+  'retentionMs',
+  ...jobOptionNames,
+  ...ownStartOptions,
+  'timeoutMs',
+  'signal',
+]
+const optionsOfWith = new Set([...optionNames, 'idempotent', 'on', 'allocation', 'onProgress'])
+
+interface Call {
+  readonly functionName: string
+  /** The encoded list of arguments. */
+  readonly input: Uint8Array
+  /** Both may be Infinity. */
+  readonly deadlineMs: number
+  readonly retentionMs: number
+  /** The span under which the run is started. */
+  readonly traceContext?: TraceContext | undefined
+}
+
+export interface PlannedStart extends Call, RunCallOptions {
+  readonly url: string
+  readonly key: string
+  readonly isKeyDrawn: boolean
+  /** Undefined if the key is drawn. */
+  readonly startId: string | undefined
+  readonly replace: readonly Replaceable[] | undefined
+  readonly settings: JobSettings<QueueTarget>
+}
+
+/** The run that a start has created or found. */
+export interface Started {
+  readonly isNew: boolean
+  /** Undefined if the key was drawn. */
+  readonly runId: string | undefined
+}
+
+/** What a start needs to know about a run that has its key. */
+export interface Claim
+  extends Pick<PlannedStart, 'key'>,
+    Partial<Pick<PlannedStart, 'isKeyDrawn' | 'startId' | 'replace'>> {
+  /** Default: now. */
+  readonly startedAtMs?: number
+}
+
+/** Templates are stored: fields may be added, never renamed. */
+export interface RunTemplate extends Call, JobSettings {
+  readonly module: string
+}
+
+/** What plans with the same module and queue have in common. */
+export interface Destination {
+  readonly module: string
+  readonly queueId: string
+}
+
+export interface StartParts {
+  readonly member: Participant
+  readonly contents: Values
+  readonly versions: Versions
+  /** See `DurableServer.beforeStart`. */
+  beforeStart(this: void, module: string, url: string): Promise<void>
+  /** Creates the queue if need be, and checks that this process may add jobs to it. */
+  queueIdOf(this: void, queue: QueueTarget, options: RunCallOptions): Promise<string>
+}
+
+export class Starts {
+  /** Whether any module of this system has ever moved. */
+  hasMoves = false
+  readonly #parts: StartParts
+  /** What the keys of one millisecond share. */
+  #keyParts: { readonly atMs: number; readonly time: string; readonly drawer: string } | undefined
+  /** The options of the latest start, which the next one mostly has too. */
+  #checked: (Pick<PlannedStart, 'settings' | 'replace'> & { readonly target: RemoteTarget }) | undefined
+  #keysDrawn = 0
+  #jobsAdded = 0
+  #startsWithKey = 0
+
+  constructor(parts: StartParts) {
+    this.#parts = parts
+    parts.member.onceInUse(movesFeature, () => (this.hasMoves = true))
+  }
+
+  /**
+   * @param target - a function of a module from `system.import`, with the options that `with` gave it.
+   * @throws CardumenError `option-invalid`, `name-invalid`, `cannot-travel`.
+   */
+  plan(target: unknown, args: readonly unknown[]): PlannedStart {
+    const remote = (target as { readonly [targetKey]?: () => RemoteTarget } | undefined)?.[targetKey]
+    if (remote === undefined)
+      throw new CardumenError(
+        'option-invalid',
+        'Only a function of a module from system.import can be started as a run.',
+      )
+    const found = remote()
+    const unfit = ownStartOptions.find((option) => Reflect.get(found.options, option) !== undefined)
+    if (unfit === undefined) return this.planOf(found, args)
+    throw new CardumenError('option-invalid', `A schedule or an object cannot start a run with the option "${unfit}".`)
+  }
+
+  planOf(target: RemoteTarget, args: readonly unknown[]): PlannedStart {
+    const { settings, replace } = this.#checked?.target === target ? this.#checked : this.#check(target)
+    const { url, functionName } = target
+    const options: StartOptions & RunCallOptions = target.options
+    const { key = this.drawKey(), deadlineMs = Infinity, retentionMs = retentionMsDefault, signal, timeoutMs } = options
+    const isKeyDrawn = options.key === undefined
+    if (!isKeyDrawn) checkNewKey(key)
+    const input = encodeAs(`${functionName}: args`, args)
+    const traceContext = this.#parts.member.tracer?.activeContext()
+    return {
+      url,
+      functionName,
+      input,
+      key,
+      isKeyDrawn,
+      startId: isKeyDrawn ? undefined : this.#drawStartId(),
+      replace,
+      deadlineMs,
+      retentionMs,
+      settings,
+      signal,
+      timeoutMs,
+      traceContext,
+    }
+  }
+
+  #check(target: RemoteTarget): Pick<PlannedStart, 'settings' | 'replace'> {
+    checkOptionNames(target)
+    const options: StartOptions & RunCallOptions = target.options
+    const { deadlineMs = Infinity, retentionMs = retentionMsDefault } = options
+    checkDuration('deadlineMs', deadlineMs)
+    checkDuration('retentionMs', retentionMs)
+    const checked = { target, settings: jobSettingsOf(options, invalidOption), replace: replaceablesOf(options) }
+    // The program may change a list or an object between two starts.
+    this.#checked = (options.tags ?? options.backoff ?? options.replace) === undefined ? checked : undefined
+    return checked
+  }
+
+  /** @throws CardumenError `module-failed`, what refuses the queue, and what the engine throws. */
+  async destinationOf({ url, settings: { job }, signal, timeoutMs }: PlannedStart): Promise<Destination> {
+    const { versions, queueIdOf } = this.#parts
+    const queueId = job === undefined ? '' : await queueIdOf(job.queue, { signal, timeoutMs })
+    refuseCopiedModule(url)
+    const module = await versions.idOf(url)
+    if (workNameOf(module) === undefined) {
+      await versions.announce(module, url)
+      await this.#parts.beforeStart(module, url)
+    }
+    return { module, queueId }
+  }
+
+  async templateOf(plan: PlannedStart): Promise<RunTemplate> {
+    return templateFor(plan, await this.destinationOf(plan))
+  }
+
+  /**
+   * See `changeFrom`. Reads nothing if the key was drawn. Unless it replaces a run that has not begun, the change has, besides its tags, at
+   * most two operations: the index row of a deadline is written beforehand, since it does no harm without its run.
+   */
+  async changeOf(plan: PlannedStart, destination: Destination): Promise<RunChange> {
+    const change = await this.changeFor(templateFor(plan, destination), plan)
+    const early = change.then.find(({ kind, key }) => kind === 'put' && key.startsWith(deadlinePrefix))
+    if (early === undefined) return change
+    await this.#parts.member.engine.transact({ then: [early] })
+    return { ...change, then: change.then.filter((write) => write !== early) }
+  }
+
+  /**
+   * At most two conditions and three operations, plus one for each tag; none if the key has a run of the same call. If a condition fails, call
+   * this again. One transaction must not have two changes for one key.
+   * @param startId - lets a repeated attempt recognise its own run, even if the retention of that is over.
+   * @throws CardumenError `run-exists`, and what the engine throws.
+   */
+  changeFrom(template: RunTemplate, key: string, startId?: string): Promise<RunChange> {
+    return this.changeFor(template, { key, startId })
+  }
+
+  /** Like `changeFrom`. Reads nothing if the key was drawn. */
+  async changeFor(template: RunTemplate, claim: Claim): Promise<RunChange> {
+    const { member, contents } = this.#parts
+    const { key, startId, startedAtMs, isKeyDrawn = false } = claim
+    for (;;) {
+      const spec = this.specOf(template, await contents.store(template.input, runKeyOf(key)), startedAtMs, startId)
+      const existing = isKeyDrawn ? undefined : await readRun(member.engine, key)
+      if (existing === undefined) return startOf(key, firstRow(spec))
+      const next = await this.meet(existing, spec, claim)
+      if (next !== undefined) return 'isNew' in next ? noChange : next.change
+    }
+  }
+
+  /**
+   * Decides about the run that has the key of a start. Resolves to that run if it stays, to the change that replaces it, or
+   * to undefined if the start should try again.
+   * @throws CardumenError `run-exists`, and what the engine throws.
+   */
+  async meet(
+    existing: StoredRun,
+    spec: RunSpec,
+    { key, isKeyDrawn, startId, replace }: Claim,
+  ): Promise<Started | { readonly change: RunChange } | undefined> {
+    const { member, contents } = this.#parts
+    const { engine, clock } = member
+    const { row } = existing
+    // An earlier attempt of this very start has succeeded without its knowledge.
+    if (isKeyDrawn === true || (startId !== undefined && startId === row.startId))
+      return { isNew: true, runId: startId }
+    if (isOver(row, clock.wallMs(), replace)) {
+      await vacate({ engine, contents }, existing, clock.wallMs())
+      return undefined
+    }
+    if (replace?.includes('pending') === true && (await isPending(engine, existing))) {
+      if (existing.segment !== undefined) return void (await unpack(engine, existing.segment))
+      return { change: replacementOf(existing, spec, clock.wallMs()) }
+    }
+    checkSameCall(row, await underNameOf(engine, row, spec), key)
+    return { isNew: false, runId: runIdOf(row) }
+  }
+
+  /** Finds the queue that a step has named by its path. */
+  async resolve(settings: JobSettings, signal: Signal): Promise<JobSettings> {
+    const { job } = settings
+    if (job === undefined) return settings
+    try {
+      const queue = await this.#parts.queueIdOf(job.queue, { signal, timeoutMs: Infinity })
+      return { ...settings, job: { ...job, queue } }
+    } catch (error) {
+      if (!isCardumenError(error)) throw error
+      throw restated(error, { message: `A step cannot add a job to ${JSON.stringify(job.queue)}: ${error.message}` })
+    }
+  }
+
+  specOf(
+    template: RunTemplate,
+    input: StoredValue,
+    startedAtMs: number = this.#parts.member.clock.wallMs(),
+    startId?: string,
+  ): RunSpec {
+    const { module, functionName, deadlineMs, retentionMs, job, delayMs, retries, tags } = template
+    const spec: { -readonly [Field in keyof RunSpec]: RunSpec[Field] } = {
+      module,
+      functionName,
+      input,
+      startedAtMs,
+      retentionMs,
+    }
+    if (startId !== undefined) spec.startId = startId
+    if (deadlineMs !== Infinity) spec.deadlineAtMs = startedAtMs + deadlineMs
+    if (job !== undefined)
+      spec.job = { queue: job.queue, group: job.group, priority: job.priority, order: this.#jobsAdded++ }
+    if (delayMs !== undefined) spec.delayMs = delayMs
+    if (retries !== undefined) spec.retries = retries
+    if (tags !== undefined) spec.tags = tags
+    const traceContext = template.traceContext ?? this.#newTrace(template)
+    if (traceContext !== undefined) spec.traceContext = traceContext
+    return spec
+  }
+
+  /** Leaves room in the queue's order for the other jobs of a segment. */
+  skipPlaces(count: number): void {
+    this.#jobsAdded += Math.max(0, count)
+  }
+
+  /** A run that no span has started, such as that of a schedule, still has one trace for all its executions. */
+  #newTrace({ module, functionName }: RunTemplate): TraceContext | undefined {
+    const span = this.#parts.member.tracer?.startUnder(undefined, runSpan('producer', module, functionName))
+    span?.end()
+    return span?.context
+  }
+
+  #drawStartId(): string {
+    return `${digits(incarnationOf(this.#parts.member.address), 1)}-${digits(this.#startsWithKey++, 1)}`
+  }
+
+  /**
+   * Keys sort by time, which halves the cost of writing them. The incarnation and the count make them unique in this
+   * system; the random part tells them from those of another system that calls the same outside service.
+   */
+  drawKey(): string {
+    const { clock, address, random } = this.#parts.member
+    const atMs = Math.floor(clock.wallMs())
+    if (this.#keyParts?.atMs !== atMs) {
+      const drawer = digits(incarnationOf(address), 1) + digits(random.below(36 ** 4), 4)
+      this.#keyParts = { atMs, time: digits(atMs, 9), drawer }
+    }
+    return `${this.#keyParts.time}${digits(this.#keysDrawn++, 4)}-${this.#keyParts.drawer}`
+  }
+}
+
+export function templateFor(plan: PlannedStart, { module, queueId }: Destination): RunTemplate {
+  const { functionName, input, deadlineMs, retentionMs, traceContext } = plan
+  const { job, delayMs, retries, tags } = plan.settings
+  const placed = job && { queue: queueId, group: job.group, priority: job.priority }
+  const call = { module, functionName, input, deadlineMs, retentionMs, job: placed, delayMs, retries }
+  const template = tags === undefined ? call : { ...call, tags }
+  return traceContext === undefined ? template : { ...template, traceContext }
+}
+
+/** @throws CardumenError `run-exists`. */
+export function checkSameCall(existing: RunSpec, wanted: RunSpec, key: string): void {
+  if (isSameCall(existing, wanted)) return
+  const isSameFunction = existing.module === wanted.module && existing.functionName === wanted.functionName
+  const other = isSameFunction ? 'with other arguments' : `of ${existing.functionName} in ${existing.module}`
+  throw new CardumenError('run-exists', `The key ${JSON.stringify(key)} belongs to a run ${other}.`, {
+    hint: 'Choose another key, or reach that run with system.runs.get(key). The option "replace" takes the key of a run that has ended or not begun.',
+  })
+}
+
+function digits(value: number, count: number): string {
+  return Math.floor(value).toString(36).padStart(count, '0')
+}
+
+function checkOptionNames({ functionName, options }: RemoteTarget): void {
+  // With a misspelt key, a repeated start would do the work twice.
+  const unknown = Object.keys(options).find((option) => !optionsOfWith.has(option))
+  if (unknown !== undefined)
+    throw new CardumenError(
+      'option-invalid',
+      `${functionName}: a start has no option "${unknown}"; use with({ ${optionNames.join(', ')} }).`,
+    )
+  const unfit = (['on', 'onProgress'] as const).find((option) => options[option] !== undefined)
+  if (unfit !== undefined)
+    throw new CardumenError(
+      'option-invalid',
+      `${functionName}: a durable run is bound neither to one member nor to its caller; leave out the option "${unfit}".`,
+    )
+}
+
+/** With "/" allowed, a step of one run could have the same key as a step of another. */
+export function checkNewKey(key: string): void {
+  checkText('The key of the run', key, keyCharactersMax)
+  if (!/[/\p{Cc}]/u.test(key)) return
+  throw new CardumenError(
+    'name-invalid',
+    `The key ${JSON.stringify(key)} is not valid: leave out control characters and "/", which is reserved for steps and children.`,
+  )
+}

@@ -1,0 +1,142 @@
+/**
+ * Debounce and throttle: starts with one key share a run until that has begun, and it gets the arguments of the last.
+ *
+ *     durable/trigger/"MODULE"/"FUNCTION"/KEY    the latest run of the key; it is removed with that run
+ *
+ * Each run has a key of its own, so a trigger that comes while one is executing starts the next.
+ */
+import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
+import { checkOptionNames } from '../../../../base/options.ts'
+import { attempt } from '../../../../base/thrown.ts'
+import type { Condition, Entry } from '../../../../platform/engine.ts'
+import { checkDelay } from '../../../../platform/job-options.ts'
+import { checkText, type WriteGuard } from '../../../../store/request.ts'
+import { decodeRow, encodeRow } from '../../../../store/rows.ts'
+import { heldConditions } from '../../../contents/interface.ts'
+import type { StartOptions } from '../../types.ts'
+import { delayedState, firstRow, type RunChange, startOf, together, updateOf } from '../state/changes.ts'
+import { isPending } from '../state/key-reuse.ts'
+import type { MessageParts } from '../state/messages.ts'
+import { namesOf, readMoves } from '../code/module-moves.ts'
+import { readRun, runKeyOf, type RunSpec, scoped, type StoredRun, unlessUnreadable } from '../state/rows.ts'
+import type { PlannedStart, Starts } from './starts.ts'
+
+const keyCharactersMax = 200
+
+export interface Trigger {
+  readonly kind: 'debounce' | 'throttle'
+  readonly key: string
+  readonly periodMs: number
+  /** May be Infinity. */
+  readonly maxWaitMs: number
+}
+
+interface TriggerRow {
+  readonly run: string
+  readonly dueAtMs: number
+  /** The key that the latest start has drawn, by which a repeated attempt recognises its own write. */
+  readonly start: string
+}
+
+/** @throws CardumenError `option-invalid`, `name-invalid`. */
+export function triggerOf(options: StartOptions): Trigger | undefined {
+  const kind = options.debounce === undefined ? 'throttle' : 'debounce'
+  const given = options[kind]
+  if (given === undefined) return undefined
+  const others = [
+    'key',
+    'delayMs',
+    'message',
+    'transaction',
+    ...(kind === 'debounce' ? (['throttle'] as const) : []),
+  ] as const
+  const unfit = others.find((option) => options[option] !== undefined)
+  if (unfit !== undefined)
+    throw new CardumenError(
+      'option-invalid',
+      `The option "${kind}" chooses the run and its time; leave out "${unfit}".`,
+    )
+  if (Object(given) !== given) throw invalidOption(kind, given, '{ key, periodMs }')
+  checkOptionNames(kind, given, ['key', 'periodMs', ...(kind === 'debounce' ? ['maxWaitMs'] : [])])
+  const { key, periodMs } = given
+  const maxWaitMs = options.debounce?.maxWaitMs ?? Infinity
+  checkText(`${kind}.key`, key, keyCharactersMax)
+  checkDelay(`${kind}.periodMs`, periodMs, invalidOption)
+  if (maxWaitMs !== Infinity) checkDelay('debounce.maxWaitMs', maxWaitMs, invalidOption)
+  return { kind, key, periodMs, maxWaitMs }
+}
+
+/** Resolves to the key of the run that will have these arguments, unless a later trigger brings others. */
+export async function startTriggered(
+  { member: { engine, clock }, contents, starts }: MessageParts & { readonly starts: Starts },
+  plan: PlannedStart,
+  trigger: Trigger,
+  progress: WriteGuard,
+): Promise<string> {
+  const template = await starts.templateOf(plan)
+  const modules = starts.hasMoves ? namesOf(await readMoves(engine), template.module) : [template.module]
+  const rowKeys = modules.map(
+    (module) => scoped(scoped('durable/trigger/', module), template.functionName) + trigger.key,
+  )
+  for (;;) {
+    // The row stays under the name that the module had when the row was created.
+    const entries = await Promise.all(rowKeys.map((key) => engine.get(key)))
+    const [entry] = entries
+      .filter((each) => each !== undefined)
+      .toSorted((left, right) => right.revision - left.revision)
+    const rowKey = entry?.key ?? (rowKeys[0] as string)
+    const last = entry && triggerRowOf(entry)
+    if (last?.start === plan.key) return last.run
+    if (progress.mayHaveWritten && (await engine.get(runKeyOf(plan.key))) !== undefined) return plan.key
+    const latest = last && (await readRun(engine, last.run).catch(unlessUnreadable))
+    const pending = latest !== undefined && (await isPending(engine, latest)) ? latest : undefined
+    const run = pending?.key ?? plan.key
+    const input = await contents.store(plan.input, runKeyOf(run))
+    const nowMs = clock.wallMs()
+    const dueAtMs = dueAtMsOf(trigger, last, pending, nowMs)
+    const change =
+      pending === undefined
+        ? startOf(run, firstRow(firstSpec(starts.specOf(template, input, nowMs), trigger, rowKey, dueAtMs)))
+        : mergeInto(pending, input, dueAtMs, nowMs)
+    const value = encodeRow({ run, dueAtMs, start: plan.key } satisfies TriggerRow)
+    const isUnchanged: Condition =
+      entry === undefined ? { kind: 'absent', key: rowKey } : { kind: 'revision', key: rowKey, equals: entry.revision }
+    const own: RunChange = { conditions: [isUnchanged], then: [{ kind: 'put', key: rowKey, value }] }
+    if ((await progress.transact(together(change, own))).succeeded) return run
+  }
+}
+
+function dueAtMsOf(
+  { kind, periodMs, maxWaitMs }: Trigger,
+  last: TriggerRow | undefined,
+  pending: StoredRun | undefined,
+  nowMs: number,
+): number {
+  if (kind === 'debounce') return Math.min(nowMs + periodMs, (pending?.row.startedAtMs ?? nowMs) + maxWaitMs)
+  if (last === undefined) return nowMs
+  // The last run may have been cancelled before its time, or the clock was set back.
+  return pending === undefined ? Math.max(nowMs, Math.min(last.dueAtMs, nowMs) + periodMs) : last.dueAtMs
+}
+
+/** A throttled run is kept for the period, since its key is forgotten with it. */
+function firstSpec(spec: RunSpec, { kind, periodMs }: Trigger, rowKey: string, dueAtMs: number): RunSpec {
+  const delayMs = dueAtMs - spec.startedAtMs
+  const retentionMs = Math.max(spec.retentionMs, kind === 'throttle' ? periodMs : 0)
+  return { ...spec, retentionMs, trigger: rowKey, ...(delayMs > 0 && { delayMs }) }
+}
+
+/** A run that stays due keeps its state, and so its position in its queue. */
+function mergeInto(run: StoredRun, input: RunSpec['input'], dueAtMs: number, nowMs: number): RunChange {
+  const { row } = run
+  const later = dueAtMs > nowMs && { delayMs: dueAtMs - row.startedAtMs, state: delayedState(row, dueAtMs) }
+  return together(updateOf(run, { input, ...later }), {
+    conditions: heldConditions(input, runKeyOf(run.key)),
+    then: [],
+  })
+}
+
+/** A row that cannot be read is written again by the next trigger. */
+function triggerRowOf(entry: Entry): TriggerRow | undefined {
+  const row = attempt(() => decodeRow(entry) as Partial<TriggerRow>)
+  return typeof row?.run === 'string' && typeof row.dueAtMs === 'number' ? (row as TriggerRow) : undefined
+}

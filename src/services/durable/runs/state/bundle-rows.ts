@@ -1,0 +1,146 @@
+/**
+ * The bundles of the versions to which runs are pinned. They are kept in the engine and not as contents, because a
+ * deployment of containers may discard every disk that a member has had.
+ *
+ *     durable/bundle/"MODULE"/"VERSION"/          says what is stored; its revision fences the writes of the parts
+ *     durable/bundle-part/"MODULE"/"VERSION"/N    the compressed archive
+ *     durable/bundle-use/"MODULE"/"VERSION"/      empty; written with each new pin, which fails a removal that has missed it
+ */
+import { concatBytes } from '@noble/hashes/utils.js'
+import type { Address, Revision } from '../../../../base/identifiers.ts'
+import { attempt } from '../../../../base/thrown.ts'
+import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
+import type { Condition, Engine, Entry, Operation } from '../../../../platform/engine.ts'
+import { decodeRow, encodeRow } from '../../../../store/rows.ts'
+import type { RunChange } from './changes.ts'
+import { missingRow, pinPrefixOf, runKeyOf, scoped } from './rows.ts'
+
+/** Members follow the bundles once this is marked as in use. */
+export const bundlesFeature = 'pinned-bundles'
+export const bundlePrefix = 'durable/bundle/'
+/** After compression. Each release with pinned runs takes this much of the engine at most. */
+export const storedBundleBytesMax = 16 * 1_048_576
+const partBytesMax = 65_536
+const partsPerCommit = 4
+
+export interface ModuleVersion {
+  readonly module: string
+  readonly version: string
+}
+
+/** Stored: fields may be added, never renamed. */
+export interface BundleRow extends ModuleVersion {
+  readonly state: 'storing' | 'stored' | 'removing'
+  /** The SHA-256 of the archive before compression. */
+  readonly digest: string
+  readonly parts: number
+  readonly writer: Address
+  /** Undefined if the system runs on one machine. */
+  readonly host: string | undefined
+}
+
+export type StoredBundle = BundleRow & { readonly revision: Revision }
+
+function keyIn(table: string, { module, version }: ModuleVersion): string {
+  return scoped(scoped(table, module), version)
+}
+
+export function bundleKeyOf(of: ModuleVersion): string {
+  return keyIn(bundlePrefix, of)
+}
+
+function useKeyOf(of: ModuleVersion): string {
+  return keyIn('durable/bundle-use/', of)
+}
+
+function partKeysOf(row: BundleRow): string[] {
+  return Array.from({ length: row.parts }, (_, index) => keyIn('durable/bundle-part/', row) + String(index))
+}
+
+function unchanged(bundle: StoredBundle): Condition {
+  return { kind: 'revision', key: bundleKeyOf(bundle), equals: bundle.revision }
+}
+
+/** Undefined for a row that is damaged or in a later format. */
+export function bundleOf(entry: Pick<Entry, 'key' | 'value' | 'revision'>): StoredBundle | undefined {
+  const row = attempt(() => decodeRow(entry) as BundleRow | undefined)
+  const isValid = typeof row?.module === 'string' && Number.isInteger(row.parts) && bundleKeyOf(row) === entry.key
+  return isValid ? { ...row, revision: entry.revision } : undefined
+}
+
+/** Goes with the write of a new pin. It fails if the bundle is being removed. */
+export function useOf(bundle: StoredBundle): RunChange {
+  return { conditions: [unchanged(bundle)], then: [{ kind: 'put', key: useKeyOf(bundle), value: new Uint8Array(0) }] }
+}
+
+/**
+ * Does nothing more once another member has taken the row.
+ * @param unreadable - the row that is there now, if any.
+ */
+export async function storeBundle(
+  engine: Engine,
+  described: Omit<BundleRow, 'state' | 'parts'>,
+  bytes: Uint8Array,
+  unreadable: Entry | undefined,
+): Promise<void> {
+  const key = bundleKeyOf(described)
+  const row: BundleRow = { ...described, state: 'storing', parts: Math.ceil(bytes.length / partBytesMax) }
+  const { succeeded, revision } = await engine.transact({
+    conditions: [unreadable ? { kind: 'revision', key, equals: unreadable.revision } : { kind: 'absent', key }],
+    then: [{ kind: 'put', key, value: encodeRow(row) }, inUseMark(bundlesFeature)],
+  })
+  const writes = partKeysOf(row).map(
+    (part, index): Operation => ({
+      kind: 'put',
+      key: part,
+      value: bytes.subarray(index * partBytesMax, (index + 1) * partBytesMax),
+    }),
+  )
+  writes.push({ kind: 'put', key, value: encodeRow({ ...row, state: 'stored' }) })
+  if (succeeded) await commitInTurn(engine, { ...row, revision }, writes)
+}
+
+/** @throws CardumenError `state-damaged`, and what the engine throws. */
+export async function loadBundle(engine: Engine, row: BundleRow): Promise<Uint8Array> {
+  const parts: Uint8Array[] = []
+  for (const key of partKeysOf(row)) {
+    const entry = await engine.get(key)
+    if (entry === undefined) throw missingRow(key)
+    parts.push(entry.value)
+  }
+  return concatBytes(...parts)
+}
+
+/** Removes a bundle unless a run is pinned to it. One that is not whole is removed in any case. */
+export async function removeBundle(engine: Engine, bundle: StoredBundle): Promise<void> {
+  const [key, useKey] = [bundleKeyOf(bundle), useKeyOf(bundle)]
+  const use = await engine.get(useKey)
+  if (bundle.state === 'stored' && (await hasPins(engine, bundle))) return
+  const { succeeded, revision } = await engine.transact({
+    conditions: [
+      unchanged(bundle),
+      use === undefined ? { kind: 'absent', key: useKey } : { kind: 'revision', key: useKey, equals: use.revision },
+    ],
+    then: [{ kind: 'put', key, value: encodeRow({ ...bundle, state: 'removing' }) }],
+  })
+  const deletions = [...partKeysOf(bundle), useKey, key].map((each): Operation => ({ kind: 'delete', key: each }))
+  if (succeeded) await commitInTurn(engine, { ...bundle, revision }, deletions)
+}
+
+/** The removal of a damaged run leaves its pin behind, so each look also takes out one such row. */
+async function hasPins(engine: Engine, { module, version }: ModuleVersion): Promise<boolean> {
+  const prefix = pinPrefixOf(module, version)
+  const [pin] = (await engine.list(prefix, { entriesMax: 1 })).entries
+  if (pin === undefined) return false
+  const key = runKeyOf(pin.key.slice(prefix.length))
+  if ((await engine.get(key)) === undefined)
+    await engine.transact({ conditions: [{ kind: 'absent', key }], then: [{ kind: 'delete', key: pin.key }] })
+  return true
+}
+
+async function commitInTurn(engine: Engine, fence: StoredBundle, writes: Operation[]): Promise<void> {
+  while (writes.length > 0) {
+    const then = writes.splice(0, partsPerCommit)
+    if (!(await engine.transact({ conditions: [unchanged(fence)], then })).succeeded) return
+  }
+}

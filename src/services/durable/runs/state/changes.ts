@@ -1,0 +1,168 @@
+/**
+ * The changes of a durable run, each as the conditions and operations of a transaction, so that several can be committed
+ * together. If a condition fails, the writer reads the run again and builds a new change.
+ */
+import type { Address } from '../../../../base/identifiers.ts'
+import { toUtf8 } from '../../../../base/text.ts'
+import type { Condition, Operation } from '../../../../platform/engine.ts'
+import { encodeRow } from '../../../../store/rows.ts'
+import { heldConditions, isSameValue } from '../../../contents/interface.ts'
+import { jobKeyOf, jobRowOf } from './queue-rows.ts'
+import {
+  bellPrefixOf,
+  cancelItem,
+  deadlineKeyOf,
+  encodeRun,
+  hasEnded,
+  type InboxItem,
+  inboxPrefixOf,
+  indexKeyOf,
+  livePrefixOf,
+  misfitKeyOf,
+  pinKeyOf,
+  runKeyOf,
+  type RunRow,
+  type RunSpec,
+  stateKeyOf,
+  type StoredRun,
+  type StoredState,
+  tagKeysOf,
+} from './rows.ts'
+import { assert } from '../../../../base/assert.ts'
+
+export interface RunChange {
+  readonly conditions: readonly Condition[]
+  readonly then: readonly Operation[]
+}
+
+export const noChange: RunChange = { conditions: [], then: [] }
+const empty = new Uint8Array(0)
+const secondIndexes = [deadlineKeyOf, misfitKeyOf, stateKeyOf]
+
+export function together(...changes: readonly RunChange[]): RunChange {
+  const conditions: Condition[] = []
+  const then: Operation[] = []
+  for (const change of changes) {
+    conditions.push(...change.conditions)
+    then.push(...change.then)
+  }
+  return { conditions, then }
+}
+
+/** Without an owner the run is ready, and any member that has its module takes it. */
+export function firstRow(spec: RunSpec, owner?: Address): RunRow {
+  return { state: firstState(spec, owner), versions: [], pages: 0, tail: [], received: 0, losses: 0, ...spec }
+}
+
+function firstState(spec: RunSpec, owner: Address | undefined): StoredState {
+  if (spec.delayMs !== undefined) return delayedState(spec, spec.startedAtMs + spec.delayMs)
+  return owner === undefined ? { kind: 'ready', sinceMs: spec.startedAtMs } : { kind: 'running', owner }
+}
+
+/** No message ends this wait, but the deadline does. */
+export function delayedState({ deadlineAtMs = Infinity }: Pick<RunSpec, 'deadlineAtMs'>, untilMs: number): StoredState {
+  return { kind: 'waiting', wakeAtMs: Math.ceil(Math.min(untilMs, deadlineAtMs)), messages: [], children: 0 }
+}
+
+/** Fails if the key is in use. */
+export function startOf(key: string, row: RunRow): RunChange {
+  const runKey = runKeyOf(key)
+  return {
+    conditions: [{ kind: 'absent', key: runKey }, ...heldConditions(row.input, runKey)],
+    then: writesOf(key, undefined, row),
+  }
+}
+
+export function isSameCall(left: RunSpec, right: RunSpec): boolean {
+  const isSameFunction = left.module === right.module && left.functionName === right.functionName
+  return isSameFunction && isSameValue(left.input, right.input)
+}
+
+/** Writes a run's row and keeps its index rows in step. */
+export function writesOf(key: string, before: RunRow | undefined, after: RunRow): Operation[] {
+  const writes: Operation[] = [{ kind: 'put', key: runKeyOf(key), value: encodeRun(after) }]
+  if (before?.tags !== after.tags) {
+    const [had, has] = [tagKeysOf(key, before), tagKeysOf(key, after)]
+    for (const each of had) if (!has.includes(each)) writes.push({ kind: 'delete', key: each })
+    for (const each of has) if (!had.includes(each)) writes.push({ kind: 'put', key: each, value: empty })
+  }
+  if ((before?.pin ?? after.pin) !== undefined) {
+    const [had, has] = [before && pinKeyOf(key, before), pinKeyOf(key, after)]
+    if (had !== undefined && had !== has) writes.push({ kind: 'delete', key: had })
+    if (has !== undefined && had !== has) writes.push({ kind: 'put', key: has, value: empty })
+  }
+  if (before?.state === after.state) return writes
+  const [left, entered] = [before && jobKeyOf(key, before), jobKeyOf(key, after)]
+  if (left !== undefined && left !== entered) writes.push({ kind: 'delete', key: left })
+  if (entered !== undefined) writes.push({ kind: 'put', key: entered, value: jobRowOf(after, left === entered) })
+  for (const keyOf of secondIndexes) {
+    const [had, has] = [before && keyOf(key, before), keyOf(key, after)]
+    if (had !== undefined && had !== has) writes.push({ kind: 'delete', key: had })
+    if (has !== undefined && had !== has) writes.push({ kind: 'put', key: has, value: empty })
+  }
+  const [from, to] = [before && indexKeyOf(key, before), indexKeyOf(key, after)]
+  if (from === to) return writes
+  if (from !== undefined) writes.push({ kind: 'delete', key: from })
+  if (before?.state.kind === 'running') writes.push({ kind: 'delete', key: bellPrefixOf(before.state.owner) + key })
+  if (to !== undefined)
+    writes.push({ kind: 'put', key: to, value: after.state.kind === 'running' ? toUtf8(after.module) : empty })
+  return writes
+}
+
+/** Fails if the run has changed since it was read. It fences an owner, if the run has one. */
+export function updateOf(run: StoredRun, fields: Partial<RunRow>): RunChange {
+  return { conditions: [unchanged(run)], then: writesOf(run.key, run.row, { ...run.row, ...fields }) }
+}
+
+/**
+ * The fields with which a job leaves its queue to clean up. It is then dispatched like any other run, whatever the queue's
+ * limits. The delay keeps it a job for members that know nothing of `formerJob`.
+ */
+export function outOfQueue({ job, delayMs = 0 }: RunRow): Partial<RunRow> {
+  return job === undefined ? {} : { job: undefined, formerJob: job, delayMs }
+}
+
+/** Makes a run without an owner ready to clean up. */
+export function readyToCleanUp(run: StoredRun, nowMs: number): RunChange {
+  return updateOf(run, { ...outOfQueue(run.row), state: { kind: 'ready', sinceMs: nowMs } })
+}
+
+/** Continues a run that has failed, was cancelled or is stopped. A deadline that has passed no longer applies. */
+export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): RunChange {
+  const { tail, deadlineAtMs = 0, formerJob } = run.row
+  const { conditions, then } = updateOf(run, {
+    state: { kind: 'ready', sinceMs: atMs },
+    tail: [...tail, { kind: 'retried', atMs, skipsUnasked }],
+    deadlineAtMs: deadlineAtMs > atMs ? deadlineAtMs : undefined,
+    losses: 0,
+    failures: undefined,
+    misfits: undefined,
+    unfinished: undefined,
+    ...(formerJob && { job: formerJob, formerJob: undefined }),
+  })
+  return { conditions, then: [...then, { kind: 'delete', key: inboxPrefixOf(run.key) + cancelItem.id }] }
+}
+
+/**
+ * Puts an item into the inbox, and wakes the run if it waits for it. While the run is running, the condition is only
+ * that it keeps its owner, so a sender does not compete with the steps.
+ */
+export function deliveryOf(run: StoredRun, item: InboxItem, nowMs: number): RunChange {
+  const { state } = run.row
+  const put: Operation = { kind: 'put', key: inboxPrefixOf(run.key) + item.id, value: encodeRow(item) }
+  if (state.kind === 'running')
+    return {
+      conditions: [{ kind: 'present', key: livePrefixOf(state.owner) + run.key }],
+      then: [put, { kind: 'put', key: bellPrefixOf(state.owner) + run.key, value: empty }],
+    }
+  if (item.kind === 'cancel' && (state.kind === 'stopped' || (run.row.job !== undefined && !hasEnded(state))))
+    return together({ conditions: [], then: [put] }, readyToCleanUp(run, nowMs))
+  const wakes = state.kind === 'waiting' && (item.kind !== 'message' || (state.messages?.includes(item.name) ?? true))
+  const waking = wakes ? updateOf(run, { state: { kind: 'ready', sinceMs: nowMs } }).then : []
+  return { conditions: [unchanged(run)], then: [put, ...waking] }
+}
+
+export function unchanged({ key, revision, segment }: Pick<StoredRun, 'key' | 'revision' | 'segment'>): Condition {
+  assert(segment === undefined, 'a job is unpacked before it is changed')
+  return { kind: 'revision', key: runKeyOf(key), equals: revision }
+}

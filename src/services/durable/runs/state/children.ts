@@ -1,0 +1,186 @@
+/**
+ * The changes between a run and the runs that it starts.
+ *
+ * A child is created in the transaction that records it in its parent's journal, and its outcome enters the parent's
+ * inbox in the transaction that ends it. So neither can be lost, and a parent that waits needs no process.
+ */
+import { CardumenError } from '../../../../base/cardumen-error.ts'
+import { encode } from '../../../../base/codec/codec.ts'
+import type { Signal } from '../../../../base/signal.ts'
+import { cancellationOf } from '../../../../platform/execution-messages.ts'
+import { idOf } from '../../replay/backlog.ts'
+import type { Entry } from '../../../../platform/journal.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import { encodeRow } from '../../../../store/rows.ts'
+import type { Values } from '../../../contents/client.ts'
+import {
+  deliveryOf,
+  firstRow,
+  isSameCall,
+  noChange,
+  retryOf,
+  type RunChange,
+  startOf,
+  together,
+  unchanged,
+  updateOf,
+} from './changes.ts'
+import {
+  cancelItem,
+  type EndedState,
+  hasEnded,
+  type InboxItem,
+  inboxPrefixOf,
+  isUntouched,
+  outcomeIdOf,
+  readableRunOf,
+  readJournal,
+  readRun,
+  runIdOf,
+  runKeyOf,
+  type RunRow,
+  type StoredRun,
+  unlessUnreadable,
+} from './rows.ts'
+import { asideMarkOf } from './index-repair.ts'
+import { isOver, vacate } from './key-reuse.ts'
+import { underNameOf } from '../code/module-moves.ts'
+import type { Starts } from '../start/starts.ts'
+
+export interface RunStores {
+  readonly engine: Engine
+  readonly contents: Values
+}
+
+/**
+ * The change that goes with a `child` entry. If the child exists already, the parent is being retried, or has the key of
+ * a run that was removed. A child that has failed is then retried with it.
+ * @throws CardumenError `option-invalid` if another run has the key and no step awaits the outcome.
+ */
+export async function startOfChild(
+  stores: RunStores & { readonly starts: Starts; readonly closed: Signal },
+  parent: StoredRun,
+  {
+    key,
+    module = parent.row.module,
+    functionName,
+    value,
+    type,
+    atMs,
+    settings,
+    traceContext = parent.row.traceContext,
+  }: Extract<Entry, { kind: 'child' }>,
+): Promise<RunChange> {
+  const { retentionMs } = parent.row
+  const input = await stores.contents.store(value, runKeyOf(key))
+  const link = { key: parent.key, awaits: type === 'call', id: runIdOf(parent.row) }
+  const resolved = settings && (await stores.starts.resolve(settings, stores.closed))
+  const template = { module, functionName, input: value, deadlineMs: Infinity, retentionMs, traceContext, ...resolved }
+  const spec = { ...stores.starts.specOf(template, input, atMs), parent: link }
+  // Newer code may no longer have the function that a pinned parent calls.
+  const { pin } = parent.row
+  const first = pin !== undefined && module === parent.row.module ? { ...firstRow(spec), pin } : firstRow(spec)
+  const child = await readRun(stores.engine, key)
+  if (child === undefined) return startOf(key, first)
+  if (isOver(child.row, atMs, isOfEarlierParent(child.row, parent) ? ['ended'] : [])) {
+    await vacate(stores, child, atMs)
+    return startOf(key, first)
+  }
+  if (
+    !isSameCall(child.row, await underNameOf(stores.engine, child.row, spec)) ||
+    (child.row.parent ?? link).key !== parent.key
+  ) {
+    const message = `The run "${parent.key}" cannot start "${key}": a run with another function, input or parent has that key. Give the step another name.`
+    const error = new CardumenError('option-invalid', message)
+    if (!link.awaits) throw error
+    return await outcomeFor(stores, parent, key, { kind: 'failed', atMs, value: encode(error) })
+  }
+  const { state } = child.row
+  if (!link.awaits) return noChange
+  if (state.kind === 'done') return await outcomeFor(stores, parent, key, state)
+  if (hasEnded(state)) return retryOf({ ...child, row: { ...child.row, parent: link } }, atMs)
+  if (child.row.parent?.awaits === true) return { conditions: [unchanged(child)], then: [] }
+  // Rewriting the row fences an owner, so the child must be handed out again.
+  return updateOf(child, { parent: link, state: { kind: 'ready', sinceMs: atMs } })
+}
+
+/** Whether the child was started by an earlier run with the key of `parent`. Earlier releases stored no `id`. */
+function isOfEarlierParent({ parent: link, startedAtMs }: RunRow, { key, row }: StoredRun): boolean {
+  return (
+    link?.key === key &&
+    (link.id === undefined ? row.startId !== undefined && startedAtMs < row.startedAtMs : link.id !== runIdOf(row))
+  )
+}
+
+/** The change that goes with the end of a run. */
+export async function reportToParent(stores: RunStores, key: string, row: RunRow, end: EndedState): Promise<RunChange> {
+  const entry = row.parent?.awaits === true ? await stores.engine.get(runKeyOf(row.parent.key)) : undefined
+  if (entry === undefined || row.parent === undefined) return noChange
+  const parent = readableRunOf(entry)
+  if (parent !== undefined) return await outcomeFor(stores, parent, key, end)
+  // The parent finds the outcome if it can be read again.
+  const item = await outcomeItemOf(stores, row.parent.key, key, end)
+  return {
+    conditions: [unchanged({ key: row.parent.key, revision: entry.revision })],
+    then: [
+      { kind: 'put', key: inboxPrefixOf(row.parent.key) + item.id, value: encodeRow(item) },
+      asideMarkOf(row.parent.key),
+    ],
+  }
+}
+
+/** The change that goes with the retry of a run: a parent that has not read its outcome yet waits for the new one. */
+export function withdrawalFromParent({ key, row: { parent } }: StoredRun): RunChange {
+  if (parent?.awaits !== true) return noChange
+  return { conditions: [], then: [{ kind: 'delete', key: inboxPrefixOf(parent.key) + outcomeIdOf(key) }] }
+}
+
+/** The children whose outcome the run has not recorded, as far as their rows and the journal can be read. */
+export async function* awaitedChildren(
+  engine: Engine,
+  parent: Pick<StoredRun, 'key' | 'row'>,
+): AsyncGenerator<StoredRun> {
+  const keys = new Map<string, string>()
+  for (const entry of (await readJournal(engine, parent.key, parent.row).catch(unlessUnreadable)) ?? parent.row.tail) {
+    if (entry.kind === 'child' && entry.type === 'call') keys.set(idOf(entry), entry.key)
+    else if (entry.kind === 'done' || entry.kind === 'failed') keys.delete(idOf(entry))
+  }
+  for (const key of keys.values()) {
+    const child = await readRun(engine, key).catch(unlessUnreadable)
+    if (child?.row.parent?.key === parent.key) yield child
+  }
+}
+
+/** A child that has nothing to clean up ends at once: its parent waits for it, and its queue may be paused. */
+export async function cancellationOfChild(
+  stores: RunStores,
+  parent: string,
+  key: string,
+  nowMs: number,
+): Promise<RunChange> {
+  const child = await readRun(stores.engine, key).catch(unlessUnreadable)
+  if (child?.row.parent?.key !== parent || hasEnded(child.row.state)) return noChange
+  if (child.row.state.kind === 'running' || !isUntouched(child.row)) return deliveryOf(child, cancelItem, nowMs)
+  const state: EndedState = { kind: 'cancelled', atMs: nowMs, value: encode(cancellationOf(key, 'cancelled')) }
+  return together(updateOf(child, { state }), await reportToParent(stores, key, child.row, state))
+}
+
+export async function outcomeFor(
+  stores: RunStores,
+  parent: StoredRun,
+  key: string,
+  end: EndedState,
+): Promise<RunChange> {
+  return deliveryOf(parent, await outcomeItemOf(stores, parent.key, key, end), end.atMs)
+}
+
+async function outcomeItemOf(
+  { contents }: RunStores,
+  parent: string,
+  key: string,
+  end: EndedState,
+): Promise<InboxItem> {
+  const id = outcomeIdOf(key)
+  const value = await contents.store(await contents.load(end.value), inboxPrefixOf(parent) + id)
+  return { kind: 'child', id, key, isFailure: end.kind !== 'done', value, atMs: end.atMs }
+}

@@ -1,0 +1,226 @@
+/** What an owner decides about a run, as plain functions of its row. */
+import { backoffMs } from '../../../../base/backoff.ts'
+import type { Random } from '../../../../base/random.ts'
+import { isError } from '../../../../base/thrown.ts'
+import { pauseMsAfter } from '../../../../platform/job-options.ts'
+import type { Entry, ReplayEnd } from '../../../../platform/journal.ts'
+import type { Operation } from '../../../../platform/engine.ts'
+import type { JobFailure } from '../../../../platform/workers.ts'
+import { encodeRow } from '../../../../store/rows.ts'
+import { inlineBytesMax } from '../../../contents/interface.ts'
+import { delayedState } from './changes.ts'
+import { failureTextOf } from './failure-text.ts'
+import {
+  type InboxItem,
+  inboxPrefixOf,
+  outcomeIdOf,
+  pageKeyOf,
+  runIdOf,
+  type RunRow,
+  type StoredEntry,
+  type StoredState,
+} from './rows.ts'
+import { tokenWriteOf } from './tokens.ts'
+import { memberLossesOf, memberLossesUnsuspected } from './trials.ts'
+
+/** The tail is written again at every step, so beyond this size it becomes a page. */
+const tailBytesMax = 2_048
+/** SQLite reads a row whole to compare its key, so a large page slows down the reads of its neighbours. */
+const pageBytesMax = 16_384
+const entryOverheadBytes = 96
+/** These keep a transaction within the limits of every engine. A child takes up to six operations. */
+export const commitBytesMax = 262_144
+const commitOperationsMax = 100
+const operationsPerChild = 6
+const awaitedNamesMax = 64
+/** They are in the run's row, which is written again at every step. */
+const failedAttemptsMax = 5
+/** Two versions of a program can alternate at every step. Beyond this length, a run's list of them drops repetitions. */
+const repeatedVersionsMax = 32
+
+/** A run continues at once after this many losses in a row, and stops at `lossesMax`. */
+const lossesForgiven = 2
+export const lossesMax = 10
+const lossDelayMs = 50
+
+const loadPauseMsMin = 1_000
+const loadPauseMsMax = 8_000
+/** A failure to load that comes this long after the previous one starts a new series. */
+const loadSeriesGapMs = 600_000
+/** Loads before a run without further attempts is stopped: 7 s of pauses, or a minute if it has recorded steps. */
+const loadsOfNewRunMax = 4
+const loadsOfBegunRunMax = 10
+
+export type Outcome = Extract<ReplayEnd, { kind: 'done' | 'failed' | 'cancelled' }>
+export type Suspension = Extract<ReplayEnd, { kind: 'suspended' }>
+
+/** Cuts entries into the parts that one transaction each can take. Returns at least one part. */
+export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
+  let part: Entry[] = []
+  const parts = [part]
+  let [sizeBytes, operations] = [0, 0]
+  for (const entry of entries) {
+    // A child must exist before it can be cancelled.
+    const followsChild = entry.kind === 'cancelled' && part.some(({ kind }) => kind === 'child')
+    if (sizeBytes >= commitBytesMax || operations + sizeBytes / pageBytesMax >= commitOperationsMax || followsChild) {
+      parts.push((part = []))
+      sizeBytes = operations = 0
+    }
+    part.push(entry)
+    sizeBytes += bytesOf(entry)
+    if (entry.kind === 'child') operations += operationsPerChild + (entry.settings?.tags?.length ?? 0)
+    else if (arrivalOf(entry) !== undefined || 'token' in entry) operations++
+  }
+  return parts
+}
+
+/** The row after `version` of the code has added entries, and the writes to other rows that go with it. */
+export function appended(
+  key: string,
+  before: RunRow,
+  entries: readonly StoredEntry[],
+  version: string,
+): { readonly row: RunRow; readonly writes: readonly Operation[] } {
+  const writes: Operation[] = []
+  let { pages, received, versions } = before
+  let hasTokens = false
+  let tail = [...before.tail, ...entries]
+  if (versions.at(-1) !== version)
+    versions = [...(versions.length < repeatedVersionsMax ? versions : new Set(versions)), version]
+  for (const entry of entries) {
+    if (entry.kind === 'done' && entry.token !== undefined) {
+      writes.push(tokenWriteOf(key, entry.token, { kind: 'open', runId: runIdOf(before) }))
+      hasTokens = true
+    }
+    const arrival = arrivalOf(entry)
+    if (arrival === undefined) continue
+    writes.push({ kind: 'delete', key: inboxPrefixOf(key) + arrival })
+    if ('type' in entry && entry.type === 'receive') received++
+  }
+  if (tail.reduce((sum, entry) => sum + bytesOf(entry), 0) > tailBytesMax) {
+    for (const page of pagesOf(tail)) writes.push({ kind: 'put', key: pageKeyOf(key, pages++), value: encodeRow(page) })
+    tail = []
+  }
+  const row = { ...before, versions, pages, tail, received, losses: 0 }
+  return { row: hasTokens ? { ...row, hasTokens } : row, writes }
+}
+
+function pagesOf(entries: readonly StoredEntry[]): StoredEntry[][] {
+  const pages: StoredEntry[][] = []
+  let sizeBytes = Infinity
+  for (const entry of entries) {
+    if (sizeBytes >= pageBytesMax) {
+      pages.push([])
+      sizeBytes = 0
+    }
+    pages.at(-1)?.push(entry)
+    sizeBytes += bytesOf(entry)
+  }
+  return pages
+}
+
+/** The id of the inbox item that the entry consumes. Starting a child discards any outcome that it had before. */
+export function arrivalOf(entry: StoredEntry): string | undefined {
+  if (entry.kind === 'child') return outcomeIdOf(entry.key)
+  return entry.kind === 'done' || entry.kind === 'failed' ? entry.arrival : undefined
+}
+
+/** Whether an item that the suspended function awaits is in the inbox already. */
+export function awaitsAny({ messages, children, entries }: Suspension, inbox: Iterable<InboxItem>): boolean {
+  const [names, keys, consumed] = [new Set(messages), new Set(children), new Set(entries.map(arrivalOf))]
+  return [...inbox].some(
+    (item) =>
+      item.kind !== 'cancel' &&
+      !consumed.has(item.id) &&
+      (item.kind === 'child' ? keys.has(item.key) : names.has(item.name)),
+  )
+}
+
+export function suspendedState({ wakeAtMs, messages, children }: Suspension, nowMs: number): StoredState {
+  if (wakeAtMs !== undefined && wakeAtMs <= nowMs) return { kind: 'ready', sinceMs: nowMs }
+  const names = [...new Set(messages)]
+  return {
+    kind: 'waiting',
+    wakeAtMs,
+    messages: names.length > awaitedNamesMax ? undefined : names,
+    children: children.length,
+  }
+}
+
+export function postponedState(wakeAtMs: number, trouble: string): StoredState {
+  return { kind: 'waiting', wakeAtMs, messages: [], children: 0, trouble }
+}
+
+/**
+ * What follows when a run's thread has ended under it. The first two losses may be the fault of a neighbour. After them
+ * the run has a thread to itself (`suspects.ts` of the job pool), so it is stopped only for its own.
+ */
+export function afterThreadLoss(row: RunRow, reason: string, nowMs: number, random: Random): AfterLoss {
+  const losses = row.losses + 1
+  const counts = { losses, memberLosses: undefined }
+  if (losses <= lossesForgiven) return { ...counts, state: { kind: 'ready', sinceMs: nowMs } }
+  const message = lossMessage(losses, reason)
+  if (losses >= lossesMax) return { ...counts, state: { kind: 'stopped', atMs: nowMs, message } }
+  const delayMs = random.below(backoffMs(losses - lossesForgiven, lossDelayMs, Infinity))
+  return { ...counts, state: postponedState(nowMs + delayMs, message) }
+}
+
+/** What follows when a run's member has ended. Only a run on trial comes closer to being stopped (`trials.ts`). */
+export function afterMemberLoss(row: RunRow, member: string, nowMs: number): AfterLoss {
+  const isCharged = row.state.kind === 'running' && row.state.isOnTrial === true
+  const losses = isCharged || row.losses < memberLossesUnsuspected ? row.losses + 1 : row.losses
+  const state: StoredState =
+    losses < lossesMax
+      ? { kind: 'ready', sinceMs: nowMs }
+      : { kind: 'stopped', atMs: nowMs, message: lossMessage(losses, `the member ${member} ended.`) }
+  return { losses, memberLosses: memberLossesOf(row) + 1, state }
+}
+
+type AfterLoss = Pick<RunRow, 'state' | 'losses' | 'memberLosses'>
+
+function lossMessage(losses: number, reason: string): string {
+  return `The run lost its thread or member ${losses} times in a row without finishing a step. The last time: ${reason}`
+}
+
+/**
+ * What follows when a run's module has failed to load. The function was not called, so no attempt is used up, and a run
+ * that has further attempts waits for as long as it takes. Any other is stopped before long, so that its caller is told.
+ * @param isEnding - the run is cancelled or has missed its deadline.
+ */
+export function afterLoadFailure(
+  row: RunRow,
+  { message, error }: JobFailure,
+  isEnding: boolean,
+  nowMs: number,
+): Pick<RunRow, 'state' | 'loadFailures'> {
+  const before = row.loadFailures
+  const count = before !== undefined && nowMs - before.atMs < loadSeriesGapMs ? before.count + 1 : 1
+  const hasRecords = row.pages > 0 || row.tail.some(({ kind }) => kind !== 'retried')
+  const waitsWithoutLimit = !isEnding && (row.retries?.attempts ?? 1) > 1
+  const isBroken = isError(error) && error.name === 'SyntaxError'
+  if (!waitsWithoutLimit && (isBroken || count >= (hasRecords ? loadsOfBegunRunMax : loadsOfNewRunMax)))
+    return { loadFailures: undefined, state: { kind: 'stopped', atMs: nowMs, message } }
+  const dueMs = nowMs + backoffMs(count - 1, loadPauseMsMin, loadPauseMsMax)
+  const wakeAtMs = isEnding ? dueMs : Math.min(dueMs, row.deadlineAtMs ?? Infinity)
+  return { loadFailures: { count, atMs: nowMs }, state: postponedState(Math.ceil(wakeAtMs), message) }
+}
+
+/** The wait for the run's next attempt, if it gets one. */
+export function afterFailure(
+  row: Pick<RunRow, 'failures' | 'retries' | 'deadlineAtMs'>,
+  { mayRepeat, pauseMs, value }: Outcome,
+  nowMs: number,
+): Pick<RunRow, 'state' | 'failures' | 'losses'> | undefined {
+  const count = (row.failures?.count ?? 0) + 1
+  if (mayRepeat !== true || row.retries === undefined || count >= row.retries.attempts) return undefined
+  const untilMs = nowMs + (pauseMs ?? pauseMsAfter(row.retries, count))
+  const attempt = { attempt: count, atMs: nowMs, untilMs, failure: failureTextOf(value) }
+  const latest = [...(row.failures?.latest ?? []), attempt].slice(-failedAttemptsMax)
+  const failures = { count, error: value.length > inlineBytesMax ? undefined : value, latest }
+  return { state: delayedState(row, untilMs), failures, losses: 0 }
+}
+
+function bytesOf(entry: StoredEntry): number {
+  const valueBytes = 'value' in entry && entry.value instanceof Uint8Array ? entry.value.length : 0
+  return entryOverheadBytes + ('name' in entry ? entry.name.length : 0) + Math.min(valueBytes, inlineBytesMax)
+}

@@ -1,0 +1,160 @@
+/**
+ * Stores messages in the inbox of a run.
+ *
+ *     durable/sent/"KEY"/           how many messages the run was sent; their numbers order them, whatever the clocks say
+ *     durable/sent/"KEY"/MESSAGE    the message with this key was stored, so that a repeated write adds no second one
+ */
+import { CardumenError } from '../../../../base/cardumen-error.ts'
+import type { Revision } from '../../../../base/identifiers.ts'
+import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import { decodeRow, encodeRow } from '../../../../store/rows.ts'
+import type { Values } from '../../../contents/client.ts'
+import { contentBytesMax, heldConditions, inlineBytesMax } from '../../../contents/interface.ts'
+import { deliveryOf, noChange, type RunChange, together } from './changes.ts'
+import type { WriteGuard } from '../../../../store/request.ts'
+import { type EndedState, hasEnded, inboxPrefixOf, readInbox, scoped, type StoredRun } from './rows.ts'
+import { unpackedRun } from './segments.ts'
+
+/** Every execution loads the whole inbox. */
+export const unreadMessagesMax = 1_000
+const unreadFileBytesMax = 2 * contentBytesMax
+
+export interface Message {
+  readonly key: string
+  readonly name: string
+  readonly bytes: Uint8Array
+  /** It would have started a new run if this one had ended (`start-with-message.ts`). */
+  readonly startsRun?: boolean
+}
+
+export interface MessageParts {
+  readonly member: Participant
+  readonly contents: Values
+}
+
+export function sentPrefixOf(key: string): string {
+  return scoped('durable/sent/', key)
+}
+
+/** The keys of the rows by which repeated messages are recognised, as far as they are older than the revision. */
+export async function receiptsBefore(engine: Engine, key: string, revision: Revision): Promise<string[]> {
+  const [prefix, keys] = [sentPrefixOf(key), [] as string[]]
+  for await (const { entries } of pagesOf(engine, prefix))
+    for (const entry of entries) if (entry.key !== prefix && entry.revision < revision) keys.push(entry.key)
+  return keys
+}
+
+/** Says which messages a run that has ended did not take, if there are any. */
+export function unreadOf(inbox: Iterable<{ readonly kind: string; readonly name?: string }>): string | undefined {
+  const names = [...inbox].flatMap(({ kind, name }) => (kind === 'message' ? [JSON.stringify(name)] : []))
+  if (names.length === 0) return undefined
+  const count = names.length === 1 ? '1 message' : `${names.length} messages`
+  return `It ended with ${count} that it had not received: ${[...new Set(names)].slice(0, 3).join(', ')}.`
+}
+
+/** Writes the count of messages again, so that the next one sorts after all that are unread. */
+export async function recountOf(engine: Engine, { key, row }: StoredRun): Promise<RunChange> {
+  const prefix = `${inboxPrefixOf(key)}m`
+  let [sent, least] = [row.received, 0]
+  for await (const { entries } of pagesOf(engine, prefix)) {
+    sent += entries.length
+    least = Number(entries.at(-1)?.key.slice(prefix.length) ?? -1) + 1
+  }
+  const value = encodeRow({ sent: Math.max(sent, least) })
+  return { conditions: [], then: [{ kind: 'put', key: sentPrefixOf(key), value }] }
+}
+
+/** The change that gives a run its message with this number. */
+export async function deliveryOfMessage(
+  { member, contents }: MessageParts,
+  run: StoredRun,
+  { key, name, bytes, startsRun }: Message,
+  sent: number,
+): Promise<RunChange> {
+  const id = messageIdOf(sent)
+  const holder = inboxPrefixOf(run.key) + id
+  const value = await contents.store(bytes, holder)
+  const atMs = member.clock.wallMs()
+  const item = { kind: 'message', id, name, atMs, value, ...(startsRun === true && { startsRun }) } as const
+  return together(deliveryOf(run, item, atMs), {
+    conditions: heldConditions(value, holder),
+    then: [
+      { kind: 'put', key: sentPrefixOf(run.key) + key, value: new Uint8Array(0) },
+      { kind: 'put', key: sentPrefixOf(run.key), value: encodeRow({ sent: sent + 1 }) },
+    ],
+  })
+}
+
+export function messageIdOf(sent: number): string {
+  return `m${String(sent).padStart(9, '0')}`
+}
+
+/** @param admit - returns what is to be committed with the message, or why the run does not take it. */
+export async function storeMessage(
+  parts: MessageParts,
+  key: string,
+  message: Message,
+  progress: WriteGuard,
+  admit?: (run: StoredRun) => Promise<RunChange | Error>,
+): Promise<void> {
+  const { engine } = parts.member
+  const counterKey = sentPrefixOf(key)
+  const receiptKey = counterKey + message.key
+  for (;;) {
+    const [run, counter] = await Promise.all([
+      unpackedRun(engine, key, ({ row }) => !hasEnded(row.state)),
+      engine.get(counterKey),
+    ])
+    const sent = counter === undefined ? 0 : (decodeRow(counter) as { readonly sent: number }).sent
+    const also = admit === undefined ? noChange : await admit(run)
+    const refusal = 'conditions' in also ? await refusalOf(engine, run, sent, message) : also
+    if (refusal !== undefined) {
+      // An earlier attempt may be what ended the run or filled its inbox.
+      if ((await engine.get(receiptKey)) !== undefined) return
+      throw refusal
+    }
+    const change = together(await deliveryOfMessage(parts, run, message, sent), also as RunChange, {
+      conditions: [
+        { kind: 'absent', key: receiptKey },
+        counter === undefined
+          ? { kind: 'absent', key: counterKey }
+          : { kind: 'revision', key: counterKey, equals: counter.revision },
+      ],
+      then: [],
+    })
+    const { succeeded, reads } = await progress.transact({ ...change, otherwise: [{ kind: 'get', key: receiptKey }] })
+    if (succeeded || reads[0] !== undefined) return
+  }
+}
+
+async function refusalOf(
+  engine: Engine,
+  { key, row }: StoredRun,
+  sent: number,
+  { name, bytes: { length: sizeBytes } }: Message,
+): Promise<CardumenError | undefined> {
+  if (hasEnded(row.state)) return endedRun(row.state)
+  // Messages that the run never asks for must not keep out the one that it waits for.
+  if (row.state.kind === 'waiting' && row.state.messages?.includes(name) === true) return undefined
+  if (sent - row.received >= unreadMessagesMax) return inboxFull(`${unreadMessagesMax} messages`)
+  if (sizeBytes <= inlineBytesMax) return undefined
+  let unreadBytes = 0
+  for (const item of await readInbox(engine, key))
+    if (item.kind === 'message' && !(item.value instanceof Uint8Array)) unreadBytes += item.value.sizeBytes
+  const fits = unreadBytes + Math.min(sizeBytes, contentBytesMax) <= unreadFileBytesMax
+  return fits ? undefined : inboxFull(`${unreadBytes} bytes of messages`)
+}
+
+export function endedRun({ kind }: EndedState): CardumenError {
+  return new CardumenError('run-ended', `The run has ended (${kind}) and takes no more messages.`, {
+    hint: 'Read its result, retry it first, or start a new run with another key.',
+  })
+}
+
+function inboxFull(amount: string): CardumenError {
+  return new CardumenError('capacity-reached', `The run has ${amount} that it has not received.`, {
+    hint: 'Send it later, or check that step.receive asks for the names that are sent.',
+  })
+}

@@ -1,0 +1,152 @@
+/**
+ * The rows of a run's output. A run without `hasOutput` has none.
+ *
+ *     durable/journal/"KEY"/output        the head: how far each stream goes, and the progress
+ *     durable/journal/"KEY"/events/LAST   consecutive events, written once; LAST is the offset of the last
+ *     durable/journal/"KEY"/log/LAST      the same for lines
+ *
+ * They lie behind the pages of the journal and have their shape, a list of items with a `kind`. So a member of any
+ * version removes them with the run, and takes none for damaged.
+ */
+import { sortableNumber } from '../../../../base/sortable-number.ts'
+import { malformed } from '../../../../kernel/engine-rows.ts'
+import type { Engine, Entry, Operation } from '../../../../platform/engine.ts'
+import type { Entry as JournalEntry } from '../../../../platform/journal.ts'
+import { outputBytesOf, type OutputItem, startTagOf, stepTagOf } from '../../../../platform/run-output.ts'
+import { decodeRow, encodeRow, type Row } from '../../../../store/rows.ts'
+import { journalPrefixOf } from './rows.ts'
+
+/** These keep the head small. */
+const openStepsMax = 256
+const dropsRememberedMax = 128
+
+export const streams = ['events', 'log'] as const
+export type Stream = (typeof streams)[number]
+
+export interface Extent {
+  /** The offset of the last item. Offsets count from 1. */
+  readonly last: number
+  /** The size of the rows that are kept. */
+  readonly keptBytes: number
+}
+
+export interface Head extends Readonly<Record<Stream, Extent>> {
+  readonly kind: 'output'
+  /** The next three are about this generation of the run. */
+  readonly generation: number
+  /** Its events have greater offsets than this. */
+  readonly continuedAt: number
+  readonly usedBytes: number
+  readonly open: readonly string[] | 'all'
+  /** The latest drops, so that a reader can skip what it would only be told to drop. */
+  readonly drops: readonly (readonly [step: string, offset: number])[]
+  readonly progress?: Uint8Array | undefined
+}
+
+const noItems: Extent = { last: 0, keptBytes: 0 }
+export const firstHead: Head = {
+  kind: 'output',
+  events: noItems,
+  log: noItems,
+  generation: 0,
+  continuedAt: 0,
+  usedBytes: 0,
+  open: [],
+  drops: [],
+}
+
+export function headKeyOf(key: string): string {
+  return `${journalPrefixOf(key)}output`
+}
+
+export function streamPrefixOf(key: string, stream: Stream): string {
+  return `${journalPrefixOf(key)}${stream}/`
+}
+
+export function chunkKeyOf(key: string, stream: Stream, last: number): string {
+  return streamPrefixOf(key, stream) + sortableNumber(last)
+}
+
+export function lastOffsetOf({ key }: Pick<Entry, 'key'>): number {
+  return Number(key.slice(key.lastIndexOf('/') + 1))
+}
+
+/** @throws CardumenError `state-damaged`, `state-newer`. */
+export function itemsOf<Item>(row: Row): readonly Item[] {
+  const content = decodeRow(row)
+  if (Array.isArray(content)) return content as Item[]
+  throw malformed(row.key)
+}
+
+/** @throws CardumenError `state-damaged`, `state-newer`. */
+export function headOf(row: Row): Head {
+  const [head] = itemsOf<Head | undefined>(row)
+  if (head?.kind === 'output') return head
+  throw malformed(row.key)
+}
+
+export async function readHead(engine: Engine, key: string): Promise<Head | undefined> {
+  const entry = await engine.get(headKeyOf(key))
+  return entry && headOf(entry)
+}
+
+export function putHead(key: string, head: Head): Operation {
+  return { kind: 'put', key: headKeyOf(key), value: encodeRow([head]) }
+}
+
+/** The steps of an earlier generation never begin again, and their events no longer count against the limit. */
+export function inGeneration(head: Head, generation: number): Head {
+  if (head.generation === generation) return head
+  return { ...head, generation, continuedAt: head.events.last, usedBytes: 0, open: [] }
+}
+
+export interface Appended {
+  readonly head: Head
+  readonly writes: readonly Operation[]
+}
+
+/** The writes that store items, in one transaction with the entries that follow them. There are none if nothing changes. */
+export function withItems(
+  key: string,
+  before: Head,
+  items: readonly OutputItem[],
+  entries: readonly JournalEntry[],
+): Appended {
+  const events = items.filter((item) => item.kind === 'event' || item.kind === 'drop')
+  const open = new Set(before.open === 'all' ? [] : before.open)
+  const drops = new Map(before.drops)
+  let { usedBytes } = before
+  for (const [index, item] of events.entries())
+    if (item.kind === 'event') {
+      open.add(item.step)
+      usedBytes += outputBytesOf(item)
+    } else {
+      open.delete(item.step)
+      drops.delete(item.step)
+      drops.set(item.step, before.events.last + index + 1)
+    }
+  const openCount = open.size
+  for (const entry of entries) {
+    if ('type' in entry) open.delete(startTagOf(before.generation))
+    if (entry.kind === 'done') open.delete(stepTagOf(entry, before.generation))
+  }
+  const writes: Operation[] = []
+  if (items.length === 0 && open.size === openCount) return { head: before, writes }
+  const extended = (stream: Stream, added: readonly OutputItem[]): Extent => {
+    if (added.length === 0) return before[stream]
+    const [last, value] = [before[stream].last + added.length, encodeRow(added)]
+    writes.push({ kind: 'put', key: chunkKeyOf(key, stream, last), value })
+    return { last, keptBytes: before[stream].keptBytes + value.length }
+  }
+  const lines = items.filter((item) => item.kind === 'line')
+  const head: Head = {
+    ...before,
+    events: extended('events', events),
+    log: extended('log', lines),
+    usedBytes,
+    open: before.open === 'all' || open.size > openStepsMax ? 'all' : [...open],
+    drops: [...drops].slice(-dropsRememberedMax),
+    progress: items.findLast((item) => item.kind === 'progress')?.value ?? before.progress,
+  }
+  return { head, writes: [...writes, putHead(key, head)] }
+}

@@ -1,0 +1,211 @@
+/**
+ * The rows through which a queue, its jobs and the runners work together. They exchange no other messages.
+ *
+ * A job is a durable run. Until it is done or cancelled it has one index row here, written with its state. A segment
+ * has one for all its jobs.
+ *
+ *     queue/ID/ready/"MODULE"/PRIORITY/"GROUP"/TIME.ORDER/KEY    the name of its function; the other rows are empty
+ *     queue/ID/waiting/TIME/KEY
+ *     queue/ID/running/"GROUP"/KEY
+ *     queue/ID/failed/TIME/KEY              also a stopped run
+ *
+ * A row that is written again under the same key holds one byte instead, so that a watch can tell it from a new one.
+ *
+ * The queue's owner hands ready jobs to a runner by writing a batch, and the runner deletes it when it is through:
+ *
+ *     durable/batch/ADDRESS/ID/NAME         a `Batch`; the runner watches these
+ *     queue/ID/batch/ADDRESS/NAME           empty; shows the owner its end, in order with the changes of its jobs
+ *
+ * A job belongs to a batch while it is ready and its rows are older than the batch. So a job without steps needs no
+ * write of its own before its outcome. Jobs that are unpacked from a segment of a batch stay in the batch.
+ */
+import type { Address } from '../../../../base/identifiers.ts'
+import { sortableNumber } from '../../../../base/sortable-number.ts'
+import { attempt } from '../../../../base/thrown.ts'
+import type { Priority } from '../../../../kernel/service.ts'
+import type { Engine, Operation } from '../../../../platform/engine.ts'
+import { decodeRow, type Row } from '../../../../store/rows.ts'
+import { jobCountOf } from './segment-keys.ts'
+import { fromUtf8, toUtf8 } from '../../../../base/text.ts'
+
+export const noGroup = ''
+/** A runner executes about this many jobs of a queue's batches at a time. */
+export const runnerJobsMax = 1_536
+const writtenAgain = 1
+
+/** The position of a job in its queue. */
+export interface JobPlacement {
+  /** The id of the queue's resource. */
+  readonly queue: string
+  readonly group: string
+  readonly priority: Priority
+  /** Counts the jobs of the member that added it, to order those of one millisecond. */
+  readonly order: number
+}
+
+/** The parts of a run's row that decide its index row. */
+export interface IndexedRun {
+  readonly module: string
+  readonly job?: JobPlacement | undefined
+  readonly formerJob?: JobPlacement | undefined
+  readonly state:
+    | { readonly kind: 'ready'; readonly sinceMs: number }
+    | { readonly kind: 'waiting'; readonly wakeAtMs: number | undefined }
+    | { readonly kind: 'running' }
+    | { readonly kind: 'stopped' | 'failed' | 'done' | 'cancelled'; readonly atMs: number }
+}
+
+export interface Batch {
+  readonly module: string
+  /** The keys of the runs. */
+  readonly keys: readonly string[]
+  /** The index keys of its segments. */
+  readonly segments?: readonly string[]
+  /** Its queue has a rate. */
+  readonly isRated?: true
+}
+
+export function queuePrefixOf(
+  id: string,
+  part?: 'ready' | 'waiting' | 'running' | 'failed' | 'batch' | 'kept',
+): string {
+  return part === undefined ? `queue/${id}/` : `queue/${id}/${part}/`
+}
+
+/** The key of a run's index row in its queue, if it has one. */
+export function jobKeyOf(key: string, run: IndexedRun): string | undefined {
+  const { module, state } = run
+  const job = run.job ?? run.formerJob
+  if (job === undefined || state.kind === 'done' || state.kind === 'cancelled') return undefined
+  // The queue does not hand out a job that has left it to clean up, but still counts it as unfinished.
+  if (run.job === undefined && state.kind !== 'failed' && state.kind !== 'stopped')
+    return `${queuePrefixOf(job.queue, 'waiting')}${sortableNumber(Infinity)}/${key}`
+  if (state.kind === 'ready')
+    return `${readyPrefixOf(module, job)}${sortableNumber(state.sinceMs)}.${ordinal(job.order)}/${key}`
+  const prefix = queuePrefixOf(job.queue, state.kind === 'stopped' ? 'failed' : state.kind)
+  if (state.kind === 'running') return `${prefix}${JSON.stringify(job.group)}/${key}`
+  return `${prefix}${sortableNumber(state.kind === 'waiting' ? (state.wakeAtMs ?? Infinity) : state.atMs)}/${key}`
+}
+
+/** The value of that row. */
+export function jobRowOf(
+  { state, functionName }: IndexedRun & { readonly functionName: string },
+  isAgain: boolean,
+): Uint8Array {
+  return isAgain ? Uint8Array.of(writtenAgain) : toUtf8(state.kind === 'ready' ? functionName : '')
+}
+
+export function isWrittenAgain(value: Uint8Array): boolean {
+  return value[0] === writtenAgain
+}
+
+/** Empty if the row does not tell. */
+export function functionNameIn(value: Uint8Array): string {
+  return isWrittenAgain(value) ? '' : (fromUtf8(value) ?? '')
+}
+
+/** The JSON string that begins at `start`, with its quotes. */
+export function quotedAt(key: string, start: number): string {
+  let end = start + 1
+  while (end < key.length && key[end] !== '"') end += key[end] === '\\' ? 2 : 1
+  return key.slice(start, end + 1)
+}
+
+/** The inverse of `jobKeyOf`. */
+export function runOfJobKey(jobKey: string): string {
+  const stateAt = jobKey.indexOf('/', jobKey.indexOf('/') + 1) + 1
+  let start = jobKey.indexOf('/', stateAt) + 1
+  for (let fields = jobKey.startsWith('ready/', stateAt) ? 4 : 1; fields > 0; fields--)
+    start = jobKey.indexOf('/', start + (jobKey[start] === '"' ? quotedAt(jobKey, start).length : 0)) + 1
+  return jobKey.slice(start)
+}
+
+/** How many jobs an index row stands for. */
+export function jobCountAt(jobKey: string): number {
+  return jobKey.endsWith('/') ? jobCountOf(jobKey.slice(jobKey.lastIndexOf('/', jobKey.length - 2) + 1)) : 1
+}
+
+/** The index key of a ready job up to its time, the same with its order, and that order. */
+export function positionOf(jobKey: string): {
+  readonly prefix: string
+  readonly after: string
+  readonly order: number
+} {
+  const end = jobKey.length - runOfJobKey(jobKey).length - 1
+  const start = jobKey.lastIndexOf('.', end) + 1
+  return {
+    prefix: jobKey.slice(0, start),
+    after: jobKey.slice(0, end),
+    order: Number.parseInt(jobKey.slice(start + 1, end), 36),
+  }
+}
+
+/**
+ * Whether a ready job has one of the positions that a segment gives its jobs. A job of another member may have one by
+ * chance. It then counts as handed out until the segment's batch ends.
+ */
+export function isUnpackedFrom(segmentKey: string, jobKey: string): boolean {
+  const [first, own] = [positionOf(segmentKey), positionOf(jobKey)]
+  return own.prefix === first.prefix && own.order >= first.order && own.order < first.order + jobCountAt(segmentKey)
+}
+
+/** For a run that is ready. */
+export function isInBatch({ keys, segments = [] }: Batch, key: string, run: IndexedRun): boolean {
+  return keys.includes(key) || segments.some((segment) => isUnpackedFrom(segment, jobKeyOf(key, run) ?? ''))
+}
+
+export function readyPrefixOf(module: string, { queue, priority, group }: Omit<JobPlacement, 'order'>): string {
+  return `${queuePrefixOf(queue, 'ready')}${JSON.stringify(module)}/${priority}/${JSON.stringify(group)}/`
+}
+
+/** Sorts after all keys under a prefix that ends with "/". */
+export function beyond(prefix: string): string {
+  return `${prefix.slice(0, -1)}0`
+}
+
+/** The queues that have jobs or settings and whose ids lie strictly between two, with one read for each. Undefined is no limit. */
+export async function idsWithRows(engine: Engine, first?: string, last?: string): Promise<readonly string[]> {
+  const prefix = 'queue/'
+  const ids: string[] = []
+  for (let after = first === undefined ? prefix : beyond(queuePrefixOf(first)); ; ) {
+    const id = (await engine.list(prefix, { after, entriesMax: 1 })).entries[0]?.key.split('/', 2)[1]
+    if (id === undefined || (last !== undefined && id >= last)) return ids
+    ids.push(id)
+    after = beyond(queuePrefixOf(id))
+  }
+}
+
+export function batchPrefixOf(runner: Address): string {
+  return `durable/batch/${runner}/`
+}
+
+/** The key of the row that stands for a batch in its queue. */
+export function batchMarkOf(batchKey: string): string {
+  const [runner, id = '', name] = batchKey.split('/').slice(2)
+  return `${queuePrefixOf(id, 'batch')}${runner}/${name}`
+}
+
+/** The inverse of `batchMarkOf`. */
+export function batchKeyOf(mark: string): string {
+  const [, id, , runner, name] = mark.split('/')
+  return `${batchPrefixOf(runner as Address)}${id}/${name}`
+}
+
+/** Undefined if the row cannot be read. Such a batch has no jobs: it is ended, and the queue hands them out again. */
+export function batchOf(row: Row): Batch | undefined {
+  const batch = attempt(() => decodeRow(row) as Partial<Batch>)
+  return typeof batch?.module === 'string' && Array.isArray(batch.keys) && Array.isArray(batch.segments ?? [])
+    ? (batch as Batch)
+    : undefined
+}
+
+/** Ends a batch. Those of its jobs that are still ready are handed out again. */
+export function endOfBatch(batchKey: string): Operation[] {
+  return [batchKey, batchMarkOf(batchKey)].map((key) => ({ kind: 'delete', key }))
+}
+
+/** The length comes first, so that the texts sort like the numbers. */
+function ordinal(count: number): string {
+  const text = count.toString(36)
+  return text.length.toString(36) + text
+}

@@ -1,0 +1,213 @@
+/** Removes ended runs when their retention is over, or sooner on request. Every write is conditional, so two members may do this at once. */
+import { ignoreCardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
+import type { Signal } from '../../../../base/signal.ts'
+import { compareCodePoints } from '../../../../base/text.ts'
+import { attempt } from '../../../../base/thrown.ts'
+import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import { sleep } from '../../../../kernel/sleep.ts'
+import { type Engine, type Operation, operationsPerTransactionMax } from '../../../../platform/engine.ts'
+import { parseTimedKey } from '../../../../store/due-index.ts'
+import { decodeRow } from '../../../../store/rows.ts'
+import { unchanged, updateOf } from './changes.ts'
+import { repairIndexRows } from './index-repair.ts'
+import { sentPrefixOf } from './messages.ts'
+import {
+  countOfRuns,
+  endedPrefix,
+  type EndedState,
+  inboxPrefixOf,
+  indexKeyOf,
+  indexKeysOf,
+  isSegment,
+  journalPrefixOf,
+  readableRunOf,
+  readRunEntries,
+  replacedPrefix,
+  runKeyOf,
+  type StoredRun,
+} from './rows.ts'
+import { unpack } from './segments.ts'
+
+/** A run also stays this long beyond its retention, so that waiting callers can read its result. */
+export const sweepEveryMs = 10_000
+const replacedKeptMs = 60_000
+const runsAtOnce = 128
+const deletionsAtOnce = operationsPerTransactionMax / 2
+const partPrefixesOf = [journalPrefixOf, inboxPrefixOf, sentPrefixOf]
+
+export interface ReplacedRow {
+  readonly state: EndedState
+  readonly replacedAtMs: number
+}
+
+interface Removal {
+  readonly run: StoredRun
+  /** All of its rows, its own first. */
+  readonly keys: readonly string[]
+}
+
+/** Resolves when the signal has aborted. What fails is left to the next sweep. Does not keep the process alive. */
+export async function removeExpiredRuns(
+  { engine, clock }: Pick<Member, 'engine' | 'clock'>,
+  signal: Signal,
+  afterSweep: () => Promise<void>,
+): Promise<void> {
+  while (!signal.aborted) {
+    await sweep(engine, clock.wallMs() - sweepEveryMs, signal).catch(ignoreCardumenError)
+    await sweepReplaced(engine, clock.wallMs() - replacedKeptMs).catch(ignoreCardumenError)
+    await afterSweep().catch(ignoreCardumenError)
+    await sleep(clock, sweepEveryMs, signal, { background: true }).catch(() => undefined)
+  }
+}
+
+async function sweep(engine: Engine, untilMs: number, signal: Signal): Promise<void> {
+  // Often nothing is due, so the first page has one row.
+  let entriesMax = 1
+  for (let after: string | undefined = endedPrefix; after !== undefined && !signal.aborted; entriesMax = runsAtOnce) {
+    const { entries } = await engine.list(endedPrefix, { after, entriesMax })
+    const due: string[] = entries.map(({ key }) => key).filter((key) => parseTimedKey(endedPrefix, key).atMs <= untilMs)
+    if (due.length > 0) await removeIndexed(engine, due)
+    after = due[entriesMax - 1]
+  }
+}
+
+async function sweepReplaced(engine: Engine, untilMs: number): Promise<void> {
+  for await (const { entries } of pagesOf(engine, replacedPrefix)) {
+    const due = entries.filter(
+      (entry) => !((attempt(() => decodeRow(entry) as ReplacedRow)?.replacedAtMs ?? 0) > untilMs),
+    )
+    while (due.length > 0)
+      await engine.transact({ then: due.splice(-deletionsAtOnce).map(({ key }) => deletionOf(key)) })
+  }
+}
+
+async function removeIndexed(engine: Engine, indexKeys: readonly string[]): Promise<void> {
+  const due = new Set<string | undefined>(indexKeys)
+  const keys = indexKeys.map((indexKey) => parseTimedKey(endedPrefix, indexKey).key)
+  const read = (await readRunEntries(engine, keys)).flatMap((entry) => readableRunOf(entry) ?? [])
+  const runs = read.filter(({ key, row }) => due.has(indexKeyOf(key, row)))
+  await removeAll(engine, runs, (_, error) => ignoreCardumenError(error) ?? 0)
+  if (runs.length < indexKeys.length) await repairIndexRows(engine, keys, indexKeys)
+}
+
+/** Removes an ended run, unless it has changed since it was read. `last` is written with the deletion of its own row. */
+export async function removeRun(engine: Engine, run: StoredRun, last: readonly Operation[]): Promise<void> {
+  await remove(engine, { run, keys: [...ownKeysOf(run), ...(await partKeysOf(engine, run.key))] }, last)
+}
+
+/**
+ * Removes ended runs before their time, also from an etcd that is full. Resolves to how many it has removed; a run that
+ * has changed since it was read stays.
+ */
+export function purgeRuns(engine: Engine, runs: readonly StoredRun[]): Promise<number> {
+  return removeAll(engine, runs, async (refused, error) => {
+    if (!isCardumenError(error, 'disk-full') || engine.deleteWhileFull === undefined) throw error
+    // No member can change a run while the engine is full, so these deletions need no condition.
+    await Promise.all(
+      refused.map(async ({ keys }) => {
+        const [own = '', ...others] = keys
+        while (others.length > 0)
+          await Promise.all(others.splice(-deletionsAtOnce).map(async (key) => await engine.deleteWhileFull?.(key)))
+        await engine.deleteWhileFull?.(own)
+      }),
+    )
+    return countOfRuns(refused.map(({ run }) => run))
+  })
+}
+
+/** Most runs have no rows besides their own and those in indexes. Such runs share their reads and writes. */
+async function removeAll(
+  engine: Engine,
+  runs: readonly StoredRun[],
+  onFailed: (removals: readonly Removal[], error: unknown) => number | Promise<number>,
+): Promise<number> {
+  const found = await Promise.all(partPrefixesOf.map((prefixOf) => thoseWithRows(engine, runs, prefixOf)))
+  const hasParts = new Set(found.flat())
+  const withParts = new Set(
+    runs.filter((run) => hasParts.has(run) || (run.row.tags ?? run.row.trigger ?? run.row.jobs?.keys) !== undefined),
+  )
+  const counts = [...withParts].map(async (run) => {
+    // A job may have got a message before it was merged. It is then removed by itself, in a later pass.
+    if (isSegment(run) && hasParts.has(run)) return await unpack(engine, run.key).then(() => 0)
+    const removal = { run, keys: [...ownKeysOf(run), ...(isSegment(run) ? [] : await partKeysOf(engine, run.key))] }
+    return await remove(engine, removal).then(
+      (isRemoved) => (isRemoved ? countOfRuns([run]) : 0),
+      (error: unknown) => onFailed([removal], error),
+    )
+  })
+  const plain = runs.filter((run) => !withParts.has(run)).map((run) => ({ run, keys: ownKeysOf(run) }))
+  const plainRunsAtOnce = Math.floor(operationsPerTransactionMax / Math.max(...plain.map(({ keys }) => keys.length)))
+  while (plain.length > 0) {
+    const some = plain.splice(0, plainRunsAtOnce)
+    const conditions = some.map(({ run }) => unchanged(run))
+    counts.push(
+      engine.transact({ conditions, then: some.flatMap(({ keys }) => keys).map(deletionOf) }).then(
+        ({ succeeded }) => (succeeded ? countOfRuns(some.map(({ run }) => run)) : 0),
+        (error: unknown) => onFailed(some, error),
+      ),
+    )
+  }
+  return (await Promise.all(counts)).reduce((sum, count) => sum + count, 0)
+}
+
+/** Each read finds the next row of any run, and so answers for all runs before that one. */
+async function thoseWithRows(
+  engine: Engine,
+  runs: readonly StoredRun[],
+  prefixOf: (key: string) => string,
+): Promise<StoredRun[]> {
+  const found: StoredRun[] = []
+  const parts = runs.flatMap((run) => (run.row.jobs?.keys ?? [run.key]).map((key) => ({ run, prefix: prefixOf(key) })))
+  let next: string | undefined = ''
+  for (const { run, prefix } of parts.toSorted((left, right) => compareCodePoints(left.prefix, right.prefix))) {
+    if (compareCodePoints(next, prefix) < 0) {
+      const shared = prefix.slice(0, prefix.indexOf('"'))
+      next = (await engine.list(shared, { after: prefix, entriesMax: 1 })).entries[0]?.key
+    }
+    if (next === undefined) break
+    if (next.startsWith(prefix)) found.push(run)
+  }
+  return found
+}
+
+function ownKeysOf({ key, row }: StoredRun): string[] {
+  return [runKeyOf(key), ...indexKeysOf(key, row), ...(row.jobs?.keys?.map(runKeyOf) ?? [])]
+}
+
+function deletionOf(key: string): Operation {
+  return { kind: 'delete', key }
+}
+
+export async function partKeysOf(engine: Engine, key: string): Promise<string[]> {
+  const keys: string[] = []
+  for (const prefix of partPrefixesOf.map((prefixOf) => prefixOf(key)))
+    for await (const { entries } of pagesOf(engine, prefix)) keys.push(...entries.map((entry) => entry.key))
+  return keys
+}
+
+/** The row of a debounced or throttled key goes with the last of its runs. */
+async function forgetTrigger(engine: Engine, run: StoredRun, key: string): Promise<void> {
+  const entry = await engine.get(key)
+  if (entry === undefined || attempt(() => decodeRow(entry) as { readonly run?: string })?.run !== run.key) return
+  const conditions = [unchanged(run), { kind: 'revision', key, equals: entry.revision } as const]
+  await engine.transact({ conditions, then: [deletionOf(key)] })
+}
+
+/** The run's own row goes last, so that a new run with its key finds nothing of the old one. False if it has changed. */
+async function remove(engine: Engine, removal: Removal, last: readonly Operation[] = []): Promise<boolean> {
+  let { run } = removal
+  const keys = [...removal.keys]
+  if (run.row.trigger !== undefined) await forgetTrigger(engine, run, run.row.trigger)
+  if (keys.length > deletionsAtOnce) {
+    const { succeeded, revision } = await engine.transact(updateOf(run, { isBeingRemoved: true, pages: 0, tail: [] }))
+    if (!succeeded) return false
+    run = { ...run, revision }
+  }
+  while (keys.length > 0) {
+    const batch = keys.splice(-(keys.length % deletionsAtOnce || deletionsAtOnce))
+    const then = [...batch.map(deletionOf), ...(keys.length === 0 ? last : [])]
+    if (!(await engine.transact({ conditions: [unchanged(run)], then })).succeeded) return false
+  }
+  return true
+}

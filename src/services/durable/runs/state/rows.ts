@@ -1,0 +1,637 @@
+/**
+ * The rows that durable runs have in the engine, and how they are read. `changes.ts` builds the writes.
+ *
+ *     durable/run/KEY                   the run, with the end of its journal; its revision fences the owner
+ *     durable/journal/"KEY"/PAGE        earlier parts of a long journal, each written once
+ *     durable/inbox/"KEY"/ID            a message, a child's outcome, or a request to cancel
+ *     durable/bell/ADDRESS/KEY          tells the owner that the inbox has changed; it cannot suspend the run meanwhile
+ *
+ * A run has at most one index row, which is written in the same transaction as its state:
+ *
+ *     durable/live/ADDRESS/KEY          running; the value is its module
+ *     durable/ready/"MODULE"/TIME/KEY   ready since that time
+ *     durable/timer/"MODULE"/TIME/KEY   waiting until that time
+ *     durable/ended/TIME/KEY            ended or stopped, and kept until that time
+ *
+ * A queued job also has a row in its queue (`queue-rows.ts`); while it is ready or waiting, it has only that.
+ *
+ *     durable/deadline/TIME/KEY         a second index row, for a run that may wait beyond its deadline (`deadlines.ts`)
+ *     durable/misfit/KEY                a second index row, for a run that waits for other code (`misfits.ts`)
+ *     durable/state/STATE/"FUNCTION"/KEY  empty; for listing a run that has ended, is stopped, or waits without a time
+ *     durable/pin/"MODULE"/"VERSION"/KEY  empty; keeps the bundle of the version that the run is pinned to (`bundle-rows.ts`)
+ *     durable/tag/"TAG"/KEY             empty; one for each tag, for as long as the run exists
+ *     durable/ended/~aside/KEY          takes the place of the index rows of a run that cannot be read (`index-repair.ts`)
+ *     durable/ended/~replaced.ID/KEY    the outcome of a run whose key another has taken (`key-reuse.ts`)
+ *
+ * The last two are below `ended` because a process that awaits many runs watches that prefix.
+ *
+ * A row below `run` may also be a segment of jobs, or a pointer to one (`segments.ts`). Only these have format 2.
+ *
+ * Quoted parts are JSON strings, so that none is a prefix of another. Values begin with the number of their format.
+ * Within a format, fields may be added but never renamed.
+ */
+import { CardumenError, ignoreCardumenError, isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
+import type { Address, Revision } from '../../../../base/identifiers.ts'
+import { malformed, pagesOf } from '../../../../kernel/engine-rows.ts'
+import type { JobSettings, Retries } from '../../../../platform/job-options.ts'
+import type { Arrival, Entry as JournalEntry } from '../../../../platform/journal.ts'
+import type { Engine, Entry } from '../../../../platform/engine.ts'
+import type { TraceContext } from '../../../../platform/tracer.ts'
+import { timedKey } from '../../../../store/due-index.ts'
+import { decodeRow, encodeRow, type Row } from '../../../../store/rows.ts'
+import type { StoredValue } from '../../../contents/interface.ts'
+import { jobKeyOf, type JobPlacement, quotedAt } from './queue-rows.ts'
+import { type RunState, runStates } from '../../types.ts'
+import { decode, encode } from '../../../../base/codec/codec.ts'
+import { attempt } from '../../../../base/thrown.ts'
+import { drawnKeysOf, isSegmentKey, jobCountOf, segmentOfDrawnKey } from './segment-keys.ts'
+import { type SegmentJobs, segmentJobsOf, storedJobsOf } from './segment-columns.ts'
+
+const pagesPerRead = 128
+/** A longer name of a function is cut in an index key, which must fit beside any key of a run. */
+const indexedNameLengthMax = 32
+export const segmentFormat = 2
+
+export const runPrefix = 'durable/run/'
+export const livePrefix = 'durable/live/'
+export const readyPrefix = 'durable/ready/'
+export const timerPrefix = 'durable/timer/'
+export const endedPrefix = 'durable/ended/'
+export const deadlinePrefix = 'durable/deadline/'
+export const misfitPrefix = 'durable/misfit/'
+export const statePrefix = 'durable/state/'
+export const asidePrefix = `${endedPrefix}~aside/`
+export const replacedPrefix = `${endedPrefix}~replaced.`
+
+/** The same shape, with a large `value` replaced by a reference. */
+export type Stored<Of> = Of extends { readonly value: Uint8Array }
+  ? Omit<Of, 'value'> & { readonly value: StoredValue }
+  : Of
+
+/** `member` is the name of the member that recorded the entry. */
+export type StoredEntry = Stored<JournalEntry> & { readonly member?: string }
+
+/** Items are delivered in the order of their ids. Ids that begin with "c" are taken by children and `cancelItem`. */
+export type InboxItem = Stored<Arrival> | typeof cancelItem
+export const cancelItem = { kind: 'cancel', id: 'cancel' } as const
+
+/** `value` is the result, or the CardumenError for those who await it. */
+export interface EndedState {
+  readonly kind: 'done' | 'failed' | 'cancelled'
+  readonly atMs: number
+  readonly value: StoredValue
+}
+
+export type StoredState =
+  | {
+      readonly kind: 'running'
+      readonly owner: Address
+      readonly trouble?: string | undefined
+      /** If the owner ends now, that counts as this run's fault (`trials.ts`). */
+      readonly isOnTrial?: true | undefined
+    }
+  | { readonly kind: 'ready'; readonly sinceMs: number }
+  | {
+      readonly kind: 'waiting'
+      readonly wakeAtMs: number | undefined
+      /** The names of the awaited messages. Left out if there are too many to store: any message then wakes the run. */
+      readonly messages: readonly string[] | undefined
+      /** How many children it awaits. */
+      readonly children: number
+      /** Set if the run waits because it could not be executed. */
+      readonly trouble?: string
+      /** It fits none of the code that may have it. */
+      readonly isMisfit?: true
+    }
+  | { readonly kind: 'stopped'; readonly atMs: number; readonly message: string; readonly isMisfit?: true }
+  | EndedState
+
+/** What a `start` decides. */
+export interface RunSpec {
+  /** The module's identifier (`versions.ts`). */
+  readonly module: string
+  readonly functionName: string
+  /** The encoded list of arguments. */
+  readonly input: StoredValue
+  readonly startedAtMs: number
+  readonly deadlineAtMs?: number | undefined
+  /** How long the run is kept after its end. May be Infinity. */
+  readonly retentionMs: number
+  /** The key of the run that started this one, and whether it gets the outcome. */
+  readonly parent?: { readonly key: string; readonly awaits: boolean; readonly id?: string } | undefined
+  /** Tells this start from others with the same key. A run whose key was drawn needs none. */
+  readonly startId?: string | undefined
+  readonly job?: JobPlacement | undefined
+  /** Infinity while the run is in the backlog of a schedule. */
+  readonly delayMs?: number
+  readonly retries?: Retries
+  readonly tags?: readonly string[]
+  /** The key of the row that leads later triggers to this run (`triggers.ts`). */
+  readonly trigger?: string
+  /** The run whose records it has begun with, and the step before which they end. */
+  readonly forkedFrom?: { readonly key: string; readonly step: string; readonly occurrence: number }
+  /** The span that started the run. It is the parent of every execution, on whichever member. */
+  readonly traceContext?: TraceContext | undefined
+}
+
+/** The only version of the code that may execute a run (`pins.ts`). */
+export interface Pin {
+  readonly version: string
+  readonly release?: string | undefined
+}
+
+export interface RunRow extends RunSpec {
+  readonly state: StoredState
+  /** The versions of the code that has worked on the run, in order. */
+  readonly versions: readonly string[]
+  /** The code that it has been found not to fit (`misfitOf`). */
+  readonly misfits?: readonly string[] | undefined
+  readonly pin?: Pin | undefined
+  /** The version of a pin that an operator has removed. The run is not pinned to it again. */
+  readonly unpinnedFrom?: string | undefined
+  /** The journal is this many pages, followed by `tail`. */
+  readonly pages: number
+  readonly tail: readonly StoredEntry[]
+  /** How many messages the run has taken from its inbox. */
+  readonly received: number
+  /** Executions that ended with their thread or member since the journal last grew. */
+  readonly losses: number
+  /** How many members it has lost in a row, if the latest of `losses` was one. */
+  readonly memberLosses?: number | undefined
+  /** How often its module has failed to load in a row, and when last. */
+  readonly loadFailures?: { readonly count: number; readonly atMs: number } | undefined
+  /** Attempts that have failed and were followed by another, with the error of the last if it is small. */
+  readonly failures?:
+    | { readonly count: number; readonly error: Uint8Array | undefined; readonly latest?: readonly FailedAttempt[] }
+    | undefined
+  /** Written before the first body begins, which has no record until it has ended. */
+  readonly hasSteps?: true | undefined
+  /** It has events, a log or progress (`output-rows.ts`). */
+  readonly hasOutput?: true
+  /** The call that `step.continueAs` has put in the place of the one in `RunSpec`. */
+  readonly continuation?: Continuation
+  /** What its function left unfinished when it returned, as a sentence. */
+  readonly unfinished?: string | undefined
+  /** Takes the place of `job` while the run cleans up, for which it does not wait in its queue. */
+  readonly formerJob?: JobPlacement | undefined
+  /** It has created tokens (`tokens.ts`). */
+  readonly hasTokens?: true
+  /** The unread messages of starts when its function last began (`start-with-message.ts`). */
+  readonly unreadStarts?: string
+  /** Its retention is over and its journal is gone, so it cannot be retried. */
+  readonly isBeingRemoved?: true
+  /** Set for a segment. */
+  readonly jobs?: SegmentJobs
+}
+
+/** An attempt of a whole run. The journal has nothing about it unless a step failed. */
+export interface FailedAttempt {
+  readonly attempt: number
+  readonly atMs: number
+  /** When the next was due. */
+  readonly untilMs: number
+  readonly failure: string
+}
+
+export interface Continuation {
+  /** Counts from 1. */
+  readonly generation: number
+  readonly functionName: string
+  readonly input: StoredValue
+  /** The keys of messages from before this revision may be forgotten when the retention has passed since this time. */
+  readonly receipts: { readonly revision: Revision; readonly atMs: number }
+}
+
+export interface StoredRun {
+  readonly key: string
+  readonly row: RunRow
+  readonly revision: Revision
+  /** Set for a job in a segment, whose revision it has. Unpack that to change the job. */
+  readonly segment?: string | undefined
+}
+
+export type Segment = StoredRun & { readonly row: { readonly jobs: SegmentJobs } }
+
+/** A run's row, or what the row of a job in a segment would be. */
+export type RunEntry = Entry & Pick<StoredRun, 'segment'>
+
+export function isSegment(run: StoredRun): run is Segment {
+  return run.row.jobs !== undefined
+}
+
+export function keysOfJobs({ key, row }: StoredRun): readonly string[] {
+  return row.jobs === undefined ? [key] : (row.jobs.keys ?? drawnKeysOf(key) ?? [])
+}
+
+/** Counts each job of a segment. */
+export function countOfRuns(runs: readonly Pick<StoredRun, 'key'>[]): number {
+  return runs.reduce((sum, { key }) => sum + jobCountOf(key), 0)
+}
+
+/** The jobs of a segment, or else the run itself. */
+export function jobsOf(run: StoredRun): StoredRun[] {
+  return isSegment(run) ? keysOfJobs(run).map((key, index) => jobAt(run, key, index)) : [run]
+}
+
+function jobAt({ key: segment, row: { jobs, ...shared }, revision }: Segment, key: string, index: number): StoredRun {
+  const { state, job, startedAtMs } = shared
+  const [startId, traceContext, result] = [jobs.startIds?.[index], jobs.traceContexts?.[index], jobs.results?.[index]]
+  const row = {
+    ...shared,
+    input: jobs.inputs[index] as Uint8Array,
+    startedAtMs: jobs.startTimes?.[index] ?? startedAtMs,
+    state: result === undefined ? state : { ...state, value: result },
+    job: job && { ...job, order: job.order + index },
+    ...(startId && { startId }),
+    ...(traceContext && { traceContext }),
+  }
+  return { key, row, revision, segment }
+}
+
+export function hasEnded(state: StoredState): state is EndedState {
+  return state.kind === 'done' || state.kind === 'failed' || state.kind === 'cancelled'
+}
+
+/** Whether the run has a queue, a delay or further attempts. */
+export function isJob({ job, delayMs, retries }: JobSettings<unknown>): boolean {
+  return (job ?? delayMs ?? retries) !== undefined
+}
+
+/** Such a run has nothing to clean up, and calling its function might do its work. So it is ended without its code. */
+export function isUntouched(row: Pick<RunRow, 'hasSteps' | 'pages' | 'tail'>): boolean {
+  return row.hasSteps !== true && row.pages === 0 && row.tail.every(({ kind }) => kind === 'retried')
+}
+
+/** Tells a run from earlier and later ones with its key. */
+export function runIdOf({ startId, startedAtMs }: RunSpec): string {
+  return startId ?? String(startedAtMs)
+}
+
+export function replacedKeyOf(key: string, runId: string): string {
+  return `${replacedPrefix}${runId}/${key}`
+}
+
+export function runKeyOf(key: string): string {
+  return runPrefix + key
+}
+
+/** The staged writes of one run take effect in order. */
+export function runLaneOf(key: string): string {
+  return `run ${JSON.stringify(key)}`
+}
+
+export function journalPrefixOf(key: string): string {
+  return scoped('durable/journal/', key)
+}
+
+export function pageKeyOf(key: string, page: number): string {
+  return journalPrefixOf(key) + String(page).padStart(8, '0')
+}
+
+/** The row that holds the large values of a journal. Those of a run that has continued go with this empty last page. */
+export function holderKeyOf(key: string, generation = 0): string {
+  return generation === 0 ? runKeyOf(key) : `${journalPrefixOf(key)}generation-${generation}`
+}
+
+export function inboxPrefixOf(key: string): string {
+  return scoped('durable/inbox/', key)
+}
+
+export function outcomeIdOf(child: string): string {
+  return `child/${child}`
+}
+
+export function bellPrefixOf(owner: Address): string {
+  return `durable/bell/${owner}/`
+}
+
+export function livePrefixOf(owner: Address): string {
+  return `${livePrefix}${owner}/`
+}
+
+/** The part of `prefix` that belongs to one run or module. */
+export function scoped(prefix: string, name: string): string {
+  return `${prefix}${JSON.stringify(name)}/`
+}
+
+export function indexKeyOf(key: string, { state, module, retentionMs, job }: RunRow): string | undefined {
+  if (state.kind === 'running') return livePrefixOf(state.owner) + key
+  if (job !== undefined && (state.kind === 'ready' || state.kind === 'waiting')) return undefined
+  if (state.kind === 'ready') return timedKey(scoped(readyPrefix, module), state.sinceMs, key)
+  if (state.kind === 'waiting') return timedKey(scoped(timerPrefix, module), state.wakeAtMs, key)
+  return timedKey(endedPrefix, state.kind === 'stopped' ? Number.POSITIVE_INFINITY : state.atMs + retentionMs, key)
+}
+
+/** A run with records that is not in a queue has no such row: it is ready, or wakes by its deadline. */
+export function deadlineKeyOf(key: string, row: RunRow): string | undefined {
+  const { deadlineAtMs, state, job } = row
+  if (deadlineAtMs === undefined || (state.kind !== 'ready' && state.kind !== 'waiting')) return undefined
+  return job === undefined && !isUntouched(row) ? undefined : timedKey(deadlinePrefix, deadlineAtMs, key)
+}
+
+export function misfitKeyOf(key: string, { state }: Pick<RunRow, 'state'>): string | undefined {
+  return 'isMisfit' in state ? misfitPrefix + key : undefined
+}
+
+export function statePrefixOf(state: RunState, functionName?: string): string {
+  const prefix = `${statePrefix}${state}/`
+  return functionName === undefined ? prefix : scoped(prefix, functionName.slice(0, indexedNameLengthMax))
+}
+
+/** Only for runs whose state no other index tells, so that a start and a step write nothing for it. */
+export function stateKeyOf(key: string, { state, functionName, job }: RunRow): string | undefined {
+  if (state.kind === 'ready' || state.kind === 'running') return undefined
+  if (state.kind === 'waiting' && (state.wakeAtMs ?? job) !== undefined) return undefined
+  return statePrefixOf(state.kind, functionName) + key
+}
+
+export function runOfStateKey(stateKey: string): string {
+  const start = stateKey.indexOf('"')
+  return stateKey.slice(start + quotedAt(stateKey, start).length + 1)
+}
+
+/** A run that has failed or was cancelled keeps its pin, for a retry. */
+export function pinOf({ pin, state }: Pick<RunRow, 'pin' | 'state'>): Pin | undefined {
+  return state.kind === 'done' ? undefined : pin
+}
+
+export function pinPrefixOf(module: string, version: string): string {
+  return scoped(scoped('durable/pin/', module), version)
+}
+
+export function pinKeyOf(key: string, row: RunRow): string | undefined {
+  const pin = pinOf(row)
+  return pin && pinPrefixOf(row.module, pin.version) + key
+}
+
+export function indexKeysOf(key: string, row: RunRow): string[] {
+  const keys = [indexKeyOf(key, row), jobKeyOf(key, row), deadlineKeyOf(key, row), misfitKeyOf(key, row)]
+  keys.push(stateKeyOf(key, row), pinKeyOf(key, row))
+  return [...keys.filter((each) => each !== undefined), ...tagKeysOf(key, row)]
+}
+
+export function tagPrefixOf(tag: string): string {
+  return scoped('durable/tag/', tag)
+}
+
+export function tagKeysOf(key: string, row: RunSpec | undefined): string[] {
+  return row?.tags?.map((tag) => tagPrefixOf(tag) + key) ?? []
+}
+
+/** The fields that every run or job has are stored by position, which halves its row. Others keep their names. */
+type PackedRun = readonly [
+  module: string,
+  functionName: string,
+  input: StoredValue,
+  startedAtMs: number,
+  retentionMs: number,
+  state: StoredState,
+  versions: readonly string[],
+  pages: number,
+  tail: readonly StoredEntry[],
+  received: number,
+  losses: number,
+  job: readonly [queue: string, group: string, priority: JobPlacement['priority'], order: number] | undefined,
+  others: object,
+]
+
+export const packedFields: ReadonlySet<string> = new Set<keyof RunRow>([
+  'module',
+  'functionName',
+  'input',
+  'startedAtMs',
+  'retentionMs',
+  'state',
+  'versions',
+  'pages',
+  'tail',
+  'received',
+  'losses',
+  'job',
+])
+
+export function encodeRun(row: RunRow): Uint8Array {
+  const { module, functionName, input, startedAtMs, retentionMs, state, versions, pages, tail, received, job } = row
+  const placement = job && ([job.queue, job.group, job.priority, job.order] as const)
+  // A rest pattern would cost as much as the encoding.
+  const others: Record<string, unknown> = {}
+  for (const field in row) if (!packedFields.has(field)) others[field] = row[field as keyof RunRow]
+  if (row.jobs !== undefined) others['jobs'] = storedJobsOf(row.jobs)
+  const packed: PackedRun = [
+    module,
+    functionName,
+    input,
+    startedAtMs,
+    retentionMs,
+    state,
+    versions,
+    pages,
+    tail,
+    received,
+    row.losses,
+    placement,
+    others,
+  ]
+  return row.jobs === undefined ? encodeRow(packed) : encode([segmentFormat, packed])
+}
+
+export function encodePointer(segment: string): Uint8Array {
+  return encode([segmentFormat, segment])
+}
+
+/** What a row of format 2 holds. That format has its own first two bytes, so no other row is decoded. */
+function segmentContentOf({ value }: Row): unknown {
+  return value[0] === 0x92 && value[1] === segmentFormat ? attempt(() => (decode(value) as unknown[])[1]) : undefined
+}
+
+/** The key of the segment, if the row is a pointer. */
+export function pointerOf(row: Row): string | undefined {
+  const content = row.key.endsWith('/') ? undefined : segmentContentOf(row)
+  return typeof content === 'string' && isSegmentKey(content) ? content : undefined
+}
+
+/** Not for a pointer: see `runBehind`. */
+export function runOf(entry: Pick<RunEntry, 'key' | 'value' | 'revision' | 'segment'>): StoredRun {
+  const key = entry.key.slice(runPrefix.length)
+  const mustHaveJobs = isSegmentKey(key)
+  const content = (mustHaveJobs ? segmentContentOf(entry) : undefined) ?? decodeRow(entry)
+  if (!isPackedRun(content)) throw malformed(entry.key)
+  const packed = content
+  const placement = packed[11]
+  const row = {
+    module: packed[0],
+    functionName: packed[1],
+    input: packed[2],
+    startedAtMs: packed[3],
+    retentionMs: packed[4],
+    state: packed[5],
+    versions: packed[6],
+    pages: packed[7],
+    tail: packed[8],
+    received: packed[9],
+    losses: packed[10],
+    job: placement && { queue: placement[0], group: placement[1], priority: placement[2], order: placement[3] },
+    ...packed[12],
+  }
+  const { revision, segment } = entry
+  if (mustHaveJobs) {
+    const jobs = segmentJobsOf(key, (row as RunRow).jobs)
+    if (jobs === undefined) throw malformed(entry.key)
+    return { key, row: { ...row, jobs }, revision }
+  }
+  return segment === undefined ? { key, row, revision } : { key, row, revision, segment }
+}
+
+/** Checks what readers rely on without asking. */
+function isPackedRun(content: unknown): content is PackedRun {
+  if (!Array.isArray(content) || typeof content[0] !== 'string' || typeof content[7] !== 'number') return false
+  const kind = (content[5] as Partial<StoredState> | undefined)?.kind
+  return kind !== undefined && runStates.includes(kind) && Array.isArray(content[6]) && isJournalPart(content[8])
+}
+
+function isJournalPart(content: unknown): content is StoredEntry[] {
+  return Array.isArray(content) && content.every(hasKind)
+}
+
+function hasKind(content: unknown): boolean {
+  return typeof (content as { readonly kind?: unknown } | undefined)?.kind === 'string'
+}
+
+export function journalPageOf(entry: Pick<Entry, 'key' | 'value'>): readonly StoredEntry[] {
+  const content = decodeRow(entry)
+  if (isJournalPart(content)) return content
+  throw malformed(entry.key)
+}
+
+export function inboxItemOf(entry: Pick<Entry, 'key' | 'value'>): InboxItem {
+  const content = decodeRow(entry)
+  if (hasKind(content)) return content as InboxItem
+  throw malformed(entry.key)
+}
+
+/** Whether the error is about one row, which is damaged or in a later format. */
+export function isUnreadable(error: unknown): error is CardumenError {
+  return isCardumenError(error, 'state-damaged') || isCardumenError(error, 'state-newer')
+}
+
+export const unlessUnreadable = recoverWith(undefined, 'state-damaged', 'state-newer')
+
+/** The error with which `read` refuses a row, if it does. */
+export function flawOf(read: () => unknown): CardumenError | undefined {
+  try {
+    return void read()
+  } catch (error) {
+    if (isUnreadable(error)) return error
+    throw error
+  }
+}
+
+/** Also finds a job in a segment. */
+export async function readRun(engine: Engine, key: string): Promise<StoredRun | undefined> {
+  // The segment comes first: once it is gone, its jobs have their own rows.
+  const segment = segmentOfDrawnKey(key)
+  const job = segment === undefined ? undefined : await readJob(engine, segment, key)
+  if (job !== undefined) return job
+  const entry = await engine.get(runKeyOf(key))
+  return entry && (pointerOf(entry) === undefined ? runOf(entry) : await runBehind(engine, entry))
+}
+
+async function readJob(engine: Engine, segmentKey: string, key: string): Promise<StoredRun | undefined> {
+  const entry = await engine.get(runKeyOf(segmentKey))
+  const segment = entry && (runOf(entry) as Segment)
+  const index = segment === undefined ? -1 : keysOfJobs(segment).indexOf(key)
+  return index < 0 ? undefined : jobAt(segment as Segment, key, index)
+}
+
+/** The run of a row that may be a pointer. */
+export async function runBehind(engine: Engine, entry: Entry): Promise<StoredRun | undefined> {
+  const segment = pointerOf(entry)
+  if (segment === undefined) return runOf(entry)
+  const job = await readJob(engine, segment, entry.key.slice(runPrefix.length))
+  if (job !== undefined) return job
+  const later = await engine.get(entry.key)
+  if (later?.revision !== entry.revision) return later && (await runBehind(engine, later))
+  // An operator has removed the segment, because it was damaged.
+  const isSame = { kind: 'revision', key: entry.key, equals: entry.revision } as const
+  await engine.transact({ conditions: [isSame], then: [{ kind: 'delete', key: entry.key }] })
+  return undefined
+}
+
+/** The rows that exist, of at most `operationsPerTransactionMax` runs. */
+export async function readRunEntries(engine: Engine, keys: readonly string[]): Promise<readonly Entry[]> {
+  if (engine.getMany !== undefined) return await engine.getMany(keys.map(runKeyOf))
+  const { reads } = await engine.transact({ then: keys.map((key) => ({ kind: 'get', key: runKeyOf(key) })) })
+  return reads.filter((entry) => entry !== undefined)
+}
+
+/** Undefined for a row that is damaged or in a later format, which must not hold up the work on other runs. */
+export function readableRunOf(entry: Parameters<typeof runOf>[0]): StoredRun | undefined {
+  try {
+    return runOf(entry)
+  } catch (error) {
+    return ignoreCardumenError(error)
+  }
+}
+
+/** The journal as it was when `row` was written, from a page on. */
+export async function readJournal(
+  engine: Engine,
+  key: string,
+  row: RunRow,
+  fromPage = 0,
+): Promise<readonly StoredEntry[]> {
+  if (row.pages === fromPage) return row.tail
+  const parts: (readonly StoredEntry[])[] = []
+  for await (const part of journalParts(engine, key, row, fromPage)) parts.push(part)
+  return parts.flat()
+}
+
+/** The pages from the number `from`, and then the tail. @throws CardumenError `state-damaged`, `state-newer`. */
+export async function* journalParts(
+  engine: Engine,
+  key: string,
+  row: RunRow,
+  from = 0,
+): AsyncGenerator<readonly StoredEntry[]> {
+  const prefix = journalPrefixOf(key)
+  for (let page = from; page < row.pages; ) {
+    const after = page === 0 ? prefix : pageKeyOf(key, page - 1)
+    const { entries } = await engine.list(prefix, { after, entriesMax: Math.min(pagesPerRead, row.pages - page) })
+    for (const entry of entries.length > 0 ? entries : [undefined]) {
+      const wanted = pageKeyOf(key, page++)
+      // A replay would repeat the steps of a page that is missing.
+      if (entry?.key !== wanted) throw missingRow(wanted)
+      yield journalPageOf(entry)
+    }
+  }
+  yield row.tail
+}
+
+export function missingRow(key: string): CardumenError {
+  return new CardumenError('state-damaged', `The row ${key} is missing; restore the state from a backup.`)
+}
+
+export async function readInbox(engine: Engine, key: string): Promise<readonly InboxItem[]> {
+  const items: InboxItem[] = []
+  for await (const page of pagesOf(engine, inboxPrefixOf(key))) items.push(...page.entries.map(inboxItemOf))
+  return items
+}
+
+export async function existingRun(engine: Engine, key: string): Promise<StoredRun> {
+  const run = await readRun(engine, key)
+  if (run === undefined) throw unknownRun()
+  return run
+}
+
+export function stoppedRun(message: string): CardumenError {
+  return new CardumenError('run-stopped', message, {
+    executed: 'unknown',
+    hint: '"cardumen work runs --stuck" shows how to continue it.',
+  })
+}
+
+export function unknownRun(): CardumenError {
+  return new CardumenError('run-unknown', 'There is no such run: it was never started, or its retention has ended.', {
+    hint: '"cardumen work runs" lists the runs.',
+  })
+}
