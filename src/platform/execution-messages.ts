@@ -68,13 +68,15 @@ const nothing: readonly never[] = []
 export function jobRequestOf(run: ExecutionRequest, cancel: CancelReason | undefined, isShared: boolean): Uint8Array {
   const { moduleUrl, functionName, terms, traceContext, journal, inbox } = run
   const flags =
-    bit(1, run.isCodeChanged) |
+    bit(1, run.code !== 'same') |
     bit(2, run.isUnclaimed) |
     bit(4, run.isUntouched) |
     bit(8, run.isAwaited) |
     bit(16, isShared) |
     bit(32, run.mayPin) |
-    bit(64, run.isRollback)
+    bit(64, run.code === 'older') |
+    bit(128, run.code === 'unknown') |
+    bit(256, run.wasCutOff)
   const args: unknown[] = [
     run.key,
     run.input,
@@ -104,13 +106,13 @@ export function historyOf(args: readonly unknown[]): RunHistory {
   return {
     key: args[0],
     input: args[1],
-    isCodeChanged: (flags & 1) > 0,
+    code: (flags & 1) === 0 ? 'same' : (flags & 64) > 0 ? 'older' : (flags & 128) > 0 ? 'unknown' : 'changed',
     isUnclaimed: (flags & 2) > 0,
     isUntouched: (flags & 4) > 0,
     isAwaited: (flags & 8) > 0,
     isThreadShared: (flags & 16) > 0,
     mayPin: (flags & 32) > 0,
-    isRollback: (flags & 64) > 0,
+    wasCutOff: (flags & 256) > 0,
     valueBytesMax: args[3],
     origin: args[4],
     executionId: args[5],

@@ -125,6 +125,12 @@ export interface RunOrigin {
   readonly fence: number
 }
 
+/**
+ * How the code that executes a run relates to the code that has executed it so far. `older` is changed code in a rollback.
+ * `unknown` is a work without a release on another member: its version does not cover what its functions call.
+ */
+export type CodeRelation = 'same' | 'unknown' | 'changed' | 'older'
+
 /** What a thread needs to know of a run. */
 export interface RunHistory {
   readonly key: string
@@ -133,10 +139,9 @@ export interface RunHistory {
   readonly journal: readonly Entry[]
   /** Oldest first. */
   readonly inbox: readonly Arrival[]
-  /** Whether any entry was written by another version of the code than the one that runs now. */
-  readonly isCodeChanged: boolean
-  /** The code is older than some that has written entries. It must ask for all records before it takes a step of its own. */
-  readonly isRollback?: boolean | undefined
+  readonly code: CodeRelation
+  /** The latest execution was lost or aborted, so it may have begun a body that has no entry. */
+  readonly wasCutOff?: boolean | undefined
   /** Set if the run is to be cancelled, whether or not the journal says so yet. */
   readonly cancel?: CancelReason | undefined
   /** The engine does not say yet that this member runs steps of it. No step begins before `Execution.claimed`. */
@@ -185,6 +190,8 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly value: Uint8Array
       /** The function threw, and another attempt would repeat no step that is marked `once`. */
       readonly mayRepeat?: boolean
+      /** Steps have followed the failure and may have undone earlier ones, so a retry needs `force`. */
+      readonly mayBeUndone?: true
       /** The error has asked for this pause before that attempt. */
       readonly pauseMs?: number | undefined
       /** The steps that the function has not awaited and that did not succeed, as a sentence. */

@@ -138,7 +138,7 @@ function replayWith(standIn: unknown, run: SavedRun, code: CheckedCode, target: 
     replayer.close()
     resolve({ end, firstNew })
   }
-  const history = { ...run, inbox: [], isCodeChanged: true, valueBytesMax: contentBytesMax }
+  const history = { ...run, inbox: [], code: 'changed' as const, valueBytesMax: contentBytesMax }
   const replayer: Replayer = Replayer.of(history, {
     clock,
     system: noSystem,

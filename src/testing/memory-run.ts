@@ -179,7 +179,7 @@ export class MemoryRun {
       input: this.#call.input,
       journal: this.journal.slice(this.#warmLength),
       inbox: [...this.inbox.values()],
-      isCodeChanged: false,
+      code: 'same' as const,
       cancel: reason,
       isAwaited: this.#start.parent !== undefined,
       valueBytesMax: contentBytesMax,

@@ -16,7 +16,7 @@ const collect = runInNewContext('gc') as (options: { type: 'minor' }) => void
 async function execute(body: (context: StepContext) => unknown): Promise<unknown> {
   const ballast = Array.from({ length: 10_000 }, () => 'name')
   const { promise, resolve } = Promise.withResolvers<ReplayEnd>()
-  const history = { key: 'k', input: encode([]), journal: [], inbox: [], isCodeChanged: false, valueBytesMax: 100 }
+  const history = { key: 'k', input: encode([]), journal: [], inbox: [], code: 'same' as const, valueBytesMax: 100 }
   const replayer = Replayer.of(history, {
     clock: hostClock,
     system: undefined as never,

@@ -20,7 +20,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'deployments-records-unmatched',
     breaks: 'Changed code gets records by name and count alone.',
     file: 'src/services/durable/replay/replayer.ts',
-    find: 'if (history.isCodeChanged) this.#match =',
+    find: "if (history.code !== 'same') this.#match =",
     replace: 'if (false) this.#match =',
   },
   {

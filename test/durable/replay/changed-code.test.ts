@@ -8,7 +8,7 @@ import type { Entry } from '../../../src/platform/journal.ts'
 import { resultOf } from './owned-run.ts'
 import { exportedChild, type Main, VirtualRun } from './virtual-run.ts'
 
-const changed = { isCodeChanged: true }
+const changed = { code: 'changed' } as const
 const users = ['ana', 'ben', 'cy']
 const durationsMs: Record<string, number> = { ana: 30, ben: 10, cy: 20 }
 let ran: string[] = []
@@ -179,7 +179,7 @@ describe('changed code stops a run before any body or entry', () => {
       () => act('new'),
       () => act('old'),
     )
-    assert.equal((await run.finish({ ...changed, isRollback: true }))?.kind, 'stopped')
+    assert.equal((await run.finish({ code: 'older' }))?.kind, 'stopped')
     assert.deepEqual(ran, [])
   })
 

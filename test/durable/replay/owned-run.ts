@@ -27,7 +27,7 @@ export class OwnedRun {
       key: 'run',
       journal,
       inbox,
-      isCodeChanged: false,
+      code: 'same' as const,
       valueBytesMax: 1_000,
       ...options,
     }

@@ -80,10 +80,10 @@ it('no recorded step runs again, no results swap, and a whole journal gives the 
       let result = resultOf(await run.finish())
       for (const length of lengths) {
         run.journal.length = length % (run.journal.length + 1)
-        result = resultOf(await run.finish({ isCodeChanged }))
+        result = resultOf(await run.finish({ code: isCodeChanged ? 'changed' : 'same' }))
       }
       const { length } = run.journal
-      assert.deepEqual(resultOf(await run.finish({ isCodeChanged })), result)
+      assert.deepEqual(resultOf(await run.finish({ code: isCodeChanged ? 'changed' : 'same' })), result)
       assert.equal(run.journal.length, length)
       assert.deepEqual(violations, [])
     },
@@ -106,7 +106,7 @@ it('a step that is inserted anywhere lets the run stop or continue, and no resul
       await run.finish()
       let hasActed = false
       run.main = mainOf(program, seed, () => void (hasActed ||= hasSwapped), onSwap, ['root', ...path].join('.'))
-      const end = await run.finish({ isCodeChanged: true })
+      const end = await run.finish({ code: 'changed' as const })
       assert.ok(end?.kind === 'stopped' ? !hasActed : end?.kind === 'done' && !hasSwapped)
     },
   )

@@ -14,7 +14,7 @@ import { exportedChild, type Main, VirtualRun } from './virtual-run.ts'
 const never = (): Promise<never> => new Promise(() => undefined)
 const refuse = (): Promise<never> => Promise.reject(new RangeError('refused'))
 const codeOf = (error: unknown): string => (error as CardumenError).code
-const changed = { isCodeChanged: true }
+const changed = { code: 'changed' as const }
 
 function message(id: string, value: unknown, atMs = 0): Arrival {
   return { kind: 'message', id, name: 'vote', atMs, value: encode(value) }

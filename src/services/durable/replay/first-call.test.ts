@@ -12,7 +12,7 @@ import type { ReplayThread } from './replayer.ts'
 /** Resolves to its end, or to its request for a claim, and to whether it ended with a replayer. */
 function execute(work: (execution: ThreadExecution) => unknown): Promise<[ReplayEnd | FromReplayer, boolean]> {
   const { promise, resolve } = Promise.withResolvers<[ReplayEnd | FromReplayer, boolean]>()
-  const history = { key: 'k', input: encode([]), journal: [], inbox: [], isCodeChanged: false, valueBytesMax: 100 }
+  const history = { key: 'k', input: encode([]), journal: [], inbox: [], code: 'same' as const, valueBytesMax: 100 }
   const thread: Partial<ReplayThread> = {
     clock: hostClock,
     exportNameOf: () => undefined,

@@ -158,7 +158,7 @@ export class Replayer {
     const send = (message: FromReplayer): void => this.#send(message)
     this.#history = history
     this.#thread = thread
-    this.#backlog = new Backlog(history.journal, history.isCodeChanged)
+    this.#backlog = new Backlog(history.journal, history.code !== 'same')
     this.#writer = new JournalWriter(send)
     this.#errors = new StepErrors(thread)
     this.#live = new LiveSteps(history, {
@@ -205,10 +205,10 @@ export class Replayer {
   #adopt(history: RunHistory, thread: ReplayThread): void {
     // Another member has written these entries, with the same code.
     if (this.#isCalled && history.journal.length > 0)
-      this.#backlog = new Backlog(history.journal, history.isCodeChanged)
+      this.#backlog = new Backlog(history.journal, history.code !== 'same')
     if (history.journal.length > 0) {
       this.#isPastBacklog = false
-      if (history.isCodeChanged) this.#match = new RecordMatch(this.#backlog, this.#locations)
+      if (history.code !== 'same') this.#match = new RecordMatch(this.#backlog, this.#locations)
       if (history.journal.some((entry) => entry.patches !== undefined))
         (this.#patches ??= new Patches(this.#writer)).inherit(history.journal)
     }
@@ -372,7 +372,7 @@ export class Replayer {
     if (this.#isOver && !this.#hasUnawaitedWork()) return this.#conclude()
     if (this.#pending.size === 0) return this.#awaitFunction()
     if (this.#isUnclaimed) return this.#send({ kind: 'claim' })
-    const unasked = this.#backlog.isStrict || this.#history.isRollback === true ? this.#backlog.unasked : undefined
+    const unasked = this.#backlog.isStrict || this.#history.code === 'older' ? this.#backlog.unasked : undefined
     const mismatch =
       unasked === undefined ? this.#match?.beforeSteps(this.#pending.values(), this.#patches) : { step: unasked }
     if (mismatch !== undefined) return this.#diverge(mismatch)
@@ -758,7 +758,7 @@ export class Replayer {
       return this.#end({ kind: 'stopped', entries: this.#writer.takeUnsent(), message })
     }
     const fact = `${recorded}, but its function ${this.#latestAct()}`
-    if (this.#history.isCodeChanged)
+    if (this.#history.code !== 'same')
       return this.#end({
         kind: 'stopped',
         entries: this.#writer.takeUnsent(),

@@ -198,7 +198,7 @@ export class JobBatch {
       input,
       journal: nothing,
       inbox: nothing,
-      isCodeChanged: false,
+      code: 'same' as const,
       isUnclaimed: true,
       isUntouched: true,
       mayPin: true,

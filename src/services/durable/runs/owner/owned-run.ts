@@ -329,6 +329,8 @@ export class OwnedRun {
       history = await record.history((warm = undefined))
     const { input, journal } = history
     const seen = versions.at(-1) ?? code.version
+    // The version of a work does not cover what its functions call.
+    const isChanged = versions.some((version) => version !== code.version || code.terms === undefined)
     record.version = code.version
     this.#knewOfCancel = record.isCancelAsked && this.#early === undefined
     return {
@@ -341,9 +343,8 @@ export class OwnedRun {
       input,
       journal,
       inbox: [...record.inbox.values()],
-      // The version of a work does not cover what its functions call.
-      isCodeChanged: versions.some((version) => version !== code.version || code.terms === undefined),
-      isRollback: seen !== code.version && (await this.#isOlder(code.version, seen)),
+      code:
+        seen !== code.version && (await this.#isOlder(code.version, seen)) ? 'older' : isChanged ? 'changed' : 'same',
       attempt: row.failures && row.failures.count + 1,
       cancel: record.isCancelAsked ? 'cancelled' : undefined,
       valueBytesMax: contentBytesMax,
