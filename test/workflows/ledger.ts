@@ -1,0 +1,111 @@
+/**
+ * The outside world of a workflow. It executes the bodies of steps, and notes each broken rule about their effects.
+ *
+ * A label names one effect of a run, whatever its step is called. Its first word is the name of its statement.
+ */
+import type { Signal } from '../../src/base/signal.ts'
+import { step } from '../../src/node/jobs/step.ts'
+import type { StepContext } from '../../src/services/durable/replay/step.ts'
+import type { Violation } from '../../src/simulator/scenario.ts'
+import { type Body, items } from './trials.ts'
+
+export interface Act extends Body {
+  /** Statements that must not take effect from now on, in this attempt of the job. */
+  readonly undoes?: readonly string[]
+  /** Statements that have lost a race, and must not begin from now on. */
+  readonly replaces?: readonly string[]
+}
+
+/** One execution of a body. */
+export interface Entry extends Act {
+  readonly run: number
+  readonly label: string
+  readonly key: string
+  /** The life of the worker, and the attempts of the job and of the step. */
+  readonly turn: readonly [life: number, job: number, step: number]
+  hasTakenEffect: boolean
+  isExcused?: boolean
+}
+
+export type Wait = (durationMs: number, signal: Signal | undefined) => Promise<unknown>
+
+export class Ledger {
+  readonly entries: Entry[] = []
+  readonly violations: Violation[] = []
+  /** What has happened, in order, for the report of a failure. */
+  readonly history: string[] = []
+  life = 1
+
+  expect(holds: boolean, claim: string, text: string): void {
+    if (!holds) this.violations.push({ claim, text })
+  }
+
+  async act(
+    wait: Wait,
+    { key, attempt, signal }: StepContext,
+    run: number,
+    label: string,
+    act: Act = {},
+  ): Promise<string> {
+    const entry: Entry = {
+      ...act,
+      run,
+      label,
+      key,
+      turn: [this.life, step.run.attempt, attempt],
+      hasTakenEffect: false,
+    }
+    this.#onBegin(entry)
+    if (act.durationMs !== undefined) await wait(act.durationMs, act.ignoresSignal === true ? undefined : signal)
+    if (isFailing(entry)) throw new Error(`${label} fails.`)
+    this.#onEffect(entry)
+    return label
+  }
+
+  /** Frees the keys of a statement that was cut off and then edited, since no record tells the new code of them. */
+  excuse(name: string): void {
+    for (const entry of this.entries) if (statementOf(entry) === name) entry.isExcused = true
+  }
+
+  #onBegin(entry: Entry): void {
+    const { run, label, key, turn } = entry
+    this.history.push(`${label} begins as ${key}`)
+    for (const other of this.entries.filter(({ isExcused }) => isExcused !== true)) {
+      const isSame = other.run === run && other.label === label
+      if (isSame)
+        this.expect(other.key === key, 'one key for each effect', `${label} has the keys ${other.key} and ${key}`)
+      else
+        this.expect(
+          other.key !== key,
+          'one effect for each key',
+          `${key} is ${other.label} of run ${other.run}, and ${label} of run ${run}`,
+        )
+      this.expect(
+        !isSame || other.turn.join() !== turn.join(),
+        'no repetition without a reason',
+        `${label} begins twice`,
+      )
+      const isReplaced = other.run === run && other.replaces?.includes(label) === true
+      this.expect(!isReplaced, 'no loser begins after its fallback', `${label} begins after "${other.label}"`)
+    }
+    this.entries.push(entry)
+  }
+
+  #onEffect(entry: Entry): void {
+    entry.hasTakenEffect = true
+    this.history.push(`${entry.label} takes effect`)
+    for (const { run, turn, undoes, label } of this.entries) {
+      const isUndone = run === entry.run && turn[1] >= entry.turn[1] && undoes?.includes(statementOf(entry)) === true
+      this.expect(!isUndone, 'no effect after its undo', `${entry.label} takes effect after "${label}" began`)
+    }
+  }
+}
+
+export function statementOf({ label }: Entry): string {
+  return label.split(' ')[0] ?? label
+}
+
+function isFailing({ label, fails, turn: [, jobAttempt, stepAttempt] }: Entry): boolean {
+  if (fails === undefined || (label.includes(' ') && !label.endsWith(` ${items[1]}`))) return false
+  return fails === 'always' || (fails === 'in the first try' ? stepAttempt : jobAttempt) === 1
+}

@@ -1,0 +1,264 @@
+/**
+ * Plays a trial on each path by which a function can be executed, and reports how its runs have ended. The paths of
+ * production use a simulated world, with a worker that crashes and a client that does not.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { isCardumenError } from '../../src/base/cardumen-error.ts'
+import { messageOf } from '../../src/base/thrown.ts'
+import { sleep } from '../../src/kernel/sleep.ts'
+import type { Clock } from '../../src/platform/clock.ts'
+import { pinned } from '../../src/services/durable/replay/pinned.ts'
+import type { RunHandle, RunState } from '../../src/services/durable/types.ts'
+import { defineWork, type WorkClient } from '../../src/services/durable/work/interface.ts'
+import type { System } from '../../src/services/system.ts'
+import { memberScenario } from '../../src/simulator/members/member-scenario.ts'
+import type { World } from '../../src/simulator/members/world.ts'
+import { nodeSurroundings } from '../../src/simulator/node/surroundings.ts'
+import { testRun } from '../../src/testing/test-run.ts'
+import { Ledger, type Wait } from './ledger.ts'
+import { compile, type Functions, type Release } from './source.ts'
+import { editedIn, flat, type Incident, type Trial } from './trials.ts'
+
+export const paths = ['by name', 'in a module', 'as a job', 'under testRun'] as const
+export type Path = (typeof paths)[number]
+
+/** How a run has ended, and what was done to it before. */
+export interface Ending {
+  state?: RunState
+  result?: unknown
+  error?: unknown
+  problem?: string | undefined
+  isCancelled?: boolean
+  /** Set if release 2 found the run under way: the names of its recorded steps, and the length of the ledger. */
+  deployment?: { readonly recorded: readonly string[]; readonly life: number }
+  /** The release that it began on. */
+  readonly release: Release
+}
+
+export interface Played {
+  readonly ledger: Ledger
+  readonly endings: readonly Ending[]
+}
+
+const key = 'order'
+const url = 'file:///simulated/flows.ts'
+const pollMs = 1_000
+/** Longer than any program takes. */
+const hangMs = 300_000
+/** Longer than a body that ignores its signal. */
+const afterwardsMs = 3_500
+const endedStates: readonly RunState[] = ['done', 'failed', 'cancelled', 'stopped']
+const surroundings = nodeSurroundings()
+
+export function play(trial: Trial, path: Path): Promise<Played> {
+  return path === 'under testRun' ? playUnderTest(trial) : new Simulation(trial, path).play()
+}
+
+/** The messages that the run is sent at its start. Each has its name as its value. */
+function messagesOf({ program }: Trial): string[] {
+  const receivers = flat(program).filter(
+    ({ kind, timeoutMs }) => kind === 'listen' || (kind === 'receive' && timeoutMs === undefined),
+  )
+  return receivers.map(({ name }) => name)
+}
+
+function functionsOf(
+  trial: Trial,
+  release: Release,
+  ledger: Ledger,
+  wait: Wait,
+  launch: (system: System, key: string) => Promise<unknown>,
+): Functions {
+  let draws = 0
+  return compile(trial.program, release, {
+    act: (...args) => ledger.act(wait, ...args),
+    launch: (context) => launch(context.system, context.key),
+    random: () => ++draws + 1_000 * ledger.life,
+  })
+}
+
+class Simulation implements Played {
+  readonly ledger = new Ledger()
+  readonly endings: Ending[] = []
+  readonly #trial: Trial
+  readonly #path: Path
+  readonly #hasRelease2: boolean
+  #release: Release = 1
+
+  constructor(trial: Trial, path: Path) {
+    this.#trial = trial
+    this.#path = path
+    this.#hasRelease2 = (editedIn(trial.program)?.edit ?? 'random') !== 'random'
+  }
+
+  async play(): Promise<Played> {
+    const scenario = memberScenario(
+      {
+        name: 'workflow',
+        members: ['client', 'worker'],
+        program: (system) => (system.name === 'worker' ? this.#serve(system) : undefined),
+        modules: { 'flows.ts': ({ clock }) => ({ ...this.#functions(clock) }) },
+      },
+      (world) => world.on('client', (system) => this.#direct(world, system)),
+    )
+    const report = await scenario.run({ seed: 1, members: 2, durationMs: hangMs, faults: [] }, surroundings)
+    this.ledger.violations.push(...report.violations)
+    return this
+  }
+
+  get #isPinned(): boolean {
+    return this.#trial.isPinned === true && this.#path !== 'in a module'
+  }
+
+  async #serve(system: System): Promise<void> {
+    if (this.#hasRelease2 || this.#trial.statesRelease === true)
+      system.internals.versions.release = String(this.#release)
+    if (this.#path === 'in a module') return void (await system.offerRun({ threads: 1 }))
+    const functions = this.#functions(system.clock)
+    if (this.#isPinned) pinned(functions.main)
+    await system.serve(defineWork('flows', functions))
+  }
+
+  #functions(clock: Clock): Functions {
+    const wait: Wait = (durationMs, signal) => sleep(clock, durationMs, signal)
+    return functionsOf(this.#trial, this.#release, this.ledger, wait, (system, key) =>
+      this.#open(system).neighbour.with({ key })(),
+    )
+  }
+
+  #open(system: System): WorkClient<Functions> {
+    if (this.#path === 'in a module') return system.import<Functions>(url) as unknown as WorkClient<Functions>
+    return system.open(defineWork<Functions>('flows'))
+  }
+
+  async #direct(world: World, system: System): Promise<void> {
+    const first = await this.#run(world, system, this.#trial.incidents)
+    if (first.state === 'stopped' || (this.#isPinned && first.deployment !== undefined)) return
+    if (this.#trial.reusesKey === true && endedStates.includes(first.state ?? 'ready'))
+      await this.#run(world, system, [])
+    const unended = async (): Promise<string[]> =>
+      (await Array.fromAsync(system.runs.list()))
+        .filter(({ state }) => !endedStates.includes(state))
+        .map((run) => run.key)
+    await poll(world, async () => (await unended()).length === 0)
+    for (const each of await unended()) this.ledger.expect(false, 'no run hangs', `${each} has not ended`)
+    await world.sleep(afterwardsMs)
+  }
+
+  async #run(world: World, system: System, incidents: readonly Incident[]): Promise<Ending> {
+    const ending: Ending = { release: this.#release }
+    const count = this.endings.push(ending)
+    // A member that starts a function of a module also offers to execute it, which the client must not.
+    await world.on('worker', (worker) => this.#start(worker, count))
+    const run = system.runs.get(key)
+    for (const name of messagesOf(this.#trial)) await run.send(name, name).catch(unlessEnded)
+    for (const { kind, afterMs } of incidents) {
+      await world.sleep(afterMs)
+      if (kind === 'cancel') await this.#cancel(run, ending)
+      else await this.#restart(world, kind, run, ending)
+    }
+    if (this.#isPinned && ending.deployment !== undefined) await this.#cancel(run, ending)
+    await poll(world, async () => endedStates.includes((await run.describe()).state))
+    const { state, problem } = await run.describe()
+    this.ledger.expect(endedStates.includes(state), 'no run hangs', `${key} is ${state}, with the problem: ${problem}`)
+    return Object.assign(ending, { state, problem }, endedStates.includes(state) && (await outcomeOf(run)))
+  }
+
+  async #start(system: System, count: number): Promise<void> {
+    const { main, neighbour } = this.#open(system)
+    const queue = this.#path === 'as a job' ? system.queue('/queues/flows') : undefined
+    const { attempts, hasNeighbour } = this.#trial
+    const options = { key, ...(attempts > 1 && { attempts }), ...(count > 1 && { replace: 'ended' as const }) }
+    await queue?.pause()
+    await Promise.all([
+      main.with({ ...options, ...(queue && { queue }) }).start(count),
+      hasNeighbour === true && neighbour.with({ ...(queue && { queue }) }).start(),
+    ])
+    await queue?.resume()
+  }
+
+  async #cancel(run: RunHandle, ending: Ending): Promise<void> {
+    this.ledger.history.push('the run is cancelled')
+    if (await run.cancel()) ending.isCancelled = true
+  }
+
+  async #restart(world: World, kind: Incident['kind'], run: RunHandle, ending: Ending): Promise<void> {
+    if (kind === 'shutdown') await world.on('worker', (system) => system.close({ timeoutMs: 1_000 }))
+    world.crash('worker')
+    this.ledger.life++
+    this.ledger.history.push(`the worker has a ${kind}`)
+    if (this.#hasRelease2 && this.#release === 1) {
+      this.#release = 2
+      // The engine may still be committing the worker's last records.
+      await world.sleep(100)
+      const { state, steps } = await run.describe()
+      const recorded = steps.map(({ name }) => name)
+      if (!endedStates.includes(state)) ending.deployment = { recorded, life: this.ledger.life }
+      this.ledger.history.push(`release 2 finds the run ${state}, with records of [${recorded.join(', ')}]`)
+      const edited = editedIn(this.#trial.program)
+      if (
+        edited?.edit !== 'patch' &&
+        edited?.edit !== 'insert' &&
+        ending.deployment !== undefined &&
+        !hasRecordOf(ending, edited?.name)
+      )
+        this.ledger.excuse(edited?.name ?? '')
+    }
+    await world.restart('worker')
+  }
+}
+
+export function hasRecordOf({ deployment }: Ending, name: string | undefined): boolean {
+  return deployment?.recorded.some((each) => each.split('.')[0] === name) === true
+}
+
+/** `testRun` has no worker that could crash, and no key that could be used again. */
+async function playUnderTest(trial: Trial): Promise<Played> {
+  const ledger = new Ledger()
+  const ending: Ending = { release: 1 }
+  const stopWatching = surroundings.onStray?.((error) =>
+    ledger.expect(false, 'program', `unhandled rejection: ${messageOf(error)}`),
+  )
+  const { main } = defineWork(
+    'flows',
+    functionsOf(
+      trial,
+      1,
+      ledger,
+      () => nextTurn(),
+      () => nextTurn(),
+    ),
+  )
+  const system = {
+    runs: { get: (to: string) => ({ send: (name: string, value: unknown) => run.send(name, value, { to }) }) },
+  }
+  const run = testRun(main, [1], { key, system, attempts: trial.attempts })
+  for (const name of messagesOf(trial)) run.send(name, name)
+  const cancel = trial.incidents.find(({ kind }) => kind === 'cancel')
+  if (cancel !== undefined) {
+    await run.skip(cancel.afterMs)
+    await run.cancel()
+  }
+  Object.assign(ending, await outcomeOf(run))
+  ending.isCancelled = isCardumenError(ending.error, 'cancelled')
+  ending.state = ending.isCancelled ? 'cancelled' : 'error' in ending ? 'failed' : 'done'
+  ledger.expect(!isCardumenError(ending.error, 'run-stopped'), 'no run hangs', messageOf(ending.error))
+  await run.skip(hangMs)
+  stopWatching?.()
+  return { ledger, endings: [ending] }
+}
+
+function outcomeOf(run: { result(): Promise<unknown> }): Promise<Pick<Ending, 'result' | 'error'>> {
+  return run.result().then(
+    (result) => ({ result }),
+    (error: unknown) => ({ error }),
+  )
+}
+
+async function poll(world: World, isOver: () => Promise<boolean>): Promise<void> {
+  while (world.nowMs < hangMs && !(await isOver())) await world.sleep(pollMs)
+}
+
+function unlessEnded(error: unknown): void {
+  if (!isCardumenError(error, 'run-ended')) throw error
+}

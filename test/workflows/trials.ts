@@ -1,0 +1,212 @@
+/**
+ * Generates trials: a workflow as plain data, and what happens to its run.
+ *
+ * Durations keep clear of each other and of the 5 s of grace, so that no outcome depends on a close call.
+ */
+import { step } from '../../src/node/jobs/step.ts'
+import { fc } from '../support/seeded-properties.ts'
+
+/** What the body of a step does. It takes effect at its end, unless it fails. */
+export interface Body {
+  readonly durationMs?: number
+  /** `try` is the first attempt of the step, and `attempt` the first of its job. */
+  readonly fails?: 'always' | 'in the first try' | 'in the first attempt'
+  readonly ignoresSignal?: boolean
+}
+
+/** How release 2 differs at a statement. A `random` name differs in every replay, without a release. */
+export type Edit = 'insert' | 'remove' | 'rename' | 'patch' | 'grow' | 'random'
+
+/** The kinds of statements that are one call of `step`. */
+export type TaskKind = 'step' | 'map' | 'sleep' | 'receive' | 'call' | 'start'
+
+export interface Statement extends Body {
+  /** `source.ts` shows the code of each kind. */
+  readonly kind:
+    | TaskKind
+    | ('all' | 'allSettled' | 'race' | 'step.all' | 'step.race' | 'branch')
+    | ('catch' | 'rethrow' | 'finally')
+    | ('forget' | 'listen' | 'loop' | 'tell' | 'launch')
+  /** Unique in its program. */
+  readonly name: string
+  /** Its block, its inputs, its branches, or the function of its child. */
+  readonly inner: readonly Statement[]
+  readonly attempts?: number
+  /** A `receive` with a timeout gets no message. */
+  readonly timeoutMs?: number
+  readonly edit?: Edit | undefined
+}
+
+export interface Incident {
+  /** The first `crash` or `shutdown` deploys release 2, if the program has one. */
+  readonly kind: 'crash' | 'shutdown' | 'cancel'
+  /** The time since the start, or since the incident before. */
+  readonly afterMs: number
+}
+
+export interface Trial {
+  readonly program: readonly Statement[]
+  readonly incidents: readonly Incident[]
+  /** The attempts of the job. */
+  readonly attempts: number
+  /** A second run follows under the same key, without incidents. */
+  readonly reusesKey?: boolean
+  /** A job that calls `Promise.race` begins in the same turn. */
+  readonly hasNeighbour?: boolean
+  /** The worker states its release although there is only one. */
+  readonly statesRelease?: boolean
+  /** A function by name is pinned. A deployment leaves its run without code, so the run is then cancelled. */
+  readonly isPinned?: boolean
+}
+
+/** The items of every map and loop. Only the second has the statement's `fails`. */
+export const items = ['ana', 'ben', 'cleo']
+export const addedItem = 'zoe'
+
+type Drawn = fc.Arbitrary<Statement>
+
+const often = <Value>(weight: number, arbitrary: fc.Arbitrary<Value>): fc.WeightedArbitrary<Value> => ({
+  weight,
+  arbitrary,
+})
+const oneIn = (count: number): fc.Arbitrary<boolean> => fc.nat(count - 1).map((drawn) => drawn === count - 1)
+const some = (of: Drawn, minLength: number, maxLength: number): fc.Arbitrary<Statement[]> =>
+  fc.array(of, { minLength, maxLength })
+
+function leaf(kind: Statement['kind'], ...choices: readonly Partial<Statement>[][]): Drawn {
+  const fields = fc.tuple(...choices.map((each) => fc.constantFrom(...each)))
+  return fields.map((drawn) => Object.assign({ kind, name: '', inner: [] }, ...drawn) as Statement)
+}
+
+function around(kinds: readonly Statement['kind'][], inner: fc.Arbitrary<Statement[]>): Drawn {
+  return fc.record({ kind: fc.constantFrom(...kinds), name: fc.constant(''), inner })
+}
+
+const timings: Partial<Statement>[] = [
+  {},
+  { durationMs: 300 },
+  { durationMs: 3_000 },
+  { durationMs: 3_000, ignoresSignal: true },
+  { durationMs: 7_000 },
+]
+const failures: Partial<Statement>[] = [
+  { fails: 'always' },
+  { fails: 'always', attempts: 2 },
+  { fails: 'in the first attempt' },
+  { fails: 'in the first attempt', ignoresSignal: true },
+  { fails: 'in the first try', attempts: 2 },
+  { timeoutMs: 1_000 },
+  { timeoutMs: 1_000, attempts: 2 },
+]
+const body = (kind: 'step' | 'map'): Drawn =>
+  fc.oneof(often(3, leaf(kind, timings)), often(2, leaf(kind, timings, failures)))
+const sleep = leaf('sleep', [{ durationMs: 600 }, { durationMs: 8_000 }])
+const child = around(['call', 'start'], some(fc.oneof(body('step'), sleep), 1, 2))
+const task = fc.oneof(
+  often(6, body('step')),
+  often(2, sleep),
+  often(1, leaf('receive', [{}, { timeoutMs: 2_000 }])),
+  often(1, body('map')),
+  often(2, child),
+)
+const combinator = around(['all', 'allSettled', 'race'], some(task, 2, 3))
+const guarded = (inner: Drawn): Drawn => around(['rethrow', 'catch', 'finally'], some(inner, 1, 3))
+const branch = around(['branch'], some(fc.oneof(often(3, task), often(1, guarded(task))), 1, 2))
+
+const editsByKind: Partial<Record<Statement['kind'], readonly Edit[]>> = {
+  step: ['insert', 'remove', 'rename', 'patch', 'patch', 'random'],
+  sleep: ['insert', 'remove', 'rename'],
+  map: ['remove', 'rename', 'grow'],
+}
+const edited = fc.tuple(fc.oneof(body('step'), sleep, body('map')), fc.nat(5)).map(([statement, index]) => {
+  const edits = editsByKind[statement.kind] ?? []
+  return { ...statement, edit: edits[index % edits.length] }
+})
+const simple = fc.oneof(
+  often(6, task),
+  often(3, edited),
+  often(5, combinator),
+  often(2, around(['forget'], some(task, 1, 1))),
+  often(2, fc.oneof(leaf('listen'), leaf('loop'), leaf('tell'), leaf('launch'))),
+  often('all' in step ? 2 : 0, around(['step.all', 'step.race'], some(branch, 2, 2))),
+)
+const statement = fc.oneof(often(6, simple), often(3, guarded(simple)), often(1, guarded(guarded(simple))))
+
+const incident = fc.record<Incident>({
+  kind: fc.constantFrom('crash', 'crash', 'shutdown', 'cancel'),
+  afterMs: fc.constantFrom(150, 0, 450, 1_500, 4_000, 9_000),
+})
+
+export const trials: fc.Arbitrary<Trial> = fc
+  .record({
+    program: some(statement, 1, 4),
+    incidents: fc.array(incident, { maxLength: 2 }),
+    attempts: fc.constantFrom(1, 2),
+    reusesKey: oneIn(5),
+    hasNeighbour: oneIn(3),
+    statesRelease: oneIn(2),
+    isPinned: oneIn(8),
+  })
+  .map(normalised)
+
+/** Gives the statements their names, keeps the first edit, and leaves out the incidents that it rules out. */
+function normalised(drawn: Trial): Trial {
+  const first = editedIn(drawn.program)
+  let count = 0
+  const named = (each: Statement): Statement => ({
+    ...each,
+    name: `${each.kind.replace('step.', '')}${lettersOf(count++)}`,
+    inner: each.inner.map(named),
+    edit: each === first ? each.edit : undefined,
+  })
+  const trial = { ...drawn, program: drawn.program.map(named) }
+  // If a step with a random name is cut off or repeated, no record can show that it has run.
+  return first?.edit === 'random' ? { ...trial, incidents: [], attempts: 1 } : trial
+}
+
+/** After a cancellation, names that differ only in a number count as one step. */
+function lettersOf(index: number): string {
+  return (index < 26 ? '' : lettersOf(Math.floor(index / 26) - 1)) + String.fromCharCode(65 + (index % 26))
+}
+
+/** The trials that are one step simpler. fast-check's own shrinking cannot replace a statement with its block. */
+export function simplerThan(trial: Trial): Trial[] {
+  const flags = (['reusesKey', 'hasNeighbour', 'statesRelease', 'isPinned'] as const).filter((flag) => trial[flag])
+  return [
+    ...simplerBlocks(trial.program).map((program) => ({ program })),
+    ...trial.incidents.map((_, index) => ({ incidents: trial.incidents.toSpliced(index, 1) })),
+    ...(trial.attempts > 1 ? [{ attempts: 1 }] : []),
+    ...flags.map((flag) => ({ [flag]: false })),
+  ].map((change) => normalised({ ...trial, ...change }))
+}
+
+function simplerBlocks(block: readonly Statement[]): Statement[][] {
+  const replaced = (by: (statement: Statement) => (readonly Statement[])[]): Statement[][] =>
+    block.flatMap((each, index) => by(each).map((others) => block.toSpliced(index, 1, ...others)))
+  const fields = ({ kind, fails }: Statement): (keyof Statement)[] => [
+    ...(['edit', 'fails', 'timeoutMs', 'ignoresSignal'] as const),
+    ...(kind === 'sleep' ? [] : (['durationMs'] as const)),
+    ...(fails === 'in the first try' ? [] : (['attempts'] as const)),
+  ]
+  return [
+    ...replaced(() => [[]]),
+    ...replaced(({ kind, inner }) =>
+      kind === 'branch' || inner.length === 0
+        ? []
+        : [inner.flatMap((each) => (each.kind === 'branch' ? each.inner : each))],
+    ),
+    ...replaced((each) => simplerBlocks(each.inner).map((inner) => [{ ...each, inner }])),
+    ...replaced((each) =>
+      fields(each).flatMap((field) => (each[field] === undefined ? [] : [[{ ...each, [field]: undefined }]])),
+    ),
+  ].filter(({ length }) => length > 0)
+}
+
+/** The statements with all those inside them. */
+export function flat(statements: readonly Statement[]): Statement[] {
+  return statements.flatMap((each) => [each, ...flat(each.inner)])
+}
+
+export function editedIn(program: readonly Statement[]): Statement | undefined {
+  return flat(program).find(({ edit }) => edit !== undefined)
+}
