@@ -26,6 +26,8 @@ export interface StepIdentity {
   readonly name: string
   /** How many steps of this name the function had asked for before. */
   readonly occurrence: number
+  /** How often it has succeeded in the cleanup of earlier attempts. It then gets a new key. */
+  readonly repeats?: number
 }
 
 /** Where the function asked for a step. Entries of earlier releases have none of this. */
@@ -34,10 +36,10 @@ export interface StepLocation {
   readonly after?: string
   /** How many steps of this name it had asked for before its next outcome. Left out if this one was the last. */
   readonly upTo?: number
-  /** Of the text of the body, or of the item of a `step.map`. */
+  /** The hash of the text of the body, or of the first fields of the item of a `step.map`. */
   readonly hash?: number
-  /** Hashes of the values that the body closes over in a loop or a helper. */
-  readonly uses?: readonly number[]
+  /** The hash of that whole item. */
+  readonly item?: number
   /** Changed code has asked for it ahead of steps that were recorded already. */
   readonly isInserted?: true
 }
@@ -69,7 +71,9 @@ export type StepEntry = StepIdentity &
   EntryBase &
   (
     | /** A sleep or a receive waits, or the body of a `once` step is about to run. Other steps have no such entry. */
-    { readonly kind: 'began'; readonly untilMs?: number }
+    { readonly kind: 'began'; readonly untilMs?: number; readonly cancels?: never }
+    /** The step no longer needs its child, which the owner cancels with this entry. The child's outcome still arrives. */
+    | { readonly kind: 'began'; readonly untilMs?: never; readonly cancels: string }
     /**
      * With this entry the owner starts the run `key` of a function of the same module; `value` is the list of arguments.
      * For a `call` it later delivers the child's outcome, also if the child exists already or cannot be started.
@@ -86,7 +90,7 @@ export type StepEntry = StepIdentity &
         /** The span of the execution that asked for the child. */
         readonly traceContext?: TraceContext
       }
-    /** An attempt failed. If the step has attempts left, the next is due at `untilMs`. */
+    /** An attempt failed. If the step has attempts left, the next is due at `untilMs`. Attempt 0 only stores `patches`. */
     | (AttemptEnd & { readonly kind: 'attempt'; readonly untilMs: number })
     /** The step's outcome. With this entry the owner removes `arrival` from the inbox. */
     | (AttemptEnd & {

@@ -245,7 +245,7 @@ export class MemoryRun {
     const replacement = isReal && misspelt.refuses(name) ? hang : given
     if (request.type === 'step') {
       const body = (context: StepContext): Promise<unknown> => this.#runBody(replacement ?? request.body, context)
-      if (request.isToken !== true) return { ...request, body }
+      if (request.drawToken === undefined) return { ...request, body }
       return { ...request, body: (context) => body(context).then((token) => (this.tokens.add(token), token)) }
     }
     if (request.type === 'call' || request.type === 'start')
@@ -281,6 +281,7 @@ export class MemoryRun {
       this.journal.push(entry)
       this.inbox.delete(arrivalOf(entry) ?? '')
       if (entry.kind === 'cancelled') for (const key of entry.children) runs.get(key)?.cancel('cancelled')
+      if (entry.kind === 'began' && entry.cancels !== undefined) runs.get(entry.cancels)?.cancel('cancelled')
       if (entry.kind === 'child' && !runs.has(entry.key)) {
         const { key, value: input, settings, type } = entry
         const target = this.#childTargets.get(key) as Target

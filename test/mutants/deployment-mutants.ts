@@ -20,8 +20,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'deployments-records-unmatched',
     breaks: 'Changed code gets records by name and count alone.',
     file: 'src/services/durable/replay/replayer.ts',
-    find: "if (history.code !== 'same') this.#match =",
-    replace: 'if (false) this.#match =',
+    find: 'new RecordMatch(history.code,',
+    replace: "new RecordMatch('same',",
   },
   {
     name: 'deployments-pin-not-inherited',

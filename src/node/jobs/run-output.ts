@@ -10,7 +10,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { attempt } from '../../base/thrown.ts'
 import { currentJob } from '../../os/workers/current-job.ts'
 import type { LogLevel, RunOutput } from '../../platform/run-output.ts'
-import { outputOf, sharedByCopies, stepScopeKey } from '../../services/durable/replay/step.ts'
+import { runOf, sharedByCopies, stepScopeKey } from '../../services/durable/replay/step.ts'
 
 const levels: readonly LogLevel[] = ['debug', 'log', 'info', 'warn', 'error']
 const captureKey: unique symbol = Symbol.for('cardumen.console')
@@ -84,6 +84,6 @@ function withoutCapture<Result>(work: () => Result): Result {
 function currentSource(): Source | undefined {
   const scope = sharedByCopies[stepScopeKey]?.getStore()
   const [step, body] = typeof scope === 'object' ? [scope.step, scope.context] : [scope, undefined]
-  const output = typeof step === 'function' ? outputOf(step) : currentJob.current()?.run?.output
+  const output = typeof step === 'function' ? runOf(step)?.output : currentJob.current()?.run?.output
   return output && { output, body }
 }

@@ -6,9 +6,9 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { textOf } from '../../base/thrown.ts'
 import {
   BodyScope,
-  bodyScopesKey,
   bodySourceKey,
   type CurrentRun,
+  interceptRejectionsKey,
   sharedByCopies,
   type Step,
   type StepContext,
@@ -18,12 +18,13 @@ import {
 } from '../../services/durable/replay/step.ts'
 import { itemStepName } from '../../services/durable/replay/step-map.ts'
 import { within } from '../../platform/tracer.ts'
-import { scopesOf } from './closure-scopes.ts'
 import { log } from './run-output.ts'
+import { interceptRejections } from './run-rejections.ts'
 
 const scope = (sharedByCopies[stepScopeKey] ??= new AsyncLocalStorage<Step | BodyScope>()) as AsyncLocalStorage<
   Step | BodyScope
 >
+sharedByCopies[interceptRejectionsKey] ??= interceptRejections
 
 /** Names a step of a durable function, whose outcome is recorded. Outside of a run it rejects with `not-durable`. */
 export const step: Step = (name, body, options) =>
@@ -44,6 +45,8 @@ step.waitForToken = (name, token, schema, options) =>
   inRun(name, (own) => own.waitForToken(name, token, schema, options))
 step.map = (name, items, body, options) =>
   inRun(name, (own) => own.map(name, items, typeof body === 'function' ? boundToItems(own, name, body) : body, options))
+step.all = (name, branches) => inRun(name, (own) => own.all(name, branches))
+step.race = (name, branches) => inRun(name, (own) => own.race(name, branches))
 step.continueAs = (target, ...args) => inRun('continueAs', (own) => own.continueAs(target, ...args))
 step.call = (name, target, ...args) => inRun(name, (own) => own.call(name, target, ...args))
 step.start = (name, target, ...args) => inRun(name, (own) => own.start(name, target, ...args))
@@ -83,7 +86,6 @@ function bound<Result>(
       return attempt(name, body, context)
     })
   ;(wrapper as WithSource)[bodySourceKey] = body
-  ;(wrapper as WithSource)[bodyScopesKey] = scopesOf
   return wrapper
 }
 
@@ -95,7 +97,7 @@ function boundToTransaction<Transaction, Result>(
   const asker = new AsyncResource('cardumen step')
   const wrapper: typeof body = (transaction, context) =>
     asker.runInAsyncScope(() => bound(own, name, () => body(transaction, context))(context))
-  return Object.assign(wrapper, { [bodySourceKey]: body, [bodyScopesKey]: scopesOf })
+  return Object.assign(wrapper, { [bodySourceKey]: body })
 }
 
 function boundToItems<Item, Result>(

@@ -57,7 +57,7 @@ async function deployed(before: Main, after: Main): Promise<VirtualRun> {
 }
 
 function asOfLastRelease(entry: Entry): Entry {
-  return Object.fromEntries(Object.entries(entry).filter(([field]) => !/^(after|upTo|hash|uses)$/.test(field))) as never
+  return Object.fromEntries(Object.entries(entry).filter(([field]) => !/^(after|upTo|hash|item)$/.test(field))) as never
 }
 
 async function assertStops(run: VirtualRun, name: string): Promise<void> {
@@ -91,13 +91,28 @@ describe('changed code stops a run before any body or entry', () => {
       () => Promise.all([step('label', () => 'ben'), step('label', () => 'ana')]),
       'label',
     ],
-    'a list in another order': [each(nothing), each(nothing, users.toReversed()), 'label'],
-    'a list in another order, in a loop': [inTurn(nothing), inTurn(nothing, users.toReversed()), 'label'],
     'an item in front of a list, in a loop': [inTurn(nothing), inTurn(nothing, ['zoe', ...users]), 'label'],
-    'two calls of a helper in the other order': [
-      async () => [await label('ana'), await label('ben')],
-      async () => [await label('ben'), await label('ana')],
-      'label',
+    'another nested field in an item of a map': [
+      () => step.map('send', [{ to: { login: 'ana' } }], ({ to }) => to.login),
+      () => step.map('send', [{ to: { login: 'ben' } }], ({ to }) => to.login),
+      'send',
+    ],
+    'a step that is renamed in a helper, with another body': [
+      () => act('charge'),
+      () => step(['take', 'payment'].join(' '), () => ran.push('again')),
+      'charge',
+      true,
+    ],
+    'a renamed map': [
+      () => step.map('mail', users, String),
+      () => step.map('send', users, (to) => ran.push(to)),
+      'mail',
+    ],
+    'a renamed sleep': [() => step.sleep('wait', 5), () => step.sleep('rest', 5), 'wait', true],
+    'a new step before one that is removed': [
+      () => act('first').then(() => act('second')),
+      () => act('new').then(() => act('first')),
+      'second',
     ],
     'an item in front of a map': [
       () => step.map('send', [{ id: 1 }, { id: 2 }], ({ id }) => id),
@@ -131,31 +146,7 @@ describe('changed code stops a run before any body or entry', () => {
     })
 
   const go = (): Promise<boolean> => step.receive('go', z.boolean())
-  const over = (list: readonly { id: string }[]): Main => {
-    const one = (each: { id: string }): Promise<string> => step('label', () => each.id)
-    return async () => {
-      for (const item of list) await one(item).then(go)
-    }
-  }
   const waiting: Record<string, [before: Main, after: Main]> = {
-    'an item in front of the one at which the run waits': [over([{ id: 'ana' }]), over([{ id: 'cy' }, { id: 'ana' }])],
-    'the removal of that item': [over([{ id: 'ana' }, { id: 'ben' }]), over([{ id: 'ben' }])],
-    'a list that is now sorted': [
-      async () => {
-        for (const user of ['ben', 'ana']) await step('label', () => user).then(go)
-      },
-      async () => {
-        for (const user of 'ben ana'.split(' ').sort()) await step('label', () => user).then(go)
-      },
-    ],
-    'a literal list whose items go to a helper': [
-      async () => {
-        for (const name of ['ana', 'ben']) await label(name).then(go)
-      },
-      async () => {
-        for (const name of ['cy', 'ana', 'ben']) await label(name).then(go)
-      },
-    ],
     'a renamed step': [
       () => step('label', () => ran.push('charge')).then(go),
       () => step('print label', () => ran.push('charge')).then(go),
@@ -173,6 +164,23 @@ describe('changed code stops a run before any body or entry', () => {
       ran = []
       await assertStops(run, 'label')
     })
+
+  it('for a new step whose real result leads away from the records, once that is known', async () => {
+    const run = await deployed(
+      () => act('charge'),
+      async () => await act((await act('flag')) === 'flag' ? 'take payment' : 'charge'),
+    )
+    assert.deepEqual([(await run.finish(changed))?.kind, ran], ['stopped', ['flag']])
+  })
+
+  it('for a new step if no stand-in for its result leads to the records', async () => {
+    const run = await deployed(
+      () => act('charge'),
+      async () => ((await act('check')) === 'check' ? await act('charge') : assert.fail('refused')),
+    )
+    assert.match(JSON.stringify(await run.finish(changed)), /"stopped".*depends on what step \\"check\\" returns/)
+    assert.deepEqual(ran, [])
+  })
 
   it('for older code that has a step in the place of a recorded one', async () => {
     const run = await deployed(
@@ -213,6 +221,21 @@ describe('a run continues with its own records', () => {
       () => Promise.all(users.map((user) => act(user))),
       (work) => Promise.all(users.map(async (user) => (await onlyAna(user, work), await act(user)))),
     ],
+    'steps whose results feed a map and a token': [
+      each(nothing),
+      async (work) => {
+        await step.map('look', (await step('list', () => ({ items: [1, 2] }))).items, String)
+        await step.waitForToken('hook', await step.createToken('token'), z.unknown(), { timeoutMs: 1 }).catch(String)
+        return await each(nothing)(work)
+      },
+    ],
+    'a step whose stand-in makes a forgotten function throw': [
+      each(nothing),
+      async (work) => {
+        void (async () => (await act('load')).length)()
+        return await each(nothing)(work)
+      },
+    ],
     'another body': [each(nothing), () => Promise.all(users.map(() => step('label', () => 'edited')))],
   }
   for (const [edit, [before, after]] of Object.entries(safe))
@@ -225,17 +248,15 @@ describe('a run continues with its own records', () => {
       }
     })
 
-  it('after an edit of a constant that a helper gets, or with values that differ in each replay', async () => {
-    let calls = 0
-    const send = (user: string, greeting: string, call: number): Promise<string> =>
-      step('label', () => (ran.push(`${greeting} ${call}`), user))
-    const greet = (greeting: string) => () => Promise.all(users.map((user) => send(user, greeting, ++calls)))
-    assert.deepEqual(resultOf(await (await deployed(greet('Hi'), greet('Hello'))).finish(changed)), users)
-    assert.deepEqual(ran, [])
-  })
-
-  it('after its items have changed, if a retry says that it may', async () => {
-    const run = await deployed(each(nothing), each(nothing, ['ANA', 'BEN', 'CY']))
+  it('after an item of a map has changed, if the code may be the same or a retry says that it may', async () => {
+    const over = (greeting: string) => () =>
+      step.map(
+        'label',
+        users.map((user) => ({ user, greeting })),
+        ({ user }) => user,
+      )
+    assert.deepEqual(resultOf(await (await deployed(over('Hi'), over('Ho'))).finish({ code: 'unknown' })), users)
+    const run = await deployed(over('Hi'), over('Ho'))
     run.journal.push({ kind: 'retried', atMs: 0, skipsUnasked: true })
     assert.deepEqual(resultOf(await run.finish(changed)), users)
   })
@@ -267,6 +288,23 @@ describe('step.patched', () => {
       run.journal.push({ kind: 'retried', atMs: 0 })
       run.main = async () => [await step.patched('fraud check'), await act('pay')]
       for (const _ of [1, 2]) assert.deepEqual(resultOf(await run.finish(changed)), [isNew, 'pay'])
+    }
+  })
+
+  it('keeps the key of a step that was cut off, whether the patch is new or not', async () => {
+    for (const isOld of [true, false]) {
+      const keys = new Set<string>()
+      const main =
+        (hasPatch: boolean): Main =>
+        async (work) => {
+          const name = hasPatch && (await step.patched('rename')) ? 'take payment' : 'charge'
+          await step(name, ({ key }) => work(50, keys.add(key).size))
+        }
+      const run = new VirtualRun(main(!isOld))
+      await run.executeFor(10)
+      run.main = main(true)
+      assert.equal((await run.finish({ code: 'unknown', wasCutOff: true }))?.kind, 'done')
+      assert.deepEqual([...keys], [isOld ? 'run/charge' : 'run/take%20payment'])
     }
   })
 

@@ -3,7 +3,6 @@ import { seededRandom } from '../../../src/base/random.ts'
 import { sleep } from '../../../src/kernel/sleep.ts'
 import type { ExecutionEnd, ExecutionRequest } from '../../../src/platform/journal.ts'
 import { JobPool } from '../../../src/services/compute/jobs/job-pool.ts'
-import { bodySourceKey } from '../../../src/services/durable/replay/step.ts'
 import { HandTime } from '../../../src/simulator/running/fixtures/hand-time.ts'
 import { VirtualWorkers } from '../../../src/simulator/running/virtual-workers.ts'
 import { OwnedRun } from './owned-run.ts'
@@ -31,7 +30,6 @@ export class VirtualRun extends OwnedRun {
       ExportedError,
       main: () => this.main((durationMs, value) => sleep(clock, durationMs, undefined).then(() => value)),
     }
-    Object.defineProperty(exports.main, bodySourceKey, { get: () => this.main })
     const workers = new VirtualWorkers({ clock, random: seededRandom(seed), modules: { 'main.ts': () => exports } })
     super(
       new JobPool(workers, clock, { name: 'test', threadsMax: 1, memoryMegabytesMax: 1, idleMs: 60_000 }),

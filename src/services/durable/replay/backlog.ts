@@ -42,6 +42,8 @@ export class Backlog {
   readonly records: readonly Recorded[]
   /** The position of the first record of a cleanup that has been retried, or Infinity. */
   readonly cleanupPosition: number
+  /** By id: how often a step has succeeded in a cleanup that a retry has dropped. */
+  readonly repeats = new Map<string, number>()
   /** The highest position that has been replayed. */
   latestTaken = -1
   readonly #lastStepPosition: number
@@ -56,7 +58,7 @@ export class Backlog {
   #oldestUnasked = 0
 
   constructor(journal: readonly Entry[], isCodeChanged: boolean) {
-    this.records = recordsInForce(journal)
+    this.records = recordsInForce(journal, (id) => this.repeats.set(id, (this.repeats.get(id) ?? 0) + 1))
     this.cleanupPosition = this.records.find((record) => record.isCleanup)?.position ?? Infinity
     this.#lastStepPosition = journal.findLastIndex(({ kind }) => kind !== 'threw' && kind !== 'retried')
     this.isStrict = !isCodeChanged && !this.records.some((record) => record.isOptional)
@@ -217,14 +219,15 @@ export function isCoveredByRetry(journal: readonly Entry[], step: StepIdentity):
 }
 
 /** Leaves out the failures and cancellations that have been retried. */
-export function recordsInForce(journal: readonly Entry[]): Recorded[] {
+export function recordsInForce(journal: readonly Entry[], onSuccessDropped?: (id: string) => void): Recorded[] {
   let records: Recorded[] = []
   let thrownIds: string[] = []
   for (const [position, entry] of journal.entries()) {
     if (entry.kind === 'threw') thrownIds.push(idOf(entry))
     else if (entry.kind === 'retried') {
-      for (const id of thrownIds.length > 0 ? thrownIds : [cancellationId])
-        records = afterRetry(records, id, entry.skipsUnasked === true)
+      const ids = new Set(thrownIds.length > 0 ? thrownIds : [cancellationId])
+      for (const { id, entry: each } of records) if (each.kind === 'done' && ids.has(id)) onSuccessDropped?.(id)
+      records = afterRetry(records, ids, entry.skipsUnasked === true)
       if (entry.hasCleanup === true) for (const record of records) record.isCleanup = true
       thrownIds = []
     } else {
@@ -235,9 +238,10 @@ export function recordsInForce(journal: readonly Entry[]): Recorded[] {
   return records
 }
 
-function afterRetry(records: readonly Recorded[], retriedId: string, skipsUnasked: boolean): Recorded[] {
-  const from = records.findLastIndex((record) => record.id === retriedId)
-  if (from !== -1) for (const record of records.slice(from)) record.isOptional = record.isCleanup = true
+function afterRetry(records: readonly Recorded[], retriedIds: ReadonlySet<string>, skipsUnasked: boolean): Recorded[] {
+  const lastOf = new Map(records.flatMap(({ id }, index) => (retriedIds.has(id) ? [[id, index] as const] : [])))
+  const from = [...lastOf.values()].reduce((left, right) => Math.min(left, right), Infinity)
+  for (const record of records.slice(from)) record.isOptional = record.isCleanup = true
   if (skipsUnasked) for (const record of records) record.isOptional = true
-  return records.filter((record) => record.id !== retriedId)
+  return records.filter((record) => !retriedIds.has(record.id))
 }

@@ -8,8 +8,10 @@ import { attempt } from '../../../base/thrown.ts'
 import type { ToReplayer } from '../../../platform/execution-messages.ts'
 import type { RunHistory } from '../../../platform/journal.ts'
 import { isPinned } from './pinned.ts'
-import { type DurableFunction, Replayer, type ReplayThread, type Returned } from './replayer.ts'
-import { sharedByCopies, type Step, type StepContext, stepScopeKey } from './step.ts'
+import { wrapRaces } from './races.ts'
+import { type DurableFunction, Replayer, type ReplayThread } from './replayer.ts'
+import type { Returned } from './run-ends.ts'
+import { type Step, type StepContext, withStep } from './step.ts'
 
 /** What a thread needs of an execution. */
 export type ThreadExecution = Pick<Replayer, 'start' | 'onMessage' | 'onStrayError' | 'close' | 'output' | 'step'>
@@ -56,6 +58,7 @@ class FirstCall implements ThreadExecution {
     if (this.#replayer !== undefined || isPinned(target) || isGeneratorFunction(target))
       return this.#needReplayer().start(target)
     this.#target = target
+    wrapRaces()
     this.#thread.send({ kind: 'begun' }, false)
     void this.#call(target)
   }
@@ -76,9 +79,8 @@ class FirstCall implements ThreadExecution {
   async #call(target: DurableFunction): Promise<void> {
     const call = (): unknown => target(...(decode(this.#history.input.slice()) as unknown[]))
     const step = new Proxy(() => this.#needReplayer(), lazyStep) as unknown as Step
-    const scope = sharedByCopies[stepScopeKey]
     try {
-      this.#returned = { result: await (scope === undefined ? call() : scope.run(step, call)) }
+      this.#returned = { result: await withStep(step, call) }
     } catch (error) {
       this.#returned = { error }
     }

@@ -10,6 +10,10 @@ export class JournalWriter {
   /** The number of entries in the journal, and how many of them are durable. */
   length = 0
   durableLength = 0
+  /** No body begins before this many are durable: it may rely on a child, and its key on the answer of a patch. */
+  barrier = 0
+  /** While this is set, it collects the new entries. */
+  kept: Entry[] | undefined
   /** An estimate of the memory that the entries take. */
   sizeBytes = 0
   /** The answers of `step.patched` that the next entry takes with it. */
@@ -30,9 +34,12 @@ export class JournalWriter {
 
   append(entry: Entry): void {
     this.sizeBytes += bytesOf(entry)
-    this.#unsent.push(this.patches === undefined ? entry : { ...entry, patches: this.patches })
-    this.patches = undefined
+    const whole = this.patches === undefined ? entry : { ...entry, patches: this.patches }
+    this.#unsent.push(whole)
+    this.kept?.push(whole)
     this.length++
+    if (entry.kind === 'child' || this.patches !== undefined) this.barrier = this.length
+    this.patches = undefined
   }
 
   flush(): void {

@@ -9,12 +9,14 @@ import { type SignalSource, signalSource, type Signal } from '../../../base/sign
 import { messageOf } from '../../../base/thrown.ts'
 import { afterAnyDelay, type Cancel, type Clock } from '../../../platform/clock.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
+import { graceMs } from './cleanup.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import type { Arrival, RunHistory, RunOrigin, StepEntry, StepIdentity } from '../../../platform/journal.ts'
 import { attemptTimedOut, type FromReplayer, type Timing } from '../../../platform/execution-messages.ts'
 import type { HasOutput } from '../../../platform/run-output.ts'
 import type { Origin } from './output-writer.ts'
-import type { Entrant } from './races.ts'
+import type { TrackedStep } from './races.ts'
+import type { Branch } from './scopes.ts'
 import { type BodyRequest, type ChildRequest, labelOf, type ReceiveRequest, stepKey } from './step-requests.ts'
 import { retryAdviceOf } from './retry-errors.ts'
 import { parseToken, type Token } from './token-text.ts'
@@ -25,7 +27,10 @@ import type { System } from '../../system.ts'
 
 export interface PendingStep extends Located {
   readonly id: string
-  readonly entrant: Entrant
+  /** How many steps the function had asked for before. */
+  readonly number: number
+  readonly tracked: TrackedStep
+  readonly branch: Branch | undefined
   resolve(value: unknown): void
   reject(error: unknown): void
   /** Its body waits until this many entries are durable: those that decide its occurrence, and so its key. */
@@ -35,6 +40,17 @@ export interface PendingStep extends Located {
   isInherited: boolean
   /** When its latest attempt began, until that is recorded. */
   beganAtMs: number | undefined
+  cancellation: StepCancellation | undefined
+  /** The journal says that its child is to be cancelled. */
+  isChildCancelled?: boolean
+}
+
+/** A step that is cancelled by itself fails with this error, once all that were cancelled together with it have ended. */
+export interface StepCancellation {
+  readonly error: Error
+  readonly together: readonly PendingStep[]
+  /** It has lost a `step.race`, or was left over. Otherwise a step beside it has failed. */
+  readonly isLoser: boolean
 }
 
 type Message = Extract<Arrival, { kind: 'message' }>
@@ -115,6 +131,8 @@ export class LiveSteps {
   readonly waiting = new Set<PendingStep>()
   readonly running = new Map<PendingStep, Activity>()
   readonly ended = new Map<PendingStep, Outcome>()
+  /** The bodies that were aborted and have not ended. Their steps wait for them, until these timers end their grace. */
+  readonly #aborted = new Map<Activity, Cancel>()
   readonly #key: string
   readonly #valueBytesMax: number
   readonly #context: LiveContext
@@ -135,7 +153,18 @@ export class LiveSteps {
 
   /** The bodies that have not ended since they were cancelled. */
   get stoppingBodies(): PendingStep[] {
-    return [...this.running].filter(([, { isCancelled }]) => isCancelled === true).map(([step]) => step)
+    const cancelled = [...this.running.values()].filter(({ isCancelled }) => isCancelled === true)
+    return [...cancelled, ...this.#aborted.keys()].map(({ step }) => step)
+  }
+
+  get isRunning(): boolean {
+    return this.running.size + this.#aborted.size > 0
+  }
+
+  /** Whether the step has an outcome, and none of its bodies is still in its grace. */
+  isOver(step: PendingStep): boolean {
+    for (const activity of this.#aborted.keys()) if (activity.step === step) return false
+    return this.ended.has(step)
   }
 
   /** The children that have not ended since they were cancelled. */
@@ -169,7 +198,7 @@ export class LiveSteps {
     else this.#children.set(arrival.key, arrival)
   }
 
-  /** A run may continue long after several of its waits have ended. In a race, the one that ended first must win. */
+  /** Children come first. Then the waits follow in the order of their ends, since a run may continue long after a race was decided. */
   waitingByTime(): PendingStep[] {
     const steps = [...this.waiting]
     if (steps.length < 2) return steps
@@ -181,6 +210,7 @@ export class LiveSteps {
     const { request, latest } = step
     if (request.type === 'sleep') return dueMsOf(step)
     if (request.type === 'receive') return Math.min(dueMsOf(step), this.#messageFor(request)?.message.atMs ?? Infinity)
+    if (request.type === 'step') return -Number.MAX_VALUE
     return (latest?.kind === 'child' ? this.#children.get(latest.key)?.atMs : undefined) ?? -Infinity
   }
 
@@ -191,7 +221,8 @@ export class LiveSteps {
 
   /** Does what a waiting step can do now. A spurious call is harmless. */
   advance(step: PendingStep, nowMs: number, takesMessages = true): void {
-    const { request } = step
+    const { request, cancellation, latest } = step
+    if (cancellation !== undefined && latest?.kind !== 'child') return this.#fail(step, cancellation.error)
     switch (request.type) {
       case 'step':
         return this.#advanceBody(step, request, nowMs)
@@ -205,6 +236,20 @@ export class LiveSteps {
       case 'start':
         return this.#advanceChild(step, request, nowMs)
     }
+  }
+
+  /** Whatever its body or child then does, the step fails. A message that it has taken is free again. */
+  cancelStep(step: PendingStep, cancellation: StepCancellation): void {
+    step.cancellation = cancellation
+    const [outcome, activity] = [this.ended.get(step), this.running.get(step)]
+    if (outcome !== undefined) this.#end(step, 'failed', outcome.value, outcome)
+    else if (activity !== undefined && step.request.type === 'step' && this.#abandon(activity, cancellation.error))
+      this.#fail(step, cancellation.error)
+  }
+
+  /** For a rehearsal. */
+  skip(step: PendingStep): void {
+    this.#end(step, 'done', encode(undefined))
   }
 
   /** Like `abort`, but the bodies stay in `running` until they have ended or their own time is up. */
@@ -225,14 +270,15 @@ export class LiveSteps {
     this.waiting.clear()
     this.ended.clear()
     for (const [step, activity] of this.running) this.#stop(step, activity, reason)
+    for (const activity of this.#aborted.keys()) this.#forget(activity)
   }
 
   /** Fails the attempt that has this context, unless it has failed before. Returns false if it has succeeded. */
   failAttempt(context: StepContext, error: Error): boolean {
     const activity = (context as BodyContext)[activityKey]
-    for (const step of this.running.keys())
-      if (step.request.type === 'step' && this.#stop(step, activity, error))
-        this.#onAttemptFailed(step, step.request, context.attempt, error)
+    const { step } = activity
+    if (step.request.type === 'step' && this.running.has(step) && this.#abandon(activity, error))
+      this.#onAttemptFailed(step, step.request, context.attempt, error)
     return activity.hasReturned !== true
   }
 
@@ -281,7 +327,13 @@ export class LiveSteps {
       if (nowMs < latest.untilMs) return
     }
     if (request.once && latest === undefined) this.#begin(step, nowMs, undefined)
-    if (step.needsLength <= this.#context.writer.durableLength) void this.#attempt(step, request, failures + 1)
+    const { writer } = this.#context
+    if (step.latest === undefined && writer.patches?.some(({ isOn }) => isOn) === true) {
+      const empty = { attempt: 0, untilMs: 0, value: encode(undefined) }
+      this.#record(step, { kind: 'attempt', ...step.identity, atMs: nowMs, ...empty })
+    }
+    if (Math.max(step.needsLength, writer.barrier) <= writer.durableLength)
+      void this.#attempt(step, request, failures + 1)
   }
 
   async #attempt(step: PendingStep, request: BodyRequest, attempt: number): Promise<void> {
@@ -303,17 +355,33 @@ export class LiveSteps {
       this.#context.send(timing)
       activity.cancelTimer = afterAnyDelay(this.#context.clock, timeoutMs, () => {
         const error = attemptTimedOut(timing)
-        if (this.#stop(step, activity, error)) this.#onAttemptFailed(step, request, attempt, error)
+        if (this.#abandon(activity, error)) this.#onAttemptFailed(step, request, attempt, error)
       })
     }
     try {
       const result = await body(new BodyContext(stepKey(this.#key, step.identity, this.#generation), attempt, activity))
       activity.hasReturned = this.#stop(step, activity)
       if (activity.hasReturned)
-        this.#succeed(step, result, request.isToken ? { attempt, token: parseToken(result)?.id ?? '' } : { attempt })
+        this.#succeed(step, result, request.drawToken ? { attempt, token: parseToken(result)?.id ?? '' } : { attempt })
     } catch (error) {
       if (this.#stop(step, activity)) this.#onAttemptFailed(step, request, attempt, error)
     }
+    this.#forget(activity)
+  }
+
+  /** Like `#stop`, but the body gets its grace. */
+  #abandon(activity: Activity, reason: Error): boolean {
+    if (!this.#stop(activity.step, activity, reason)) return false
+    this.#aborted.set(
+      activity,
+      this.#context.clock.after(graceMs, () => this.#forget(activity)),
+    )
+    return true
+  }
+
+  #forget(activity: Activity): void {
+    this.#aborted.get(activity)?.()
+    if (this.#aborted.delete(activity)) this.#context.onChange()
   }
 
   #onAttemptFailed(step: PendingStep, request: BodyRequest, attempt: number, error: unknown): void {
@@ -401,7 +469,11 @@ export class LiveSteps {
     }
     if (type === 'start') return this.#end(step, 'done', encode(key))
     const outcome = this.#children.get(key)
-    if (outcome === undefined) return
+    if (outcome === undefined) {
+      if (step.cancellation === undefined || step.isChildCancelled === true) return
+      step.isChildCancelled = true
+      return this.#context.writer.append({ kind: 'began', ...step.identity, ...step.location, atMs, cancels: key })
+    }
     this.#children.delete(key)
     this.#end(step, outcome.isFailure ? 'failed' : 'done', outcome.value, { arrival: outcome.id })
   }
@@ -459,6 +531,14 @@ export class LiveSteps {
   #end(step: PendingStep, kind: Outcome['kind'], value: Uint8Array, details?: Details): void {
     this.waiting.delete(step)
     const { type, name, occurrence } = step.identity
+    if (step.cancellation !== undefined) {
+      const { attempt = 1, arrival } = details ?? {}
+      const kept = this.#messages.get(arrival ?? '')
+      if (kept !== undefined) kept.isTaken = false
+      details = type === 'call' && arrival !== undefined ? { attempt, arrival } : { attempt }
+      kind = 'failed'
+      value = encode(this.#context.errors.recordOf(step.cancellation.error))
+    }
     const atMs = this.#context.clock.wallMs()
     this.ended.set(
       step,

@@ -2,7 +2,7 @@
  * The answers of `step.patched`.
  *
  * An answer has no entry of its own: it is a field of the next entry, which code without the call and earlier releases
- * ignore. Until there is such an entry the journal is unchanged, so every replay finds the same answer again.
+ * ignore. No body of a new path begins before that entry is durable.
  */
 import type { Entry, Patch } from '../../../platform/journal.ts'
 import type { JournalWriter } from './journal-writer.ts'

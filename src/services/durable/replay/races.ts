@@ -1,25 +1,24 @@
 /**
- * Finds the steps that have lost a race, so that a `receive` among them leaves the next message to a step that is still
- * awaited, and a run can end without them.
+ * Finds out how the function has combined its steps: which have lost a race, and which are inputs of one `Promise.all`.
  *
- * JavaScript does not tell a promise that it has lost, so `Promise.race` and `Promise.any` are wrapped, from the first
- * run of a thread on. Their results do not change, and a race without steps is passed straight through.
+ * A step that is an input of `Promise.all` can tell so itself, because all inputs get the same `reject`. But a race may have
+ * an input such as `waitForAnswer()`, which hides its step, and programs rely on that step leaving the next message alone
+ * when it has lost. So `Promise.race` and `Promise.any` are wrapped, from the first run of a thread on. Their results do not
+ * change, and the wrapper looks only at the steps of the run that calls it.
  *
- * A step that is itself an input is known. An input such as `waitForAnswer()` or `step.receive(…).then(…)` hides its
- * step, but has asked for it just before the call: n such inputs stand for the last n steps. Steps before those may be
- * part of an input too, or not. What the function asks for in reaction to a hidden step is part of the same input.
- *
- * Where it cannot be told whether a `receive` is still awaited, it is in doubt. It then takes a message only if no
- * `receive` that is certainly awaited wants one of that name.
+ * A hidden input has asked for its step just before the call: n such inputs stand for the last n steps. Steps before those
+ * may be part of an input too, or not. What the function asks for in reaction to a hidden step is part of the same input.
+ * Where it cannot be told whether a `receive` is still awaited, it is in doubt. It then takes a message only if no `receive`
+ * that is certainly awaited wants one of that name.
  *
  * None of this is recorded: it only decides which outcomes come next, and a replay takes those from the journal.
  */
 import type { StepIdentity } from '../../../platform/journal.ts'
+import { sharedByCopies, stepScopeKey } from './step.ts'
 
 /** One input of races, or all the hidden ones of a race. */
 interface Branch {
-  readonly lineage: Lineage
-  /** The races that wait for it. */
+  /** The number of races that wait for it. */
   races: number
   /** The function has used it again outside of a race, as in `await loser`. */
   isKept: boolean
@@ -35,57 +34,62 @@ interface Position {
   readonly kind: 'input' | 'inside' | 'near'
 }
 
-export interface Entrant {
-  readonly lineage: Lineage
+export interface TrackedStep {
+  readonly tracker: RaceTracker
   readonly promise: Promise<unknown>
+  readonly identity: StepIdentity
   positions: readonly Position[]
-  /** How the function first used it outside of a race. Not known for bodies. */
+  /** How the function first used it outside of a race. */
   use: 'then' | 'other' | undefined
+  /** Something other than a race or a `catch` waits for it. */
+  isAwaited: boolean
   /** Shared by the steps that were asked for together: one whose outcome went to a `then`, as in a race made by hand. */
-  readonly cohort: { winner?: Entrant }
-  readonly name: string
+  readonly cohort: { winner?: TrackedStep }
   /** The promise of one of its `then` calls has been an input of a race. */
   wasRaced?: boolean
+  /** The steps that are inputs of the same `Promise.all`, itself included. */
+  inputsOfAll?: TrackedStep[]
 }
 
 const positionsMax = 8
 const nowhere: readonly Position[] = []
-const entrantKey = Symbol('cardumen step')
-type Input = Promise<unknown> & { [entrantKey]?: Entrant }
+const trackedKey = Symbol('cardumen step')
+type Input = Promise<unknown> & { [trackedKey]?: TrackedStep }
+type Handlers = Parameters<Input['then']>
 
 const branches = new WeakMap<object, Branch>()
 /** The step whose `then` has returned a promise. */
-const origins = new WeakMap<object, Entrant>()
-/** The steps asked for since the last microtask. Those of one race are a list. */
-let recent: (Entrant | Entrant[])[] = []
-let cohort: Entrant['cohort'] = {}
+const origins = new WeakMap<object, TrackedStep>()
+/** By the `step` in the asynchronous context of a run. */
+const trackers = new WeakMap<object, RaceTracker>()
 let isOwnUse = false
 let isWrapped = false
 
-/** The branches in which the function of one run is at the moment. */
-export class Lineage {
+export class RaceTracker {
+  /** The branches in which the function is at the moment. */
   positions = nowhere
   /** The open races that have a hidden input without a new step. Such an input may be made of any earlier loser. */
   blindRaces = 0
+  /** The steps that this run has asked for since the last microtask. Those of one race are a list. */
+  recent: (TrackedStep | TrackedStep[])[] = []
+  #cohort: TrackedStep['cohort'] = {}
+  #lastThen: { readonly step: TrackedStep; readonly handlers: Handlers } | undefined
 
-  constructor() {
-    if (isWrapped) return
-    isWrapped = true
-    for (const name of ['race', 'any'] as const) wrap(name)
-  }
-
-  onAsked(promise: Input, { type, name }: StepIdentity): Entrant {
-    const entrant: Entrant = { lineage: this, promise, positions: this.positions, use: undefined, cohort, name }
-    promise[entrantKey] = entrant
-    if (type !== 'step') watch(promise)
-    if (recent.push(entrant) === 1) void Promise.resolve().then(forgetRecent)
-    return entrant
+  onAsked(promise: Input, identity: StepIdentity): TrackedStep {
+    const { positions } = this
+    const step = { tracker: this, promise, identity, positions, use: undefined, isAwaited: false, cohort: this.#cohort }
+    promise[trackedKey] = step
+    watch(promise)
+    const own = sharedByCopies[stepScopeKey]?.getStore()
+    if (typeof own === 'function') trackers.set(own, this)
+    if (this.recent.push(step) === 1) void Promise.resolve().then(() => this.#forgetRecent())
+    return step
   }
 
   /** The function is about to get the outcome of this step, or its cancellation. */
-  onOutcome(entrant?: Entrant): void {
-    const positions = entrant?.positions ?? nowhere
-    if (entrant?.use === 'then') entrant.cohort.winner ??= entrant
+  onOutcome(step?: TrackedStep): void {
+    const positions = step?.positions ?? nowhere
+    if (step?.use === 'then' && step.identity.type !== 'step') step.cohort.winner ??= step
     // Code that reacts to a loser may be the main branch, which has awaited it in a way that cannot be seen.
     this.positions =
       positions.length === 0
@@ -94,39 +98,69 @@ export class Lineage {
             .filter(({ branch, kind }) => kind !== 'input' && !branch.isKept)
             .map((position) => (isLost(position.branch) ? { ...position, kind: 'near' } : position))
   }
+
+  /** `Promise.all` calls `then` on one input after the other, each time with the same `reject` and a new `resolve`. */
+  onThen(step: TrackedStep, handlers: Handlers): void {
+    const last = this.#lastThen
+    this.#lastThen = { step, handlers }
+    if (last === undefined || last.handlers[1] !== handlers[1] || last.handlers[0] === handlers[0]) return
+    if (!handlers.every(isBuiltIn)) return
+    step.inputsOfAll = last.step.inputsOfAll ??= [last.step]
+    step.inputsOfAll.push(step)
+  }
+
+  #forgetRecent(): void {
+    this.recent = []
+    this.#cohort = {}
+  }
 }
 
-export function hasLost({ positions }: Entrant): boolean {
-  return positions.some(({ branch, kind }) => kind !== 'near' && isLost(branch))
+export function hasLost(step: TrackedStep): boolean {
+  return step.positions.some(({ branch, kind }) => kind !== 'near' && isLost(branch)) && !isForgottenBody(step)
 }
 
-export function mayHaveLost({ positions }: Entrant): boolean {
-  return positions.some(({ branch }) => isLost(branch))
+export function mayHaveLost(step: TrackedStep): boolean {
+  return step.positions.some(({ branch }) => isLost(branch)) && !isForgottenBody(step)
+}
+
+/** Whether only races that are over have waited for the step. This never rests on the count of hidden inputs alone. */
+export function hasCertainlyLost(step: TrackedStep): boolean {
+  return (step.wasRaced === true || (!step.isAwaited && isInput(step))) && hasLost(step)
+}
+
+/** Whether the function has neither awaited the step, nor raced it, nor given it a handler. */
+export function isForgotten(step: TrackedStep): boolean {
+  return step.use === undefined && !isInput(step)
 }
 
 /** Whether an open race may wait for this loser, through a promise that the function had derived from it. */
-export function mayBeRaced({ lineage, use }: Entrant): boolean {
-  return lineage.blindRaces > 0 && use !== undefined
+export function mayBeRaced({ tracker, use }: TrackedStep): boolean {
+  return tracker.blindRaces > 0 && use !== undefined
 }
 
-export function isInDoubt(entrant: Entrant): boolean {
-  const {
-    positions,
-    use,
-    name,
-    cohort: { winner },
-  } = entrant
-  if (positions.length === 0) return use === 'then' && winner !== undefined && winner.name !== name
-  return mayHaveLost(entrant) || positions.some(({ branch }) => branch.isPartial && !branch.isKept)
+export function isInDoubt(step: TrackedStep): boolean {
+  const { positions, use, identity, cohort } = step
+  if (positions.length > 0)
+    return mayHaveLost(step) || positions.some(({ branch }) => branch.isPartial && !branch.isKept)
+  return use === 'then' && cohort.winner !== undefined && cohort.winner.identity.name !== identity.name
+}
+
+/** No hidden input can wait for such a body. */
+function isForgottenBody(step: TrackedStep): boolean {
+  return step.identity.type === 'step' && isForgotten(step)
+}
+
+function isInput({ positions }: TrackedStep): boolean {
+  return positions.some(({ kind }) => kind === 'input')
 }
 
 function isLost({ races, isKept }: Branch): boolean {
   return races === 0 && !isKept
 }
 
-function forgetRecent(): void {
-  recent = []
-  cohort = {}
+/** The callbacks of the language's own combinators have no name and no source. */
+function isBuiltIn(handler: unknown): boolean {
+  return typeof handler === 'function' && handler.name === '' && String(handler).endsWith('{ [native code] }')
 }
 
 /** `await`, `then` and every combinator read a promise's constructor. With this prototype, its timing stays the same. */
@@ -134,33 +168,36 @@ const watched = Object.create(Promise.prototype, {
   constructor: {
     get(this: Input): PromiseConstructor {
       if (isOwnUse) return Promise
-      const [branch, entrant] = [branches.get(this), this[entrantKey]]
+      const [branch, step] = [branches.get(this), this[trackedKey]]
       if (branch !== undefined) branch.isKept = true
-      noteUse(this, 'other')
-      if (entrant !== undefined && hasLost(entrant)) entrant.positions = nowhere
+      if (step === undefined) return Promise
+      if (hasLost(step)) step.positions = nowhere
+      step.use ??= 'other'
+      step.isAwaited = true
       return Promise
     },
   },
   then: {
-    value(this: Input, ...handlers: Parameters<Input['then']>): unknown {
-      if (!isOwnUse) noteUse(this, 'then')
+    value(this: Input, ...handlers: Handlers): unknown {
+      const step = this[trackedKey]
+      if (step !== undefined && !isOwnUse) {
+        step.use ??= 'then'
+        if (handlers.length === 2) step.tracker.onThen(step, handlers)
+      }
       const derived = Promise.prototype.then.apply(this, handlers)
-      if (this[entrantKey] !== undefined) origins.set(derived, this[entrantKey])
+      if (step !== undefined) origins.set(derived, step)
       return derived
     },
   },
   // Code often silences a loser, without waiting for it.
   catch: {
     value(this: Input, onRejected: () => unknown): unknown {
-      noteUse(this, 'other')
+      const step = this[trackedKey]
+      if (step !== undefined && !isOwnUse) step.use ??= 'other'
       return unwatched(() => this.then(undefined, onRejected))
     },
   },
 }) as object
-
-function noteUse({ [entrantKey]: entrant }: Input, use: Entrant['use']): void {
-  if (entrant !== undefined) entrant.use ??= use
-}
 
 function watch(promise: Input): void {
   if (Object.getPrototypeOf(promise) === Promise.prototype) Reflect.setPrototypeOf(promise, watched)
@@ -176,14 +213,23 @@ export function unwatched<Result>(use: () => Result): Result {
   }
 }
 
+/** Call this before a function is called: it reads `Promise.race` before it asks for the steps of that race. */
+export function wrapRaces(): void {
+  if (isWrapped) return
+  isWrapped = true
+  for (const name of ['race', 'any'] as const) wrap(name)
+}
+
 function wrap(name: 'race' | 'any'): void {
   const original = Reflect.get(Promise, name) as (this: unknown, inputs: unknown) => Promise<unknown>
   const wrappers = {
     [name](this: unknown, inputs: unknown): Promise<unknown> {
+      const own = sharedByCopies[stepScopeKey]?.getStore()
+      if (typeof own !== 'function' || !isIterable(inputs)) return original.call(this, inputs)
       const promises: Input[] = []
-      const race = unwatched(() => original.call(this, isIterable(inputs) ? collecting(inputs, promises) : inputs))
-      if (recent.length > 0 || promises.some((input) => entrantKey in input || branches.has(input)))
-        enter(promises, race)
+      const race = unwatched(() => original.call(this, collecting(inputs, promises)))
+      const tracker = trackers.get(own)
+      if (tracker !== undefined) enter(tracker, promises, race)
       return race
     },
   }
@@ -202,47 +248,46 @@ function* collecting(inputs: Iterable<unknown>, promises: Input[]): Iterable<unk
   }
 }
 
-function enter(inputs: readonly Input[], race: Promise<unknown>): void {
-  const known = new Set(inputs.flatMap((input) => input[entrantKey] ?? []))
-  const hidden = inputs.filter((input) => !(entrantKey in input) && !branches.has(input))
-  const { fresh, inside, near, isBlind } = takeRecent(known, hidden.length)
+function enter(tracker: RaceTracker, inputs: readonly Input[], race: Promise<unknown>): void {
+  const known = new Set(inputs.flatMap((input) => input[trackedKey] ?? []))
+  const hidden = inputs.filter((input) => !(trackedKey in input) && !branches.has(input))
+  const { fresh, inside, near, isBlind } = takeRecent(tracker, known, hidden.length)
   for (const origin of hidden.flatMap((input) => origins.get(input) ?? [])) origin.wasRaced = true
-  for (const entrant of known) {
-    const branch = branches.get(entrant.promise) ?? branchOf([entrant.promise], entrant.lineage)
-    entrant.positions = hasLost(entrant) ? nowhere : entrant.positions.filter((position) => position.branch !== branch)
-    put([entrant], { branch, kind: 'input' })
+  for (const step of known) {
+    const branch = branches.get(step.promise) ?? branchOf([step.promise])
+    step.positions = hasLost(step) ? nowhere : step.positions.filter((position) => position.branch !== branch)
+    put([step], { branch, kind: 'input' })
   }
-  if (inside[0] !== undefined) {
-    const branch = branchOf(hidden, inside[0].lineage)
+  if (inside.length > 0) {
+    const branch = branchOf(hidden)
     put(inside, { branch, kind: 'inside' })
     put(near, { branch, kind: 'near' })
-    for (const { promise } of inside) watch(promise)
   }
-  if (fresh.length + inside.length > 0) recent.push([...fresh, ...inside])
+  if (fresh.length + inside.length > 0) tracker.recent.push([...fresh, ...inside])
   const entered = [...new Set(inputs.flatMap((input) => branches.get(input) ?? []))]
-  const lineage = entered[0]?.lineage
-  if (lineage === undefined) return
+  if (entered.length === 0) return
   const all = new Set(inputs)
   for (const branch of entered) branch.isPartial = [...branch.open].some((input) => !all.has(input))
-  const outside = lineage.positions
+  const outside = tracker.positions
   const count = (change: number): void => {
     for (const branch of entered) branch.races += change
-    if (isBlind) lineage.blindRaces += change
+    if (isBlind) tracker.blindRaces += change
   }
   count(1)
   const onDecided = (): void => {
     count(-1)
-    lineage.positions = outside
+    tracker.positions = outside
   }
   race.then(onDecided, onDecided)
 }
 
 /** Takes the steps of a race off the end of `recent`. `fresh` are those that are inputs themselves. */
 function takeRecent(
-  known: ReadonlySet<Entrant>,
+  { recent }: RaceTracker,
+  known: ReadonlySet<TrackedStep>,
   hiddenCount: number,
-): Record<'fresh' | 'inside' | 'near', Entrant[]> & { readonly isBlind: boolean } {
-  const taken = { fresh: [] as Entrant[], inside: [] as Entrant[], near: [] as Entrant[] }
+): Record<'fresh' | 'inside' | 'near', TrackedStep[]> & { readonly isBlind: boolean } {
+  const taken = { fresh: [] as TrackedStep[], inside: [] as TrackedStep[], near: [] as TrackedStep[] }
   let left = hiddenCount
   for (let last = recent.at(-1); last !== undefined; last = recent.at(-1)) {
     if (!Array.isArray(last) && known.has(last)) taken.fresh.push(last)
@@ -254,8 +299,8 @@ function takeRecent(
   return { ...taken, isBlind: left > 0 }
 }
 
-function branchOf(inputs: readonly Input[], lineage: Lineage): Branch {
-  const branch = { lineage, races: 0, isKept: false, open: new Set(inputs), isPartial: false }
+function branchOf(inputs: readonly Input[]): Branch {
+  const branch = { races: 0, isKept: false, open: new Set(inputs), isPartial: false }
   for (const input of inputs) {
     const onSettled = (): boolean => branch.open.delete(input)
     if (inputs.length > 1) void unwatched(() => input.then(onSettled, onSettled))
@@ -265,6 +310,6 @@ function branchOf(inputs: readonly Input[], lineage: Lineage): Branch {
   return branch
 }
 
-function put(entrants: readonly Entrant[], where: Position): void {
-  for (const entrant of entrants) entrant.positions = [...entrant.positions.slice(1 - positionsMax), where]
+function put(steps: readonly TrackedStep[], where: Position): void {
+  for (const step of steps) step.positions = [...step.positions.slice(1 - positionsMax), where]
 }

@@ -1,17 +1,17 @@
 /**
- * Decides whether changed code may have the records of a journal, and gives the reason if it may not.
+ * Decides whether each step gets its own record of a journal, and gives the reason if that is in doubt.
  *
  * A record belongs to the step with its name and count. That is certain for a name that occurs once. The counts of a
  * repeated name shift when code is inserted, removed or moved, so such a step must also be asked for in its recorded location:
  * after the same outcome, and together with as many of its name. An inserted step is no outcome in this sense: what follows
  * it has its anchor, the last outcome before it that both versions know.
  *
- * Unchanged code asks for every step in its recorded location, so it is never stopped. A retry is the exception, since the
- * function then takes another path than its cleanup did. Records from that cleanup on are not compared.
+ * The same code is only checked for bodies, items and calls that have changed places. After a retry the function takes another
+ * path than its cleanup did, so the records from that cleanup on are not compared.
  *
  * The function may have seen a wrong record by the time of a verdict. That is harmless, because verdicts come before it acts.
  */
-import type { StepEntry, StepIdentity } from '../../../platform/journal.ts'
+import type { CodeRelation, StepEntry, StepIdentity } from '../../../platform/journal.ts'
 import { type Backlog, cancellationId, idOf, type Recorded } from './backlog.ts'
 import type { PendingStep } from './live-steps.ts'
 import type { Patches } from './patches.ts'
@@ -38,6 +38,7 @@ type Origin = Pick<Newcomer, 'anchor' | 'path'>
 
 export class RecordMatch {
   mismatch: Mismatch | undefined
+  readonly #code: CodeRelation
   readonly #backlog: Backlog
   readonly #locations: StepLocations<PendingStep>
   readonly #newcomers = new Map<string, Newcomer>()
@@ -52,9 +53,6 @@ export class RecordMatch {
   readonly #overtakers = new Map<string, Mismatch>()
   /** By family and hash: the records that went to a step with another body, item or call. */
   readonly #reassigned = new Map<string, StepIdentity>()
-  /** By name and hash: the values that a step uses but its record does not, and the reverse. */
-  readonly #gained = new Set<string>()
-  readonly #lost = new Map<string, StepIdentity>()
   /** The anchors of the inserted steps that this execution has completed. */
   readonly #insertedAt = new Set<string>()
   /** The names of all inserted steps that have ended. */
@@ -63,15 +61,17 @@ export class RecordMatch {
   #hashes: ReadonlySet<string> | undefined
   #origin: Origin = { anchor: '', path: [] }
   #requestCount = 0
+  #hasWholeItems = false
 
-  constructor(backlog: Backlog, locations: StepLocations<PendingStep>) {
+  constructor(code: CodeRelation, backlog: Backlog, locations: StepLocations<PendingStep>) {
+    this.#code = code
     this.#backlog = backlog
     this.#locations = locations
   }
 
   /** Once all records are replayed: whether no later step can cast doubt on them. */
   get isSettled(): boolean {
-    return this.#moved.size + this.#reassigned.size + this.#lost.size + this.#incomplete.size === 0
+    return this.#moved.size + this.#reassigned.size + this.#incomplete.size === 0
   }
 
   /** The function gets the outcome of this step, or its cancellation. */
@@ -87,7 +87,7 @@ export class RecordMatch {
 
   /** A branch that awaits a new `step.patched` asks for its next step after the branches that do not. */
   onAskedDuringPatch({ id, identity }: PendingStep, patch: string): void {
-    if (this.#comparable(id)?.upTo !== undefined)
+    if (this.#code !== 'same' && this.#comparable(id)?.upTo !== undefined)
       this.#doubt(identity, `step.patched "${patch}" holds up only some of the branches that ask for this name`)
   }
 
@@ -96,8 +96,9 @@ export class RecordMatch {
     for (const step of steps) {
       const { id, identity } = step
       const entry = this.#comparable(id)
-      if (step.location.uses !== undefined) this.#compareValues(step, step.location.uses, entry)
       if (entry !== undefined && this.#isAsRecorded(step, entry)) continue
+      this.#compareHash(step, entry)
+      if (this.#code === 'same') continue
       const { anchor } = this.#origin
       const path = [...this.#origin.path, this.#requestCount++]
       const isMoved = entry !== undefined && this.#hasMoved(step, entry)
@@ -106,7 +107,6 @@ export class RecordMatch {
       if (moved !== undefined && (identity.occurrence > 0 || this.#backlog.isRepeated(identity.name)))
         this.#doubt(moved, 'the function now asks for it at another point')
       if (entry !== undefined || !this.#backlog.isEmpty) this.#compareSiblings(step, entry, { anchor, path })
-      this.#compareHash(step, entry)
       const first = this.#backlog.firstOf(id)?.entry as StepEntry | undefined
       const isNew = first === undefined && this.#backlog.unasked !== undefined && this.#backlog.isNewName(identity.name)
       if (isMoved || isNew || first?.isInserted === true) this.#newcomers.set(id, { step, isMoved, anchor, path })
@@ -134,11 +134,11 @@ export class RecordMatch {
   /** Call this when nothing more can be replayed, before any step is executed. Returns why none may be. */
   beforeSteps(pending: Iterable<PendingStep>, patches: Patches | undefined): Mismatch | undefined {
     const { unasked } = this.#backlog
-    if (unasked !== undefined) {
+    if (unasked !== undefined && this.#code !== 'same') {
       const overtaker = [...this.#overtakers.values()].find(({ step }) => this.#backlog.awaitsName(step.name))
       if (overtaker !== undefined) return overtaker
       if (patches?.hasUnaskedAfter(unasked.after) === true) return { step: unasked }
-      const mismatch = this.#renaming(unasked) ?? this.#whyNeverAsked(unasked, pending)
+      const mismatch = this.#whyNeverAsked(unasked, pending)
       if (mismatch !== undefined) return mismatch
       for (const { step } of this.#inserted()) step.location.isInserted = true
     }
@@ -167,26 +167,13 @@ export class RecordMatch {
     }
   }
 
-  /** The usual case, since functions by name are always replayed as changed code. */
-  #isAsRecorded({ location }: PendingStep, { kind, after, upTo, hash, isInserted }: StepEntry): boolean {
+  #isAsRecorded({ location }: PendingStep, { kind, after, upTo, hash, item, isInserted }: StepEntry): boolean {
     if (kind === 'child' || isInserted === true || this.#newcomers.size + this.#moved.size > 0) return false
-    return after === location.after && upTo === location.upTo && hash === location.hash
+    return after === location.after && upTo === location.upTo && hash === location.hash && item === location.item
   }
 
   #inserted(): Newcomer[] {
     return [...this.#newcomers.values()].filter(({ isMoved }) => !isMoved)
-  }
-
-  /** A renamed step looks like an inserted one, and would do its work again. */
-  #renaming(unasked: StepEntry): Mismatch | undefined {
-    const isRenamed = ({ step }: Newcomer): boolean => {
-      const { identity, request } = step
-      const hash = hashOfStep(step)
-      if (hash === undefined || hash !== hashOfEntry(unasked) || step.latest !== undefined) return false
-      const body = request.type === 'step' ? request.body : undefined
-      return this.#locations.text?.hasRenamed(unasked.name, identity.name, body) === true
-    }
-    return this.#inserted().some(isRenamed) ? { step: unasked } : undefined
   }
 
   /** Undefined if the function may come to this record once its new steps have ended. */
@@ -259,18 +246,26 @@ export class RecordMatch {
     return this.#locations.counts.get(name) ?? 0
   }
 
-  /** A body, an item or a call may change. It must not turn up under the count or the index of another. */
+  /** A body or a call may change, but must not turn up under the count of another. Changed code must keep each item as it is. */
   #compareHash(step: PendingStep, entry: StepEntry | undefined): void {
     if (entry === undefined && this.#reassigned.size === 0) return
-    const { identity } = step
-    const hash = hashOfStep(step)
+    const { id, identity, location } = step
+    const isWhole = location.item !== undefined && (entry === undefined ? this.#hasWholeItems : 'item' in entry)
+    const hash = isWhole ? location.item : hashOfStep(step)
     const recorded = entry && hashOfEntry(entry)
     if (hash === undefined || hash === recorded) return
+    if (
+      isWhole &&
+      (this.#code === 'changed' || this.#code === 'older') &&
+      this.#backlog.firstOf(id)?.isOptional === false
+    )
+      return this.#doubt(identity, 'the function now has another item in its place')
     const key = hashKeyOf(identity, hash)
     const doubt = 'the steps or items of this name now come in another order'
     const other = this.#reassigned.get(key)
     if (other !== undefined) return this.#doubt(other, doubt)
     if (recorded === undefined) return
+    this.#hasWholeItems ||= isWhole
     this.#reassigned.set(hashKeyOf(identity, recorded), identity)
     this.#hashes ??= new Set(
       this.#backlog.records.flatMap((record) =>
@@ -278,24 +273,6 @@ export class RecordMatch {
       ),
     )
     if (this.#hashes.has(key)) this.#doubt(identity, doubt)
-  }
-
-  /** A value that a body uses may change, unless it is an item of a list, or passes from one step of a name to another. */
-  #compareValues(step: PendingStep, uses: readonly number[], entry: StepEntry | undefined): void {
-    const { id, identity, location, variables } = step
-    if (entry === undefined ? this.#lost.size === 0 : this.#backlog.firstOf(id)?.isOptional === true) return
-    const recorded = entry?.uses ?? []
-    const doubt = 'the steps of this name now come for other items, or in another order'
-    const lost = recorded.filter((hash) => !uses.includes(hash)).map((hash) => `${hash} ${identity.name}`)
-    if (lost.some((key) => this.#gained.has(key))) return this.#doubt(identity, doubt)
-    for (const [index, hash] of uses.entries()) {
-      if (recorded.includes(hash)) continue
-      const isReplaced = lost.length > 0 && entry?.hash === location.hash && variables?.[index]?.isItem() === true
-      const loser = isReplaced ? identity : this.#lost.get(`${hash} ${identity.name}`)
-      if (loser !== undefined) return this.#doubt(loser, doubt)
-      if (entry !== undefined) this.#gained.add(`${hash} ${identity.name}`)
-    }
-    for (const key of lost) this.#lost.set(key, identity)
   }
 
   /** The last outcome up to this one that was not inserted, and that the code has not been allowed to leave out. */
@@ -335,7 +312,7 @@ function hashOfStep({ request, location }: PendingStep): number | undefined {
 }
 
 function hashOfEntry(entry: StepEntry): number | undefined {
-  return entry.kind === 'child' ? hashOfCall(entry) : entry.hash
+  return entry.kind === 'child' ? hashOfCall(entry) : (entry.item ?? entry.hash)
 }
 
 /** The items of one `step.map` are a family. */

@@ -12,18 +12,14 @@
  * For the same reason a cancellation may reject the pending steps at once: no step of the cleanup begins until the bodies
  * and children that were cancelled have ended.
  */
-import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { randomBytes } from '@noble/hashes/utils.js'
+import { CardumenError } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
-import { messageOf, textOf } from '../../../base/thrown.ts'
+import { asError, messageOf, textOf } from '../../../base/thrown.ts'
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
-import { overtimeMs } from '../../../platform/running-job.ts'
-import type { TraceContext } from '../../../platform/tracer.ts'
-import { Backlog, cancellationId, idOf, isCoveredByRetry } from './backlog.ts'
-import { FunctionText } from './function-text.ts'
-import { JournalWriter } from './journal-writer.ts'
+import { cancellationOf, type FromReplayer, type ToReplayer } from '../../../platform/execution-messages.ts'
 import {
   type CancelReason,
   entriesMax,
@@ -32,31 +28,36 @@ import {
   type RunOrigin,
   type StepIdentity,
 } from '../../../platform/journal.ts'
-import { dueMsOf, LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
-import { cancellationOf, type FromReplayer, type ToReplayer } from '../../../platform/execution-messages.ts'
-import { OutputWriter, type Position } from './output-writer.ts'
-import { isPinned } from './pinned.ts'
-import { hasLost, isInDoubt, Lineage, mayBeRaced, mayHaveLost, unwatched } from './races.ts'
-import { Patches } from './patches.ts'
-import { type Mismatch, RecordMatch } from './record-match.ts'
-import { StepLocations } from './step-locations.ts'
-import { retryAdviceOf } from './retry-errors.ts'
-import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
-import { type KnownClasses, StepErrors } from './step-errors.ts'
-import { type Call, labelOf, stepOver, type StepRequest } from './step-requests.ts'
-import { sharedByCopies, type Step, type StepContext, stepOutputKey, stepScopeKey } from './step.ts'
-import type { WarmRuns } from './warm-runs.ts'
+import { overtimeMs } from '../../../platform/running-job.ts'
+import type { TraceContext } from '../../../platform/tracer.ts'
 import type { System } from '../../system.ts'
+import { Backlog, cancellationId, idOf, isCoveredByRetry } from './backlog.ts'
+import { Cleanup, graceMs } from './cleanup.ts'
+import { FailedSteps } from './failed-steps.ts'
+import { JournalWriter } from './journal-writer.ts'
+import { dueMsOf, LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
+import { OutputWriter, type Position } from './output-writer.ts'
+import { Patches } from './patches.ts'
+import { isShielded, messagesOf, PendingSteps } from './pending-steps.ts'
+import { isPinned } from './pinned.ts'
+import { mayHaveLost, RaceTracker, unwatched, wrapRaces } from './races.ts'
+import { type Mismatch, RecordMatch } from './record-match.ts'
+import { Rehearsals, type Stage, type StandIns } from './rehearsal.ts'
+import { retryAdviceOf } from './retry-errors.ts'
+import { cleanupFailureOf, divergenceOf, failureOf, mismatchText, type Returned, unfinishedOf } from './run-ends.ts'
+import { type Branch, mayAsk, onCancelled, Scopes } from './scopes.ts'
+import { type KnownClasses, StepErrors } from './step-errors.ts'
+import { StepLocations } from './step-locations.ts'
+import { labelOf, listOf, stepOver, type StepRequest } from './step-requests.ts'
+import { interceptRejectionsKey, sharedByCopies, type Step, type StepContext, stepOutputKey, withStep } from './step.ts'
+import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
+import type { WarmRuns } from './warm-runs.ts'
 
 /** A longer journal keeps a waiting run on its thread for 1 ms an entry, so that a loop is not replayed in each round. */
 const cheapReplayEntriesMax = 32
 const lingerMsMax = 1_000
 /** The wall clock may be set, so a run that stays on its thread reads it this often. */
 const wallClockReadMs = 60_000
-/** If cancelled code ignores its signal for this long, the run says so, or ends without it if nothing depends on it. */
-const stopMsMax = 5_000
-const repetitionsReported = 10
-const labelsShownMax = 3
 
 export interface ReplayThread extends KnownClasses {
   readonly clock: Clock
@@ -77,10 +78,8 @@ export interface ReplayThread extends KnownClasses {
   mapBodyOf?(name: string): (() => unknown) | undefined
   /** The time by which the function's code makes dates, if that is not the clock's: a test skips only the clock's. */
   readonly dateMs?: () => number
-  /** Lets a dry run replace the result that the function gets. */
-  resultOf?(identity: StepIdentity, result: unknown): unknown
-  /** Tells a dry run that the code fits all records, before any further step is executed. */
-  onReplayed?(): void
+  /** Set in a rehearsal. */
+  readonly standIns?: StandIns
   /** Aborts what `jobSignal` returns. */
   abortJob(): void
   /** @param replayer - set if the execution had one. */
@@ -88,20 +87,6 @@ export interface ReplayThread extends KnownClasses {
 }
 
 export type DurableFunction = (...args: readonly unknown[]) => unknown
-export type Returned = { readonly result: unknown } | { readonly error: unknown } | { readonly continuation: Call }
-
-interface Cleanup {
-  /** The names of the steps that were rejected, and the first of them that the function has asked for again. */
-  readonly names: ReadonlySet<string>
-  repeated?: StepIdentity
-  repetitions: number
-  /** Set if the run ends although its function has not. */
-  isCutShort?: boolean
-  remark?: string
-  /** `overdue`: the cancelled code has had `stopMsMax`. `reported`: the owner knows. */
-  stopping: 'due' | 'overdue' | 'reported' | 'over'
-  readonly cancelTimer: Cancel
-}
 
 export class Replayer {
   readonly step: Step
@@ -110,14 +95,16 @@ export class Replayer {
   #backlog: Backlog
   /** The length of the journal when this execution began. */
   #inheritedLength = 0
-  readonly #lineage = new Lineage()
+  readonly #races = new RaceTracker()
+  readonly #failed = new FailedSteps()
   readonly #writer: JournalWriter
   readonly #live: LiveSteps
-  /** The steps whose outcome the function has not got yet, in the order in which it asked. */
-  readonly #pending = new Map<string, PendingStep>()
+  readonly #pending: PendingSteps
   readonly #locations = new StepLocations<PendingStep>()
-  /** Set if there are records that other code may have written. */
+  /** These two are set if there are records. */
   #match: RecordMatch | undefined
+  #rehearsals: Rehearsals | undefined
+  #scopes: Scopes | undefined
   #patches: Patches | undefined
   /** Whether the function has got an outcome that is newer than the whole backlog. */
   #isPastBacklog = false
@@ -131,8 +118,6 @@ export class Replayer {
   #cancelReason: CancelReason | undefined
   /** Set once the function has been cancelled. */
   #cleanup: Cleanup | undefined
-  /** The steps that failed after the function had returned. */
-  #failedLate: StepIdentity[] | undefined
   #cancelTimer: Cancel | undefined
   #onceSteps: WeakSet<StepIdentity> | undefined
   #askedCount = 0
@@ -140,7 +125,10 @@ export class Replayer {
   #origin: RunOrigin | undefined
   #needsPin = false
   #isJobAborted = false
-  #isCalled = false
+  /** Set once the function has been called. */
+  #target: DurableFunction | undefined
+  /** A step has been rejected, or has got a stand-in. */
+  #hasCausedRejection = false
   #isDraining = false
   #isTurnDue = false
   #isEnded = false
@@ -151,6 +139,27 @@ export class Replayer {
     const isUsable = kept !== undefined && (history.journal.length === 0 || kept.#backlog.isEmpty)
     const replayer = isUsable ? kept : new Replayer(history, thread)
     replayer.#adopt(history, thread)
+    return replayer
+  }
+
+  /** Calls the function under a replayer that executes and reports nothing. */
+  static rehearsing(
+    history: RunHistory,
+    thread: Pick<ReplayThread, 'clock' | 'system' | 'exportNameOf' | 'exportNamed'>,
+    standIns: StandIns,
+    target: DurableFunction,
+  ): Replayer {
+    const replayer = Replayer.of(history, {
+      clock: thread.clock,
+      system: thread.system,
+      exportNameOf: (value) => thread.exportNameOf(value),
+      exportNamed: (name) => thread.exportNamed(name),
+      standIns,
+      send: () => undefined,
+      abortJob: () => undefined,
+      onEnd: (end) => standIns.onEnd(end),
+    })
+    replayer.start(target)
     return replayer
   }
 
@@ -174,20 +183,31 @@ export class Replayer {
       send,
       onChange: () => this.#turnSoon(),
     })
-    this.step = stepOver({
-      run: { key: history.key, attempt: history.attempt ?? 1 },
-      ask: (name, request) => this.#ask(name, request),
+    this.#pending = new PendingSteps(this.#live)
+    this.step = this.#stepIn(undefined)
+  }
+
+  /** The `step` of the function, or of one branch of a `step.all` or `step.race`. */
+  #stepIn(branch: Branch | undefined): Step {
+    const prefix = branch?.prefix ?? ''
+    const step: Step & { [stepOutputKey]?: Replayer } = stepOver({
+      run: { key: this.#history.key, attempt: this.#history.attempt ?? 1 },
+      ask: (name, request) => this.#ask(prefix + name, request, branch),
       log: (...values) => this.output.print('log', values.map(textOf).join(' '), undefined),
       askedCount: () => this.#askedCount,
       patched: (name) => this.#patched(name),
-      mapBodyOf: (name) => this.#thread.mapBodyOf?.(name),
-      onFailedTogether: (first, others) => this.#errors.onFailedTogether(first, others),
+      mapBodyOf: (name) => this.#thread.mapBodyOf?.(prefix + name),
+      openScope: (request) => {
+        this.#scopes ??= new Scopes(() => this.#turnSoon())
+        return this.#scopes.open(request, branch, (inner, work) => withStep(this.#stepIn(inner), work))
+      },
       drawToken: (lifeMs) => this.#drawToken(lifeMs),
       continueAs: (continuation) => this.onReturned({ continuation }),
       exportNameOf: (target) => this.#thread.exportNameOf(target),
       encode: (value, subject) => this.#live.encode(value, () => subject, 'no'),
     })
-    ;(this.step as Step & { [stepOutputKey]?: Replayer })[stepOutputKey] = this
+    step[stepOutputKey] = this
+    return step
   }
 
   /** Created on first use, since most runs have none. */
@@ -204,11 +224,11 @@ export class Replayer {
 
   #adopt(history: RunHistory, thread: ReplayThread): void {
     // Another member has written these entries, with the same code.
-    if (this.#isCalled && history.journal.length > 0)
+    if (this.#target !== undefined && history.journal.length > 0)
       this.#backlog = new Backlog(history.journal, history.code !== 'same')
     if (history.journal.length > 0) {
       this.#isPastBacklog = false
-      if (history.code !== 'same') this.#match = new RecordMatch(this.#backlog, this.#locations)
+      this.#match = new RecordMatch(history.code, this.#backlog, this.#locations)
       if (history.journal.some((entry) => entry.patches !== undefined))
         (this.#patches ??= new Patches(this.#writer)).inherit(history.journal)
     }
@@ -226,14 +246,27 @@ export class Replayer {
 
   /** Calls the function before it returns, unless an earlier execution has. */
   start(target: DurableFunction): void {
-    if (this.#history.resumes !== undefined && !this.#isCalled) return this.#end({ kind: 'again', entries: [] })
+    if (this.#history.resumes !== undefined && this.#target === undefined) return this.#executeAgain()
     if (this.#cancelReason !== undefined && this.#history.isUntouched === true) return this.#endCancelled()
     this.#needsPin = this.#history.mayPin === true && isPinned(target)
     // A run with records is pinned only when they have been found to fit.
     if (this.#needsPin && this.#inheritedLength === 0) return this.#end({ kind: 'again', entries: [], needsPin: true })
     this.#send({ kind: 'begun' })
     this.#turnSoon()
-    if (!this.#isCalled) void this.#call(target)
+    const hasAllRecords = this.#inheritedLength > 0 && this.#history.resumes === undefined
+    this.#rehearsals = hasAllRecords ? this.#rehearsalsOf(target) : undefined
+    if (this.#target === undefined) void this.#call(target)
+  }
+
+  #rehearsalsOf(target: DurableFunction): Rehearsals {
+    const [history, thread] = [this.#history, this.#thread]
+    if (this.#backlog.unasked !== undefined && !this.#backlog.isStrict) this.#writer.kept = []
+    const stageOf = (): Stage => ({
+      history: { ...history, journal: [...history.journal, ...(this.#writer.kept ?? [])] },
+      clock: thread.clock,
+      begin: (records, standIns) => Replayer.rehearsing(records, thread, standIns, target),
+    })
+    return new Rehearsals(stageOf, () => this.#turnSoon())
   }
 
   onMessage(message: ToReplayer): void {
@@ -267,8 +300,20 @@ export class Replayer {
     const runningBefore = this.#live.running.size
     if (attempt !== undefined && this.#live.failAttempt(attempt, error)) return this.#live.running.size < runningBefore
     if (this.#cancelReason !== undefined || this.#returned !== undefined) return false
-    this.#returned = { error }
-    this.#turnSoon()
+    this.onReturned({ error })
+    return true
+  }
+
+  /** Whether an unhandled rejection between the steps may be this run's doing. If so, it has been dealt with. */
+  claimsRejection(reason: unknown): boolean {
+    if (!this.#hasCausedRejection) return false
+    const step = this.#errors.stepThatCaused(reason)
+    if (this.#thread.standIns !== undefined || (step !== undefined && this.#pending.cancelled.has(step))) return true
+    const message = `A promise was rejected and not handled: ${messageOf(reason)}`
+    this.onStrayError(
+      new CardumenError('handler-failed', message, { executed: 'yes', cause: asError(reason) }),
+      undefined,
+    )
     return true
   }
 
@@ -277,26 +322,25 @@ export class Replayer {
     this.#output?.flush()
     this.#isEnded = true
     this.#cancelTimer?.()
-    this.#cleanup?.cancelTimer()
-    if (this.#live.running.size === 0) return
+    this.#cleanup?.close()
+    if (!this.#live.isRunning) return
     const message = `The run "${this.#history.key}" has ended, or continues elsewhere.`
     this.#live.abort(new CardumenError('cancelled', message, { executed: 'unknown' }))
   }
 
   /** With `onReturned`, this takes the place of `start` if the caller has called the function. */
   onCalled(target: DurableFunction): void {
-    this.#isCalled = true
-    this.#locations.text = FunctionText.of(target)
+    this.#target = target
     if (!this.#history.journal.some((entry) => 'type' in entry)) this.#moveTo('start')
   }
 
   async #call(target: DurableFunction): Promise<void> {
     const call = (): unknown => target(...(decode(this.#history.input.slice()) as unknown[]))
-    const scope = sharedByCopies[stepScopeKey]
     this.onCalled(target)
+    wrapRaces()
     try {
       if (isGeneratorFunction(target)) throw new TypeError('A generator cannot be a durable function.')
-      this.onReturned({ result: await (scope === undefined ? call() : scope.run(this.step, call)) })
+      this.onReturned({ result: await withStep(this.step, call) })
     } catch (error) {
       this.onReturned({ error })
     }
@@ -319,22 +363,30 @@ export class Replayer {
   }
 
   #patched(name: string): boolean {
-    const hasPassed = this.#backlog.unasked !== undefined || (!this.#isPastBacklog && this.#backlog.reachesFurther)
+    const { wasCutOff, isUntouched, code } = this.#history
+    const mayHaveBegun = wasCutOff === true && isUntouched !== true && code !== 'same'
+    const hasPassed =
+      this.#backlog.unasked !== undefined || (!this.#isPastBacklog && (this.#backlog.reachesFurther || mayHaveBegun))
     return (this.#patches ??= new Patches(this.#writer)).answer(name, this.#locations.after, hasPassed)
   }
 
-  #ask(name: string, request: StepRequest): Promise<unknown> {
-    const occurrence = this.#locations.count(name)
-    this.#askedCount++
-    const identity = { type: request.type, name, occurrence }
+  #ask(name: string, request: StepRequest, branch: Branch | undefined): Promise<unknown> {
+    if (!mayAsk(branch, name)) return new Promise(() => undefined)
+    const position = { type: request.type, name, occurrence: this.#locations.count(name) }
+    const id = idOf(position)
+    const repeats = this.#backlog.repeats.get(id)
+    const identity = repeats === undefined ? position : { ...position, repeats }
     if (request.type === 'step' && request.once) (this.#onceSteps ??= new WeakSet()).add(identity)
-    if (this.#cleanup?.names.has(stemOf(name)) === true) this.#onRepeated(this.#cleanup, identity)
+    this.#cleanup?.onAsked(identity)
+    this.#failed.onAsked(this.#locations.after)
     const { promise, resolve, reject } = Promise.withResolvers<unknown>()
     const step: PendingStep = {
-      id: idOf(identity),
+      id,
       identity,
+      number: this.#askedCount++,
+      branch,
       request: this.#thread.intercept?.(identity, request) ?? request,
-      entrant: this.#lineage.onAsked(promise, identity),
+      tracked: this.#races.onAsked(promise, identity),
       location: this.#locations.locationOf(request.type === 'step' ? request.body : undefined),
       resolve,
       reject(error) {
@@ -346,6 +398,7 @@ export class Replayer {
       latest: undefined,
       isInherited: false,
       beganAtMs: undefined,
+      cancellation: undefined,
     }
     this.#pending.set(step.id, step)
     this.#locations.onAsked(step)
@@ -364,55 +417,67 @@ export class Replayer {
   #onTurn(): void {
     this.#isTurnDue = false
     this.#cancelTimer?.()
-    if (this.#isEnded) return
-    const asked = this.#locations.endTurn(this.#match && this.#backlog)
+    if (this.#isEnded || this.#rehearsals?.isUnderWay === true) return
+    const asked = this.#locations.endTurn()
     this.#match?.onTurn(asked)
     if (this.#match?.mismatch !== undefined) return this.#diverge(this.#match.mismatch)
-    if (this.#replayNext()) return this.#turnSoon()
-    if (this.#isOver && !this.#hasUnawaitedWork()) return this.#conclude()
+    if (this.#scopes?.advance(this.#pending) === true || this.#replayNext()) return this.#turnSoon()
+    if (this.#isFinished) return this.#conclude()
     if (this.#pending.size === 0) return this.#awaitFunction()
     if (this.#isUnclaimed) return this.#send({ kind: 'claim' })
-    const unasked = this.#backlog.isStrict || this.#history.code === 'older' ? this.#backlog.unasked : undefined
+    const { unasked, isStrict } = this.#backlog
     const mismatch =
-      unasked === undefined ? this.#match?.beforeSteps(this.#pending.values(), this.#patches) : { step: unasked }
+      unasked !== undefined && (isStrict || this.#history.code === 'older')
+        ? { step: unasked }
+        : this.#match?.beforeSteps(this.#pending.values(), this.#patches)
     if (mismatch !== undefined) return this.#diverge(mismatch)
-    if (this.#thread.onReplayed !== undefined && this.#backlog.unasked === undefined) return this.#thread.onReplayed()
+    if (this.#thread.standIns !== undefined) return this.#rehearseOn(this.#thread.standIns)
+    if (unasked === undefined) this.#writer.kept = undefined
+    else if (!this.#mayBeginNewSteps()) return
     if (this.#needsPin) return this.#end({ kind: 'again', entries: [], needsPin: true })
     if (this.#deliverNext() || this.#cancelIfAsked()) return this.#turnSoon()
     this.#advance()
   }
 
-  /** Whether nothing more is expected of the function itself. */
-  get #isOver(): boolean {
-    return this.#returned !== undefined || this.#cleanup?.isCutShort === true
+  /** While records are unasked, a new step begins only if a rehearsal has led through it to all of them. */
+  #mayBeginNewSteps(): boolean {
+    const steps = [...this.#live.waiting].filter(({ latest }) => latest === undefined)
+    const verdict = steps.length === 0 || this.#rehearsals?.allows(steps)
+    if (verdict === undefined) this.#executeAgain()
+    else if (typeof verdict === 'object') this.#stop(verdict.problem.replace('The run', `$& "${this.#history.key}"`))
+    return verdict === true
   }
 
-  /** Bodies and starts that the function has not awaited are executed, unless it has failed or they lost a race. */
-  #hasUnawaitedWork(): boolean {
-    if (this.#pending.size === 0 || this.#returned === undefined || this.#cleanup?.isCutShort === true) return false
-    if ('error' in this.#returned && this.#cleanup === undefined) return false
-    for (const { request, entrant, latest } of this.#pending.values()) {
-      const isWork =
-        request.type === 'call' ? latest === undefined : request.type === 'step' || request.type === 'start'
-      if (isWork && !mayHaveLost(entrant)) return true
-    }
-    return false
+  #rehearseOn(standIns: StandIns): void {
+    const { unasked } = this.#backlog
+    const steps = standIns.onStandstill([...this.#live.waiting], unasked === undefined)
+    if (this.#isEnded || unasked === undefined) return
+    for (const step of steps) this.#live.skip(step)
+    this.#expectRejections()
+    if (this.#deliverNext()) this.#turnSoon()
+    else this.#diverge({ step: unasked })
   }
 
-  /** A `receive` that has lost a race takes no message, unless the function has nothing else to wait for. One in doubt comes last. */
+  #expectRejections(): void {
+    this.#hasCausedRejection = true
+    sharedByCopies[interceptRejectionsKey]?.()
+  }
+
+  /** Whether nothing more is expected of the function. Steps that it has not awaited are executed, unless it has failed. */
+  get #isFinished(): boolean {
+    if (this.#cleanup?.cutShort !== undefined) return true
+    if (this.#returned === undefined) return false
+    return ('error' in this.#returned && this.#cleanup === undefined) || !this.#pending.hasUnawaitedWork()
+  }
+
+  /** A cancellation that waits for a step which is not cancellable. */
+  get #isShielding(): boolean {
+    return this.#cancelReason !== undefined && this.#cleanup === undefined
+  }
+
   #listenerTest(): (step: PendingStep) => boolean {
-    if (this.#isOver || (this.#cancelReason !== undefined && this.#cleanup === undefined)) return () => false
-    let isAnyAwaited: boolean | undefined
-    let wanted: ReadonlySet<string> | undefined
-    return (asked) => {
-      const { entrant } = asked
-      if (asked.request.type === 'receive' && isInDoubt(entrant)) {
-        wanted ??= new Set([...this.#pending.values()].filter((step) => !isInDoubt(step.entrant)).flatMap(messagesOf))
-        if (messagesOf(asked).some((name) => wanted?.has(name))) return false
-      }
-      if (!hasLost(entrant) || mayBeRaced(entrant)) return true
-      return !(isAnyAwaited ??= [...this.#pending.values()].some((step) => !hasLost(step.entrant)))
-    }
+    const isDeaf = this.#returned !== undefined || this.#cleanup?.cutShort !== undefined || this.#isShielding
+    return isDeaf ? () => false : this.#pending.listenerTest()
   }
 
   /** Replays up to the next entry that the function notices. Returns false if there is none. */
@@ -428,7 +493,8 @@ export class Replayer {
       }
       const step = this.#pending.get(idOf(entry)) as PendingStep
       if (entry.kind === 'began' || entry.kind === 'child' || entry.kind === 'attempt') {
-        step.latest = entry
+        if ('cancels' in entry) step.isChildCancelled = true
+        else step.latest = entry
         step.isInherited = true
         if (!this.#backlog.holdsBack(step.id)) this.#live.waiting.add(step)
       } else {
@@ -441,7 +507,7 @@ export class Replayer {
 
   #deliverNext(): boolean {
     const wouldOvertake = this.#match?.overtakingTest()
-    for (const [step, outcome] of this.#live.ended) {
+    for (const [step, outcome] of this.#pending.deliverable()) {
       if (wouldOvertake?.(step) === true) continue
       if (step.request.type === 'receive' && outcome.arrival !== undefined && !this.#listenerTest()(step)) {
         this.#live.giveBack(step, outcome)
@@ -463,10 +529,15 @@ export class Replayer {
     const decoded = decode(value.slice())
     this.#onOutcome(step.id)
     this.#justFailed = kind === 'failed' ? step.identity : undefined
-    this.#lineage.onOutcome(step.entrant)
-    if (kind === 'done')
-      return step.resolve(this.#thread.resultOf === undefined ? decoded : this.#thread.resultOf(step.identity, decoded))
-    if (this.#returned !== undefined && !mayHaveLost(step.entrant)) (this.#failedLate ??= []).push(step.identity)
+    this.#races.onOutcome(step.tracked)
+    if (kind === 'done') {
+      const { standIns } = this.#thread
+      this.#failed.onDone(step, this.#askedCount)
+      return step.resolve(standIns === undefined ? decoded : standIns.resultOf(step, decoded))
+    }
+    this.#failed.onFailed(step, this.#askedCount, this.#returned !== undefined)
+    this.#pending.cancelSiblingsOf(step)
+    this.#expectRejections()
     step.reject(this.#errors.revive(decoded, step.identity))
   }
 
@@ -478,7 +549,7 @@ export class Replayer {
   #cancelIfAsked(): boolean {
     const reason = this.#cancelReason
     if (reason === undefined || this.#cleanup !== undefined) return false
-    if ([...this.#pending.values()].some(isShielded)) {
+    if (this.#pending.isShielded()) {
       this.#send({ kind: 'cancelling' })
       return false
     }
@@ -501,39 +572,24 @@ export class Replayer {
     this.#beginCleanup(steps.map(({ identity }) => identity.name))
     this.#pending.clear()
     this.#live.cancel(error, this.#awaitedChildren())
-    this.#lineage.onOutcome()
+    this.#races.onOutcome()
     this.#onOutcome(cancellationId)
+    onCancelled(steps, undefined)
+    this.#expectRejections()
     for (const step of steps) step.reject(error)
   }
 
   #beginCleanup(names: readonly string[]): Cleanup {
-    this.#cleanup?.cancelTimer()
-    const cleanup: Cleanup = {
-      names: new Set(names.map(stemOf)),
-      repetitions: 0,
-      stopping: 'due',
-      cancelTimer: this.#thread.clock.after(stopMsMax, () => {
-        if (cleanup.stopping === 'due') cleanup.stopping = 'overdue'
-        this.#turnSoon()
-      }),
-    }
+    const report = (trouble: string | undefined): void => this.#send({ kind: 'trouble', trouble })
+    this.#cleanup?.close()
     this.#send({ kind: 'cancelling' })
-    return (this.#cleanup = cleanup)
-  }
-
-  /** A loop without a wait cannot be told from a cleanup of many items, so it is only reported. */
-  #onRepeated(cleanup: Cleanup, identity: StepIdentity): void {
-    cleanup.repeated ??= identity
-    if (++cleanup.repetitions !== repetitionsReported) return
-    const trouble = `It was cancelled, but asks for ${labelOf(identity)} again and again: throw the error on, or cancel the run with force.`
-    this.#send({ kind: 'trouble', trouble })
+    return (this.#cleanup = new Cleanup(names, this.#thread.clock, report, () => this.#turnSoon()))
   }
 
   /** Ends the run as soon as the cancelled code has stopped, and takes no more steps. */
   #cutShort(remark?: string): void {
     const cleanup = this.#cleanup ?? this.#beginCleanup([])
-    cleanup.isCutShort = true
-    if (remark !== undefined) cleanup.remark = remark
+    cleanup.cutShort = { remark: remark ?? cleanup.cutShort?.remark }
     this.#pending.clear()
     this.#live.waiting.clear()
     this.#turnSoon()
@@ -546,21 +602,8 @@ export class Replayer {
     return this.#live.stoppingBodies.map(({ identity }) => labelOf(identity))
   }
 
-  /** Whether cancelled code or children have yet to end. It tells the owner if code takes long. */
   #isStopping(): boolean {
-    const cleanup = this.#cleanup
-    if (cleanup === undefined || cleanup.stopping === 'over') return false
-    const code = this.#stoppingCode()
-    if (code.length > 0 && cleanup.stopping === 'overdue') {
-      cleanup.stopping = 'reported'
-      const trouble = `It was cancelled, but ${listOf(code)} has not ended: pass the signal to what it awaits, or cancel the run with force.`
-      this.#send({ kind: 'trouble', trouble })
-    }
-    if (code.length > 0) return true
-    if (cleanup.stopping === 'reported') this.#send({ kind: 'trouble', trouble: undefined })
-    const hasChildren = this.#live.stoppingChildren.length > 0
-    cleanup.stopping = hasChildren ? 'due' : 'over'
-    return hasChildren
+    return this.#cleanup?.isStopping(this.#stoppingCode(), this.#live.stoppingChildren.length > 0) === true
   }
 
   /** The function awaits something that is not a step. */
@@ -571,7 +614,7 @@ export class Replayer {
     this.#writer.flush()
     if (this.#cancelReason === undefined) return
     const remark = hasSteps ? 'Its function awaited something that is not a step, and was left there.' : undefined
-    const timeoutMs = this.#cleanup === undefined ? overtimeMs / 2 : stopMsMax
+    const timeoutMs = this.#cleanup === undefined ? overtimeMs / 2 : graceMs
     this.#cancelTimer = this.#thread.clock.after(timeoutMs, () => this.#isTurnDue || this.#cutShort(remark))
     if (hasSteps) return
     this.#isJobAborted = true
@@ -584,13 +627,14 @@ export class Replayer {
       const message = `The run "${this.#history.key}" has reached ${entriesMax} records: let it go on with step.continueAs.`
       return this.#fail(new CardumenError('too-large', message, { executed: 'yes' }))
     }
-    if (this.#mustLeaveThread()) return this.#end({ kind: 'again', entries: this.#writer.takeUnsent() })
+    if (this.#mustLeaveThread()) return this.#executeAgain()
     const live = this.#live
     const nowMs = this.#thread.clock.wallMs()
     const endedBefore = live.ended.size
-    let wakeAtMs = Infinity
+    let wakeAtMs = this.#pending.endGraces(nowMs)
     let awaitsCommit = false
     const isListening = this.#listenerTest()
+    const mayBegin = this.#pending.beginTest()
     for (const step of live.waitingByTime()) {
       const { type } = step.request
       const repeated = this.#cleanup?.repeated
@@ -599,8 +643,8 @@ export class Replayer {
         return this.#cutShort(
           `It was ended at ${labelOf(step.identity)}, because it had taken up ${labelOf(repeated)} again: throw the error on, and give the steps of a cleanup names of their own.`,
         )
-      if (this.#returned !== undefined && mayHaveLost(step.entrant)) continue
-      if (this.#cancelReason !== undefined && this.#cleanup === undefined && !isShielded(step)) continue
+      if (this.#returned !== undefined && mayHaveLost(step.tracked)) continue
+      if (!mayBegin(step) || (this.#isShielding && !isShielded(step))) continue
       // The next owner could not run a `once` step that is recorded as begun.
       if (this.#isDraining && type === 'step' && step.latest?.kind !== 'began') continue
       live.advance(step, nowMs, isListening(step))
@@ -608,20 +652,20 @@ export class Replayer {
       if (dueMsOf(step) <= nowMs) awaitsCommit = true
       else wakeAtMs = Math.min(wakeAtMs, dueMsOf(step))
     }
-    if (live.ended.size > endedBefore || (this.#isOver && !this.#hasUnawaitedWork())) this.#turnSoon()
-    const isBusy = awaitsCommit || live.running.size > 0 || this.#isTurnDue
+    if (live.ended.size > endedBefore || this.#isFinished) this.#turnSoon()
+    const isBusy = awaitsCommit || live.isRunning || this.#isTurnDue
     if (!isBusy && this.#isDraining) return this.#suspend(0)
     this.#waitUntil(wakeAtMs, nowMs, isBusy || live.ended.size > 0)
   }
 
   /** Before a `once` step begins, the run leaves a shared thread. It stays if that would cut off other steps. */
   #mustLeaveThread(): boolean {
-    const { waiting, running, ended } = this.#live
+    const { waiting, ended } = this.#live
     if (this.#onceSteps === undefined || this.#history.isThreadShared !== true || this.#isDraining) return false
     if (![...waiting].some(({ identity, latest }) => latest === undefined && this.#onceSteps?.has(identity)))
       return false
     this.#send({ kind: 'once' })
-    return running.size + ended.size === 0
+    return !this.#live.isRunning && ended.size === 0
   }
 
   #waitUntil(wakeAtMs: number, nowMs: number, isBusy: boolean): void {
@@ -638,14 +682,13 @@ export class Replayer {
   }
 
   #suspend(wakeAtMs: number): void {
-    const isShielding = this.#cancelReason !== undefined && this.#cleanup === undefined
     const messages = [...this.#live.waiting].filter(this.#listenerTest()).flatMap(messagesOf)
     this.#end({
       kind: 'suspended',
       entries: this.#writer.takeUnsent(),
       wakeAtMs: wakeAtMs === Infinity ? undefined : wakeAtMs,
       messages: [...new Set(messages)],
-      children: [...(isShielding ? [] : this.#awaitedChildren()), ...this.#live.stoppingChildren],
+      children: [...(this.#isShielding ? [] : this.#awaitedChildren()), ...this.#live.stoppingChildren],
       isWarm: wakeAtMs !== 0 && this.#keepWarm(),
     })
   }
@@ -656,8 +699,9 @@ export class Replayer {
     if (length <= cheapReplayEntriesMax || executionId === undefined) return false
     if (this.#cleanup !== undefined || this.#backlog.unasked !== undefined) return false
     this.#history = { ...this.#history, journal: [], inbox: [] }
+    this.#rehearsals = undefined
     this.#live.setInbox([])
-    if (this.#backlog.isEmpty) this.#backlog = new Backlog([], false)
+    if (this.#backlog.isEmpty && this.#backlog.repeats.size === 0) this.#backlog = new Backlog([], false)
     if (this.#match?.isSettled === true) this.#match = undefined
     return this.#thread.warmRuns?.keep(key, { executionId, replayer: this, sizeBytes }) ?? false
   }
@@ -674,18 +718,22 @@ export class Replayer {
     if (mismatch !== undefined) return this.#diverge(mismatch)
     const cleanup = this.#cleanup
     if (cleanup !== undefined) {
+      if (this.#thread.standIns !== undefined) return this.#endCancelled()
       const code = this.#stoppingCode()
       const isNeeded = this.#history.isAwaited === true || this.#live.stoppingChildren.length > 0
-      if (code.length > 0 && cleanup.stopping !== 'due' && !isNeeded)
+      if (code.length > 0 && cleanup.isOverdue && !isNeeded)
         return this.#endCancelled(`It ended while ${listOf(code)} was still running, which ignores its signal.`)
-      return this.#isStopping() ? this.#advance() : this.#endCancelled(cleanup.remark ?? this.#cleanupFailure())
+      return this.#isStopping()
+        ? this.#advance()
+        : this.#endCancelled(cleanup.cutShort?.remark ?? this.#cleanupFailure())
     }
-    // A run that the function has started starts even if the function has failed.
+    // A child exists once its call was made, even if the function has failed.
     for (const step of this.#live.waiting)
-      if (step.request.type === 'start') this.#live.advance(step, this.#thread.clock.wallMs())
+      if ('target' in step.request && step.latest === undefined) this.#live.advance(step, this.#thread.clock.wallMs())
     const returned = this.#returned as Returned
     if ('error' in returned) return this.#isJobAborted ? this.#endCancelled() : this.#onThrown(returned.error)
-    const unfinished = this.#unfinished()
+    const hasLeftovers = this.#pending.size > 0 || !this.#failed.isEmpty
+    const unfinished = hasLeftovers ? unfinishedOf(this.#failed.unnoticed, this.#pending.values()) : undefined
     if ('continuation' in returned)
       return this.#end({ kind: 'continued', entries: this.#writer.takeUnsent(), ...returned.continuation, unfinished })
     let value: Uint8Array
@@ -700,79 +748,60 @@ export class Replayer {
     )
   }
 
-  /** The run ends with its cancellation whatever the function throws, which must not hide that work was not undone. */
   #cleanupFailure(): string | undefined {
-    if (this.#returned === undefined || !('error' in this.#returned) || this.#locations.counts.size === 0)
-      return undefined
-    const { error } = this.#returned
-    const step = this.#errors.stepThatCaused(error)
-    if (step !== undefined) return `Its function then failed at ${labelOf(step)}: ${messageOf(error)}`
-    return isCardumenError(error, this.#cancelReason) ? undefined : `Its function then threw: ${messageOf(error)}`
-  }
-
-  /** A `receive` is left out: it drops nothing, since the messages that were not read are reported. */
-  #unfinished(): string | undefined {
-    if (this.#pending.size === 0 && this.#failedLate === undefined) return undefined
-    const fates = { step: 'was aborted', sleep: 'was cut short', call: 'goes on by itself' } as const
-    const labels = (this.#failedLate ?? []).map((identity) => `${labelOf(identity)}, which failed`)
-    for (const { identity, entrant } of this.#pending.values()) {
-      const { type } = identity
-      if (type === 'receive' || type === 'start' || (type === 'step' ? hasLost : mayHaveLost)(entrant)) continue
-      if (entrant.wasRaced !== true) labels.push(`${labelOf(identity)}, which ${fates[type]}`)
-    }
-    return labels.length === 0 ? undefined : `Its function returned without awaiting ${listOf(labels, '; ')}.`
+    const returned = this.#returned
+    if (returned === undefined || !('error' in returned) || this.#locations.counts.size === 0) return undefined
+    return cleanupFailureOf(returned.error, this.#errors.stepThatCaused(returned.error), this.#cancelReason)
   }
 
   #onThrown(error: unknown): void {
-    const { journal } = this.#history
+    const { key, journal } = this.#history
     const atMs = this.#thread.clock.wallMs()
     const isOnlyReplayed = this.#writer.length === this.#inheritedLength
     const cause = this.#errors.stepThatCaused(error)
     const step = cause ?? this.#justFailed
-    for (const each of step === undefined ? [] : [...this.#errors.companionsOf(step), step])
+    const doubted = this.#thread.standIns === undefined ? this.#failed.inDoubt(step, this.#askedCount) : []
+    const rehearsals = isOnlyReplayed ? this.#rehearsals : undefined
+    const isIndependent = doubted.length > 0 && rehearsals?.isIndependentOf(doubted)
+    if (isIndependent === undefined) return rehearsals === undefined ? this.#executeAgain() : undefined
+    const { repeated, hasCall, mayBeUndone } = this.#failed.nextAttempt(step, this.#askedCount, isIndependent)
+    const others = repeated.filter((each) => each !== step && this.#onceSteps?.has(each) !== true)
+    for (const each of step === undefined ? others : [...others, step])
       this.#writer.append({ kind: 'threw', ...each, atMs })
-    if (isOnlyReplayed && cause !== undefined && isCoveredByRetry(journal, cause)) {
+    if (isOnlyReplayed && cause !== undefined && !mayBeUndone && isCoveredByRetry(journal, cause)) {
       this.#writer.append({ kind: 'retried', atMs })
       return this.#suspend(0)
     }
-    const message = `The run "${this.#history.key}" failed${step === undefined ? '' : ` at ${labelOf(step)}`}: ${messageOf(error)}`
-    const value = encode(
-      new CardumenError('handler-failed', message, { executed: 'yes', cause: this.#errors.recordOf(error) }),
-    )
-    // Repeating a call would retry its run, whatever step that failed at.
-    const isRepeatable = step === undefined || (step.type !== 'call' && this.#onceSteps?.has(step) !== true)
+    const value = encode(failureOf(key, step, error, this.#errors.recordOf(error)))
+    const entries = this.#writer.takeUnsent()
+    if (mayBeUndone) return this.#end({ kind: 'failed', entries, value, mayBeUndone })
     const advice = retryAdviceOf(error, this.#thread.dateMs?.() ?? atMs)
-    const mayRepeat = isRepeatable && advice !== 'never'
-    const pause = typeof advice === 'number' ? { pauseMs: advice } : {}
-    this.#end({ kind: 'failed', entries: this.#writer.takeUnsent(), value, mayRepeat, ...pause })
+    const mayRepeat = !hasCall && advice !== 'never' && (step === undefined || this.#onceSteps?.has(step) !== true)
+    this.#end({ kind: 'failed', entries, value, mayRepeat, ...(typeof advice === 'number' && { pauseMs: advice }) })
   }
 
-  #diverge({ step, doubt }: Mismatch): void {
-    if (this.#cancelReason !== undefined)
-      return this.#endCancelled(
-        `It could not clean up, because ${doubt === undefined ? 'its function did not ask for' : 'its code no longer fits'} ${labelOf(step)}.`,
-      )
-    const recorded = `The run "${this.#history.key}" has recorded ${labelOf(step)}`
-    if (doubt !== undefined) {
-      const message = `${recorded}, but another step could get that record: ${doubt}. Restore the code, or put the change behind step.patched.`
-      return this.#end({ kind: 'stopped', entries: this.#writer.takeUnsent(), message })
-    }
-    const fact = `${recorded}, but its function ${this.#latestAct()}`
-    if (this.#history.code !== 'same')
-      return this.#end({
-        kind: 'stopped',
-        entries: this.#writer.takeUnsent(),
-        message: `${fact}. Its code has changed, or does not ask for the same steps each time.`,
-      })
-    const hint = 'Move random numbers, the time and all input and output into steps, and await only steps.'
-    this.#fail(new CardumenError('run-diverged', `${fact}. Its code has not changed.`, { executed: 'unknown', hint }))
+  #diverge(mismatch: Mismatch): void {
+    const latest = this.#returned ?? ([...this.#pending.values()].at(-1) as PendingStep)
+    const problem = mismatchText(this.#history.key, mismatch, latest)
+    if (this.#history.code === 'same' || this.#cancelReason !== undefined) return this.#stop(problem)
+    const advice =
+      mismatch.doubt === undefined
+        ? 'Its code has changed, or does not ask for the same steps each time.'
+        : 'Restore the code, or put the change behind step.patched.'
+    this.#stop(`${problem} ${advice}`)
   }
 
-  #latestAct(): string {
-    const returned = this.#returned
-    if (returned === undefined)
-      return `now asks for ${labelOf(([...this.#pending.values()].at(-1) as PendingStep).identity)} instead`
-    return `${'error' in returned ? `threw "${messageOf(returned.error)}"` : 'returned'} without asking for it`
+  /** The function does not fit the journal. */
+  #stop(message: string): void {
+    if (this.#cancelReason !== undefined && this.#thread.standIns === undefined)
+      this.#endCancelled(`It could not clean up. ${message}`)
+    else if (this.#history.code === 'same') this.#fail(divergenceOf(message))
+    else this.#end({ kind: 'stopped', entries: this.#writer.takeUnsent(), message })
+  }
+
+  /** The next execution begins with the whole journal. */
+  #executeAgain(): void {
+    this.#end({ kind: 'again', entries: this.#writer.takeUnsent() })
   }
 
   #endCancelled(remark?: string): void {
@@ -792,23 +821,4 @@ export class Replayer {
   #send(message: FromReplayer, isUrgent = message.kind === 'timing'): void {
     if (!this.#isEnded) this.#thread.send(message, isUrgent)
   }
-}
-
-/** A cancellation waits until such a step has ended. */
-function isShielded({ request }: PendingStep): boolean {
-  return request.type === 'step' && !request.cancellable
-}
-
-function messagesOf({ request }: PendingStep): string[] {
-  return request.type === 'receive' ? [...request.schemas.keys()] : []
-}
-
-/** The rounds of a loop often differ only in a number. */
-function stemOf(name: string): string {
-  return name.replace(/\d+/g, '0')
-}
-
-function listOf(labels: readonly string[], separator = ', '): string {
-  const more = labels.length - labelsShownMax
-  return labels.slice(0, labelsShownMax).join(separator) + (more > 0 ? ` and ${more} more` : '')
 }

@@ -45,7 +45,6 @@ export class StepErrors {
   readonly #known: KnownClasses
   #stepOfObject: WeakMap<object, StepIdentity> | undefined
   #stepOfPrimitive: Map<unknown, StepIdentity> | undefined
-  #companions: WeakMap<StepIdentity, readonly StepIdentity[]> | undefined
 
   constructor(known: KnownClasses) {
     this.#known = known
@@ -83,17 +82,6 @@ export class StepErrors {
     const step = this.#stepOfObject?.get(thrown)
     const cause = fieldOf(thrown, 'cause')
     return step ?? (cause === undefined || depth + 1 === causesMax ? undefined : this.stepThatCaused(cause, depth + 1))
-  }
-
-  /** The steps that threw `others` are repeated whenever a retry repeats the one that threw `first`. */
-  onFailedTogether(first: unknown, others: readonly unknown[]): void {
-    const step = this.stepThatCaused(first)
-    const companions = others.flatMap((other) => this.stepThatCaused(other) ?? [])
-    if (step !== undefined) (this.#companions ??= new WeakMap()).set(step, companions)
-  }
-
-  companionsOf(step: StepIdentity): readonly StepIdentity[] {
-    return this.#companions?.get(step) ?? []
   }
 
   #revived(record: Error): unknown {

@@ -2,8 +2,9 @@
  * Notes where the function asks for each step. The note is stored with the step's entries, so that after a change of code
  * `record-match.ts` can tell the steps of one name apart.
  */
+import { encode } from '../../../base/codec/codec.ts'
+import { attempt } from '../../../base/thrown.ts'
 import type { StepIdentity, StepLocation } from '../../../platform/journal.ts'
-import type { FunctionText, Variable } from './function-text.ts'
 import type { StepRequest } from './step-requests.ts'
 import { bodySourceKey, type WithSource } from './step.ts'
 
@@ -18,20 +19,14 @@ export interface Located {
   readonly identity: StepIdentity
   readonly request: StepRequest
   readonly location: Location
-  /** Those of `location.uses`. */
-  variables?: readonly Variable[]
 }
 
 export class StepLocations<Step extends Located> {
-  /** Set when the function is called. */
-  text: FunctionText | undefined
   /** The id of the outcome that the function got last. Empty at its start. */
   after = ''
   /** How often it has asked for each name. */
   readonly counts = new Map<string, number>()
   #turn: Step[] | undefined
-  /** By the hash of a body. */
-  #bodyCounts: Map<number | undefined, number> | undefined
 
   /** Returns the occurrence of the next step of this name. */
   count(name: string): number {
@@ -43,8 +38,9 @@ export class StepLocations<Step extends Located> {
   locationOf(body: WithSource | undefined): Location {
     if (body === undefined) return { after: this.after }
     const source = body[bodySourceKey] ?? body
-    const text = typeof source === 'string' ? source : Function.prototype.toString.call(source)
-    return { after: this.after, hash: hashOf(text) }
+    if (!Array.isArray(source)) return { after: this.after, hash: hashOf(Function.prototype.toString.call(source)) }
+    const [hash, bytes] = [hashOf(itemTextOf(source[0])), attempt(() => encode(source[0]))]
+    return { after: this.after, hash, item: bytes === undefined ? hash : hashOf(bytes) }
   }
 
   onAsked(step: Step): void {
@@ -52,32 +48,20 @@ export class StepLocations<Step extends Located> {
   }
 
   /** Completes the locations of the steps that were asked for since the last call, and returns those steps. */
-  endTurn(journal: { isRepeated(name: string): boolean } | undefined): readonly Step[] {
+  endTurn(): readonly Step[] {
     const steps = this.#turn ?? none
     this.#turn = undefined
     for (const step of steps) {
       const { name, occurrence } = step.identity
       const count = steps.length < 2 ? occurrence + 1 : (this.counts.get(name) ?? 0)
       if (count > occurrence + 1) step.location.upTo = count
-      if (count > 1 || this.text?.hasLoop === true || journal?.isRepeated(name) === true) this.#noteVariables(step)
     }
     return steps
   }
-
-  #noteVariables(step: Step): void {
-    const { request, location } = step
-    if (request.type !== 'step') return
-    const count = (this.#bodyCounts ??= new Map()).get(location.hash) ?? 0
-    this.#bodyCounts.set(location.hash, count + 1)
-    const variables = this.text?.variablesOf(request.body, count)
-    if (variables === undefined || variables.length === 0) return
-    step.variables = variables
-    location.uses = variables.map(({ text }) => hashOf(text))
-  }
 }
 
-/** What tells an item of `step.map` from its neighbours: its value, or its first plain fields. No getter is called. */
-export function itemTextOf(item: unknown): string {
+/** An item's value, or its first plain fields. Older entries have only this, and an item that cannot be encoded has too. */
+function itemTextOf(item: unknown): string {
   if (typeof item !== 'object' || item === null) return fieldTextOf(item)
   if (ArrayBuffer.isView(item)) return ''
   const keys = Array.isArray(item) ? item.slice(0, itemFieldsMax).keys() : Object.keys(item).slice(0, itemFieldsMax)
@@ -97,8 +81,12 @@ export function hashOfCall({ functionName, value }: { functionName: string; valu
 }
 
 /** FNV-1a, cut to a small integer. Hashes are stored, so this must not change. */
-function hashOf(text: string): number {
+function hashOf(data: string | Uint8Array): number {
   let hash = 0x81_1c_9d_c5 | 0
-  for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01_00_01_93)
+  for (let index = 0; index < data.length; index++)
+    hash = Math.imul(
+      hash ^ (typeof data === 'string' ? data.charCodeAt(index) : (data[index] as number)),
+      0x01_00_01_93,
+    )
   return hash >>> 2
 }

@@ -7,7 +7,6 @@
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { checkOptions, type Refusal } from '../../../platform/job-options.ts'
 import { entriesMax } from '../../../platform/journal.ts'
-import { itemTextOf } from './step-locations.ts'
 import { bodySourceKey, type StepContext, type StepMapOptions, type StepOptions, type WithSource } from './step.ts'
 
 const concurrencyDefault = 10
@@ -21,7 +20,6 @@ export interface Mapper {
   /** @throws CardumenError if no step could have this name or these options. */
   check(name: string, options: StepOptions): void
   step(name: string, body: (context: StepContext) => unknown, options: StepOptions): Promise<unknown>
-  onFailedTogether(first: unknown, others: readonly unknown[]): void
 }
 
 export function itemStepName(name: string, index: number): string {
@@ -36,7 +34,7 @@ export async function mapSteps<Item>(
   options: StepMapOptions,
 ): Promise<unknown[]> {
   const { invalid } = mapper
-  if (typeof source !== 'object' || typeof source?.[Symbol.iterator] !== 'function')
+  if (Object(source) !== source || typeof source[Symbol.iterator] !== 'function')
     throw invalid('The list of items', `of type ${typeof source}`, 'an array or another iterable')
   if (typeof body !== 'function') throw invalid('The body', `of type ${typeof body}`, 'a function')
   checkOptions(options, ['concurrency', 'attempts', 'backoff', 'timeoutMs', 'once', 'cancellable'], invalid)
@@ -56,7 +54,7 @@ export async function mapSteps<Item>(
       const index = next++
       const run: WithSource = (context) => body(items[index] as Item, context, index)
       try {
-        run[bodySourceKey] = itemTextOf(items[index])
+        run[bodySourceKey] = [items[index]]
         results[index] = await mapper.step(itemStepName(name, index), run, stepOptions)
       } catch (error) {
         errors.push(error)
@@ -65,7 +63,6 @@ export async function mapSteps<Item>(
   }
   await Promise.all(Array.from({ length: Math.min(concurrency, items.length) }, work))
   if (errors.length === 0) return results
-  if (stepOptions.once !== true) mapper.onFailedTogether(errors[0], errors.slice(1))
   throw errors[0]
 }
 

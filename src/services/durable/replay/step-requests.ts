@@ -21,7 +21,6 @@ import type { StepIdentity } from '../../../platform/journal.ts'
 import { transactOf } from '../../../platform/sql-libraries.ts'
 import { workTargetOf } from '../../../platform/work-targets.ts'
 import {
-  bodyScopesKey,
   bodySourceKey,
   type ChildOptions,
   type CurrentRun,
@@ -39,6 +38,7 @@ import { parseToken, type Token } from './token-text.ts'
 const nameLengthMax = 256
 /** The usual limit for idempotency keys. */
 const keyLengthMax = 255
+const labelsShownMax = 3
 const isolations = ['read committed', 'repeatable read', 'serializable']
 
 export interface BodyRequest {
@@ -47,8 +47,8 @@ export interface BodyRequest {
   readonly attempts: number
   readonly timeoutMs: number | undefined
   readonly once: boolean
-  /** Its result is a token. */
-  readonly isToken?: true
+  /** Set if its result is a token. */
+  readonly drawToken?: () => string
   readonly cancellable: boolean
   pauseMsAfter(attempt: number): number
 }
@@ -83,6 +83,12 @@ export type StepRequest =
   | ChildRequest
   | { readonly type: 'sleep'; readonly durationMs: number }
 
+export interface ScopeRequest {
+  readonly kind: 'all' | 'race'
+  readonly name: string
+  readonly branches: readonly (readonly [name: string, work: () => unknown])[]
+}
+
 export interface StepTaker {
   readonly run: CurrentRun
   ask(name: string, request: StepRequest): Promise<unknown>
@@ -92,7 +98,7 @@ export interface StepTaker {
   patched(name: string): boolean
   /** The body that a test puts in the place of this `step.map`'s. */
   mapBodyOf(name: string): (() => unknown) | undefined
-  onFailedTogether(this: void, first: unknown, others: readonly unknown[]): void
+  openScope(request: ScopeRequest): Promise<unknown>
   /** `lifeMs` may be Infinity. */
   drawToken(lifeMs: number): string
   exportNameOf(target: unknown): string | undefined
@@ -142,6 +148,10 @@ export function stepOver(taker: StepTaker): Step {
       checkName(name)
       resolve(taker.patched(name))
     })
+  const all: Step['all'] = async (name, branches) =>
+    (await taker.openScope(scopeRequest('all', name, branches))) as never
+  const race: Step['race'] = async (name, branches) =>
+    (await taker.openScope(scopeRequest('race', name, branches))) as never
   // V8 takes a function literal that is assigned to a property for long-lived, and would keep each execution with it.
   step.log = taker.log
   step.patched = patched
@@ -151,6 +161,8 @@ export function stepOver(taker: StepTaker): Step {
   step.receiveAny = receiveAny
   step.continueAs = continueAs
   step.map = map
+  step.all = all
+  step.race = race
   step.createToken = createToken
   step.waitForToken = waitForToken
   step.call = call
@@ -160,8 +172,8 @@ export function stepOver(taker: StepTaker): Step {
 }
 
 /** The key of a step, and of the run that it starts. Other systems store these keys, so the form must never change. */
-export function stepKey(runKey: string, { name, occurrence }: StepIdentity, generation = 0): string {
-  const key = `${encodeURI(runKey.toWellFormed())}${generation === 0 ? '' : `/@${generation + 1}`}/${encodeURIComponent(name)}${occurrence === 0 ? '' : `#${occurrence + 1}`}`
+export function stepKey(runKey: string, { name, occurrence, repeats }: StepIdentity, generation = 0): string {
+  const key = `${encodeURI(runKey.toWellFormed())}${generation === 0 ? '' : `/@${generation + 1}`}/${encodeURIComponent(name)}${occurrence === 0 ? '' : `#${occurrence + 1}`}${repeats === undefined ? '' : `@${repeats + 1}`}`
   if (key.length <= keyLengthMax) return key
   const digest = bytesToHex(sha256(toUtf8(key)))
   return `${key.slice(0, keyLengthMax - digest.length - 1)}#${digest}`
@@ -170,6 +182,11 @@ export function stepKey(runKey: string, { name, occurrence }: StepIdentity, gene
 /** Names a step in a message. */
 export function labelOf({ type, name, occurrence }: StepIdentity): string {
   return `${type === 'step' ? type : `step.${type}`} "${name}"${occurrence === 0 ? '' : ` (number ${occurrence + 1})`}`
+}
+
+export function listOf(labels: readonly string[], separator = ', '): string {
+  const more = labels.length - labelsShownMax
+  return labels.slice(0, labelsShownMax).join(separator) + (more > 0 ? ` and ${more} more` : '')
 }
 
 function checkName(name: unknown): void {
@@ -227,7 +244,6 @@ function transactionRequest(
   const step = { database, transact, body, isolation, timeoutMs: timeoutOf(name, others.timeoutMs) }
   const attempt: WithSource = async (context) => await (await import('./receipts.ts')).attemptWithReceipt(step, context)
   attempt[bodySourceKey] = body[bodySourceKey] ?? body
-  if (body[bodyScopesKey] !== undefined) attempt[bodyScopesKey] = body[bodyScopesKey]
   return bodyRequest(name, attempt, others)
 }
 
@@ -240,8 +256,21 @@ function mapperOf(name: string, step: Step, taker: StepTaker): Mapper {
       bodyRequest(name, () => undefined, options)
     },
     step,
-    onFailedTogether: taker.onFailedTogether,
   }
+}
+
+function scopeRequest(kind: ScopeRequest['kind'], name: string, given: unknown): ScopeRequest {
+  checkName(name)
+  const isPlain = typeof given === 'object' && given !== null && !(Symbol.iterator in given) && !('then' in given)
+  const branches = isPlain ? Object.entries(given) : []
+  if (!isPlain || (kind === 'race' && branches.length === 0))
+    throw refusalOf(name)('The second argument', 'without names', 'functions by name, such as { hotel: () => book() }')
+  for (const [branch, work] of branches) {
+    checkName(branch)
+    if (typeof work !== 'function')
+      throw refusalOf(name)(`The branch "${branch}"`, `of type ${typeof work}`, 'a function, such as () => step(…)')
+  }
+  return { kind, name, branches }
 }
 
 function tokenRequest(name: string, options: TokenOptions, taker: StepTaker): BodyRequest {
@@ -249,7 +278,8 @@ function tokenRequest(name: string, options: TokenOptions, taker: StepTaker): Bo
   checkOptions(options, ['expiresInMs'], invalid)
   const { expiresInMs = Infinity } = options
   if (expiresInMs !== Infinity) checkDelay('expiresInMs', expiresInMs, invalid)
-  return { ...bodyRequest(name, () => taker.drawToken(expiresInMs), {}), isToken: true }
+  const drawToken = (): string => taker.drawToken(expiresInMs)
+  return { ...bodyRequest(name, drawToken, {}), drawToken }
 }
 
 function tokenWaitRequest(

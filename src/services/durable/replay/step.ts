@@ -5,7 +5,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Signal } from '../../../base/signal.ts'
 import type { RunOrigin } from '../../../platform/journal.ts'
 import type { SqlDatabase, TransactionOf } from '../../../platform/sql-libraries.ts'
-import type { HasOutput, RunOutput } from '../../../platform/run-output.ts'
+import type { HasOutput } from '../../../platform/run-output.ts'
 import type { Tracer } from '../../../platform/tracer.ts'
 import type { Backoff, JobOptions } from '../../../platform/job-options.ts'
 import type { System } from '../../system.ts'
@@ -30,7 +30,7 @@ export interface StepOptions {
   readonly attempts?: number | undefined
   /** The pause between attempts. By default it starts at 100 ms and doubles up to a minute. */
   readonly backoff?: Backoff | undefined
-  /** The limit for each attempt. */
+  /** The limit for each attempt. A body that ignores its signal gets 5 s more before the step ends without it. */
   readonly timeoutMs?: number | undefined
   /** The body runs at most once. If it was cut off, the step throws `step-interrupted`. */
   readonly once?: boolean | undefined
@@ -66,6 +66,9 @@ export interface ReceiveOptions {
 export type Received<Schemas extends Readonly<Record<string, StandardSchemaV1>>> = {
   [Name in keyof Schemas]: { readonly name: Name; readonly value: StandardSchemaV1.InferOutput<Schemas[Name]> }
 }[keyof Schemas]
+
+/** The branches of `step.all` or `step.race`: functions that take steps, by name. */
+type Branches = Readonly<Record<string, () => unknown>>
 
 /** The options of a run that another run starts. */
 export interface ChildOptions extends JobOptions {
@@ -125,6 +128,21 @@ export interface Step {
     body: (item: Item, context: StepContext, index: number) => Result,
     options?: StepMapOptions,
   ): Promise<Awaited<Result>[]>
+  /**
+   * Runs the branches at the same time, and returns their results by name. A step `book` in the branch `hotel` is named
+   * `name.hotel.book`. If a branch throws, the others are cancelled, and the error is thrown when they have cleaned up.
+   */
+  all<Each extends Branches>(
+    name: string,
+    branches: Each,
+  ): Promise<{ -readonly [Name in keyof Each]: Awaited<ReturnType<Each[Name]>> }>
+  /** Like `all`, but the first branch that returns or throws decides. Returns its name and its result. */
+  race<Each extends Branches>(
+    name: string,
+    branches: Each,
+  ): Promise<
+    { [Name in keyof Each]: { readonly name: Name; readonly value: Awaited<ReturnType<Each[Name]>> } }[keyof Each]
+  >
   /** Returns a secret text for a URL, with which `runs.completeToken` or `tokenHandler` answers this run once. */
   createToken(name: string, options?: TokenOptions): Promise<string>
   /** Returns the answer to a token of this run, also one that came earlier. Otherwise it is like `receive`. */
@@ -188,19 +206,9 @@ export interface SystemScope {
 
 export const systemScopeKey: unique symbol = Symbol.for('cardumen.job.system')
 export const stepScopeKey: unique symbol = Symbol.for('cardumen.step')
-/** On a function that wraps a body or a durable function: that code, or the text of the body's item. */
+/** On a function that wraps a body: that body, or the item of a `step.map` in a list. */
 export const bodySourceKey: unique symbol = Symbol.for('cardumen.step.source')
-/** On the same function: reads the scopes of that body, innermost first. */
-export const bodyScopesKey: unique symbol = Symbol.for('cardumen.step.scopes')
-export type WithSource = ((context: StepContext) => unknown) & {
-  [bodySourceKey]?: object | string
-  [bodyScopesKey]?: (body: object) => readonly Scope[]
-}
-/** As V8 describes it, such as `Block (ship)`, with its variables. */
-export interface Scope {
-  readonly description: string
-  readonly object: Readonly<Record<string, unknown>>
-}
+export type WithSource = ((context: StepContext) => unknown) & { [bodySourceKey]?: object }
 /** What `step.transaction` needs to know of an attempt, besides its context. */
 export interface AttemptFacts {
   readonly label: string
@@ -215,13 +223,21 @@ export interface AttemptFacts {
 /** The property of a body's context that has them. */
 export const attemptFactsKey: unique symbol = Symbol('attempt')
 
-/** The property of a run's `step` that leads to its output. */
+/** The property of a run's `step` that leads to its replayer. */
 export const stepOutputKey: unique symbol = Symbol.for('cardumen.step.output')
 
-/** Undefined if an earlier release executes the run. */
-export function outputOf(step: Step | undefined): RunOutput | undefined {
-  return (step as { readonly [stepOutputKey]?: HasOutput } | undefined)?.[stepOutputKey]?.output
+/** What other copies of the package may use of a replayer. */
+interface SharedRun extends HasOutput {
+  claimsRejection?(reason: unknown): boolean
 }
+
+/** Undefined if an earlier release executes the run. */
+export function runOf(step: Step): SharedRun | undefined {
+  return (step as { readonly [stepOutputKey]?: SharedRun })[stepOutputKey]
+}
+
+/** Lets the runs of this thread claim unhandled rejections from now on. */
+export const interceptRejectionsKey: unique symbol = Symbol.for('cardumen.step.rejections')
 
 /** The tracer of a thread that executes runs. */
 export const stepTracerKey: unique symbol = Symbol.for('cardumen.step.tracer')
@@ -231,7 +247,14 @@ export const stepTracerKey: unique symbol = Symbol.for('cardumen.step.tracer')
 export const sharedByCopies = globalThis as {
   [stepScopeKey]?: StepScope
   [stepTracerKey]?: Tracer
+  [interceptRejectionsKey]?: () => void
   [systemScopeKey]?: SystemScope
+}
+
+/** Lets the imported `step` find this one in `work`. There is no scope if the program has not imported it. */
+export function withStep<Result>(step: Step, work: () => Result): Result {
+  const scope = sharedByCopies[stepScopeKey]
+  return scope === undefined ? work() : scope.run(step, work)
 }
 
 /** Lets `jobSystem` and `join` find this system in `work`. There is no scope if the program has imported neither. */

@@ -11,7 +11,6 @@ import type { CloseOptions } from '../../../kernel/closing-time.ts'
 import { type WorkTarget, workModuleOf, workTargetKey } from '../../../platform/work-targets.ts'
 import type { Callable } from '../../compute/client.ts'
 import { isPinned, pinned } from '../replay/pinned.ts'
-import { bodySourceKey } from '../replay/step.ts'
 import type { RunCallOptions, StartedRun, StartMany, StartOptions } from '../types.ts'
 
 /** Under this key a work has its definition. It is global, because a bundler may copy the package. */
@@ -110,7 +109,6 @@ export function defineWork<Functions extends object>(
     }
     if (functions !== undefined && isPinned(Reflect.get(functions, functionName))) pinned(call)
     return Object.assign(call, {
-      [bodySourceKey]: functions && (Reflect.get(functions, functionName) as unknown),
       [workTargetKey]: {
         module: workModuleOf(name),
         functionName,

@@ -15,7 +15,7 @@ import { inlineBytesMax, type StoredValue } from '../../../contents/interface.ts
 import type { RunMeter } from '../../../members/run-meter.ts'
 import { OutputRecord } from './output-record.ts'
 import { noChange, outOfQueue, type RunChange, together, writesOf } from '../state/changes.ts'
-import { appended, arrivalOf, commitsOf } from '../state/decisions.ts'
+import { appended, arrivalOf, cancelsChildren, commitsOf } from '../state/decisions.ts'
 import {
   awaitedChildren,
   cancellationOfChild,
@@ -255,7 +255,7 @@ export class RunRecord {
     const { meter } = this.#context
     for (const entry of entries) {
       this.inbox.delete(arrivalOf(entry) ?? '')
-      if ('attempt' in entry && entry.type === 'step') meter.onStep(row, entry.tookMs ?? 0)
+      if ('attempt' in entry && entry.type === 'step' && entry.attempt > 0) meter.onStep(row, entry.tookMs ?? 0)
     }
     if (hasEnded(row.state)) meter.onEnded(row, row.state)
     return true
@@ -285,6 +285,7 @@ export class RunRecord {
   /** Does what must be durable before the entry is, and returns its stored form. */
   async #prepare(entry: Entry): Promise<StoredEntry> {
     if ('value' in entry) return { ...entry, value: await this.#store(entry.value) }
+    if (entry.kind === 'began' && entry.cancels !== undefined) await this.#cancelChild(entry.cancels)
     if (entry.kind !== 'cancelled') return entry
     for (let from = 0; from < entry.children.length; from += cancellationsAtOnce)
       await Promise.all(entry.children.slice(from, from + cancellationsAtOnce).map((key) => this.#cancelChild(key)))
@@ -338,5 +339,5 @@ export class RunRecord {
 }
 
 function isStoredAsItIs(entry: Entry): boolean {
-  return 'value' in entry ? entry.value.length <= inlineBytesMax : entry.kind !== 'cancelled'
+  return 'value' in entry ? entry.value.length <= inlineBytesMax : !cancelsChildren(entry)
 }

@@ -115,11 +115,11 @@ function stepAfter(
     attempt: 'attempt' in entry ? entry.attempt : (before?.attempt ?? 0),
     atMs,
     ...(member !== undefined && { member }),
-    ...('untilMs' in entry && entry.untilMs !== undefined && { untilMs: entry.untilMs }),
+    ...('untilMs' in entry && (entry.untilMs ?? 0) > 0 && { untilMs: entry.untilMs }),
     ...(before?.child !== undefined && { child: before.child, input: before.input }),
     ...(kind === 'child' && { child: entry.key, input: entry.value }),
     ...(kind === 'done' && { result: entry.token === undefined ? entry.value : hiddenToken }),
-    ...((kind === 'failed' || kind === 'attempt') && { error: entry.value }),
+    ...((kind === 'failed' || (kind === 'attempt' && entry.attempt > 0)) && { error: entry.value }),
   }
 }
 

@@ -150,7 +150,7 @@ export class Timeline {
     const step = this.#steps.get(id) ?? { name, positions: [], omitted: 0, hasFailed: false, movedFrom: undefined }
     this.#steps.set(id, step)
     if (step.positions.push(position) > recordsPerStepMax) step.omitted += step.positions.splice(0, 1).length
-    step.hasFailed ||= kind === 'failed' || kind === 'attempt'
+    step.hasFailed ||= kind === 'failed' || (kind === 'attempt' && entry.attempt > 0)
     if (member !== this.#last?.member) step.movedFrom = this.#last?.member
     this.#last = member === undefined ? { atMs } : { atMs, member }
   }
@@ -191,7 +191,7 @@ function spansOf(history: readonly StoredEntry[]): Span[] {
   let open: StepRecord | undefined
   let cancelled: StepRecord | undefined
   for (const entry of history) {
-    if (entry.kind === 'threw') continue
+    if (entry.kind === 'threw' || 'cancels' in entry || (entry.kind === 'attempt' && entry.attempt === 0)) continue
     if (entry.kind === 'retried') {
       if (cancelled !== undefined) [open, cancelled] = [{ ...cancelled, atMs: entry.atMs }, undefined]
     } else if (entry.kind === 'cancelled') {

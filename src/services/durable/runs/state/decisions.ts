@@ -61,7 +61,7 @@ export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
   let [sizeBytes, operations] = [0, 0]
   for (const entry of entries) {
     // A child must exist before it can be cancelled.
-    const followsChild = entry.kind === 'cancelled' && part.some(({ kind }) => kind === 'child')
+    const followsChild = cancelsChildren(entry) && part.some(({ kind }) => kind === 'child')
     if (sizeBytes >= commitBytesMax || operations + sizeBytes / pageBytesMax >= commitOperationsMax || followsChild) {
       parts.push((part = []))
       sizeBytes = operations = 0
@@ -72,6 +72,10 @@ export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
     else if (arrivalOf(entry) !== undefined || 'token' in entry) operations++
   }
   return parts
+}
+
+export function cancelsChildren(entry: Entry): boolean {
+  return entry.kind === 'cancelled' || 'cancels' in entry
 }
 
 /** The row after `version` of the code has added entries, and the writes to other rows that go with it. */

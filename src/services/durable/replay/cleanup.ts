@@ -1,0 +1,70 @@
+/** What an execution knows of its cleanup, from the moment at which the function has been cancelled. */
+import type { Cancel, Clock } from '../../../platform/clock.ts'
+import type { StepIdentity } from '../../../platform/journal.ts'
+import { labelOf, listOf } from './step-requests.ts'
+
+/** The time that aborted code gets to end. A cancelled run then says so, or ends without it if nothing depends on it. */
+export const graceMs = 5_000
+const repetitionsReported = 10
+
+export class Cleanup {
+  /** The first of the cancelled steps that the function has asked for again. */
+  repeated: StepIdentity | undefined
+  /** Set if the run ends although its function has not. */
+  cutShort: { readonly remark: string | undefined } | undefined
+  /** `overdue`: the cancelled code has had its grace. `reported`: the owner knows. */
+  #stopping: 'due' | 'overdue' | 'reported' | 'over' = 'due'
+  #repetitions = 0
+  readonly close: Cancel
+  readonly #stems: ReadonlySet<string>
+  readonly #report: (problem: string | undefined) => void
+
+  /** @param names - those of the steps that were cancelled. */
+  constructor(
+    names: readonly string[],
+    clock: Clock,
+    report: (problem: string | undefined) => void,
+    onOverdue: () => void,
+  ) {
+    this.#stems = new Set(names.map(stemOf))
+    this.#report = report
+    this.close = clock.after(graceMs, () => {
+      if (this.#stopping === 'due') this.#stopping = 'overdue'
+      onOverdue()
+    })
+  }
+
+  get isOverdue(): boolean {
+    return this.#stopping !== 'due'
+  }
+
+  /** A loop without a wait cannot be told from a cleanup of many items, so it is only reported. */
+  onAsked(step: StepIdentity): void {
+    if (!this.#stems.has(stemOf(step.name))) return
+    this.repeated ??= step
+    if (++this.#repetitions !== repetitionsReported) return
+    this.#report(
+      `It was cancelled, but asks for ${labelOf(step)} again and again: throw the error on, or cancel the run with force.`,
+    )
+  }
+
+  /** Whether cancelled code or children have yet to end. It tells the owner if that code takes long. */
+  isStopping(code: readonly string[], hasChildren: boolean): boolean {
+    if (this.#stopping === 'over') return false
+    if (code.length > 0 && this.#stopping === 'overdue') {
+      this.#stopping = 'reported'
+      this.#report(
+        `It was cancelled, but ${listOf(code)} has not ended: pass the signal to what it awaits, or cancel the run with force.`,
+      )
+    }
+    if (code.length > 0) return true
+    if (this.#stopping === 'reported') this.#report(undefined)
+    this.#stopping = hasChildren ? 'due' : 'over'
+    return hasChildren
+  }
+}
+
+/** The rounds of a loop often differ only in a number. */
+export function stemOf(name: string): string {
+  return name.replace(/\d+/g, '0')
+}

@@ -1,0 +1,111 @@
+/**
+ * Decides what another attempt of a failed run has to repeat, and whether it would be sound.
+ *
+ * It repeats the step whose error was thrown, and every other failure on which no later step depends. Steps that do depend
+ * on the failure, as in a `catch` or `finally` block, may have undone the steps before it. If there are such earlier steps,
+ * the attempt is refused. If there are none, it begins afresh, and the cleanup may run again under new keys.
+ */
+import type { StepIdentity } from '../../../platform/journal.ts'
+import type { PendingStep } from './live-steps.ts'
+import { hasLost, isForgotten, mayHaveLost, type TrackedStep } from './races.ts'
+
+interface Ended {
+  readonly identity: StepIdentity
+  /** How many steps the function had asked for before this one, and before its outcome. */
+  readonly number: number
+  readonly askedCount: number
+}
+
+interface Failure extends Ended {
+  readonly id: string
+  readonly tracked: TrackedStep
+  /** It was cancelled because a step beside it had failed. */
+  readonly isCollateral: boolean
+  readonly isAfterReturn: boolean
+  /** The function has reacted to it with another step. */
+  isAnswered: boolean
+}
+
+export interface NextAttempt {
+  readonly repeated: readonly StepIdentity[]
+  /** A child has failed. Repeating its call would retry that run, whatever step it failed at. */
+  readonly hasCall: boolean
+  readonly mayBeUndone: boolean
+}
+
+export class FailedSteps {
+  readonly #failures: Failure[] = []
+  /** The steps that have succeeded since the first failure. */
+  readonly #successes: Ended[] = []
+  #hasEarlierEffect = false
+
+  get isEmpty(): boolean {
+    return this.#failures.length === 0
+  }
+
+  /** The failures that the function has never looked at, or could not. */
+  get unnoticed(): StepIdentity[] {
+    return this.#failures
+      .filter(({ tracked, isAfterReturn }) => (isAfterReturn || isForgotten(tracked)) && !mayHaveLost(tracked))
+      .filter(({ isCollateral }) => !isCollateral)
+      .map(({ identity }) => identity)
+  }
+
+  /** @param after - the id of the outcome that the function has got last. */
+  onAsked(after: string): void {
+    const last = this.#failures.at(-1)
+    if (last?.id === after) last.isAnswered = true
+  }
+
+  onDone({ identity, number }: PendingStep, askedCount: number): void {
+    if (this.isEmpty) this.#hasEarlierEffect ||= hasEffect(identity)
+    else this.#successes.push({ identity, number, askedCount })
+  }
+
+  onFailed(step: PendingStep, askedCount: number, isAfterReturn: boolean): void {
+    const { id, identity, number, tracked, cancellation } = step
+    if (cancellation?.isLoser === true) return
+    const isCollateral = cancellation !== undefined
+    this.#failures.push({ id, identity, number, askedCount, tracked, isCollateral, isAfterReturn, isAnswered: false })
+  }
+
+  /**
+   * The failures that concurrent branches may have outlived. Only a replay without their outcomes can tell whether the later
+   * steps depend on them. Empty if the order of events is enough.
+   */
+  inDoubt(cause: StepIdentity | undefined, askedCount: number): StepIdentity[] {
+    const own = this.#failures.find(({ identity }) => identity === cause)
+    if (own !== undefined && (own.isAnswered || own.askedCount === askedCount)) return []
+    const open = this.#failures.filter((failure) => failure === own || isOpen(failure))
+    return open.some((failure) => failure.askedCount < askedCount) ? open.map(({ identity }) => identity) : []
+  }
+
+  /**
+   * @param askedCount - how many steps the function has asked for in all.
+   * @param isIndependent - no step depends on the failures that were in doubt.
+   */
+  nextAttempt(cause: StepIdentity | undefined, askedCount: number, isIndependent: boolean): NextAttempt {
+    const own = this.#failures.find(({ identity }) => identity === cause)
+    const from = isIndependent ? askedCount : (own?.askedCount ?? askedCount)
+    const isTogether = (failure: Failure): boolean => failure.number < from && failure.askedCount >= from
+    const together = this.#failures.filter(
+      (each) => each === own || (isOpen(each) && (isIndependent || isTogether(each))),
+    )
+    const cleanup = [...this.#successes, ...this.#failures].filter(({ number }) => number >= from)
+    // A wait that was under way at the failure belongs to another branch, whose later steps are no cleanup.
+    const hasEarlier =
+      this.#hasEarlierEffect ||
+      this.#successes.some((step) => step.number < from && (hasEffect(step.identity) || step.askedCount >= from))
+    const mayBeUndone = hasEarlier && cleanup.some(({ identity }) => hasEffect(identity))
+    const repeated = [...(hasEarlier ? [] : cleanup), ...together].map(({ identity }) => identity)
+    return { repeated, hasCall: together.some(({ identity }) => identity.type === 'call'), mayBeUndone }
+  }
+}
+
+function isOpen({ isAnswered, isCollateral, tracked }: Failure): boolean {
+  return (isCollateral || !isAnswered) && !hasLost(tracked)
+}
+
+function hasEffect({ type }: StepIdentity): boolean {
+  return type !== 'sleep' && type !== 'receive'
+}

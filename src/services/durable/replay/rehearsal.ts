@@ -1,0 +1,191 @@
+/**
+ * Replays a journal on a second call of the function, and executes no step. A run does this before changed code acts, and
+ * `cardumen work check` before that code is deployed.
+ *
+ * The function cannot get past a new step without a result, and a renamed step looks like a new one until the function
+ * ends. So new steps get stand-ins, one kind after the other, and the journal fits if any leads to all its records.
+ */
+import { decode } from '../../../base/codec/codec.ts'
+import { messageOf } from '../../../base/thrown.ts'
+import type { Clock } from '../../../platform/clock.ts'
+import type { Entry, ReplayEnd, RunHistory, StepIdentity } from '../../../platform/journal.ts'
+import { idOf } from './backlog.ts'
+import type { PendingStep } from './live-steps.ts'
+import { labelOf } from './step-requests.ts'
+
+/** Why a run would not continue with other code. */
+export interface Incompatibility {
+  /** `unsure`: it depends on what a new step returns. */
+  readonly verdict: 'stops' | 'fails' | 'unsure'
+  readonly problem: string
+}
+
+/** What a replayer asks instead of executing steps. */
+export interface StandIns {
+  /** Nothing more can be replayed. Returns the steps that are to end now. */
+  onStandstill(waiting: readonly PendingStep[], isComplete: boolean): readonly PendingStep[]
+  resultOf(step: PendingStep, recorded: unknown): unknown
+  onEnd(end: ReplayEnd): void
+}
+
+/** One run and its function. */
+export interface Stage {
+  readonly history: Pick<RunHistory, 'key' | 'input' | 'journal' | 'attempt' | 'wasCutOff'>
+  readonly clock: Clock
+  /** Calls the function under a new replayer, which reports in a later turn. */
+  readonly begin: (history: RunHistory, standIns: StandIns) => { close(): void }
+}
+
+interface Replay {
+  /** `complete`: the function has asked for all records. `stuck`: it awaits something else, or takes no end of steps. */
+  readonly end: ReplayEnd | 'complete' | 'stuck'
+  /** The ids of the steps without a recorded outcome that it has asked for. */
+  readonly newSteps: ReadonlySet<string>
+  readonly firstStandIn: StepIdentity | undefined
+}
+
+const rehearsalMsMax = 10_000
+const newStepsMax = 20_000
+const usesOfStandInMax = 1_000_000
+
+/** The rehearsals of one execution. They run in the asynchronous context in which this is created. */
+export class Rehearsals {
+  isUnderWay = false
+  #verdict: ReadonlySet<string> | Incompatibility | undefined
+  #isIndependent: boolean | undefined
+  #next = Promise.withResolvers<(stage: Stage) => Promise<unknown>>()
+
+  /** @param onEnd - a rehearsal has ended, so its question now has an answer. */
+  constructor(stageOf: () => Stage, onEnd: () => void) {
+    const serve = async (): Promise<never> => {
+      for (;;) {
+        const work = await this.#next.promise
+        this.#next = Promise.withResolvers()
+        await work(stageOf())
+        this.isUnderWay = false
+        onEnd()
+      }
+    }
+    void serve()
+  }
+
+  /** Whether these new steps lead to all records. False while a rehearsal finds that out. */
+  allows(steps: readonly PendingStep[]): boolean | Incompatibility {
+    const verdict = this.#verdict
+    if (verdict !== undefined && 'problem' in verdict) return verdict
+    if (steps.every(({ id }) => verdict?.has(id))) return true
+    this.#begin(async (stage) => {
+      const found = await rehearse(stage)
+      this.#verdict = 'problem' in found ? found : new Set([...found, ...steps.map(({ id }) => id)])
+    })
+    return false
+  }
+
+  /** Undefined while a rehearsal finds that out. */
+  isIndependentOf(steps: readonly StepIdentity[]): boolean | undefined {
+    if (this.#isIndependent === undefined)
+      this.#begin(async (stage) => (this.#isIndependent = await isIndependentOf(steps, stage)))
+    return this.#isIndependent
+  }
+
+  #begin(work: (stage: Stage) => Promise<unknown>): void {
+    this.isUnderWay = true
+    this.#next.resolve(work)
+  }
+}
+
+/** Resolves to the ids of the new steps through which the function reaches all its records, or to why it does not. */
+export async function rehearse(stage: Stage): Promise<ReadonlySet<string> | Incompatibility> {
+  const { key, journal } = stage.history
+  const found: Incompatibility[] = []
+  for (const value of [undefined, true, 1, anything()]) {
+    const replay = await replayWith(stage, { journal, code: 'changed' }, { value })
+    const incompatibility = incompatibilityOf(replay, key, journal)
+    if (incompatibility === undefined) return replay.newSteps
+    found.push(incompatibility)
+    if (replay.firstStandIn === undefined) break
+  }
+  return found.find(({ verdict }) => verdict === 'stops') ?? (found[0] as Incompatibility)
+}
+
+/** Whether the function asks for all its other records while these steps are still under way. */
+async function isIndependentOf(steps: readonly StepIdentity[], stage: Stage): Promise<boolean> {
+  const ids = new Set(steps.map(idOf))
+  const isWithheld = (entry: Entry): boolean =>
+    (entry.kind === 'done' || entry.kind === 'failed') && ids.has(idOf(entry))
+  const journal = stage.history.journal.filter((entry) => !isWithheld(entry))
+  return (await replayWith(stage, { journal, code: 'same' }, undefined)).end === 'complete'
+}
+
+/** A recorded wait that is under way comes after all records, unless changed code has inserted it. Older entries do not say. */
+function mayPrecedeRecords({ request, latest }: PendingStep): boolean {
+  return request.type === 'step' || latest?.after === undefined || latest.isInserted === true
+}
+
+function replayWith(
+  stage: Stage,
+  records: Pick<RunHistory, 'journal' | 'code'>,
+  standIn: { readonly value: unknown } | undefined,
+): Promise<Replay> {
+  const { promise, resolve } = Promise.withResolvers<Replay>()
+  const { key, input, attempt, wasCutOff } = stage.history
+  const newSteps = new Set<string>()
+  let firstStandIn: StepIdentity | undefined
+  const finish = (end: Replay['end']): void => {
+    cancelTimer()
+    replayer.close()
+    resolve({ end, newSteps, firstStandIn })
+  }
+  const cancelTimer = stage.clock.after(rehearsalMsMax, () => finish('stuck'))
+  const history = { key, input, attempt, wasCutOff, ...records, inbox: [], valueBytesMax: Infinity }
+  const replayer = stage.begin(history, {
+    onStandstill(waiting, isComplete) {
+      const steps = waiting.filter(mayPrecedeRecords)
+      for (const { id } of steps) newSteps.add(id)
+      if (!isComplete && standIn !== undefined && newSteps.size <= newStepsMax) return steps
+      finish(isComplete ? 'complete' : 'stuck')
+      return []
+    },
+    resultOf({ id, identity, request }, result) {
+      if (!newSteps.has(id)) return result
+      firstStandIn ??= identity
+      return request.type === 'step' && request.drawToken !== undefined ? request.drawToken() : standIn?.value
+    },
+    onEnd: finish,
+  })
+  return promise
+}
+
+/** Has every field and method, and is empty as a list or a text. It throws at last, since a loop over it may have no end. */
+function anything(): unknown {
+  let uses = 0
+  const proxy: unknown = new Proxy(() => undefined, {
+    get(_, key) {
+      if (++uses > usesOfStandInMax) throw new RangeError('The function loops over the result of a new step.')
+      if (key === Symbol.iterator) return () => [].values()
+      if (key === Symbol.toPrimitive) return () => ''
+      return key === 'then' || typeof key === 'symbol' ? undefined : proxy
+    },
+    apply: () => proxy,
+  })
+  return proxy
+}
+
+function incompatibilityOf(replay: Replay, key: string, journal: readonly Entry[]): Incompatibility | undefined {
+  const { end, firstStandIn } = replay
+  const label = firstStandIn && labelOf(firstStandIn)
+  const problem = `The run may not ask for all its records: that depends on what ${label ?? 'a step that is under way'} returns. Put the change behind step.patched.`
+  const withoutKey = (message: string): string => message.replace(`The run "${key}"`, 'The run')
+  if (end === 'complete') return undefined
+  if (end === 'stuck') return { verdict: 'unsure', problem }
+  if (end.kind === 'stopped') {
+    if (label === undefined) return { verdict: 'stops', problem: withoutKey(end.message) }
+    if (end.message.includes('but its function threw')) return { verdict: 'unsure', problem }
+    const method = `This was found with stand-ins for the result of the new ${label}.`
+    return { verdict: 'stops', problem: `${withoutKey(end.message)} ${method}` }
+  }
+  if (end.kind !== 'failed' || label !== undefined) return undefined
+  // The old code was failing too, or about to.
+  const isEnding = journal.some(({ kind }) => kind === 'cancelled') || /failed|threw/.test(journal.at(-1)?.kind ?? '')
+  return isEnding ? undefined : { verdict: 'fails', problem: withoutKey(messageOf(decode(end.value))) }
+}

@@ -1,0 +1,277 @@
+/** The rules on undoing, further attempts and rejections: see docs/guides/durable/rules.md. */
+import assert from 'node:assert/strict'
+import { beforeEach, describe, it } from 'node:test'
+import { z } from 'zod'
+import { encode } from '../../../src/base/codec/codec.ts'
+import { step } from '../../../src/node/jobs/step.ts'
+import { checkCrashes } from '../../../src/testing/crashes.ts'
+import { testRun } from '../../../src/testing/test-run.ts'
+import { errorOf, resultOf } from './owned-run.ts'
+import { exportedChild, type Main, VirtualRun } from './virtual-run.ts'
+
+describe('the rules of a run', () => {
+  let log: string[] = []
+  beforeEach(() => void (log = []))
+
+  const note = (name: string): Promise<string> => step(name, () => (log.push(name), name))
+  const fail = (name: string): Promise<never> => step(name, () => Promise.reject(new Error(`${name} has failed`)))
+  const wait = (name: string): Promise<boolean> => step.receive(name, z.boolean())
+  const message = (name: string) => ({ kind: 'message', id: name, name, atMs: 0, value: encode(true) }) as const
+
+  /** Its body ignores its signal. */
+  function slow(work: Parameters<Main>[0], name: string, durationMs: number, timeoutMs?: number): Promise<unknown> {
+    const body = async ({ signal }: { signal: { aborted: boolean } }): Promise<void> => {
+      await work(durationMs, 0)
+      log.push(signal.aborted ? `${name}, aborted` : name)
+    }
+    return step(name, body, { timeoutMs })
+  }
+
+  describe('an undo begins', () => {
+    const cases: Record<string, [Main, string[]]> = {
+      'after the body that has timed out': [(work) => slow(work, 'book', 900, 100), ['book, aborted', 'undo']],
+      'without that body after its grace': [(work) => slow(work, 'book', 9_000, 100), ['undo']],
+      'after a sibling that ends in its grace': [
+        (work) => Promise.all([slow(work, 'book', 900), fail('car')]),
+        ['book', 'undo'],
+      ],
+      'after a sibling that had to be aborted': [
+        (work) => Promise.all([fail('car'), slow(work, 'book', 9_000)]),
+        ['book, aborted', 'undo'],
+      ],
+      'at once beside steps that only share a handler': [
+        (work) =>
+          new Promise((_, reject) => {
+            const onError = (error: Error): void => reject(error)
+            for (const each of [slow(work, 'book', 900), fail('car')]) each.then(() => undefined, onError)
+          }),
+        ['undo', 'book'],
+      ],
+      'after the other branches of step.all have cleaned up': [
+        (work) =>
+          step.all('trip', {
+            hotel: () => slow(work, 'book', 900).finally(() => note('release')),
+            car: () => step.sleep('think', 10).then(() => fail('car')),
+          }),
+        ['book, aborted', 'release', 'undo'],
+      ],
+    }
+    for (const [when, [main, expected]] of Object.entries(cases))
+      it(when, async () => {
+        const run = new VirtualRun((work) => (main(work) as Promise<unknown>).catch(() => note('undo')))
+        assert.equal(resultOf(await run.executeFor(20_000)), 'undo')
+        assert.deepEqual(log.slice(0, expected.length), expected)
+        const { length } = run.journal
+        assert.deepEqual([resultOf(await run.finish()), run.journal.length], ['undo', length])
+      })
+  })
+
+  it('a body that has lost a race begins again only if it is awaited again', async () => {
+    for (const isAwaitedAgain of [false, true]) {
+      let begun = 0
+      const run = new VirtualRun(async (work) => {
+        const charge = step('charge', () => work(500, ++begun))
+        await Promise.race([charge, step.sleep('patience', 10)])
+        await wait('packed')
+        return isAwaitedAgain ? await charge : await slow(work, 'ship', 10)
+      })
+      await run.executeFor(50)
+      assert.equal((await run.executeFor(50))?.kind, 'suspended')
+      run.inbox.push(message('packed'))
+      assert.equal((await run.finish())?.kind, 'done')
+      assert.equal(begun, isAwaitedAgain ? 2 : 1)
+    }
+  })
+
+  it('a forgotten body is executed beside a race that has nothing to do with it', async () => {
+    await testRun(async () => {
+      void note('mail')
+      await Promise.race([Promise.resolve(), new Promise(() => undefined)])
+    }).result()
+    assert.deepEqual(log, ['mail'])
+  })
+
+  describe('step.all and step.race', () => {
+    it('name their steps by branch, and survive every crash', async () => {
+      const key = (): Promise<string> => step('book', (context) => context.key)
+      const trip = async () => {
+        const booked = await step.all('trip', {
+          hotel: key,
+          car: () => step.all('rent', { small: key }),
+          none: () => 1,
+        })
+        return [booked, await step.race('answer', { yes: () => wait('yes'), late: () => step.sleep('limit', 50) })]
+      }
+      assert.deepEqual((await checkCrashes(trip)).expected.result, [
+        { hotel: 'test/trip.hotel.book', car: { small: 'test/trip.car.rent.small.book' }, none: 1 },
+        { name: 'late', value: undefined },
+      ])
+    })
+
+    it('leave a message that a loser has not got to the next round', async () => {
+      const run = testRun(async () => {
+        const round = () => step.race('round', { yes: () => wait('yes'), no: () => wait('no') })
+        return [(await round()).name, (await round()).name, (await round()).name]
+      })
+      for (const name of ['no', 'yes', 'no']) {
+        run.send(name, true)
+        await run.skip(1)
+      }
+      assert.deepEqual(await run.result(), ['no', 'yes', 'no'])
+    })
+
+    it('cancel the child of a loser, and wait for its cleanup', async () => {
+      const child = () =>
+        wait('never').finally(() => step.sleep('slowly', 100).then(() => note('child has cleaned up')))
+      const parent = () =>
+        step
+          .race('first', { child: () => step.call('part', child), late: () => step.sleep('limit', 50) })
+          .then(() => note('fallback'))
+      await testRun(parent).result()
+      assert.deepEqual(log, ['child has cleaned up', 'fallback'])
+    })
+
+    it('leave a branch that ignores its cancellation, listens, or awaits something outside', async () => {
+      const main = async () => {
+        const outside = wait('outside')
+        const { name } = await step.race('first', {
+          deaf: async () => {
+            for (;;) await wait('never').catch(() => undefined)
+          },
+          outside: () => outside.then(() => note('too late')),
+          winner: () => {
+            void (async () => await wait('listener'))()
+            return step.sleep('limit', 50)
+          },
+        })
+        await outside
+        return await note(name)
+      }
+      const run = testRun(main)
+      await run.skip(100)
+      run.send('outside', true)
+      assert.deepEqual([await run.result(), log], ['winner', ['winner']])
+    })
+
+    it('let every branch clean up when the run is cancelled', async () => {
+      const branch = (name: string) => () => wait(name).finally(() => note(`undo ${name}`))
+      const run = testRun(() =>
+        step.all('both', { a: () => wait('x'), b: branch('b'), c: branch('c') }).finally(() => note('end')),
+      )
+      await run.cancel()
+      await assert.rejects(run.result(), { code: 'cancelled' })
+      assert.deepEqual(log, ['undo b', 'undo c', 'end'])
+    })
+
+    it('refuse what is not a set of named functions', async () => {
+      for (const branches of [[() => 1], { a: Promise.resolve() }, {}, undefined])
+        await assert.rejects(testRun(() => step.race('first', branches as never)).result(), /of step "first"/)
+    })
+  })
+
+  describe('a further attempt', () => {
+    const flaky = (name: string): Promise<unknown> =>
+      step(name, () => (step.run.attempt === 1 ? Promise.reject(new Error('away')) : log.push(name)))
+    const allOf = async (branches: Promise<unknown>[]): Promise<void> => {
+      if ((await Promise.allSettled(branches)).some(({ status }) => status === 'rejected'))
+        throw new Error('some failed')
+    }
+    const later = (): Promise<unknown> => step.sleep('later', 10).then(() => note('b'))
+    const sound: Record<string, [() => Promise<unknown>, string[]]> = {
+      'repeats all that failed together': [() => allOf([flaky('a'), flaky('b'), note('c')]), ['c', 'a', 'b']],
+      'repeats a failure that other branches have outlived': [() => allOf([flaky('a'), later()]), ['b', 'a']],
+      'keeps a failure that a fallback has replaced': [
+        () =>
+          flaky('a')
+            .catch(() => note('fallback'))
+            .then(() => flaky('b')),
+        ['fallback', 'b'],
+      ],
+      'continues the branches that step.all has cancelled': [
+        () => step.all('both', { a: () => flaky('a'), b: later }),
+        ['a', 'b'],
+      ],
+      'repeats the cleanup of its first step, under a new key': [
+        () => flaky('rent').finally(() => step('release', ({ key }) => log.push(key))),
+        ['test/release', 'rent', 'test/release@2'],
+      ],
+    }
+    for (const [what, [main, expected]] of Object.entries(sound))
+      it(what, async () => {
+        await testRun(main, [], { attempts: 2 }).result()
+        assert.deepEqual(log, expected)
+      })
+
+    const unsound: Record<string, () => Promise<unknown>> = {
+      'a finally block': () =>
+        note('b')
+          .then(() => flaky('a'))
+          .finally(() => note('undo')),
+      'a finally block behind allSettled': () => allOf([flaky('a'), later()]).finally(() => note('undo')),
+      'the cleanup of a branch': () =>
+        step.all('both', {
+          a: () => step.sleep('later', 10).then(() => flaky('a')),
+          b: () =>
+            note('b')
+              .then(() => wait('never'))
+              .finally(() => note('undo')),
+        }),
+    }
+    for (const [what, main] of Object.entries(unsound))
+      it(`does not continue on records after ${what}`, async () => {
+        await assert.rejects(testRun(main, [], { attempts: 3 }).result(), { code: 'handler-failed' })
+        assert.deepEqual(log, ['b', 'undo'])
+      })
+  })
+
+  describe('a rejection that nothing handles', () => {
+    const listen = async (): Promise<void> => {
+      try {
+        await step.receive('news', z.string(), { timeoutMs: 100 })
+      } finally {
+        await note('stop listening')
+      }
+    }
+    const main = (): Promise<boolean> => (void listen(), wait('never'))
+
+    it('is ignored after a cancellation', async () => {
+      const run = testRun(main)
+      await run.cancel()
+      await assert.rejects(run.result(), { code: 'cancelled' })
+    })
+
+    it('fails the run otherwise', async () => {
+      await assert.rejects(testRun(main).result(), /failed at step.receive "news": A promise was rejected/)
+    })
+  })
+
+  describe('a child', () => {
+    it('exists before any body begins, and although the function throws', async () => {
+      const hasChild = (): boolean => run.journal.some(({ kind }) => kind === 'child')
+      const run: VirtualRun = new VirtualRun(async () => {
+        const [seen] = [step('tell', hasChild), step.call('first', exportedChild, 1)]
+        if (await seen) void step.call('second', exportedChild, 2)
+        throw new Error('no')
+      })
+      run.onBatch = () => void run.time.clock.after(5, () => run.execution?.recorded())
+      errorOf(await run.finish())
+      assert.equal(run.journal.filter(({ kind }) => kind === 'child').length, 2)
+    })
+
+    it('is reported like a body if it has failed and nothing has looked at it', async () => {
+      const run = new VirtualRun(async () => {
+        void step.call('invoice', exportedChild, 1)
+        void fail('forgotten')
+        void fail('handled').catch(() => undefined)
+        await wait('packed')
+      })
+      await run.finish()
+      run.inbox.push({ kind: 'child', id: 'a', key: 'run/invoice', isFailure: true, value: encode(new Error('no')) })
+      await run.finish()
+      run.inbox.push(message('packed'))
+      const unfinished =
+        'Its function returned without awaiting step "forgotten", which failed; step.call "invoice", which failed.'
+      assert.partialDeepStrictEqual(await run.finish(), { kind: 'done', unfinished })
+    })
+  })
+})
