@@ -8,7 +8,7 @@ import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { sleep } from '../../kernel/sleep.ts'
 import type { RunEvent } from '../../services/durable/types.ts'
-import { outputOf, type StepContext } from '../../services/durable/replay/step.ts'
+import { runOf, type StepContext } from '../../services/durable/replay/step.ts'
 import type { System } from '../../services/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
 import { abortAfter, persistently, scenarioFactory, SystemRun } from '../../simulator/runs/system-run.ts'
@@ -58,7 +58,7 @@ class EventsRun extends SystemRun {
     assert(thread.durableStep !== undefined, 'the thread belongs to a simulated member')
     const step = thread.durableStep()
     const between = (token: string): string => {
-      outputOf(step)?.emit(token, undefined)
+      runOf(step)?.output.emit(token, undefined)
       return token
     }
     const body = async ({ emit, attempt }: StepContext): Promise<string[]> => {
@@ -76,7 +76,7 @@ class EventsRun extends SystemRun {
   }
 
   async #job(thread: ModuleSurroundings): Promise<Tokens> {
-    const output = outputOf(thread.durableStep?.())
+    const output = thread.durableStep && runOf(thread.durableStep())?.output
     return { '': await this.#talk(thread, (token) => output?.emit(token, undefined)) }
   }
 
