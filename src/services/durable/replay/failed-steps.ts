@@ -6,11 +6,12 @@
  * the attempt is refused. If there are none, it begins afresh, and the cleanup may run again under new keys.
  */
 import type { StepIdentity } from '../../../platform/journal.ts'
-import type { PendingStep } from './live-steps.ts'
+import { isOnce, type PendingStep } from './live-steps.ts'
 import { hasLost, isForgotten, mayHaveLost, type TrackedStep } from './races.ts'
 
 interface Ended {
   readonly identity: StepIdentity
+  readonly isOnce: boolean
   /** How many steps the function had asked for before this one, and before its outcome. */
   readonly number: number
   readonly askedCount: number
@@ -27,10 +28,10 @@ interface Failure extends Ended {
 }
 
 export interface NextAttempt {
+  /** `manual`: it would repeat a `once` step, or retry a child whatever that failed at. Only `retry` does that. */
+  readonly kind: 'sound' | 'manual' | 'unsound'
+  /** The step whose error was thrown comes last. */
   readonly repeated: readonly StepIdentity[]
-  /** A child has failed. Repeating its call would retry that run, whatever step it failed at. */
-  readonly hasCall: boolean
-  readonly mayBeUndone: boolean
 }
 
 export class FailedSteps {
@@ -41,6 +42,12 @@ export class FailedSteps {
 
   get isEmpty(): boolean {
     return this.#failures.length === 0
+  }
+
+  /** The step of the latest outcome, if that was a failure. */
+  latest(after: string): StepIdentity | undefined {
+    const last = this.#failures.at(-1)
+    return last?.id === after ? last.identity : undefined
   }
 
   /** The failures that the function has never looked at, or could not. */
@@ -57,16 +64,18 @@ export class FailedSteps {
     if (last?.id === after) last.isAnswered = true
   }
 
-  onDone({ identity, number }: PendingStep, askedCount: number): void {
+  onDone(step: PendingStep, askedCount: number): void {
+    const { identity, number } = step
     if (this.isEmpty) this.#hasEarlierEffect ||= hasEffect(identity)
-    else this.#successes.push({ identity, number, askedCount })
+    else this.#successes.push({ identity, isOnce: isOnce(step), number, askedCount })
   }
 
   onFailed(step: PendingStep, askedCount: number, isAfterReturn: boolean): void {
     const { id, identity, number, tracked, cancellation } = step
     if (cancellation?.isLoser === true) return
     const isCollateral = cancellation !== undefined
-    this.#failures.push({ id, identity, number, askedCount, tracked, isCollateral, isAfterReturn, isAnswered: false })
+    const ended = { identity, isOnce: isOnce(step), number, askedCount }
+    this.#failures.push({ ...ended, id, tracked, isCollateral, isAfterReturn, isAnswered: false })
   }
 
   /**
@@ -89,16 +98,18 @@ export class FailedSteps {
     const from = isIndependent ? askedCount : (own?.askedCount ?? askedCount)
     const isTogether = (failure: Failure): boolean => failure.number < from && failure.askedCount >= from
     const together = this.#failures.filter(
-      (each) => each === own || (isOpen(each) && (isIndependent || isTogether(each))),
+      (each) => each !== own && isOpen(each) && (isIndependent || isTogether(each)),
     )
     const cleanup = [...this.#successes, ...this.#failures].filter(({ number }) => number >= from)
     // A wait that was under way at the failure belongs to another branch, whose later steps are no cleanup.
     const hasEarlier =
       this.#hasEarlierEffect ||
       this.#successes.some((step) => step.number < from && (hasEffect(step.identity) || step.askedCount >= from))
-    const mayBeUndone = hasEarlier && cleanup.some(({ identity }) => hasEffect(identity))
-    const repeated = [...(hasEarlier ? [] : cleanup), ...together].map(({ identity }) => identity)
-    return { repeated, hasCall: together.some(({ identity }) => identity.type === 'call'), mayBeUndone }
+    const others = [...(hasEarlier ? [] : cleanup), ...together].filter((step) => !step.isOnce)
+    const repeated = [...others, ...(own ? [own] : [])].map(({ identity }) => identity)
+    if (hasEarlier && cleanup.some(({ identity }) => hasEffect(identity))) return { kind: 'unsound', repeated }
+    const hasCall = [...together, own].some((step) => step?.identity.type === 'call')
+    return { kind: hasCall || own?.isOnce === true ? 'manual' : 'sound', repeated }
   }
 }
 

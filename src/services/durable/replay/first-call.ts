@@ -7,10 +7,10 @@ import { isGeneratorFunction } from '../../../base/generator-call.ts'
 import { attempt } from '../../../base/thrown.ts'
 import type { ToReplayer } from '../../../platform/execution-messages.ts'
 import type { RunHistory } from '../../../platform/journal.ts'
+import type { DurableFunction, Returned } from './function-call.ts'
 import { isPinned } from './pinned.ts'
 import { wrapRaces } from './races.ts'
-import { type DurableFunction, Replayer, type ReplayThread } from './replayer.ts'
-import type { Returned } from './run-ends.ts'
+import { Replayer, type ReplayThread } from './replayer.ts'
 import { type Step, type StepContext, withStep } from './step.ts'
 
 /** What a thread needs of an execution. */
@@ -36,8 +36,7 @@ class FirstCall implements ThreadExecution {
   readonly #history: RunHistory
   readonly #thread: ReplayThread
   #replayer: Replayer | undefined
-  /** Set once it has been called. */
-  #target: DurableFunction | undefined
+  #isCalled = false
   #returned: Returned | undefined
   #isEnded = false
 
@@ -57,7 +56,7 @@ class FirstCall implements ThreadExecution {
   start(target: DurableFunction): void {
     if (this.#replayer !== undefined || isPinned(target) || isGeneratorFunction(target))
       return this.#needReplayer().start(target)
-    this.#target = target
+    this.#isCalled = true
     wrapRaces()
     this.#thread.send({ kind: 'begun' }, false)
     void this.#call(target)
@@ -113,7 +112,7 @@ class FirstCall implements ThreadExecution {
     if (this.#replayer !== undefined) return this.#replayer
     const replayer = (this.#replayer = Replayer.of(this.#history, this.#thread))
     if (this.#isEnded) replayer.close()
-    if (this.#target !== undefined) replayer.onCalled(this.#target)
+    if (this.#isCalled) replayer.onCalled()
     if (this.#returned !== undefined) replayer.onReturned(this.#returned)
     return replayer
   }

@@ -565,3 +565,7 @@ export function dueMsOf({ latest, request }: PendingStep): number {
   const untilMs = latest?.kind === 'child' ? undefined : latest?.untilMs
   return untilMs ?? (request.type === 'step' ? -Infinity : Infinity)
 }
+
+export function isOnce({ request }: PendingStep): boolean {
+  return request.type === 'step' && request.once
+}

@@ -1,5 +1,5 @@
 /**
- * Executes a durable function on a job's thread, real or virtual: replays its journal, then continues it.
+ * Decides, turn by turn, what a durable function gets next on a job's thread: first its journal, then new outcomes.
  *
  * The function gets one outcome in each turn of the clock, so all that an outcome sets off has settled before the next.
  * Outcomes are recorded in the order of their delivery, and replayed in that order. So concurrent branches ask for
@@ -12,13 +12,9 @@
  * For the same reason a cancellation may reject the pending steps at once: no step of the cleanup begins until the bodies
  * and children that were cancelled have ended.
  */
-import { randomBytes } from '@noble/hashes/utils.js'
 import { CardumenError } from '../../../base/cardumen-error.ts'
-import { decode, encode } from '../../../base/codec/codec.ts'
-import { isGeneratorFunction } from '../../../base/generator-call.ts'
-import { asError, messageOf, textOf } from '../../../base/thrown.ts'
-import type { Cancel, Clock } from '../../../platform/clock.ts'
-import type { Crypto } from '../../../platform/crypto.ts'
+import { encode } from '../../../base/codec/codec.ts'
+import type { Cancel } from '../../../platform/clock.ts'
 import { cancellationOf, type FromReplayer, type ToReplayer } from '../../../platform/execution-messages.ts'
 import {
   type CancelReason,
@@ -26,31 +22,26 @@ import {
   type ReplayEnd,
   type RunHistory,
   type RunOrigin,
-  type StepIdentity,
 } from '../../../platform/journal.ts'
 import { overtimeMs } from '../../../platform/running-job.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
 import type { System } from '../../system.ts'
 import { Backlog, cancellationId, idOf, isCoveredByRetry } from './backlog.ts'
 import { Cleanup, graceMs } from './cleanup.ts'
-import { FailedSteps } from './failed-steps.ts'
+import { type CallThread, type DurableFunction, FunctionCall, type Returned } from './function-call.ts'
 import { JournalWriter } from './journal-writer.ts'
-import { dueMsOf, LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
+import { dueMsOf, isOnce, LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
 import { OutputWriter, type Position } from './output-writer.ts'
 import { Patches } from './patches.ts'
-import { isShielded, messagesOf, PendingSteps } from './pending-steps.ts'
+import { isShielded, messagesOf, type PendingSteps } from './pending-steps.ts'
 import { isPinned } from './pinned.ts'
-import { mayHaveLost, RaceTracker, unwatched, wrapRaces } from './races.ts'
+import { mayHaveLost } from './races.ts'
 import { type Mismatch, RecordMatch } from './record-match.ts'
 import { Rehearsals, type Stage, type StandIns } from './rehearsal.ts'
-import { retryAdviceOf } from './retry-errors.ts'
-import { cleanupFailureOf, divergenceOf, failureOf, mismatchText, type Returned, unfinishedOf } from './run-ends.ts'
-import { type Branch, mayAsk, onCancelled, Scopes } from './scopes.ts'
-import { type KnownClasses, StepErrors } from './step-errors.ts'
-import { StepLocations } from './step-locations.ts'
-import { labelOf, listOf, stepOver, type StepRequest } from './step-requests.ts'
-import { interceptRejectionsKey, sharedByCopies, type Step, type StepContext, stepOutputKey, withStep } from './step.ts'
-import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
+import { cleanupFailureOf, divergenceOf, failureOf, mismatchText, unfinishedOf } from './run-ends.ts'
+import { StepErrors } from './step-errors.ts'
+import { labelOf, listOf } from './step-requests.ts'
+import type { Step, StepContext } from './step.ts'
 import type { WarmRuns } from './warm-runs.ts'
 
 /** A longer journal keeps a waiting run on its thread for 1 ms an entry, so that a loop is not replayed in each round. */
@@ -59,34 +50,21 @@ const lingerMsMax = 1_000
 /** The wall clock may be set, so a run that stays on its thread reads it this often. */
 const wallClockReadMs = 60_000
 
-export interface ReplayThread extends KnownClasses {
-  readonly clock: Clock
+export interface ReplayThread extends CallThread {
   /** What the bodies of steps get. */
   readonly system: System
-  /** For the secrets of tokens. Default: the host's Web Crypto. */
-  readonly crypto?: Pick<Crypto, 'randomBytes'>
   readonly warmRuns?: WarmRuns<Replayer>
   /** The span of this execution. */
   readonly traceContext?: TraceContext | undefined
-  /** The name under which the run's module exports a function. */
-  exportNameOf(target: unknown): string | undefined
-  /** An urgent message must leave now, because a body that may never return follows. */
-  send(message: FromReplayer, isUrgent: boolean): void
-  /** Lets a test replace what a step does. */
-  intercept?(identity: StepIdentity, request: StepRequest): StepRequest
-  /** Lets a test replace the body of a `step.map`. */
-  mapBodyOf?(name: string): (() => unknown) | undefined
   /** The time by which the function's code makes dates, if that is not the clock's: a test skips only the clock's. */
   readonly dateMs?: () => number
-  /** Set in a rehearsal. */
-  readonly standIns?: StandIns
+  /** An urgent message must leave now, because a body that may never return follows. */
+  send(message: FromReplayer, isUrgent: boolean): void
   /** Aborts what `jobSignal` returns. */
   abortJob(): void
   /** @param replayer - set if the execution had one. */
   onEnd(end: ReplayEnd, replayer?: Replayer): void
 }
-
-export type DurableFunction = (...args: readonly unknown[]) => unknown
 
 export class Replayer {
   readonly step: Step
@@ -95,23 +73,17 @@ export class Replayer {
   #backlog: Backlog
   /** The length of the journal when this execution began. */
   #inheritedLength = 0
-  readonly #races = new RaceTracker()
-  readonly #failed = new FailedSteps()
   readonly #writer: JournalWriter
   readonly #live: LiveSteps
+  readonly #call: FunctionCall
   readonly #pending: PendingSteps
-  readonly #locations = new StepLocations<PendingStep>()
   /** These two are set if there are records. */
   #match: RecordMatch | undefined
   #rehearsals: Rehearsals | undefined
-  #scopes: Scopes | undefined
   #patches: Patches | undefined
   /** Whether the function has got an outcome that is newer than the whole backlog. */
   #isPastBacklog = false
   readonly #errors: StepErrors
-  /** The step of the latest outcome, if that was a failure. */
-  #justFailed: StepIdentity | undefined
-  #returned: Returned | undefined
   #output: OutputWriter | undefined
   /** What the function got last; undefined if that was replayed. */
   #position: Position | undefined
@@ -119,16 +91,12 @@ export class Replayer {
   /** Set once the function has been cancelled. */
   #cleanup: Cleanup | undefined
   #cancelTimer: Cancel | undefined
-  #onceSteps: WeakSet<StepIdentity> | undefined
-  #askedCount = 0
+  #hasOnceSteps = false
   #isUnclaimed = false
   #origin: RunOrigin | undefined
   #needsPin = false
   #isJobAborted = false
-  /** Set once the function has been called. */
-  #target: DurableFunction | undefined
-  /** A step has been rejected, or has got a stand-in. */
-  #hasCausedRejection = false
+  #isCalled = false
   #isDraining = false
   #isTurnDue = false
   #isEnded = false
@@ -183,31 +151,18 @@ export class Replayer {
       send,
       onChange: () => this.#turnSoon(),
     })
-    this.#pending = new PendingSteps(this.#live)
-    this.step = this.#stepIn(undefined)
-  }
-
-  /** The `step` of the function, or of one branch of a `step.all` or `step.race`. */
-  #stepIn(branch: Branch | undefined): Step {
-    const prefix = branch?.prefix ?? ''
-    const step: Step & { [stepOutputKey]?: Replayer } = stepOver({
-      run: { key: this.#history.key, attempt: this.#history.attempt ?? 1 },
-      ask: (name, request) => this.#ask(prefix + name, request, branch),
-      log: (...values) => this.output.print('log', values.map(textOf).join(' '), undefined),
-      askedCount: () => this.#askedCount,
+    this.#call = new FunctionCall(history, {
+      run: this,
+      live: this.#live,
+      errors: this.#errors,
+      thread: () => this.#thread,
+      repeatsOf: (id) => this.#backlog.repeats.get(id),
       patched: (name) => this.#patched(name),
-      mapBodyOf: (name) => this.#thread.mapBodyOf?.(prefix + name),
-      openScope: (request) => {
-        this.#scopes ??= new Scopes(() => this.#turnSoon())
-        return this.#scopes.open(request, branch, (inner, work) => withStep(this.#stepIn(inner), work))
-      },
-      drawToken: (lifeMs) => this.#drawToken(lifeMs),
-      continueAs: (continuation) => this.onReturned({ continuation }),
-      exportNameOf: (target) => this.#thread.exportNameOf(target),
-      encode: (value, subject) => this.#live.encode(value, () => subject, 'no'),
+      onAsked: (step) => this.#onAsked(step),
+      onChange: () => this.#turnSoon(),
     })
-    step[stepOutputKey] = this
-    return step
+    this.#pending = this.#call.pending
+    this.step = this.#call.step
   }
 
   /** Created on first use, since most runs have none. */
@@ -224,11 +179,11 @@ export class Replayer {
 
   #adopt(history: RunHistory, thread: ReplayThread): void {
     // Another member has written these entries, with the same code.
-    if (this.#target !== undefined && history.journal.length > 0)
+    if (this.#isCalled && history.journal.length > 0)
       this.#backlog = new Backlog(history.journal, history.code !== 'same')
     if (history.journal.length > 0) {
       this.#isPastBacklog = false
-      this.#match = new RecordMatch(history.code, this.#backlog, this.#locations)
+      this.#match = new RecordMatch(history.code, this.#backlog, this.#call.locations)
       if (history.journal.some((entry) => entry.patches !== undefined))
         (this.#patches ??= new Patches(this.#writer)).inherit(history.journal)
     }
@@ -246,7 +201,7 @@ export class Replayer {
 
   /** Calls the function before it returns, unless an earlier execution has. */
   start(target: DurableFunction): void {
-    if (this.#history.resumes !== undefined && this.#target === undefined) return this.#executeAgain()
+    if (this.#history.resumes !== undefined && !this.#isCalled) return this.#executeAgain()
     if (this.#cancelReason !== undefined && this.#history.isUntouched === true) return this.#endCancelled()
     this.#needsPin = this.#history.mayPin === true && isPinned(target)
     // A run with records is pinned only when they have been found to fit.
@@ -255,7 +210,9 @@ export class Replayer {
     this.#turnSoon()
     const hasAllRecords = this.#inheritedLength > 0 && this.#history.resumes === undefined
     this.#rehearsals = hasAllRecords ? this.#rehearsalsOf(target) : undefined
-    if (this.#target === undefined) void this.#call(target)
+    if (this.#isCalled) return
+    this.onCalled()
+    void this.#call.call(target, this.#history.input)
   }
 
   #rehearsalsOf(target: DurableFunction): Rehearsals {
@@ -299,22 +256,16 @@ export class Replayer {
   onStrayError(error: Error, attempt: StepContext | undefined): boolean {
     const runningBefore = this.#live.running.size
     if (attempt !== undefined && this.#live.failAttempt(attempt, error)) return this.#live.running.size < runningBefore
-    if (this.#cancelReason !== undefined || this.#returned !== undefined) return false
+    if (this.#cancelReason !== undefined || this.#call.returned !== undefined) return false
     this.onReturned({ error })
     return true
   }
 
   /** Whether an unhandled rejection between the steps may be this run's doing. If so, it has been dealt with. */
   claimsRejection(reason: unknown): boolean {
-    if (!this.#hasCausedRejection) return false
-    const step = this.#errors.stepThatCaused(reason)
-    if (this.#thread.standIns !== undefined || (step !== undefined && this.#pending.cancelled.has(step))) return true
-    const message = `A promise was rejected and not handled: ${messageOf(reason)}`
-    this.onStrayError(
-      new CardumenError('handler-failed', message, { executed: 'yes', cause: asError(reason) }),
-      undefined,
-    )
-    return true
+    const verdict = this.#call.judgeRejection(reason)
+    if (typeof verdict !== 'string') this.onStrayError(verdict, undefined)
+    return verdict !== 'foreign'
   }
 
   /** Stops without a message. The function's pending steps never settle, so none of its `finally` blocks runs. */
@@ -329,21 +280,9 @@ export class Replayer {
   }
 
   /** With `onReturned`, this takes the place of `start` if the caller has called the function. */
-  onCalled(target: DurableFunction): void {
-    this.#target = target
+  onCalled(): void {
+    this.#isCalled = true
     if (!this.#history.journal.some((entry) => 'type' in entry)) this.#moveTo('start')
-  }
-
-  async #call(target: DurableFunction): Promise<void> {
-    const call = (): unknown => target(...(decode(this.#history.input.slice()) as unknown[]))
-    this.onCalled(target)
-    wrapRaces()
-    try {
-      if (isGeneratorFunction(target)) throw new TypeError('A generator cannot be a durable function.')
-      this.onReturned({ result: await withStep(this.step, call) })
-    } catch (error) {
-      this.onReturned({ error })
-    }
   }
 
   /** The function gets here for the first time, as far as the journal knows. For a body, its attempt was the beginning. */
@@ -352,14 +291,8 @@ export class Replayer {
     if (typeof position === 'string' || position.type !== 'step') this.#output?.onBegin(position)
   }
 
-  #drawToken(lifeMs: number): string {
-    const { clock, crypto = { randomBytes } } = this.#thread
-    return tokenTextOf(this.#history.key, clock.wallMs() + lifeMs, crypto.randomBytes(tokenSecretBytes))
-  }
-
   onReturned(returned: Returned): void {
-    this.#returned ??= returned
-    this.#turnSoon()
+    this.#call.onReturned(returned)
   }
 
   #patched(name: string): boolean {
@@ -367,45 +300,16 @@ export class Replayer {
     const mayHaveBegun = wasCutOff === true && isUntouched !== true && code !== 'same'
     const hasPassed =
       this.#backlog.unasked !== undefined || (!this.#isPastBacklog && (this.#backlog.reachesFurther || mayHaveBegun))
-    return (this.#patches ??= new Patches(this.#writer)).answer(name, this.#locations.after, hasPassed)
+    return (this.#patches ??= new Patches(this.#writer)).answer(name, this.#call.locations.after, hasPassed)
   }
 
-  #ask(name: string, request: StepRequest, branch: Branch | undefined): Promise<unknown> {
-    if (!mayAsk(branch, name)) return new Promise(() => undefined)
-    const position = { type: request.type, name, occurrence: this.#locations.count(name) }
-    const id = idOf(position)
-    const repeats = this.#backlog.repeats.get(id)
-    const identity = repeats === undefined ? position : { ...position, repeats }
-    if (request.type === 'step' && request.once) (this.#onceSteps ??= new WeakSet()).add(identity)
-    this.#cleanup?.onAsked(identity)
-    this.#failed.onAsked(this.#locations.after)
-    const { promise, resolve, reject } = Promise.withResolvers<unknown>()
-    const step: PendingStep = {
-      id,
-      identity,
-      number: this.#askedCount++,
-      branch,
-      request: this.#thread.intercept?.(identity, request) ?? request,
-      tracked: this.#races.onAsked(promise, identity),
-      location: this.#locations.locationOf(request.type === 'step' ? request.body : undefined),
-      resolve,
-      reject(error) {
-        // The function may await the step later, or never.
-        void unwatched(() => promise.catch(() => undefined))
-        reject(error)
-      },
-      needsLength: this.#writer.length,
-      latest: undefined,
-      isInherited: false,
-      beganAtMs: undefined,
-      cancellation: undefined,
-    }
-    this.#pending.set(step.id, step)
-    this.#locations.onAsked(step)
+  #onAsked(step: PendingStep): void {
+    step.needsLength = this.#writer.length
+    this.#hasOnceSteps ||= isOnce(step)
+    this.#cleanup?.onAsked(step.identity)
     if (this.#patches?.openName !== undefined) this.#match?.onAskedDuringPatch(step, this.#patches.openName)
     if (!this.#backlog.holdsBack(step.id)) this.#live.waiting.add(step)
     this.#turnSoon()
-    return promise
   }
 
   #turnSoon(): void {
@@ -418,10 +322,10 @@ export class Replayer {
     this.#isTurnDue = false
     this.#cancelTimer?.()
     if (this.#isEnded || this.#rehearsals?.isUnderWay === true) return
-    const asked = this.#locations.endTurn()
+    const asked = this.#call.locations.endTurn()
     this.#match?.onTurn(asked)
     if (this.#match?.mismatch !== undefined) return this.#diverge(this.#match.mismatch)
-    if (this.#scopes?.advance(this.#pending) === true || this.#replayNext()) return this.#turnSoon()
+    if (this.#call.scopes?.advance(this.#pending) === true || this.#replayNext()) return this.#turnSoon()
     if (this.#isFinished) return this.#conclude()
     if (this.#pending.size === 0) return this.#awaitFunction()
     if (this.#isUnclaimed) return this.#send({ kind: 'claim' })
@@ -453,21 +357,16 @@ export class Replayer {
     const steps = standIns.onStandstill([...this.#live.waiting], unasked === undefined)
     if (this.#isEnded || unasked === undefined) return
     for (const step of steps) this.#live.skip(step)
-    this.#expectRejections()
     if (this.#deliverNext()) this.#turnSoon()
     else this.#diverge({ step: unasked })
-  }
-
-  #expectRejections(): void {
-    this.#hasCausedRejection = true
-    sharedByCopies[interceptRejectionsKey]?.()
   }
 
   /** Whether nothing more is expected of the function. Steps that it has not awaited are executed, unless it has failed. */
   get #isFinished(): boolean {
     if (this.#cleanup?.cutShort !== undefined) return true
-    if (this.#returned === undefined) return false
-    return ('error' in this.#returned && this.#cleanup === undefined) || !this.#pending.hasUnawaitedWork()
+    const { returned } = this.#call
+    if (returned === undefined) return false
+    return ('error' in returned && this.#cleanup === undefined) || !this.#pending.hasUnawaitedWork()
   }
 
   /** A cancellation that waits for a step which is not cancellable. */
@@ -476,7 +375,7 @@ export class Replayer {
   }
 
   #listenerTest(): (step: PendingStep) => boolean {
-    const isDeaf = this.#returned !== undefined || this.#cleanup?.cutShort !== undefined || this.#isShielding
+    const isDeaf = this.#call.returned !== undefined || this.#cleanup?.cutShort !== undefined || this.#isShielding
     return isDeaf ? () => false : this.#pending.listenerTest()
   }
 
@@ -523,27 +422,9 @@ export class Replayer {
     return false
   }
 
-  #settle(step: PendingStep, { kind, value }: Outcome): void {
-    this.#pending.delete(step.id)
-    // Decoded byte arrays are views, through which the function could change a record that has not been sent yet.
-    const decoded = decode(value.slice())
-    this.#onOutcome(step.id)
-    this.#justFailed = kind === 'failed' ? step.identity : undefined
-    this.#races.onOutcome(step.tracked)
-    if (kind === 'done') {
-      const { standIns } = this.#thread
-      this.#failed.onDone(step, this.#askedCount)
-      return step.resolve(standIns === undefined ? decoded : standIns.resultOf(step, decoded))
-    }
-    this.#failed.onFailed(step, this.#askedCount, this.#returned !== undefined)
-    this.#pending.cancelSiblingsOf(step)
-    this.#expectRejections()
-    step.reject(this.#errors.revive(decoded, step.identity))
-  }
-
-  #onOutcome(id: string): void {
-    this.#locations.after = id
-    this.#match?.onOutcome(id, this.#position !== undefined)
+  #settle(step: PendingStep, outcome: Outcome): void {
+    this.#match?.onOutcome(step.id, this.#position !== undefined)
+    this.#call.settle(step, outcome)
   }
 
   #cancelIfAsked(): boolean {
@@ -568,15 +449,10 @@ export class Replayer {
   #rejectPending(reason: CancelReason): void {
     this.#cancelReason = reason
     const error = cancellationOf(this.#history.key, reason)
-    const steps = [...this.#pending.values()]
-    this.#beginCleanup(steps.map(({ identity }) => identity.name))
-    this.#pending.clear()
+    this.#beginCleanup(Array.from(this.#pending.values(), ({ identity }) => identity.name))
     this.#live.cancel(error, this.#awaitedChildren())
-    this.#races.onOutcome()
-    this.#onOutcome(cancellationId)
-    onCancelled(steps, undefined)
-    this.#expectRejections()
-    for (const step of steps) step.reject(error)
+    this.#match?.onOutcome(cancellationId, this.#position !== undefined)
+    this.#call.cancel(error)
   }
 
   #beginCleanup(names: readonly string[]): Cleanup {
@@ -598,7 +474,7 @@ export class Replayer {
   /** What has not ended since it was cancelled, other than children. */
   #stoppingCode(): string[] {
     if (this.#cleanup === undefined) return []
-    if (this.#isJobAborted && this.#returned === undefined && this.#locations.counts.size === 0) return ['its function']
+    if (this.#isJobAborted && this.#call.returned === undefined && this.#call.askedCount === 0) return ['its function']
     return this.#live.stoppingBodies.map(({ identity }) => labelOf(identity))
   }
 
@@ -609,7 +485,7 @@ export class Replayer {
   /** The function awaits something that is not a step. */
   #awaitFunction(): void {
     // A function without steps does its work here. It may finish like a step, and has only its job's signal.
-    const hasSteps = this.#locations.counts.size > 0
+    const hasSteps = this.#call.askedCount > 0
     if (this.#isDraining && hasSteps && !this.#isStopping()) return this.#suspend(0)
     this.#writer.flush()
     if (this.#cancelReason === undefined) return
@@ -643,7 +519,7 @@ export class Replayer {
         return this.#cutShort(
           `It was ended at ${labelOf(step.identity)}, because it had taken up ${labelOf(repeated)} again: throw the error on, and give the steps of a cleanup names of their own.`,
         )
-      if (this.#returned !== undefined && mayHaveLost(step.tracked)) continue
+      if (this.#call.returned !== undefined && mayHaveLost(step.tracked)) continue
       if (!mayBegin(step) || (this.#isShielding && !isShielded(step))) continue
       // The next owner could not run a `once` step that is recorded as begun.
       if (this.#isDraining && type === 'step' && step.latest?.kind !== 'began') continue
@@ -661,9 +537,8 @@ export class Replayer {
   /** Before a `once` step begins, the run leaves a shared thread. It stays if that would cut off other steps. */
   #mustLeaveThread(): boolean {
     const { waiting, ended } = this.#live
-    if (this.#onceSteps === undefined || this.#history.isThreadShared !== true || this.#isDraining) return false
-    if (![...waiting].some(({ identity, latest }) => latest === undefined && this.#onceSteps?.has(identity)))
-      return false
+    if (!this.#hasOnceSteps || this.#history.isThreadShared !== true || this.#isDraining) return false
+    if (![...waiting].some((step) => step.latest === undefined && isOnce(step))) return false
     this.#send({ kind: 'once' })
     return !this.#live.isRunning && ended.size === 0
   }
@@ -725,15 +600,14 @@ export class Replayer {
         return this.#endCancelled(`It ended while ${listOf(code)} was still running, which ignores its signal.`)
       return this.#isStopping()
         ? this.#advance()
-        : this.#endCancelled(cleanup.cutShort?.remark ?? this.#cleanupFailure())
+        : this.#endCancelled(cleanup.cutShort?.remark ?? cleanupFailureOf(this.#call, this.#errors, this.#cancelReason))
     }
     // A child exists once its call was made, even if the function has failed.
     for (const step of this.#live.waiting)
       if ('target' in step.request && step.latest === undefined) this.#live.advance(step, this.#thread.clock.wallMs())
-    const returned = this.#returned as Returned
+    const returned = this.#call.returned as Returned
     if ('error' in returned) return this.#isJobAborted ? this.#endCancelled() : this.#onThrown(returned.error)
-    const hasLeftovers = this.#pending.size > 0 || !this.#failed.isEmpty
-    const unfinished = hasLeftovers ? unfinishedOf(this.#failed.unnoticed, this.#pending.values()) : undefined
+    const unfinished = unfinishedOf(this.#call)
     if ('continuation' in returned)
       return this.#end({ kind: 'continued', entries: this.#writer.takeUnsent(), ...returned.continuation, unfinished })
     let value: Uint8Array
@@ -748,47 +622,31 @@ export class Replayer {
     )
   }
 
-  #cleanupFailure(): string | undefined {
-    const returned = this.#returned
-    if (returned === undefined || !('error' in returned) || this.#locations.counts.size === 0) return undefined
-    return cleanupFailureOf(returned.error, this.#errors.stepThatCaused(returned.error), this.#cancelReason)
-  }
-
   #onThrown(error: unknown): void {
     const { key, journal } = this.#history
+    const { failed, askedCount, locations } = this.#call
     const atMs = this.#thread.clock.wallMs()
     const isOnlyReplayed = this.#writer.length === this.#inheritedLength
     const cause = this.#errors.stepThatCaused(error)
-    const step = cause ?? this.#justFailed
-    const doubted = this.#thread.standIns === undefined ? this.#failed.inDoubt(step, this.#askedCount) : []
+    const step = cause ?? failed.latest(locations.after)
+    const doubted = this.#thread.standIns === undefined ? failed.inDoubt(step, askedCount) : []
     const rehearsals = isOnlyReplayed ? this.#rehearsals : undefined
+    if (doubted.length > 0 && rehearsals === undefined) return this.#executeAgain()
     const isIndependent = doubted.length > 0 && rehearsals?.isIndependentOf(doubted)
-    if (isIndependent === undefined) return rehearsals === undefined ? this.#executeAgain() : undefined
-    const { repeated, hasCall, mayBeUndone } = this.#failed.nextAttempt(step, this.#askedCount, isIndependent)
-    const others = repeated.filter((each) => each !== step && this.#onceSteps?.has(each) !== true)
-    for (const each of step === undefined ? others : [...others, step])
-      this.#writer.append({ kind: 'threw', ...each, atMs })
-    if (isOnlyReplayed && cause !== undefined && !mayBeUndone && isCoveredByRetry(journal, cause)) {
+    if (isIndependent === undefined) return
+    const next = failed.nextAttempt(step, askedCount, isIndependent)
+    for (const each of next.repeated) this.#writer.append({ kind: 'threw', ...each, atMs })
+    if (isOnlyReplayed && cause !== undefined && next.kind !== 'unsound' && isCoveredByRetry(journal, cause)) {
       this.#writer.append({ kind: 'retried', atMs })
       return this.#suspend(0)
     }
-    const value = encode(failureOf(key, step, error, this.#errors.recordOf(error)))
-    const entries = this.#writer.takeUnsent()
-    if (mayBeUndone) return this.#end({ kind: 'failed', entries, value, mayBeUndone })
-    const advice = retryAdviceOf(error, this.#thread.dateMs?.() ?? atMs)
-    const mayRepeat = !hasCall && advice !== 'never' && (step === undefined || this.#onceSteps?.has(step) !== true)
-    this.#end({ kind: 'failed', entries, value, mayRepeat, ...(typeof advice === 'number' && { pauseMs: advice }) })
+    const thrown = { error, step, record: this.#errors.recordOf(error) }
+    const failure = failureOf(key, thrown, next, this.#thread.dateMs?.() ?? atMs)
+    this.#end({ kind: 'failed', entries: this.#writer.takeUnsent(), ...failure })
   }
 
   #diverge(mismatch: Mismatch): void {
-    const latest = this.#returned ?? ([...this.#pending.values()].at(-1) as PendingStep)
-    const problem = mismatchText(this.#history.key, mismatch, latest)
-    if (this.#history.code === 'same' || this.#cancelReason !== undefined) return this.#stop(problem)
-    const advice =
-      mismatch.doubt === undefined
-        ? 'Its code has changed, or does not ask for the same steps each time.'
-        : 'Restore the code, or put the change behind step.patched.'
-    this.#stop(`${problem} ${advice}`)
+    this.#stop(mismatchText(this.#history.key, this.#history.code, mismatch, this.#call))
   }
 
   /** The function does not fit the journal. */

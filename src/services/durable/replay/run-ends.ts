@@ -1,19 +1,23 @@
-/** The errors and sentences with which an execution says how its function has ended. */
+/** Says how an execution ends whose function has returned, has thrown, or does not fit its journal. */
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { encode } from '../../../base/codec/codec.ts'
 import { messageOf } from '../../../base/thrown.ts'
-import type { CancelReason, StepIdentity } from '../../../platform/journal.ts'
+import type { CancelReason, CodeRelation, StepIdentity } from '../../../platform/journal.ts'
+import type { NextAttempt } from './failed-steps.ts'
+import type { FunctionCall } from './function-call.ts'
 import type { PendingStep } from './live-steps.ts'
 import { hasLost, mayHaveLost } from './races.ts'
 import type { Mismatch } from './record-match.ts'
-import { type Call, labelOf, listOf } from './step-requests.ts'
-
-export type Returned = { readonly result: unknown } | { readonly error: unknown } | { readonly continuation: Call }
+import { retryAdviceOf } from './retry-errors.ts'
+import type { StepErrors } from './step-errors.ts'
+import { labelOf, listOf } from './step-requests.ts'
 
 /** A `receive` is left out: it drops nothing, since the messages that were not read are reported. */
-export function unfinishedOf(failed: readonly StepIdentity[], pending: Iterable<PendingStep>): string | undefined {
+export function unfinishedOf({ failed, pending }: FunctionCall): string | undefined {
+  if (pending.size === 0 && failed.isEmpty) return undefined
   const fates = { step: 'was aborted', sleep: 'was cut short', call: 'goes on by itself' } as const
-  const labels = failed.map((identity) => `${labelOf(identity)}, which failed`)
-  for (const { identity, tracked } of pending) {
+  const labels = failed.unnoticed.map((identity) => `${labelOf(identity)}, which failed`)
+  for (const { identity, tracked } of pending.values()) {
     const { type } = identity
     if (type === 'receive' || type === 'start' || (type === 'step' ? hasLost : mayHaveLost)(tracked)) continue
     if (tracked.wasRaced !== true) labels.push(`${labelOf(identity)}, which ${fates[type]}`)
@@ -23,21 +27,31 @@ export function unfinishedOf(failed: readonly StepIdentity[], pending: Iterable<
 
 /** The run ends with its cancellation whatever the function throws, which must not hide that work was not undone. */
 export function cleanupFailureOf(
-  error: unknown,
-  step: StepIdentity | undefined,
+  { returned, askedCount }: FunctionCall,
+  errors: StepErrors,
   reason: CancelReason | undefined,
 ): string | undefined {
+  if (returned === undefined || !('error' in returned) || askedCount === 0) return undefined
+  const { error } = returned
+  const step = errors.stepThatCaused(error)
   if (step !== undefined) return `Its function then failed at ${labelOf(step)}: ${messageOf(error)}`
   return isCardumenError(error, reason) ? undefined : `Its function then threw: ${messageOf(error)}`
 }
 
-/** @param latest - what the function has done instead: it has ended, or has asked for this step last. */
-export function mismatchText(key: string, { step, doubt }: Mismatch, latest: Returned | PendingStep): string {
-  const recorded = `The run "${key}" has recorded ${labelOf(step)}, but`
-  if (doubt !== undefined) return `${recorded} another step could get that record: ${doubt}.`
-  if ('identity' in latest) return `${recorded} its function now asks for ${labelOf(latest.identity)} instead.`
-  const act = 'error' in latest ? `threw "${messageOf(latest.error)}"` : 'returned'
-  return `${recorded} its function ${act} without asking for it.`
+export function mismatchText(key: string, code: CodeRelation, { step, doubt }: Mismatch, call: FunctionCall): string {
+  const fact =
+    doubt === undefined ? `its function ${latestActOf(call)}` : `another step could get that record: ${doubt}`
+  const advice =
+    doubt === undefined
+      ? ' Its code has changed, or does not ask for the same steps each time.'
+      : ' Restore the code, or put the change behind step.patched.'
+  return `The run "${key}" has recorded ${labelOf(step)}, but ${fact}.${code === 'same' ? '' : advice}`
+}
+
+function latestActOf({ returned, pending }: FunctionCall): string {
+  if (returned === undefined)
+    return `now asks for ${labelOf(([...pending.values()].at(-1) as PendingStep).identity)} instead`
+  return `${'error' in returned ? `threw "${messageOf(returned.error)}"` : 'returned'} without asking for it`
 }
 
 export function divergenceOf(problem: string): CardumenError {
@@ -45,7 +59,23 @@ export function divergenceOf(problem: string): CardumenError {
   return new CardumenError('run-diverged', `${problem} Its code has not changed.`, { executed: 'unknown', hint })
 }
 
-export function failureOf(key: string, step: StepIdentity | undefined, error: unknown, cause: Error): CardumenError {
+/** The fields of a failed end. @param record - the stored form of `error`. */
+export function failureOf(
+  key: string,
+  { error, record, step }: { readonly error: unknown; readonly record: Error; readonly step: StepIdentity | undefined },
+  { kind }: NextAttempt,
+  nowMs: number,
+): { value: Uint8Array; mayRepeat?: boolean; pauseMs?: number; mayBeUndone?: true } {
   const message = `The run "${key}" failed${step === undefined ? '' : ` at ${labelOf(step)}`}: ${messageOf(error)}`
-  return new CardumenError('handler-failed', message, { executed: 'yes', cause })
+  const hint =
+    'It is not tried again, since later steps may have undone earlier ones. Start a new run, or retry it with force.'
+  const details = { executed: 'yes', cause: record, ...(kind === 'unsound' && { hint }) } as const
+  const value = encode(new CardumenError('handler-failed', message, details))
+  if (kind === 'unsound') return { value, mayBeUndone: true }
+  const advice = retryAdviceOf(error, nowMs)
+  return {
+    value,
+    mayRepeat: kind === 'sound' && advice !== 'never',
+    ...(typeof advice === 'number' && { pauseMs: advice }),
+  }
 }

@@ -22,6 +22,7 @@ const builtInClasses = new Map<string, unknown>([[domExceptionName, domException
 
 /** The classes that a function can recognise, by names that are the same in every execution. */
 export interface KnownClasses {
+  /** The name under which the run's module exports a class or a function. */
   exportNameOf(target: unknown): string | undefined
   exportNamed(name: string): unknown
 }

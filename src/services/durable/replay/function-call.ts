@@ -1,0 +1,186 @@
+/** One call of a durable function: it turns the function's requests into pending steps, and settles them when it is told to. */
+import { randomBytes } from '@noble/hashes/utils.js'
+import { CardumenError } from '../../../base/cardumen-error.ts'
+import { decode } from '../../../base/codec/codec.ts'
+import { isGeneratorFunction } from '../../../base/generator-call.ts'
+import { asError, messageOf, textOf } from '../../../base/thrown.ts'
+import type { Clock } from '../../../platform/clock.ts'
+import type { Crypto } from '../../../platform/crypto.ts'
+import type { RunHistory, StepIdentity } from '../../../platform/journal.ts'
+import type { HasOutput } from '../../../platform/run-output.ts'
+import { cancellationId, idOf } from './backlog.ts'
+import { FailedSteps } from './failed-steps.ts'
+import type { LiveSteps, Outcome, PendingStep } from './live-steps.ts'
+import { PendingSteps } from './pending-steps.ts'
+import { RaceTracker, unwatched, wrapRaces } from './races.ts'
+import type { StandIns } from './rehearsal.ts'
+import { type Branch, mayAsk, onCancelled, Scopes } from './scopes.ts'
+import type { KnownClasses, StepErrors } from './step-errors.ts'
+import { StepLocations } from './step-locations.ts'
+import { type Call, stepOver, type StepRequest } from './step-requests.ts'
+import { interceptRejectionsKey, sharedByCopies, type Step, stepOutputKey, withStep } from './step.ts'
+import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
+
+export type DurableFunction = (...args: readonly unknown[]) => unknown
+export type Returned = { readonly result: unknown } | { readonly error: unknown } | { readonly continuation: Call }
+
+export interface CallThread extends KnownClasses {
+  readonly clock: Clock
+  /** For the secrets of tokens. Default: the host's Web Crypto. */
+  readonly crypto?: Pick<Crypto, 'randomBytes'>
+  /** Set in a rehearsal. */
+  readonly standIns?: StandIns
+  /** Lets a test replace what a step does. */
+  intercept?(identity: StepIdentity, request: StepRequest): StepRequest
+  /** Lets a test replace the body of a `step.map`. */
+  mapBodyOf?(name: string): (() => unknown) | undefined
+}
+
+export interface Caller {
+  readonly run: HasOutput
+  readonly live: LiveSteps
+  readonly errors: StepErrors
+  thread(): CallThread
+  repeatsOf(id: string): number | undefined
+  patched(name: string): boolean
+  onAsked(step: PendingStep): void
+  onChange(): void
+}
+
+export class FunctionCall {
+  readonly step: Step
+  readonly pending: PendingSteps
+  readonly locations = new StepLocations<PendingStep>()
+  readonly failed = new FailedSteps()
+  returned: Returned | undefined
+  askedCount = 0
+  scopes: Scopes | undefined
+  readonly #races = new RaceTracker()
+  readonly #run: Step['run']
+  readonly #caller: Caller
+  #hasCausedRejection = false
+
+  constructor({ key, attempt = 1 }: RunHistory, caller: Caller) {
+    this.#run = { key, attempt }
+    this.#caller = caller
+    this.pending = new PendingSteps(caller.live)
+    this.step = this.#stepIn(undefined)
+  }
+
+  async call(target: DurableFunction, input: Uint8Array): Promise<void> {
+    wrapRaces()
+    try {
+      if (isGeneratorFunction(target)) throw new TypeError('A generator cannot be a durable function.')
+      this.onReturned({ result: await withStep(this.step, () => target(...(decode(input.slice()) as unknown[]))) })
+    } catch (error) {
+      this.onReturned({ error })
+    }
+  }
+
+  onReturned(returned: Returned): void {
+    this.returned ??= returned
+    this.#caller.onChange()
+  }
+
+  /** The `step` of the function, or of one branch of a `step.all` or `step.race`. */
+  #stepIn(branch: Branch | undefined): Step {
+    const caller = this.#caller
+    const prefix = branch?.prefix ?? ''
+    const step: Step & { [stepOutputKey]?: HasOutput } = stepOver({
+      run: this.#run,
+      ask: (name, request) => this.#ask(prefix + name, request, branch),
+      log: (...values) => caller.run.output.print('log', values.map(textOf).join(' '), undefined),
+      askedCount: () => this.askedCount,
+      patched: (name) => caller.patched(name),
+      mapBodyOf: (name) => caller.thread().mapBodyOf?.(prefix + name),
+      openScope: (request) => {
+        this.scopes ??= new Scopes(() => caller.onChange())
+        return this.scopes.open(request, branch, (inner, work) => withStep(this.#stepIn(inner), work))
+      },
+      drawToken: (lifeMs) => {
+        const { clock, crypto = { randomBytes } } = caller.thread()
+        return tokenTextOf(this.#run.key, clock.wallMs() + lifeMs, crypto.randomBytes(tokenSecretBytes))
+      },
+      continueAs: (continuation) => this.onReturned({ continuation }),
+      exportNameOf: (target) => caller.thread().exportNameOf(target),
+      encode: (value, subject) => caller.live.encode(value, () => subject, 'no'),
+    })
+    step[stepOutputKey] = caller.run
+    return step
+  }
+
+  #ask(name: string, request: StepRequest, branch: Branch | undefined): Promise<unknown> {
+    const { promise, resolve, reject } = Promise.withResolvers<unknown>()
+    if (!mayAsk(branch, name)) return promise
+    const position = { type: request.type, name, occurrence: this.locations.count(name) }
+    const id = idOf(position)
+    const repeats = this.#caller.repeatsOf(id)
+    const identity = repeats === undefined ? position : { ...position, repeats }
+    const step: PendingStep = {
+      id,
+      identity,
+      number: this.askedCount++,
+      branch,
+      request: this.#caller.thread().intercept?.(identity, request) ?? request,
+      tracked: this.#races.onAsked(promise, identity),
+      location: this.locations.locationOf(request.type === 'step' ? request.body : undefined),
+      resolve,
+      reject(error) {
+        // The function may await the step later, or never.
+        void unwatched(() => promise.catch(() => undefined))
+        reject(error)
+      },
+      needsLength: 0,
+      latest: undefined,
+      isInherited: false,
+      beganAtMs: undefined,
+      cancellation: undefined,
+    }
+    this.pending.set(id, step)
+    this.failed.onAsked(this.locations.after)
+    this.locations.onAsked(step)
+    this.#caller.onAsked(step)
+    return promise
+  }
+
+  settle(step: PendingStep, { kind, value }: Outcome): void {
+    this.pending.delete(step.id)
+    this.locations.after = step.id
+    this.#races.onOutcome(step.tracked)
+    // Decoded byte arrays are views, through which the function could change a record that has not been sent yet.
+    const decoded = decode(value.slice())
+    const { standIns } = this.#caller.thread()
+    if (kind === 'failed' || standIns !== undefined) this.#expectRejections()
+    if (kind === 'done') {
+      this.failed.onDone(step, this.askedCount)
+      return step.resolve(standIns === undefined ? decoded : standIns.resultOf(step, decoded))
+    }
+    this.failed.onFailed(step, this.askedCount, this.returned !== undefined)
+    this.pending.cancelSiblingsOf(step)
+    step.reject(this.#caller.errors.revive(decoded, step.identity))
+  }
+
+  cancel(error: Error): void {
+    const steps = [...this.pending.values()]
+    this.pending.clear()
+    this.locations.after = cancellationId
+    this.#races.onOutcome()
+    onCancelled(steps, undefined)
+    this.#expectRejections()
+    for (const step of steps) step.reject(error)
+  }
+
+  #expectRejections(): void {
+    this.#hasCausedRejection = true
+    sharedByCopies[interceptRejectionsKey]?.()
+  }
+
+  /** What an unhandled rejection between the steps means for the run. `foreign`: no step or stand-in can have caused it. */
+  judgeRejection(reason: unknown): Error | 'foreign' | 'expected' {
+    if (!this.#hasCausedRejection) return 'foreign'
+    const step = this.#caller.errors.stepThatCaused(reason)
+    if (this.#caller.thread().standIns !== undefined || (step && this.pending.cancelled.has(step))) return 'expected'
+    const message = `A promise was rejected and not handled: ${messageOf(reason)}`
+    return new CardumenError('handler-failed', message, { executed: 'yes', cause: asError(reason) })
+  }
+}
