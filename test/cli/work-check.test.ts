@@ -60,6 +60,7 @@ it('work check finds what a release would stop, and runs no body', slow, async (
   assert.equal(started.code, 0, started.stderr)
   const bodies = readFileSync(join(old, 'bodies'), 'utf8')
   assert.deepEqual(await check(old, 'flows.js', 'app.js'), [0])
+  assert.deepEqual(await check(old, 'flows.js'), [1])
   assert.equal(readFileSync(join(old, 'bodies'), 'utf8'), bodies)
 
   const bad = release('bad', {
@@ -75,7 +76,21 @@ it('work check finds what a release would stop, and runs no body', slow, async (
     '.env': 'READY=1',
   })
   assert.deepEqual(await check(looping, '--timeout', '2s'), [1, 'order fails'])
-  assert.deepEqual(await check(looping, '--env-file', '.env'), [0])
+  assert.deepEqual(await check(looping, '--env-file', '.env', '--skip', 'mails'), [0])
+
+  const injected = release('injected', {
+    'mails.js': `${head}
+      class Base { #log; constructor({ log }) { this.#log = log } log() { this.#log.info('sending') } }
+      export class Mails extends Base { send = async () => { await act('post'); await wait() } }
+      export class MailsService extends Base { async send() { this.log(); await act('send'); await wait() } }
+      export const picky = async (deps) => ({ async send() { if (await act('load') !== 7) throw new Error(deps.text); await act('send'); await wait() } })`,
+  })
+  const checkMails = (...args: string[]): Promise<unknown[]> =>
+    check(injected, 'mails.js', '--skip', './flows.js', ...args)
+  assert.deepEqual(await checkMails(), [1, 'mail stops'])
+  assert.deepEqual(await checkMails('--provider', 'mails=MailsService'), [0])
+  assert.deepEqual(await checkMails('--provider', 'mails=picky'), [1, 'mail unsure'])
+  assert.ok(!existsSync(join(injected, 'bodies')))
 
   const saved = await sandbox.json<{ file: string }>(['work', 'journals', join(sandbox.folder, 'saved'), 'order'])
   const exportsOf = async (folder: string): Promise<object> =>

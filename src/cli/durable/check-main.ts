@@ -2,11 +2,11 @@
 import process from 'node:process'
 import { attempt, messageOf } from '../../base/thrown.ts'
 import { hasState, type ObjectService, type Service } from '../../kernel/service.ts'
-import { ProgramModule } from '../../os/workers/program-module.ts'
+import { isClass, ProgramModule } from '../../os/workers/program-module.ts'
 import { workModuleOf } from '../../platform/work-targets.ts'
 import { examineState, type ObjectRow } from '../../services/durable/objects/inspect.ts'
 import { isPinned } from '../../services/durable/runs/read/inspect.ts'
-import { isWork, workKey } from '../../services/durable/work/interface.ts'
+import { defineWork, isWork, workKey, type WorkOptions } from '../../services/durable/work/interface.ts'
 import { type CheckedCode, codeOfWork, dryRun, type Misfit } from '../../testing/dry-run.ts'
 import type { Answer, Exported, Question } from './check-process.ts'
 
@@ -21,7 +21,7 @@ async function load(url: string): Promise<Exported> {
     exportNamed: (name) => module.find(name),
     exportNameOf: (wanted) => module.functionNames((value) => typeof value === 'function' && value === wanted)[0],
   })
-  const found = { works: [] as string[], services: [] as string[], hasFunctions: module.functionNames().length > 0 }
+  const found = { works: [] as string[], services: [] as string[], functions: module.functionNames() }
   const note = (value: unknown): boolean => {
     if (typeof value !== 'object' || value === null) return false
     if (isWork(value) && typeof value[workKey].name === 'string' && value[workKey].functions !== undefined) {
@@ -34,7 +34,38 @@ async function load(url: string): Promise<Exported> {
     return false
   }
   module.functionNames((value) => attempt(() => note(value)) ?? false)
-  return { ...found, hasPinned: module.functionNames(isPinned).length > 0 }
+  return { ...found, classes: classNamesOf(module), hasPinned: module.functionNames(isPinned).length > 0 }
+}
+
+function classNamesOf(module: ProgramModule): string[] {
+  return module.functionNames((value) => typeof value === 'function' && isClass(value))
+}
+
+/** Takes the place of what an application injects. It has every field and method, and does nothing. */
+const dependency: object = new Proxy(function () {}, {
+  get(_, key) {
+    if (key === Symbol.iterator) return () => [].values()
+    if (key === Symbol.toPrimitive) return () => ''
+    return key === 'then' || typeof key === 'symbol' ? undefined : dependency
+  },
+  set: () => true,
+  apply: () => dependency,
+  construct: () => dependency,
+})
+
+/** Unless a factory returns a work, the classes that its file exports count as the work's errors. */
+async function provide({ name, url, exportName }: Extract<Question, { kind: 'provide' }>): Promise<void> {
+  const module = await ProgramModule.load(url)
+  const source = module.find(exportName)
+  // A class without a constructor of its own takes the arguments of its parent's.
+  let length = 0
+  for (let each: unknown = source; typeof each === 'function'; each = Reflect.getPrototypeOf(each))
+    length ||= each.length
+  const args = Array.from({ length }, () => dependency)
+  const provider = (isClass(source) ? Reflect.construct(source, args) : await source(...args)) as object
+  const errors = Object.fromEntries(classNamesOf(module).map((each) => [each, module.find(each) as unknown]))
+  const work = isWork(provider) ? provider : defineWork(name, provider ?? {}, { errors } as WorkOptions)
+  codes.set(workModuleOf(name), codeOfWork(work))
 }
 
 async function examine(row: ObjectRow): Promise<Misfit | undefined> {
@@ -49,6 +80,7 @@ async function examine(row: ObjectRow): Promise<Misfit | undefined> {
 async function answerTo(question: Question): Promise<Answer> {
   try {
     if (question.kind === 'load') return { exported: await load(question.url) }
+    if (question.kind === 'provide') return await provide(question).then(() => ({}))
     if (question.kind === 'object') return { misfit: await examine(question.row) }
     return { misfit: await dryRun(question.run, codes.get(question.code) as CheckedCode) }
   } catch (error) {

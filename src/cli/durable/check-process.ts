@@ -18,6 +18,8 @@ import type { Misfit } from '../../testing/dry-run.ts'
 
 export type Question =
   | { readonly kind: 'load'; readonly url: string }
+  /** Makes the work `name` from a class or a factory that a loaded module exports. */
+  | { readonly kind: 'provide'; readonly name: string; readonly url: string; readonly exportName: string }
   /** `code` is the URL of a loaded module, or the identifier of a work that one exports. */
   | { readonly kind: 'run'; readonly code: string; readonly run: SavedRun }
   /** The row has the bytes of its state. */
@@ -26,7 +28,9 @@ export type Question =
 export interface Exported {
   readonly works: readonly string[]
   readonly services: readonly string[]
-  readonly hasFunctions: boolean
+  /** The names of the exported functions, and of the classes among them. */
+  readonly functions: readonly string[]
+  readonly classes: readonly string[]
   readonly hasPinned: boolean
 }
 
@@ -59,7 +63,7 @@ export class CheckProcess implements AsyncDisposable {
   async ask(question: Question): Promise<Answer> {
     if (this.#child === undefined) await this.#start()
     const answer = await this.#exchange(question)
-    if (answer.exported !== undefined) this.#loaded.push(question)
+    if (isLoad(question) && answer.misfit === undefined) this.#loaded.push(question)
     return answer
   }
 
@@ -96,15 +100,15 @@ export class CheckProcess implements AsyncDisposable {
   /** Without a question, it waits until the process is ready. */
   async #exchange(question: Question | undefined): Promise<Answer> {
     const child = this.#child as ChildProcess
-    const isLoad = question === undefined || question.kind === 'load'
-    const timeoutMs = Math.min(Math.max(this.#timeoutMs, isLoad ? loadMsMin : 0), timerMsMax)
+    const isLoading = question === undefined || isLoad(question)
+    const timeoutMs = Math.min(Math.max(this.#timeoutMs, isLoading ? loadMsMin : 0), timerMsMax)
     const { promise, resolve } = Promise.withResolvers<Answer>()
     const lose = (problem: string): void => resolve({ misfit: { verdict: 'fails', problem }, isLost: true })
     const onExit = (): void => lose('The code has ended its process.')
     // The user's code may send messages of its own, as for a process manager.
     const onMessage = (message: { answer?: Answer } | null): void =>
       message?.answer ? resolve(message.answer) : undefined
-    const cause = isLoad ? 'Its top-level code does not end' : 'It loops, or awaits something that is not a step'
+    const cause = isLoading ? 'Its top-level code does not end' : 'It loops, or awaits something that is not a step'
     const timer = setTimeout(() => lose(`The code did not answer within ${duration(timeoutMs)}. ${cause}.`), timeoutMs)
     child.on('message', onMessage).on('exit', onExit)
     if (question !== undefined) child.send(question, (error) => error && onExit())
@@ -121,4 +125,8 @@ export class CheckProcess implements AsyncDisposable {
     if (child?.kill('SIGKILL') === true) await new Promise((resolve) => child.once('exit', resolve))
     child?.stderr?.destroy()
   }
+}
+
+function isLoad({ kind }: Question): boolean {
+  return kind === 'load' || kind === 'provide'
 }

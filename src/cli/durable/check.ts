@@ -18,9 +18,11 @@ export const checkCommand = defineCommand({
   name: 'check',
   summary: 'find the runs and objects that new code would stop',
   description:
-    'Replays the live runs against the code in this folder, and opens the stored objects with its schemas.\nIt runs no body of a step, and changes no run or object.\nWithout files, it checks the modules of all live runs and schedules.',
+    'Replays the live runs against the code in this folder, and opens the stored objects with its schemas.\nIt runs no body of a step, and changes no run or object.\nWithout files, it checks the modules of all live runs and schedules.\nIt fails if it lacks the code of a run or a schedule. A class with the name of a work stands for that work.',
   inputs: [
-    argument('[files...]', 'modules, and files that export works or services of objects'),
+    argument('[files...]', 'modules, and files that export works, their classes, or services of objects'),
+    option('--provider <work=export>', 'make this work from this class or factory; may be repeated', repeated),
+    option('--skip <name>', 'leave out this work, module or service; may be repeated', repeated),
     option('--env-file <file>', 'give the code the variables of this file; may be repeated', repeated),
     option('--import <module>', 'load this module first; may be repeated', repeated),
     option('--config <file>', 'read these two settings from this file (default: cardumen.config.ts)'),
@@ -30,10 +32,14 @@ export const checkCommand = defineCommand({
   examples: [
     ['cardumen work check', 'before you deploy modules'],
     ['cardumen work check src/work.ts', 'the works and objects that this file exports'],
+    ['cardumen work check build/orders.js --provider orders=OrdersService', 'a work whose provider is injected'],
+    ['cardumen work check src/work.ts --skip billing', 'another application has the work billing'],
   ],
-  exitCodes: '0 all would continue, 1 something would stop or fail, 2 wrong usage, 3 there is no system.',
+  exitCodes:
+    '0 all would continue, 1 something would stop or fail, or a run or schedule could not be checked, 2 wrong usage, 3 there is no system.',
   async run(options, files: string[]) {
     if (options.timeout <= 0) throw usageError('--timeout must be more than 0.')
+    const providers = (options.provider ?? []).map(providerOf)
     const { memberSettingsOf } = await import('../shell/member-settings.ts')
     const { memberEnvironmentOf } = await import('../../node/daemons/member-environment.ts')
     const { ProjectFiles } = await import('../../node/jobs/project-files.ts')
@@ -43,21 +49,39 @@ export const checkCommand = defineCommand({
     const environment = memberEnvironmentOf({ ...options, ...(await memberSettingsOf(options)) })
     await using system = await joinExisting(options)
     await using code = new CheckProcess(environment, options.timeout)
-    const checker = new Checker(system, code, new ProjectFiles(projectFolder(process.cwd())))
+    const checker = new Checker(system, code, new ProjectFiles(projectFolder(process.cwd())), options.skip ?? [])
     for (const file of files) await checker.addFile(file)
+    for (const [name, exportName] of providers) await checker.addProvider(name, exportName)
     const report = new Report(options.json === true)
     for await (const checked of checker.check()) await report.add(checked)
     return report.end()
   },
 })
 
+function providerOf(text: string): [name: string, exportName: string] {
+  const [, name, exportName] = /^([^=]+)=([^=]+)$/.exec(text) ?? []
+  if (name !== undefined && exportName !== undefined) return [name, exportName]
+  throw usageError(`--provider ${text} is not valid: give a work and an export, such as orders=OrdersService.`)
+}
+
 /** Keeps counts and a few examples, however many runs there are. */
 class Report {
   readonly #isJson: boolean
-  readonly #counts = { runs: 0, schedules: 0, objects: 0, stops: 0, fails: 0, unsure: 0, pinned: 0, skipped: 0 }
+  readonly #counts = {
+    runs: 0,
+    schedules: 0,
+    objects: 0,
+    stops: 0,
+    fails: 0,
+    unsure: 0,
+    pinned: 0,
+    skipped: 0,
+    unchecked: 0,
+  }
   readonly #groups = new Map<string, Misfit & Pick<Checked, 'kind' | 'code'> & { count: number; keys: string[] }>()
-  /** How many were skipped, by module, work or service. */
-  readonly #skipped = new Map<string, number>()
+  /** How many lack their code, by module, work or service. */
+  readonly #unchecked = new Map<string, number>()
+  #hasFailed = false
   #ungrouped = 0
   #progressAtMs = performance.now() + progressMs
 
@@ -66,11 +90,13 @@ class Report {
   }
 
   async add({ kind, key, code, outcome }: Checked): Promise<void> {
-    if (outcome === 'skipped' || outcome === 'pinned') this.#counts[outcome]++
+    if (outcome === 'skipped' || outcome === 'unchecked') this.#counts.skipped++
+    else if (outcome === 'pinned') this.#counts.pinned++
     else if (kind !== 'module') this.#counts[`${kind}s`]++
-    if (outcome === 'skipped') {
+    if (outcome === 'unchecked') {
       const owner = kind === 'object' ? `objects of ${code}` : `${kind}s of ${code.split(' ')[0]}`
-      this.#skipped.set(owner, (this.#skipped.get(owner) ?? 0) + 1)
+      this.#unchecked.set(owner, (this.#unchecked.get(owner) ?? 0) + 1)
+      if (kind !== 'object') this.#counts.unchecked++
     }
     if (performance.now() > this.#progressAtMs) {
       this.#progressAtMs = performance.now() + progressMs
@@ -78,6 +104,8 @@ class Report {
     }
     if (typeof outcome === 'string') return
     this.#counts[outcome.verdict]++
+    // An object opens in spite of a doubt, but a run does not continue.
+    this.#hasFailed ||= outcome.verdict !== 'unsure' || kind !== 'object'
     if (this.#isJson) {
       print(JSON.stringify({ kind, key, code, ...outcome }))
       return await outputDrained()
@@ -91,13 +119,13 @@ class Report {
 
   /** Returns the exit code. */
   end(): number {
-    const { stops, fails, unsure, pinned } = this.#counts
+    const { stops, fails, unsure, pinned, unchecked } = this.#counts
     if (this.#isJson) print(JSON.stringify({ kind: 'summary', ...this.#counts }))
     else {
       for (const { verdict, kind, code, count, keys, problem } of this.#groups.values()) {
         const names = keys.join(', ') + (count > keys.length ? ` and ${count - keys.length} more` : '')
         print(
-          `${styled(verdict === 'unsure' ? 'yellow' : 'red', verdict)}: ${counted(count, kind)}${code && ` of ${oneLine(code)}`}: ${oneLine(names)}`,
+          `${styled(verdict === 'unsure' && kind === 'object' ? 'yellow' : 'red', verdict)}: ${counted(count, kind)}${code && ` of ${oneLine(code)}`}: ${oneLine(names)}`,
         )
         print(`  ${oneLine(problem)}`)
       }
@@ -106,13 +134,16 @@ class Report {
         stops > 0 && `${stops} would stop`,
         fails > 0 && `${fails} would fail`,
         unsure > 0 && `${unsure} may not continue`,
+        unchecked > 0 && `${unchecked} more could not be checked`,
       ]
       print(`Checked ${this.#checkedText()}: ${parts.filter(Boolean).join(', ') || 'nothing would stop'}.`)
     }
     if (pinned > 0) note(`Not checked: ${counted(pinned, 'pinned run')}.`)
-    const skipped = [...this.#skipped].map(([owner, count]) => `${owner} (${count})`)
-    if (skipped.length > 0) note(`Not checked: ${oneLine(skipped.join(', '))}. Name the files that export their code.`)
-    return stops + fails > 0 ? exitCode.failed : exitCode.ok
+    const owners = [...this.#unchecked].map(([owner, count]) => `${owner} (${count})`).join(', ')
+    const advice =
+      'Name the files that export their code, with --provider for a class or a factory, or leave them out with --skip.'
+    if (owners !== '') note(`Not checked: ${oneLine(owners)}. ${advice}`)
+    return this.#hasFailed || unchecked > 0 ? exitCode.failed : exitCode.ok
   }
 
   #checkedText(): string {

@@ -6,7 +6,7 @@ import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { attempt } from '../../base/thrown.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
 import type { Project } from '../../platform/project.ts'
-import { workNameOf } from '../../platform/work-targets.ts'
+import { workModuleOf, workNameOf } from '../../platform/work-targets.ts'
 import { readableObjects } from '../../services/durable/objects/inspect.ts'
 import {
   liveRuns,
@@ -18,7 +18,7 @@ import {
 import { type ScheduleRow, scheduleTable } from '../../services/durable/schedules/inspect.ts'
 import type { System } from '../../services/system.ts'
 import type { Misfit } from '../../testing/dry-run.ts'
-import type { CheckProcess, Question } from './check-process.ts'
+import type { CheckProcess, Exported, Question } from './check-process.ts'
 
 export interface Checked {
   readonly kind: 'run' | 'schedule' | 'object' | 'module'
@@ -26,8 +26,8 @@ export interface Checked {
   readonly key: string
   /** The module or the work and the function, or the service. */
   readonly code: string
-  /** `skipped`: the code is not among the files. */
-  readonly outcome: Misfit | 'fits' | 'skipped' | 'pinned'
+  /** `unchecked`: the code is not among the files. `skipped`: the user has left it out. */
+  readonly outcome: Misfit | 'fits' | 'unchecked' | 'skipped' | 'pinned'
 }
 
 type Outcome = Checked['outcome']
@@ -40,7 +40,10 @@ export class Checker {
   readonly #parts: System['internals']
   readonly #process: CheckProcess
   readonly #finder: ModuleFinder
-  readonly #fileUrls: string[] = []
+  /** The names of the works, modules and services that are left out. */
+  readonly #skipped: ReadonlySet<string>
+  /** By URL. */
+  readonly #files = new Map<string, Exported>()
   /** By the identifier of a module or a work: its name in the process, or why it does not load. */
   readonly #codes = new Map<string, string | Misfit | undefined>()
   /** The URLs of the loaded modules that export pinned functions, by their identifiers. */
@@ -50,7 +53,8 @@ export class Checker {
   /** What is known of functions for which only their existence counts. */
   readonly #existence = new Map<string, Outcome>()
 
-  constructor(system: System, process: CheckProcess, project: Project) {
+  constructor(system: System, process: CheckProcess, project: Project, skipped: readonly string[]) {
+    this.#skipped = new Set(skipped)
     this.#parts = system.internals
     this.#process = process
     this.#finder = new ModuleFinder(system.internals.member, project)
@@ -65,14 +69,42 @@ export class Checker {
       throw new CardumenError('module-failed', misfit?.problem ?? file, {
         hint: 'If it needs variables or a loader, give --env-file or --import.',
       })
-    if (!exported.hasFunctions && exported.works.length + exported.services.length === 0)
+    if (exported.functions.length + exported.works.length + exported.services.length === 0)
       throw usageError(`${file} exports no function, no work with functions and no service of objects.`)
-    this.#fileUrls.push(url)
+    this.#files.set(url, exported)
     const module = await this.#finder.idOf(url)
     this.#codes.set(module, url)
     if (exported.hasPinned) this.#withPins.set(module, url)
     for (const work of exported.works) this.#codes.set(work, work)
     for (const service of exported.services) this.#services.add(service)
+  }
+
+  /** Takes a work from a class or a factory that one of the files exports. @throws CardumenError `option-invalid`. */
+  async addProvider(name: string, exportName: string): Promise<void> {
+    const urls = [...this.#files].filter(([, { functions }]) => functions.includes(exportName)).map(([url]) => url)
+    const [url] = urls
+    if (url === undefined || urls.length > 1)
+      throw usageError(
+        `${urls.length} of the files export a class or a function ${exportName}: name exactly one that does.`,
+      )
+    this.#codes.set(workModuleOf(name), await this.#provide(name, url, exportName))
+  }
+
+  async #provide(name: string, url: string, exportName: string): Promise<string | Misfit> {
+    const { misfit } = await this.#process.ask({ kind: 'provide', name, url, exportName })
+    if (misfit === undefined) return workModuleOf(name)
+    const advice = 'Name a file that exports the work, made with mocks of its dependencies.'
+    return { verdict: 'unsure', problem: `The work could not be made from ${exportName}. ${advice} ${misfit.problem}` }
+  }
+
+  /** The work `order-mails` is taken from a class `OrderMails`. */
+  async #provideByName(name: string): Promise<string | Misfit | undefined> {
+    const plain = (text: string): string => text.toLowerCase().replaceAll(/[._-]/g, '')
+    for (const [url, { classes }] of this.#files) {
+      const found = classes.find((each) => plain(each) === plain(name))
+      if (found !== undefined) return await this.#provide(name, url, found)
+    }
+    return undefined
   }
 
   async *check(): AsyncGenerator<Checked> {
@@ -109,7 +141,9 @@ export class Checker {
         kind: 'object',
         row: { ...row, state: await contents.load(row.state) },
       })
-      const outcome = this.#services.has(row.service) ? await this.#ask(row.service, question) : 'skipped'
+      let outcome: Outcome = 'unchecked'
+      if (this.#skipped.has(row.service)) outcome = 'skipped'
+      else if (this.#services.has(row.service)) outcome = await this.#ask(row.service, question)
       yield { kind: 'object', key: row.path, code: row.service, outcome }
     }
     for (const [module, url] of this.#withPins) {
@@ -121,8 +155,9 @@ export class Checker {
   }
 
   async #checkCall(module: string, functionName: string, read?: () => Promise<SavedRun | undefined>): Promise<Outcome> {
+    if (this.#skipped.has(module) || this.#skipped.has(workNameOf(module) ?? module)) return 'skipped'
     const code = await this.#codeOf(module)
-    if (typeof code !== 'string') return code ?? 'skipped'
+    if (typeof code !== 'string') return code ?? 'unchecked'
     const subject = `${module} ${functionName}`
     const bare = { key: '', module, functionName, input: none, journal: [] }
     const existence =
@@ -142,9 +177,11 @@ export class Checker {
 
   async #load(stored: string): Promise<string | Misfit | undefined> {
     const module = await this.#finder.latestNameOf(stored)
-    if (this.#codes.has(module) || workNameOf(module) !== undefined) return this.#codes.get(module)
-    const url = await this.#finder.urlOf(module, this.#fileUrls)
-    if (this.#fileUrls.length > 0) return this.#fileUrls.find((each) => each === url)
+    if (this.#codes.has(module)) return this.#codes.get(module)
+    const name = workNameOf(module)
+    if (name !== undefined) return await this.#provideByName(name)
+    const url = await this.#finder.urlOf(module, [...this.#files.keys()])
+    if (this.#files.size > 0) return url !== undefined && this.#files.has(url) ? url : undefined
     if (url === undefined)
       return {
         verdict: 'stops',
