@@ -12,5 +12,5 @@ export {
   type JournalReport,
   saveJournal,
 } from './testing/journals.ts'
-export { hang, type Replacement } from './testing/replacements.ts'
+export { hang, optional, type Replacement } from './testing/mocks.ts'
 export { testRun, type TestRun, type TestRunOptions } from './testing/test-run.ts'

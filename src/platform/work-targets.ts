@@ -9,10 +9,8 @@ export const targetKey: unique symbol = Symbol('cardumen.target')
 export interface WorkTarget {
   readonly module: string
   readonly functionName: string
-  /** The classes of errors that its work knows. */
-  readonly errors?: Readonly<Record<string, unknown>>
-  /** The function as it was defined. */
-  readonly original?: unknown
+  /** Returns its work, if that has its functions here. */
+  readonly work?: () => object
   /** It comes from a client's `with`. */
   readonly hasOptions?: boolean
 }

@@ -3,13 +3,16 @@
  *
  * A step that returns something else in every round, such as a new id, would make every result differ. So there are two
  * rounds without a crash. The steps that differ between those still run in later rounds, but return their first values.
+ * A function without steps counts as one body.
  */
 import timers from 'node:timers/promises'
 import { inspect, isDeepStrictEqual } from 'node:util'
 import { checkOptionNames } from '../base/options.ts'
 import { messageOf } from '../base/thrown.ts'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
-import type { Family } from './memory-run.ts'
+import { stepsOfJournal } from '../services/durable/runs/read/inspect.ts'
+import { currentRun, type Family } from './memory-run.ts'
+import { Mocks } from './mocks.ts'
 import { FamilyRun, type TestRun, testRunOptionNames, type TestRunOptions } from './test-run.ts'
 import { watchUnrecordedInputs } from './unrecorded-inputs.ts'
 
@@ -46,7 +49,7 @@ export interface CrashReport {
   readonly differences: readonly CrashOutcome[]
   /** Where the code between steps is not deterministic. */
   readonly nondeterminism: readonly string[]
-  /** The steps whose body ran twice in some round. Each must be safe to repeat. */
+  /** The steps, and the runs without steps, that ran twice in some round. Each must be safe to repeat. */
   readonly repeated: readonly string[]
   /** The rounds in which a step marked `once` was cut off, and threw `step-interrupted`. These may end otherwise. */
   readonly interrupted: readonly CrashOutcome[]
@@ -62,7 +65,7 @@ interface Round {
 }
 
 /**
- * Runs a durable function again and again, with a crash before and after each of its steps and those of its children.
+ * Runs a durable function again and again, with a crash before and after each step and before its end, also in its children.
  * Meanwhile it wraps `Math.random`, `Date`, `performance.now` and the random functions of `crypto`. A step that returns
  * something new in each round still runs, but its first value is used in all rounds.
  * @throws CardumenError `run-diverged`, with the report as `cause`, if a round ends otherwise than without a crash, or
@@ -76,12 +79,22 @@ export async function checkCrashes<Args extends readonly unknown[], Result>(
 ): Promise<CrashReport> {
   checkOptionNames('checkCrashes', options, [...testRunOptionNames, 'beforeEach', 'during', 'observe'])
   const nondeterminism = new Set<string>()
-  using _ = watchUnrecordedInputs((text) => nondeterminism.add(text))
+  const unrecorded = new WeakMap<object, Set<string>>()
+  using _ = watchUnrecordedInputs((text) => {
+    const run = currentRun() ?? {}
+    unrecorded.set(run, (unrecorded.get(run) ?? new Set<string>()).add(text))
+  })
   const pinned = new Map<string, unknown>()
-  const play = (crash?: string): Promise<Round> => playRound(target, args, options as CrashOptions, pinned, crash)
+  const mocks = new Mocks(options.steps)
+  const play = async (crash?: string): Promise<Round> => {
+    const round = await playRound(target, args, options as CrashOptions, { pinned, mocks }, crash)
+    if (isCardumenError(round.outcome.error, 'option-invalid')) throw round.outcome.error
+    for (const run of round.run.runs)
+      if (run.stepNames.size > 0) for (const text of unrecorded.get(run) ?? []) nondeterminism.add(text)
+    return round
+  }
   const first = await play()
-  if (isCardumenError(first.outcome.error, 'run-stopped') || isCardumenError(first.outcome.error, 'option-invalid'))
-    throw first.outcome.error
+  if (isCardumenError(first.outcome.error, 'run-stopped')) throw first.outcome.error
   const replayed = await replayOf(first)
   if (replayed !== undefined) nondeterminism.add(replayed)
   for (const [id, { value }] of (await play()).bodies)
@@ -92,7 +105,8 @@ export async function checkCrashes<Args extends readonly unknown[], Result>(
   for (const moment of first.moments) {
     const { outcome, bodies, run } = await play(moment)
     for (const { key, count } of bodies.values()) if (count > 1) repeated.add(key)
-    if (run.allSteps.some(({ error }) => isCardumenError(error, 'step-interrupted'))) interrupted.push(outcome)
+    const steps = run.runs.flatMap(({ journal }) => stepsOfJournal(journal))
+    if (steps.some(({ error }) => isCardumenError(error, 'step-interrupted'))) interrupted.push(outcome)
     else if (isCardumenError(outcome.error, 'run-diverged')) nondeterminism.add(outcome.error.message)
     else if (!isSame(outcome, expected)) differences.push(outcome)
   }
@@ -112,7 +126,7 @@ async function playRound(
   target: unknown,
   args: readonly unknown[] | undefined,
   options: CrashOptions,
-  pinned: ReadonlyMap<string, unknown>,
+  { pinned, mocks }: { readonly pinned: ReadonlyMap<string, unknown>; readonly mocks: Mocks },
   crash?: string,
 ): Promise<Round> {
   const bodies: Round['bodies'] = new Map()
@@ -124,7 +138,19 @@ async function playRound(
     await Promise.race([Promise.allSettled(running), delay(cutOffMsMax, undefined, timer).catch(() => undefined)])
     timer.abort()
   }
-  const hooks: Pick<Family, 'aroundBody' | 'crashesAfter'> = {
+  const onRan = (id: string, key: string, value: unknown): void =>
+    void bodies.set(id, { key, value, count: (bodies.get(id)?.count ?? 0) + 1 })
+  const hooks: Partial<Family> = {
+    mocks,
+    beforeEnd(run, end) {
+      const id = run.label
+      if (run.journal.length === 0) onRan(id, run.key, end.kind === 'done' ? end.value : undefined)
+      if (isCrash(`before the end of ${id}`)) {
+        run.crash(cutOff())
+        return undefined
+      }
+      return end.kind === 'done' && pinned.get(id) !== undefined ? { ...end, value: pinned.get(id) as Uint8Array } : end
+    },
     crashesAfter: (key) => isCrash(`after the record of ${key}`),
     async aroundBody(run, { key, attempt, signal }, body) {
       const id = attempt === 1 ? key : `${key}, attempt ${attempt}`
@@ -134,8 +160,7 @@ async function playRound(
       const [settled] = await Promise.allSettled([result])
       running.delete(result)
       const value = settled.status === 'fulfilled' ? settled.value : undefined
-      if (!signal.aborted || settled.status === 'fulfilled')
-        bodies.set(id, { key, value, count: (bodies.get(id)?.count ?? 0) + 1 })
+      if (!signal.aborted || settled.status === 'fulfilled') onRan(id, key, value)
       if (!signal.aborted && isCrash(`after the body of ${id}`)) return run.crash(cutOff())
       return settled.status === 'fulfilled' && pinned.has(id) ? pinned.get(id) : await result
     },

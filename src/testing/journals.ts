@@ -28,7 +28,7 @@ export interface JournalFinding {
   readonly file: string
   /** The key of the run. */
   readonly key: string
-  /** `fails`: the function throws, or takes too long. `unsure`: it depends on what a new step returns. */
+  /** `fails`: the function throws, or takes too long. `unsure`: it depends on what a new step returns, so it would stop. */
   readonly verdict: 'stops' | 'fails' | 'unsure'
   readonly problem: string
 }
@@ -57,7 +57,7 @@ export async function saveJournal(run: TestRun, file: string | URL): Promise<voi
  * @param path - a file, or a folder whose `.json` files are all journals of this code.
  * @param code - a work, or the exports of a module.
  * It runs on this thread, so only the test runner can end a loop that never awaits.
- * @throws CardumenError `run-stopped`, with the report as `cause`, if a run would stop or fail; `state-damaged` or
+ * @throws CardumenError `run-stopped`, with the report as `cause`, if there is a finding; `state-damaged` or
  * `state-newer` for a file; `option-invalid` if there is none.
  */
 export async function checkJournals(
@@ -83,10 +83,9 @@ export async function checkJournals(
     if (misfit !== undefined) findings.push({ file, key: run.key, ...misfit })
   }
   const report = { checked: files.length, findings }
-  const certain = findings.filter(({ verdict }) => verdict !== 'unsure')
-  if (certain.length === 0) return report
-  const lines = certain.slice(0, findingsShownMax).map(({ file, problem }) => `- ${file}: ${problem}`)
-  const message = [`${certain.length} of ${files.length} saved runs would not continue with this code.`, ...lines]
+  if (findings.length === 0) return report
+  const lines = findings.slice(0, findingsShownMax).map(({ file, problem }) => `- ${file}: ${problem}`)
+  const message = [`${findings.length} of ${files.length} saved runs would not continue with this code.`, ...lines]
   throw new CardumenError('run-stopped', message.join('\n'), {
     cause: report,
     hint: 'Put the change behind step.patched, or delete the journals that no live run resembles any more.',

@@ -4,6 +4,7 @@
  */
 import { randomBytes, randomUUID } from 'node:crypto'
 import { encode } from '../base/codec/codec.ts'
+import type { Signal } from '../base/signal.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { Cancel } from '../platform/clock.ts'
 import { cancellationOf, type ToReplayer } from '../platform/execution-messages.ts'
@@ -14,7 +15,7 @@ import { RunningJob } from '../platform/running-job.ts'
 import { workTargetOf } from '../platform/work-targets.ts'
 import { contentBytesMax } from '../services/contents/interface.ts'
 import { Replayer } from '../services/durable/replay/replayer.ts'
-import { type BodyRequest, stepKey, type StepRequest } from '../services/durable/replay/step-requests.ts'
+import { type BodyRequest, bodyRequest, stepKey, type StepRequest } from '../services/durable/replay/step-requests.ts'
 import { type StepContext, withSystem } from '../services/durable/replay/step.ts'
 import { WarmRuns } from '../services/durable/replay/warm-runs.ts'
 import {
@@ -25,9 +26,9 @@ import {
   type SavedRun,
   type Suspension,
 } from '../services/durable/runs/read/inspect.ts'
+import { nameInWork, type Work, workKey } from '../services/durable/work/interface.ts'
 import type { System } from '../services/system.ts'
-import type { MisspeltSteps } from './misspelt-steps.ts'
-import { hang, isHanging, type Replacement } from './replacements.ts'
+import { hang, type Mocks } from './mocks.ts'
 import type { TestTime } from './test-time.ts'
 
 export type Target = (...args: readonly unknown[]) => unknown
@@ -37,20 +38,31 @@ export interface Family {
   readonly time: TestTime
   readonly system: System
   readonly runs: Map<string, MemoryRun>
-  readonly misspelt: MisspeltSteps
-  replacementOf(name: string): Replacement | undefined
+  readonly mocks: Mocks
+  /** In a rehearsal, every step, wait and child becomes a step with this body. */
+  standInOf?(this: void, name: string): () => unknown
   /** Calls the body of a step, or lets the run crash instead. */
   aroundBody?(run: MemoryRun, context: StepContext, body: () => unknown): unknown
   /** Returns true if the run is to crash as soon as this outcome is recorded. */
   crashesAfter?(key: string): boolean
+  /** Returns the end that is to be recorded, or lets the run crash instead. */
+  beforeEnd?(run: MemoryRun, end: ReplayEnd): ReplayEnd | undefined
 }
 
 export interface RunStart {
   readonly key: string
   readonly target: Target
   readonly input: Uint8Array
+  readonly isMock?: boolean
   readonly settings?: JobSettings | undefined
   readonly parent?: MemoryRun | undefined
+}
+
+const runsByJob = new WeakMap<object, MemoryRun>()
+
+/** The run whose code is calling. */
+export function currentRun(): MemoryRun | undefined {
+  return runsByJob.get(currentJob.current() ?? {})
 }
 
 export class MemoryRun {
@@ -65,11 +77,18 @@ export class MemoryRun {
   outcome: Outcome | undefined
   /** What it waits for, while it is not executed. */
   suspension: Suspension | undefined
+  /** The steps that it has not awaited, as in its row. */
+  unfinished: string | undefined
+  /** The steps that it has asked for, also before `step.continueAs`. */
+  readonly stepNames = new Set<string>()
+  hasRunRealCode = false
   readonly #family: Family
   readonly #start: RunStart
   /** The functions and classes that the run has named, by the names that they have got. */
-  readonly #named = new Map<string, unknown>()
-  readonly #childTargets = new Map<string, Target>()
+  readonly #named: Map<string, unknown>
+  readonly #work: Work | undefined
+  readonly #children = new Map<string, Pick<RunStart, 'target' | 'isMock'>>()
+  readonly #mockedMaps = new Set<string>()
   readonly #warmRuns = new WarmRuns<Replayer>()
   /** What holds the time for the current execution. */
   readonly #holds = new Set<() => void>()
@@ -85,6 +104,7 @@ export class MemoryRun {
   #cancelWake: Cancel | undefined
   #cancelReason: CancelReason | undefined
   #isUntouched = true
+  #wasCutOff = false
 
   constructor(family: Family, start: RunStart) {
     this.key = start.key
@@ -92,10 +112,23 @@ export class MemoryRun {
     this.#start = start
     this.#call = start
     family.runs.set(start.key, this)
-    family.misspelt.onFunction(start.target)
-    const delayMs = start.settings?.delayMs
+    const work = (this.#work = workTargetOf(start.target)?.work?.() as Work | undefined)
+    const inherited = work === undefined && start.parent !== undefined ? start.parent.#named : undefined
+    this.#named = inherited ?? new Map(Object.entries({ ...work?.[workKey].errors, ...work }))
+    // No timer fires until a suspect mock has been cleared.
+    const delayMs = start.settings?.delayMs ?? (family.mocks.hasSuspect && start.isMock === false ? 0 : undefined)
     if (delayMs === undefined) this.#executeSoon()
     else this.#wakeAt(family.time.nowMs + delayMs)
+  }
+
+  get call(): Pick<RunStart, 'target' | 'input'> {
+    return { target: this.#call.target, input: this.#call.input }
+  }
+
+  /** Such as `test`, or `test, generation 2, attempt 3`. */
+  get label(): string {
+    const generation = this.#generation === 0 ? '' : `, generation ${this.#generation + 1}`
+    return `${this.key}${generation}${this.#failures === 0 ? '' : `, attempt ${this.#failures + 1}`}`
   }
 
   saved(): SavedRun {
@@ -122,8 +155,9 @@ export class MemoryRun {
     const release = this.#family.time.hold()
     this.close()
     this.#warmLength = undefined
+    this.#wasCutOff = true
     void Promise.resolve(after).then(() => {
-      this.#executeSoon()
+      if (this.#replayer === undefined) this.#executeSoon()
       release()
     })
   }
@@ -180,6 +214,7 @@ export class MemoryRun {
       journal: this.journal.slice(this.#warmLength),
       inbox: [...this.inbox.values()],
       code: 'same' as const,
+      wasCutOff: this.#wasCutOff,
       cancel: reason,
       isAwaited: this.#start.parent !== undefined,
       valueBytesMax: contentBytesMax,
@@ -192,7 +227,9 @@ export class MemoryRun {
     }
     // A function without steps does its work itself, so it holds the time until it asks for one.
     const onAsked = this.#warmLength === undefined ? this.#hold() : () => undefined
+    this.#wasCutOff = false
     const job = new RunningJob()
+    runsByJob.set(job, this)
     const replayer: Replayer = Replayer.of(history, {
       clock: this.#family.time.clock,
       system: this.#family.system,
@@ -201,7 +238,11 @@ export class MemoryRun {
       exportNameOf: (value) => this.#nameOf(value),
       exportNamed: (name) => this.#named.get(name),
       dateMs: () => Date.now(),
-      mapBodyOf: (name) => this.#family.replacementOf(name),
+      mapBodyOf: (name) => {
+        const mock = this.#family.mocks.find(name)
+        if (mock !== undefined) this.#mockedMaps.add(name)
+        return mock
+      },
       intercept: (identity, request) => {
         onAsked()
         return this.#intercept(identity, request)
@@ -211,12 +252,25 @@ export class MemoryRun {
         if (message.kind === 'entries' && this.#record(message.entries)) this.#tell({ kind: 'recorded' })
       },
       abortJob: () => job.cancel(),
-      onEnd: (end) => void (this.#record(end.entries) && this.#onEnd(end)),
+      onEnd: (end) => this.#onExecuted(end),
     })
     this.#replayer = replayer
     this.#job = job
     job.run = replayer
-    currentJob.run(job, () => withSystem(this.#family.system, () => replayer.start(this.#call.target)))
+    const { target } = this.#call
+    const mock: Target = (...args) => unlessHanging(target(...args), job.signal, onAsked)
+    currentJob.run(job, () => withSystem(this.#family.system, () => replayer.start(this.#start.isMock ? mock : target)))
+  }
+
+  #onExecuted(reported: ReplayEnd): void {
+    if (!this.#record(reported.entries)) return
+    const isReal = this.#start.isMock !== true
+    this.hasRunRealCode ||= isReal && this.stepNames.size === 0
+    const hasReturned = 'value' in reported && isReal
+    const end = hasReturned && this.#family.beforeEnd !== undefined ? this.#family.beforeEnd(this, reported) : reported
+    if (end === undefined) return
+    if ('unfinished' in end) this.unfinished = end.unfinished ?? this.unfinished
+    this.#onEnd(end)
   }
 
   #onOutput(item: OutputItem): void {
@@ -225,12 +279,10 @@ export class MemoryRun {
     else if (item.kind === 'drop') this.events = this.events.filter(({ step }) => step !== item.step)
   }
 
-  /** A work knows only the classes that it was given. Of a module, the test cannot see what it exports. */
+  /** A work knows only its own functions and classes. Of a module, the test cannot see what it exports. */
   #nameOf(value: unknown): string | undefined {
+    if (this.#work !== undefined) return nameInWork(this.#work, value)
     if (typeof value !== 'function') return undefined
-    const errors = workTargetOf(this.#start.target)?.errors
-    const isClass = /^class\b|\[native code\]/.test(Function.prototype.toString.call(value)) && 'prototype' in value
-    if (isClass && errors !== undefined && !Object.values(errors).includes(value)) return undefined
     const name = [...this.#named].find(([, each]) => each === value)?.[0] ?? `${value.name} ${this.#named.size}`
     this.#named.set(name, value)
     return name
@@ -238,39 +290,52 @@ export class MemoryRun {
 
   #intercept(identity: StepIdentity, request: StepRequest): StepRequest {
     this.#isUntouched = false
-    const { misspelt } = this.#family
-    const { name, type } = identity
-    const given = this.#family.replacementOf(name)
-    const isReal = given === undefined && type !== 'sleep' && type !== 'receive' && !this.#isReplacedItem(name)
-    const replacement = isReal && misspelt.refuses(name) ? hang : given
-    if (request.type === 'step') {
-      const body = (context: StepContext): Promise<unknown> => this.#runBody(replacement ?? request.body, context)
-      if (request.isToken !== true) return { ...request, body }
-      return { ...request, body: (context) => body(context).then((token) => (this.tokens.add(token), token)) }
+    const { mocks, standInOf } = this.#family
+    const { name } = identity
+    this.stepNames.add(name)
+    const mock = mocks.find(name)
+    if (request.type === 'step' && request.isToken === true) {
+      const keep = (token: unknown): unknown => (this.tokens.add(token), token)
+      return { ...request, body: (context) => this.#runBody(mock ?? request.body, context).then(keep) }
     }
-    if (request.type === 'call' || request.type === 'start')
-      this.#childTargets.set(stepKey(this.key, identity, this.#generation), replacement ?? (request.target as Target))
+    if (standInOf !== undefined) return bodyRequest(name, (context) => this.#runBody(standInOf(name), context), {})
+    if (request.type === 'sleep' || request.type === 'receive') return request
+    const mapName = name.replace(/\.\d+$/, '')
+    const isMock = mock !== undefined || (mapName !== name && this.#mockedMaps.has(mapName))
+    if (!isMock) for (const each of [name, mapName]) mocks.onUnmocked(each)
+    if (request.type === 'step') {
+      this.hasRunRealCode ||= !isMock
+      return { ...request, body: (context) => this.#runBody(mock ?? request.body, context) }
+    }
+    const target = mock ?? this.#named.get(this.#nameOf(request.target) ?? '') ?? request.target
+    this.#children.set(stepKey(this.key, identity, this.#generation), { target: target as Target, isMock })
     return request
   }
 
-  #isReplacedItem(name: string): boolean {
-    return this.#family.replacementOf(name.replace(/\.\d+$/, '')) !== undefined
-  }
-
   async #runBody(body: BodyRequest['body'], context: StepContext): Promise<unknown> {
+    const { mocks, standInOf, time } = this.#family
+    if (mocks.hasSuspect && standInOf === undefined) await new Promise<void>((resolve) => time.clock.after(0, resolve))
     const release = this.#hold()
-    const call = (): unknown => {
-      const result = body(context)
-      if (!isHanging(result)) return result
-      release()
-      return new Promise((_, reject) =>
-        context.signal.addEventListener('abort', () => reject(context.signal.reason as Error)),
-      )
-    }
+    const call = (): unknown => unlessHanging(body(context), context.signal, release)
     try {
       return await (this.#family.aroundBody === undefined ? call() : this.#family.aroundBody(this, context, call))
     } finally {
       release()
+    }
+  }
+
+  /** As `startOfChild` does: a parent that calls its failed child again retries it. */
+  #startChild({ key, value: input, settings, type }: Extract<Entry, { kind: 'child' }>): void {
+    const { runs, time } = this.#family
+    const child = runs.get(key)
+    if (child === undefined) {
+      const call = { ...(this.#children.get(key) as Pick<RunStart, 'target'>), input }
+      void new MemoryRun(this.#family, { key, ...call, settings, parent: type === 'call' ? this : undefined })
+    } else if (type === 'call' && child.outcome !== undefined) {
+      child.journal.push({ kind: 'retried', atMs: time.nowMs })
+      child.outcome = child.#cancelReason = undefined
+      child.#failures = 0
+      child.#executeSoon()
     }
   }
 
@@ -281,11 +346,7 @@ export class MemoryRun {
       this.journal.push(entry)
       this.inbox.delete(arrivalOf(entry) ?? '')
       if (entry.kind === 'cancelled') for (const key of entry.children) runs.get(key)?.cancel('cancelled')
-      if (entry.kind === 'child' && !runs.has(entry.key)) {
-        const { key, value: input, settings, type } = entry
-        const target = this.#childTargets.get(key) as Target
-        void new MemoryRun(this.#family, { key, target, input, settings, parent: type === 'call' ? this : undefined })
-      }
+      if (entry.kind === 'child') this.#startChild(entry)
       const isOutcome = entry.kind === 'done' || entry.kind === 'failed'
       if (!isOutcome || this.#family.crashesAfter?.(stepKey(this.key, entry, this.#generation)) !== true) continue
       // The replayer is in the middle of a turn.
@@ -337,4 +398,11 @@ export class MemoryRun {
   #tell(message: ToReplayer): void {
     this.#replayer?.onMessage(message)
   }
+}
+
+/** If a mock has returned `hang()`, this lets the time go on, and rejects when the signal aborts. */
+function unlessHanging(result: unknown, signal: Signal, release: () => void): unknown {
+  if (result !== hang()) return result
+  release()
+  return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason as Error)))
 }

@@ -3,13 +3,13 @@ import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { decode } from '../base/codec/codec.ts'
 import { checkDuration, checkOptionNames } from '../base/options.ts'
 import { type JobOptions, jobSettingsOf } from '../platform/job-options.ts'
-import { stepsOfJournal } from '../services/durable/runs/read/inspect.ts'
+import { stepsOfJournal, unreadOf } from '../services/durable/runs/read/inspect.ts'
 import type { StepDescription } from '../services/durable/types.ts'
 import type { System } from '../services/system.ts'
 import { encodeAs } from '../store/request.ts'
 import { type Family, MemoryRun, type Target } from './memory-run.ts'
-import { MisspeltSteps } from './misspelt-steps.ts'
-import { type Replacement, replacementFinder } from './replacements.ts'
+import { Mocks, type Replacement } from './mocks.ts'
+import { rehearseOtherPaths } from './other-paths.ts'
 import { parseToken, tokenRefusal } from '../services/durable/replay/token-text.ts'
 import { TestTime } from './test-time.ts'
 
@@ -32,7 +32,7 @@ const noSystem = new Proxy(
 export interface TestRunOptions extends Pick<JobOptions, 'attempts' | 'backoff'> {
   /**
    * Replaces the bodies and the children that have these names, also within children. A name may end in `*`. A replacement
-   * gets what the body would get, or the child's arguments. One that the run never reaches gets a warning.
+   * gets what the body would get, or the child's arguments. One that matches no step is refused, unless it is `optional`.
    */
   readonly steps?: Readonly<Record<string, Replacement>> | undefined
   /** What steps get as `system`: a real one, or an object with the methods that they use. By default, using it throws. */
@@ -55,9 +55,11 @@ export interface TestRun<Result = unknown> {
   readonly events: readonly unknown[]
   /** The latest value of `reportProgress`. */
   readonly progress: unknown
+  /** After its end, the steps that it did not await and the messages that it did not receive, as in `describe`. */
+  readonly problem: string | undefined
   /**
    * Skips time until the run has ended, and returns or throws what `result` of a real run does.
-   * @throws CardumenError `run-stopped` if it waits for a message that was not sent, or does not end.
+   * @throws CardumenError `run-stopped` if it waits for a message that was not sent, or does not end; `option-invalid` for a mock.
    */
   result(): Promise<Result>
   /** Lets this much time pass, and resolves when the run only waits, or has ended. Default 0. */
@@ -95,8 +97,8 @@ export class FamilyRun implements TestRun {
   constructor(
     target: unknown,
     args: readonly unknown[] = [],
-    { steps = {}, system = noSystem, key = 'test', deadlineMs = Infinity, attempts, backoff }: TestRunOptions,
-    hooks: Pick<Family, 'aroundBody' | 'crashesAfter'> = {},
+    { steps, system = noSystem, key = 'test', deadlineMs = Infinity, attempts, backoff }: TestRunOptions,
+    hooks: Partial<Family> = {},
   ) {
     if (typeof target !== 'function' || 'start' in target)
       throw invalidOption(
@@ -108,18 +110,11 @@ export class FamilyRun implements TestRun {
     checkDuration('deadlineMs', deadlineMs)
     this.#startedAtMs = now()
     const time = new TestTime(this.#startedAtMs)
-    const misspelt = new MisspeltSteps(Object.keys(steps))
-    this.#family = {
-      misspelt,
-      time,
-      system: system as System,
-      runs: new Map(),
-      replacementOf: replacementFinder(steps, (name) => misspelt.onUsed(name)),
-      ...hooks,
-    }
+    this.#family = { mocks: new Mocks(steps), time, system: system as System, runs: new Map(), ...hooks }
     const settings = jobSettingsOf<string>({ attempts, backoff }, invalidOption)
     this.root = new MemoryRun(this.#family, { key, target: target as Target, input: encodeAs('args', args), settings })
-    if (deadlineMs !== Infinity) time.clock.after(deadlineMs, () => this.root.cancel('timed-out'))
+    if (deadlineMs === 0) this.root.cancel('timed-out')
+    else if (deadlineMs !== Infinity) time.clock.after(deadlineMs, () => this.root.cancel('timed-out'))
   }
 
   get key(): string {
@@ -142,16 +137,23 @@ export class FamilyRun implements TestRun {
     return this.root.progress && decode(this.root.progress)
   }
 
-  /** Those of the children too. */
-  get allSteps(): readonly StepDescription[] {
-    return [...this.#family.runs.values()].flatMap(({ journal }) => stepsOfJournal(journal))
+  get problem(): string | undefined {
+    const { outcome, unfinished, inbox } = this.root
+    return (outcome && [unfinished, unreadOf(inbox.values())].filter(Boolean).join(' ')) || undefined
+  }
+
+  /** The root and its children. */
+  get runs(): readonly MemoryRun[] {
+    return [...this.#family.runs.values()]
   }
 
   async result(): Promise<unknown> {
     await this.#pass(Infinity, () => this.root.outcome !== undefined)
     const { outcome } = this.root
     if (outcome === undefined) throw this.#stuck('waits, and no time will end that')
-    this.#family.misspelt.onEnd()
+    // A child that has not begun may still ask for any step.
+    const haveAllBegun = this.runs.every((run) => run.outcome !== undefined || run.stepNames.size > 0)
+    await this.#checkMocks(haveAllBegun && this.runs.some((run) => run.hasRunRealCode))
     if (outcome.kind === 'done') return decode(outcome.value)
     throw decode(outcome.value)
   }
@@ -204,21 +206,28 @@ export class FamilyRun implements TestRun {
 
   /** Aborts what still runs, such as a child that was only started. */
   close(): void {
-    for (const run of this.#family.runs.values()) run.close()
+    for (const run of this.runs) run.close()
+  }
+
+  async #checkMocks(isFinal: boolean): Promise<void> {
+    const { mocks } = this.#family
+    for (const run of this.runs) if (mocks.refusal(isFinal) !== undefined) await rehearseOtherPaths(run, this.#family)
+    const refusal = mocks.refusal(isFinal)
+    if (refusal !== undefined) throw refusal
   }
 
   async #pass(untilMs: number, isOver: () => boolean): Promise<void> {
-    const { time, misspelt } = this.#family
+    const { time, mocks } = this.#family
     for (let timers = 0; ; timers++) {
       await time.idle()
-      if (misspelt.error !== undefined) throw misspelt.error
+      if (mocks.hasSuspect) await this.#checkMocks(false)
       if (isOver() || !time.fireNext(untilMs)) return
       if (timers === timersMax) throw this.#stuck(`has not ended after ${timersMax} sleeps and timeouts`)
     }
   }
 
   #stuck(fact: string): CardumenError {
-    const waits = [...this.#family.runs.values()].flatMap(({ key, journal, outcome }) =>
+    const waits = this.runs.flatMap(({ key, journal, outcome }) =>
       outcome === undefined
         ? stepsOfJournal(journal)
             .filter(({ state, type }) => state === 'pending' && type !== 'call')

@@ -24,9 +24,12 @@ await saveJournal(run, file)
 
 async function verdictOf(code: object): Promise<string | undefined> {
   bodyCount = 0
-  const report = await checkJournals(folder, code).catch((error: CardumenError) => error.cause as JournalReport)
+  const verdict = await checkJournals(folder, code).then(
+    ({ findings }) => (findings.length === 0 ? undefined : assert.fail('A finding has not failed the check.')),
+    (error: CardumenError) => (error.cause as JournalReport).findings[0]?.verdict,
+  )
   assert.equal(bodyCount, 0)
-  return report.findings[0]?.verdict
+  return verdict
 }
 
 describe('checkJournals runs no body, and judges', () => {
@@ -91,26 +94,5 @@ describe('a saved journal', () => {
     await assert.rejects(check(text.replace('"version": 1', '"version": 2')), { code: 'state-newer' })
     await assert.rejects(checkJournals(join(folder, 'none'), released), { code: 'option-invalid' })
     await assert.rejects(checkJournals(file, { order: released.order }), /journal of work:orders/)
-  })
-})
-
-describe('a name in the option steps', () => {
-  const pay = (): Promise<unknown> => step('charge card', body).catch(() => step('charge cart', body))
-
-  it('is refused before the real body runs if it is misspelt', async () => {
-    bodyCount = 0
-    for (const name of ['chrage card', 'chargeCard', 'charge cards'])
-      await assert.rejects(testRun(pay, [], { steps: { [name]: () => 0 } }).result(), /is named "charge card"/)
-    assert.equal(bodyCount, 0)
-  })
-
-  it('may belong to a path that is not taken', async () => {
-    assert.deepEqual(await testRun(pay, [], { steps: { 'charge cart': () => 0 } }).result(), { id: 'ana' })
-  })
-
-  it('gets a warning if the run does not know it', async (context) => {
-    const warning = context.mock.method(process, 'emitWarning', () => undefined)
-    await testRun(pay, [], { steps: { payment: () => 0 } }).result()
-    assert.match(String(warning.mock.calls[0]?.arguments[0]), /has "payment"/)
   })
 })

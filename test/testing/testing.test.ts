@@ -116,6 +116,79 @@ describe('a run under a test', () => {
   })
 })
 
+describe('a run under a test decides as in production:', () => {
+  it('a work calls its own methods with their object, and no other function', async () => {
+    class Shop {
+      readonly city = 'Lima'
+      ship() {
+        return this.city
+      }
+      own() {
+        // oxlint-disable-next-line typescript/unbound-method -- the work calls it with its object
+        return step.call('ship', this.ship)
+      }
+      foreign() {
+        return step.call('ship', ship, '42')
+      }
+    }
+    const shop = defineWork('shop', new Shop())
+    assert.equal(await testRun(shop.own).result(), 'Lima')
+    await assert.rejects(testRun(shop.foreign).result(), /is not an export .* or a function of its work/)
+  })
+
+  it('a child has its attempts, and its error keeps its class', async () => {
+    const child = () => Promise.reject(new Declined(`attempt ${step.run.attempt}`))
+    const causeOf = ({ cause }: Error) => cause instanceof Declined && cause.message
+    const parent = () => step.with({ attempts: 3 }).call('child', child).catch(causeOf)
+    const work = defineWork('shop', { child, parent }, { errors: { Declined } })
+    for (const target of [parent, work.parent]) assert.equal(await testRun(target).result(), 'attempt 3')
+  })
+
+  it('a retried parent retries its failed child', async () => {
+    let calls = 0
+    const child = () => step('post', () => (++calls === 1 ? assert.fail('down') : 'shipped'))
+    const parent = async () => {
+      const shipped = step.call('ship', child)
+      const result = await (step.run.attempt === 1 ? shipped.catch(() => 'later') : shipped)
+      await step('charge', () => assert.ok(step.run.attempt > 1))
+      return result
+    }
+    assert.equal(await testRun(parent, [], { attempts: 2 }).result(), 'shipped')
+  })
+
+  it('the deadline cancels a child that hangs, cuts a backoff short, and may pass before the start', async () => {
+    const parent = () => step.call('ship', ship, '42')
+    const failing = () => assert.fail('down')
+    const runs = [
+      testRun(parent, [], { steps: { ship: hang }, deadlineMs: dayMs }),
+      testRun(failing, [], { attempts: 2, backoff: { initialMs: 2 * dayMs }, deadlineMs: dayMs }),
+      testRun(failing, [], { deadlineMs: 0 }),
+    ]
+    for (const run of runs) await assert.rejects(run.result(), { code: 'timed-out' })
+    assert.deepEqual(
+      runs.map(({ elapsedMs }) => elapsedMs),
+      [dayMs, dayMs, 0],
+    )
+  })
+
+  it('a cancelled child that has not begun never runs', async () => {
+    let calls = 0
+    const run = testRun(() => step.with({ delayMs: dayMs }).call('later', () => calls++))
+    await run.cancel()
+    await assert.rejects(run.result(), { code: 'cancelled' })
+    await run.skip(2 * dayMs)
+    assert.equal(calls, 0)
+  })
+
+  it('what it leaves over is its problem', async () => {
+    const run = testRun(() => void step.sleep('rest', dayMs))
+    run.send('late')
+    assert.equal(run.problem, undefined)
+    await run.result()
+    assert.match(run.problem ?? '', /without awaiting step.sleep "rest".* 1 message .* "late"/)
+  })
+})
+
 describe('a check with crashes', () => {
   const reportOf = (check: Promise<unknown>): Promise<CrashReport & { message: string }> =>
     check.then(
@@ -130,7 +203,7 @@ describe('a check with crashes', () => {
       return [id, await step.receive('go', z.number()), await step.call('child', child)]
     }
     const report = await checkCrashes(flow, [], { during: (run) => run.send('go', 1) })
-    assert.partialDeepStrictEqual(report, { crashes: 9, differences: [], nondeterminism: [] })
+    assert.partialDeepStrictEqual(report, { crashes: 11, differences: [], nondeterminism: [] })
     assert.deepEqual(report.repeated, ['test/id', 'test/child/label'])
   })
 
@@ -144,6 +217,38 @@ describe('a check with crashes', () => {
     assert.equal((await checkCrashes(pay, [true], options)).interrupted.length, 2)
     const keyed = () => step('pay', ({ key }) => void (payments.includes(key) || payments.push(key)))
     assert.deepEqual((await checkCrashes(keyed, [], options)).repeated, ['test/pay'])
+  })
+
+  it('runs a function without steps twice, also as a child, unless it is mocked', async () => {
+    let charges = 0
+    const options = { beforeEach: () => void (charges = 0), observe: () => charges }
+    const charge = () => void charges++
+    const pay = () => step.call('charge', charge)
+    const next = () => step.continueAs(charge)
+    const crashes = []
+    for (const target of [charge, pay, next])
+      crashes.push((await reportOf(checkCrashes(target, [], options))).differences.map(({ crash }) => crash))
+    const ends = ['test', 'test/charge', 'test, generation 2']
+    assert.deepEqual(
+      crashes,
+      ends.map((end) => [`before the end of ${end}`]),
+    )
+    assert.equal((await checkCrashes(pay, [], { ...options, steps: { charge } })).expected.observed, 1)
+  })
+
+  it('crashes an attempt that has thrown, and a function after its last step', async () => {
+    let effects = 0
+    const options = { beforeEach: () => void (effects = 0), observe: () => effects, attempts: 2 }
+    const failing = await reportOf(checkCrashes(() => step.run.attempt > 1 || assert.fail(`${effects++}`), [], options))
+    assert.partialDeepStrictEqual(failing.differences, [{ crash: 'before the end of test', observed: 2 }])
+    const late = await reportOf(checkCrashes(() => step('load', () => 1).then(() => void effects++), [], options))
+    assert.match(late.message, /before the end of test, it returned undefined, and observe gave/)
+  })
+
+  it('lets a function without steps read the time and draw ids, as a body may', async () => {
+    const job = () => [randomUUID(), Date.now()]
+    assert.deepEqual((await checkCrashes(job)).repeated, ['test'])
+    assert.deepEqual((await checkCrashes(() => step.call('job', job))).repeated, ['test/job'])
   })
 
   let calls = 0

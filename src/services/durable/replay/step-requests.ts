@@ -180,7 +180,7 @@ function checkName(name: unknown): void {
   )
 }
 
-function bodyRequest(name: string, body: BodyRequest['body'], options: StepOptions): BodyRequest {
+export function bodyRequest(name: string, body: BodyRequest['body'], options: StepOptions): BodyRequest {
   const invalid = refusalOf(name)
   if (typeof body !== 'function') throw invalid('The body', `of type ${typeof body}`, 'a function')
   checkOptions(options, ['attempts', 'backoff', 'timeoutMs', 'once', 'cancellable'], invalid)

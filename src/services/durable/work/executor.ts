@@ -11,7 +11,7 @@ import { settlesWithin } from '../../../kernel/sleep.ts'
 import type { Execution, ExecutionEvents, ExecutionRequest } from '../../../platform/journal.ts'
 import { RunningJob } from '../../../platform/running-job.ts'
 import { runSpan } from '../../../platform/tracer.ts'
-import { workModuleOf, workTargetOf } from '../../../platform/work-targets.ts'
+import { workModuleOf } from '../../../platform/work-targets.ts'
 import type { JobReply } from '../../../platform/workers.ts'
 import { JobExecution, type RunJob } from '../../compute/client.ts'
 import { endExecution } from '../replay/execution-span.ts'
@@ -19,7 +19,7 @@ import { executionOf, type ThreadExecution } from '../replay/first-call.ts'
 import type { Replayer } from '../replay/replayer.ts'
 import { sharedByCopies, stepTracerKey, withSystem } from '../replay/step.ts'
 import { WarmRuns } from '../replay/warm-runs.ts'
-import { type Work, workKey } from './interface.ts'
+import { nameInWork, type Work, workKey } from './interface.ts'
 import type { System } from '../../system.ts'
 
 const digestCharacters = 16
@@ -119,7 +119,7 @@ export class WorkExecutor {
       warmRuns: this.#warmRuns,
       crypto: this.#member.crypto,
       traceContext: span?.context,
-      exportNameOf: (value) => this.#nameOf(value),
+      exportNameOf: (value) => nameInWork(this.#work, value),
       exportNamed: (className) => this.#work[workKey].errors?.[className],
       send: (message) => job.execution.onMessage(message),
       abortJob: () => job.running.cancel(),
@@ -132,15 +132,6 @@ export class WorkExecutor {
     job.running.run = replayer
     const start = (): void => withSystem(this.#system, () => replayer.start(target as () => unknown))
     this.#runAsJob(job.running, span === undefined ? start : () => span.run(start))
-  }
-
-  /** A function may be given as the work has it, as it was defined, or as a client has it. */
-  #nameOf(value: unknown): string | undefined {
-    const target = workTargetOf(value)
-    if (target !== undefined) return target.module === this.module ? target.functionName : undefined
-    const { functions = {}, errors = {} } = this.#work[workKey]
-    const isFunction = (name: string): boolean => this.#work[name] === value || Reflect.get(functions, name) === value
-    return Object.keys(this.#work).find(isFunction) ?? Object.keys(errors).find((name) => errors[name] === value)
   }
 
   #answer(job: Job, reply: JobReply): void {

@@ -8,7 +8,7 @@ import { functionsByName } from '../../../base/logged.ts'
 import { checkName } from '../../../base/name.ts'
 import { checkOptionNames } from '../../../base/options.ts'
 import type { CloseOptions } from '../../../kernel/closing-time.ts'
-import { type WorkTarget, workModuleOf, workTargetKey } from '../../../platform/work-targets.ts'
+import { type WorkTarget, workModuleOf, workTargetKey, workTargetOf } from '../../../platform/work-targets.ts'
 import type { Callable } from '../../compute/client.ts'
 import { isPinned, pinned } from '../replay/pinned.ts'
 import { bodySourceKey } from '../replay/step.ts'
@@ -96,6 +96,7 @@ export function defineWork<Functions extends object>(
   if (Array.isArray(errors) || Object.values(errors).some((each) => typeof each !== 'function'))
     throw invalidOption(`errors of work ${name}`, 'not valid', 'classes by name, such as { CardDeclined }')
   const definition: WorkDefinition = { name, functions, errors }
+  const own = functions && { work: (): object => work }
   const tagged = (functionName: string): Callable => {
     const call = (...args: unknown[]): unknown => {
       if (functions !== undefined)
@@ -111,12 +112,7 @@ export function defineWork<Functions extends object>(
     if (functions !== undefined && isPinned(Reflect.get(functions, functionName))) pinned(call)
     return Object.assign(call, {
       [bodySourceKey]: functions && (Reflect.get(functions, functionName) as unknown),
-      [workTargetKey]: {
-        module: workModuleOf(name),
-        functionName,
-        errors,
-        original: functions && Reflect.get(functions, functionName),
-      } satisfies WorkTarget,
+      [workTargetKey]: { module: workModuleOf(name), functionName, ...own } satisfies WorkTarget,
     })
   }
   if (functions === undefined)
@@ -133,7 +129,17 @@ export function defineWork<Functions extends object>(
       'not valid',
       'an object of functions, none of them named "then"',
     )
-  return { ...Object.fromEntries(names.map((each) => [each, tagged(each)])), [workKey]: definition } as Work<Functions>
+  const work = { ...Object.fromEntries(names.map((each) => [each, tagged(each)])), [workKey]: definition }
+  return work as Work<Functions>
+}
+
+/** The name of a function or a class of errors in a work. A function may be given as it was defined, or as a client has it. */
+export function nameInWork(work: Work, value: unknown): string | undefined {
+  const { name, functions = {}, errors = {} } = work[workKey]
+  const target = workTargetOf(value)
+  if (target !== undefined) return target.module === workModuleOf(name) ? target.functionName : undefined
+  const isFunction = (each: string): boolean => Reflect.get(functions, each) === value
+  return Object.keys(work).find(isFunction) ?? Object.keys(errors).find((each) => errors[each] === value)
 }
 
 export function isWork(value: object): value is Work {

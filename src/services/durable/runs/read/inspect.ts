@@ -51,6 +51,7 @@ export { ModuleFinder } from '../code/module-finder.ts'
 export { liveRuns, type SavedRun, savedRunOf } from './saved-runs.ts'
 export { afterFailure, arrivalOf, awaitsAny, type Outcome, type Suspension } from '../state/decisions.ts'
 export { stepsOfJournal } from './step-pages.ts'
+export { unreadOf }
 export { removeDamagedRow, type UnreadableRow, unreadableRows } from './damaged-rows.ts'
 export { type VersionInUse, versionsInUse } from './release-listing.ts'
 export {

@@ -1,0 +1,99 @@
+/**
+ * The functions that a test puts in the place of steps, and the refusal of one whose name no step has.
+ *
+ * A step that is left real may come before one that is mocked, so only the end of a run shows that a mock matches nothing.
+ * Before that, real code is held back only if its name is one typo away from a mock that has not matched yet.
+ */
+import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
+
+/** For a step it gets the context of the body; for a child, the arguments of its function. */
+// oxlint-disable-next-line typescript/no-explicit-any -- the arguments are those of whichever step has the name
+export type Replacement = (...args: any[]) => unknown
+
+const optionals = new WeakSet<Replacement>()
+const never = new Promise<never>(() => undefined)
+
+/** Replaces a step or a child with one that ends only when it is aborted, while time goes on. For timeouts and cancellations. */
+export function hang(): Promise<never> {
+  return never
+}
+
+/** Marks a mock that need not match any step, such as one for a path that only some tests take. Its name is not checked. */
+export function optional(replacement: Replacement): Replacement {
+  const marked: Replacement = (...args: unknown[]) => replacement(...args)
+  optionals.add(marked)
+  return marked
+}
+
+export class Mocks {
+  readonly #steps: Readonly<Record<string, Replacement>>
+  /** Longest first. */
+  readonly #patterns: readonly string[]
+  readonly #unmatched: Set<string>
+  /** For an unmatched mock, the real step that it may have been meant for. */
+  readonly #suspects = new Map<string, string>()
+
+  /** @throws CardumenError `option-invalid`. */
+  constructor(steps: Readonly<Record<string, Replacement>> = {}) {
+    const names = Object.keys(steps)
+    for (const name of names)
+      if (typeof steps[name] !== 'function')
+        throw invalidOption(`The replacement of step "${name}"`, steps[name], 'a function, such as () => value')
+    this.#steps = steps
+    this.#patterns = names.filter((name) => name.endsWith('*')).toSorted((left, right) => right.length - left.length)
+    this.#unmatched = new Set(names.filter((name) => !optionals.has(steps[name] as Replacement)))
+  }
+
+  /** While this is true, no real code may begin. */
+  get hasSuspect(): boolean {
+    return this.#suspects.size > 0
+  }
+
+  /** An exact name counts first, then the longest pattern. */
+  find(name: string): Replacement | undefined {
+    const matches = this.#patterns.filter((pattern) => name.startsWith(pattern.slice(0, -1)))
+    if (Object.hasOwn(this.#steps, name)) matches.unshift(name)
+    for (const match of matches) {
+      this.#unmatched.delete(match)
+      this.#suspects.delete(match)
+    }
+    return matches[0] === undefined ? undefined : this.#steps[matches[0]]
+  }
+
+  /** Call this with the name of a step, a child or a map that has no mock. */
+  onUnmocked(name: string): void {
+    for (const mock of this.#unmatched) if (isTypoOf(mock, name)) this.#suspects.set(mock, name)
+  }
+
+  /** @param isFinal - the run has ended, and some of its code was real. */
+  refusal(isFinal: boolean): CardumenError | undefined {
+    const [mock] = isFinal ? this.#unmatched : this.#suspects.keys()
+    if (mock === undefined) return undefined
+    const name = this.#suspects.get(mock)
+    const fact = name === undefined ? 'no step has that name, and real bodies have run' : `the step is named "${name}"`
+    return new CardumenError('option-invalid', `The option steps has "${mock}", but ${fact}.`, {
+      hint: 'Correct the name. If it is for a step that this test does not reach, wrap the mock in optional().',
+    })
+  }
+}
+
+/** Whether the mock would match but for case, punctuation and one wrong, missing, extra or swapped letter. */
+function isTypoOf(mock: string, name: string): boolean {
+  const plain = (text: string): string => text.toLowerCase().replaceAll(/[^\p{L}\p{N}]/gu, '')
+  // A pattern is compared with each beginning of the name. One that ends in a separator needs a separator there too.
+  const ends = /[\p{L}\p{N}]\*$/u.test(mock) ? /./gu : /[^\p{L}\p{N}]/gu
+  const parts = mock.endsWith('*') ? [...name.matchAll(ends)].map(({ index }) => name.slice(0, index + 1)) : [name]
+  return parts.some((part) => isOneEditApart(plain(mock), plain(part)))
+}
+
+/** Names that differ in a digit, and very short ones, differ on purpose. */
+function isOneEditApart(left: string, right: string): boolean {
+  if (left === right) return left !== ''
+  if (Math.max(left.length, right.length) < 4 || left.replaceAll(/\D/g, '') !== right.replaceAll(/\D/g, ''))
+    return false
+  let at = 0
+  while (left[at] === right[at]) at++
+  const [own, other] = [left.slice(at), right.slice(at)]
+  const swapped = own.charAt(1) + own.charAt(0) + own.slice(2)
+  return own.slice(1) === other.slice(1) || own.slice(1) === other || own === other.slice(1) || swapped === other
+}
