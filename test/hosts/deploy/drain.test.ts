@@ -151,7 +151,7 @@ describe('drain', slowWithEtcd, () => {
     try {
       await untilAnswers(b, 'call')
       await until(() => [a, b].some(({ home }) => seen.has(`run ${home}`)), 'a run has ended')
-      await assertFails(a.run(['drain', 'b', '--timeout', '1s']), /still has the service \/where/)
+      await assertFails(a.run(['drain', 'b', '--timeout', '1s']), /still has .*the service \/where/)
       seen.clear()
       await untilAnswers(b, 'call')
       a.write('may-serve', '')

@@ -16,7 +16,6 @@ import { attemptTimedOut, type FromReplayer, type Timing } from '../../../platfo
 import type { HasOutput } from '../../../platform/run-output.ts'
 import type { Origin } from './output-writer.ts'
 import type { TrackedStep } from './races.ts'
-import type { Branch } from './scopes.ts'
 import { type BodyRequest, type ChildRequest, labelOf, type ReceiveRequest, stepKey } from './step-requests.ts'
 import { retryAdviceOf } from './retry-errors.ts'
 import { parseToken, type Token } from './token-text.ts'
@@ -43,6 +42,16 @@ export interface PendingStep extends Located {
   cancellation: StepCancellation | undefined
   /** The journal says that its child is to be cancelled. */
   isChildCancelled?: boolean
+}
+
+/** One branch of a `step.all` or `step.race`. */
+export interface Branch {
+  readonly parent: Branch | undefined
+  /** Comes before the names of its steps. */
+  readonly prefix: string
+  state: 'running' | 'returned' | 'closed'
+  /** Set once it has been cancelled: the stems of the names that were pending. Its later steps are its cleanup. */
+  cancelled?: Set<string>
 }
 
 /** A step that is cancelled by itself fails with this error, once all that were cancelled together with it have ended. */

@@ -6,19 +6,10 @@
  * itself has no record: a step that it cancels is recorded as failed.
  */
 import { stemOf } from './cleanup.ts'
-import type { PendingStep } from './live-steps.ts'
+import type { Branch, PendingStep } from './live-steps.ts'
 import { isShielded, type PendingSteps } from './pending-steps.ts'
 import { hasLost } from './races.ts'
 import type { ScopeRequest } from './step-requests.ts'
-
-export interface Branch {
-  readonly parent: Branch | undefined
-  /** Comes before the names of its steps. */
-  readonly prefix: string
-  state: 'running' | 'returned' | 'closed'
-  /** Set once it has been cancelled: the stems of the names that were pending. Its later steps are its cleanup. */
-  cancelled?: Set<string>
-}
 
 interface Decided {
   readonly request: ScopeRequest
