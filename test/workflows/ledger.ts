@@ -21,9 +21,11 @@ export interface Entry extends Act {
   readonly run: number
   readonly label: string
   readonly key: string
-  /** The life of the worker, and the attempts of the job and of the step. */
-  readonly turn: readonly [life: number, job: number, step: number]
-  hasTakenEffect: boolean
+  /** The life of the worker. */
+  readonly life: number
+  readonly jobAttempt: number
+  readonly attempt: number
+  hasTakenEffect?: boolean
   isExcused?: boolean
 }
 
@@ -40,21 +42,9 @@ export class Ledger {
     if (!holds) this.violations.push({ claim, text })
   }
 
-  async act(
-    wait: Wait,
-    { key, attempt, signal }: StepContext,
-    run: number,
-    label: string,
-    act: Act = {},
-  ): Promise<string> {
-    const entry: Entry = {
-      ...act,
-      run,
-      label,
-      key,
-      turn: [this.life, step.run.attempt, attempt],
-      hasTakenEffect: false,
-    }
+  async act(wait: Wait, context: StepContext, run: number, label: string, act: Act = {}): Promise<string> {
+    const { key, attempt, signal } = context
+    const entry: Entry = { ...act, run, label, key, life: this.life, jobAttempt: step.run.attempt, attempt }
     this.#onBegin(entry)
     if (act.durationMs !== undefined) await wait(act.durationMs, act.ignoresSignal === true ? undefined : signal)
     if (isFailing(entry)) throw new Error(`${label} fails.`)
@@ -68,23 +58,17 @@ export class Ledger {
   }
 
   #onBegin(entry: Entry): void {
-    const { run, label, key, turn } = entry
+    const { run, label, key } = entry
     this.history.push(`${label} begins as ${key}`)
     for (const other of this.entries.filter(({ isExcused }) => isExcused !== true)) {
-      const isSame = other.run === run && other.label === label
-      if (isSame)
-        this.expect(other.key === key, 'one key for each effect', `${label} has the keys ${other.key} and ${key}`)
-      else
-        this.expect(
-          other.key !== key,
-          'one effect for each key',
-          `${key} is ${other.label} of run ${other.run}, and ${label} of run ${run}`,
-        )
-      this.expect(
-        !isSame || other.turn.join() !== turn.join(),
-        'no repetition without a reason',
-        `${label} begins twice`,
+      const [effect, otherEffect] = [effectOf(entry), effectOf(other)]
+      if (effect !== otherEffect)
+        this.expect(other.key !== key, 'one effect for each key', `${key} is ${otherEffect} and ${effect}`)
+      else this.expect(other.key === key, 'one key for each effect', `${effect} has the keys ${other.key} and ${key}`)
+      const isAgain = (['run', 'label', 'life', 'jobAttempt', 'attempt'] as const).every(
+        (field) => other[field] === entry[field],
       )
+      this.expect(!isAgain, 'no repetition without a reason', `${label} begins twice`)
       const isReplaced = other.run === run && other.replaces?.includes(label) === true
       this.expect(!isReplaced, 'no loser begins after its fallback', `${label} begins after "${other.label}"`)
     }
@@ -94,8 +78,8 @@ export class Ledger {
   #onEffect(entry: Entry): void {
     entry.hasTakenEffect = true
     this.history.push(`${entry.label} takes effect`)
-    for (const { run, turn, undoes, label } of this.entries) {
-      const isUndone = run === entry.run && turn[1] >= entry.turn[1] && undoes?.includes(statementOf(entry)) === true
+    for (const { run, jobAttempt, undoes = [], label } of this.entries) {
+      const isUndone = run === entry.run && jobAttempt >= entry.jobAttempt && undoes.includes(statementOf(entry))
       this.expect(!isUndone, 'no effect after its undo', `${entry.label} takes effect after "${label}" began`)
     }
   }
@@ -105,7 +89,12 @@ export function statementOf({ label }: Entry): string {
   return label.split(' ')[0] ?? label
 }
 
-function isFailing({ label, fails, turn: [, jobAttempt, stepAttempt] }: Entry): boolean {
+/** Each attempt of a job has its own cleanup, which the other system must not take for a repetition. */
+function effectOf({ label, run, undoes, jobAttempt }: Entry): string {
+  return `${label} of run ${run}${undoes === undefined ? '' : `, attempt ${jobAttempt}`}`
+}
+
+function isFailing({ label, fails, jobAttempt, attempt }: Entry): boolean {
   if (fails === undefined || (label.includes(' ') && !label.endsWith(` ${items[1]}`))) return false
-  return fails === 'always' || (fails === 'in the first try' ? stepAttempt : jobAttempt) === 1
+  return fails === 'always' || (fails === 'in the first try' ? attempt : jobAttempt) === 1
 }

@@ -16,8 +16,8 @@ import type { World } from '../../src/simulator/members/world.ts'
 import { nodeSurroundings } from '../../src/simulator/node/surroundings.ts'
 import { testRun } from '../../src/testing/test-run.ts'
 import { Ledger, type Wait } from './ledger.ts'
-import { compile, type Functions, type Release } from './source.ts'
-import { editedIn, flat, type Incident, type Trial } from './trials.ts'
+import { compile, type Functions, type Launch, type Release } from './source.ts'
+import { editedIn, flat, type Incident, isBreaking, type Trial } from './trials.ts'
 
 export const paths = ['by name', 'in a module', 'as a job', 'under testRun'] as const
 export type Path = (typeof paths)[number]
@@ -29,7 +29,7 @@ export interface Ending {
   error?: unknown
   problem?: string | undefined
   isCancelled?: boolean
-  /** Set if release 2 found the run under way: the names of its recorded steps, and the length of the ledger. */
+  /** Set if release 2 found the run under way: the names of its recorded steps, and the worker's new life. */
   deployment?: { readonly recorded: readonly string[]; readonly life: number }
   /** The release that it began on. */
   readonly release: Release
@@ -43,6 +43,8 @@ export interface Played {
 const key = 'order'
 const url = 'file:///simulated/flows.ts'
 const pollMs = 1_000
+/** Longer than a commit and the messages that follow it. */
+const closeCallMs = 100
 /** Longer than any program takes. */
 const hangMs = 300_000
 /** Longer than a body that ignores its signal. */
@@ -54,7 +56,7 @@ export function play(trial: Trial, path: Path): Promise<Played> {
   return path === 'under testRun' ? playUnderTest(trial) : new Simulation(trial, path).play()
 }
 
-/** The messages that the run is sent at its start. Each has its name as its value. */
+/** The messages that the run is sent after its incidents. Each has its name as its value. */
 function messagesOf({ program }: Trial): string[] {
   const receivers = flat(program).filter(
     ({ kind, timeoutMs }) => kind === 'listen' || (kind === 'receive' && timeoutMs === undefined),
@@ -62,19 +64,9 @@ function messagesOf({ program }: Trial): string[] {
   return receivers.map(({ name }) => name)
 }
 
-function functionsOf(
-  trial: Trial,
-  release: Release,
-  ledger: Ledger,
-  wait: Wait,
-  launch: (system: System, key: string) => Promise<unknown>,
-): Functions {
+function functionsOf({ program }: Trial, release: Release, ledger: Ledger, wait: Wait, launch: Launch): Functions {
   let draws = 0
-  return compile(trial.program, release, {
-    act: (...args) => ledger.act(wait, ...args),
-    launch: (context) => launch(context.system, context.key),
-    random: () => ++draws + 1_000 * ledger.life,
-  })
+  return compile(program, release, { act: (...args) => ledger.act(wait, ...args), launch, random: () => ++draws })
 }
 
 class Simulation implements Played {
@@ -121,9 +113,8 @@ class Simulation implements Played {
 
   #functions(clock: Clock): Functions {
     const wait: Wait = (durationMs, signal) => sleep(clock, durationMs, signal)
-    return functionsOf(this.#trial, this.#release, this.ledger, wait, (system, key) =>
-      this.#open(system).neighbour.with({ key })(),
-    )
+    const launch: Launch = ({ system, key }) => this.#open(system).neighbour.with({ key })()
+    return functionsOf(this.#trial, this.#release, this.ledger, wait, launch)
   }
 
   #open(system: System): WorkClient<Functions> {
@@ -151,13 +142,14 @@ class Simulation implements Played {
     // A member that starts a function of a module also offers to execute it, which the client must not.
     await world.on('worker', (worker) => this.#start(worker, count))
     const run = system.runs.get(key)
-    for (const name of messagesOf(this.#trial)) await run.send(name, name).catch(unlessEnded)
     for (const { kind, afterMs } of incidents) {
       await world.sleep(afterMs)
-      if (kind === 'cancel') await this.#cancel(run, ending)
+      if (kind === 'cancel') await this.#cancel(world, run, ending)
       else await this.#restart(world, kind, run, ending)
     }
-    if (this.#isPinned && ending.deployment !== undefined) await this.#cancel(run, ending)
+    if (this.#isPinned && ending.deployment !== undefined) await this.#cancel(world, run, ending)
+    await world.sleep(closeCallMs)
+    for (const name of messagesOf(this.#trial)) await run.send(name, name).catch(unlessEnded)
     await poll(world, async () => endedStates.includes((await run.describe()).state))
     const { state, problem } = await run.describe()
     this.ledger.expect(endedStates.includes(state), 'no run hangs', `${key} is ${state}, with the problem: ${problem}`)
@@ -177,9 +169,12 @@ class Simulation implements Played {
     await queue?.resume()
   }
 
-  async #cancel(run: RunHandle, ending: Ending): Promise<void> {
+  async #cancel(world: World, run: RunHandle, ending: Ending): Promise<void> {
     this.ledger.history.push('the run is cancelled')
-    if (await run.cancel()) ending.isCancelled = true
+    if (!(await run.cancel())) return
+    // The run may end by itself before the request reaches its function.
+    await world.sleep(closeCallMs)
+    if (!['done', 'failed'].includes((await run.describe()).state)) ending.isCancelled = true
   }
 
   async #restart(world: World, kind: Incident['kind'], run: RunHandle, ending: Ending): Promise<void> {
@@ -190,25 +185,19 @@ class Simulation implements Played {
     if (this.#hasRelease2 && this.#release === 1) {
       this.#release = 2
       // The engine may still be committing the worker's last records.
-      await world.sleep(100)
+      await world.sleep(closeCallMs)
       const { state, steps } = await run.describe()
       const recorded = steps.map(({ name }) => name)
       if (!endedStates.includes(state)) ending.deployment = { recorded, life: this.ledger.life }
       this.ledger.history.push(`release 2 finds the run ${state}, with records of [${recorded.join(', ')}]`)
       const edited = editedIn(this.#trial.program)
-      if (
-        edited?.edit !== 'patch' &&
-        edited?.edit !== 'insert' &&
-        ending.deployment !== undefined &&
-        !hasRecordOf(ending, edited?.name)
-      )
-        this.ledger.excuse(edited?.name ?? '')
+      if (isBreaking(edited) && !hasRecordOf(ending, edited.name)) this.ledger.excuse(edited.name)
     }
     await world.restart('worker')
   }
 }
 
-export function hasRecordOf({ deployment }: Ending, name: string | undefined): boolean {
+export function hasRecordOf({ deployment }: Ending, name: string): boolean {
   return deployment?.recorded.some((each) => each.split('.')[0] === name) === true
 }
 
@@ -219,26 +208,19 @@ async function playUnderTest(trial: Trial): Promise<Played> {
   const stopWatching = surroundings.onStray?.((error) =>
     ledger.expect(false, 'program', `unhandled rejection: ${messageOf(error)}`),
   )
-  const { main } = defineWork(
-    'flows',
-    functionsOf(
-      trial,
-      1,
-      ledger,
-      () => nextTurn(),
-      () => nextTurn(),
-    ),
-  )
+  const pause = (): Promise<void> => nextTurn()
+  const { main } = defineWork('flows', functionsOf(trial, 1, ledger, pause, pause))
   const system = {
     runs: { get: (to: string) => ({ send: (name: string, value: unknown) => run.send(name, value, { to }) }) },
   }
   const run = testRun(main, [1], { key, system, attempts: trial.attempts })
-  for (const name of messagesOf(trial)) run.send(name, name)
   const cancel = trial.incidents.find(({ kind }) => kind === 'cancel')
   if (cancel !== undefined) {
     await run.skip(cancel.afterMs)
     await run.cancel()
   }
+  await run.skip(closeCallMs)
+  for (const name of messagesOf(trial)) await Promise.try(() => run.send(name, name)).catch(unlessEnded)
   Object.assign(ending, await outcomeOf(run))
   ending.isCancelled = isCardumenError(ending.error, 'cancelled')
   ending.state = ending.isCancelled ? 'cancelled' : 'error' in ending ? 'failed' : 'done'

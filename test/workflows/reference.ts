@@ -66,11 +66,11 @@ class Interpreter {
   readonly #allowed = new Set<string>()
   /** Failures that the function has caught. A further attempt keeps their records. */
   readonly #caught = new Set<Statement>()
-  /** Statements that were left at an unknown point, so that any of their steps may have a record. */
-  readonly #abandoned = new Set<Statement>()
   #forgotten: Statement[] = []
   #attempt = 1
   #hasSucceeded = false
+  /** Whether there may be records besides those of the successes that are known. */
+  #isInDoubt = false
   #isCancelled = false
   #isImpossible = false
 
@@ -105,7 +105,7 @@ class Interpreter {
     if (this.#isCancelled || this.#attempt === this.#conditions.attempts) return false
     if (causes.some(({ kind }) => kind === 'call')) return false
     if (isFollowedBySteps !== true) return true
-    return !isAfterSuccess && (this.#abandoned.size === 0 || this.#choose(2) === 0)
+    return !isAfterSuccess && (!this.#isInDoubt || this.#choose(2) === 0)
   }
 
   #isCancelledNow(): boolean {
@@ -124,7 +124,9 @@ class Interpreter {
       const edit = this.#conditions.isEdited ? statement.edit : undefined
       // The run may have been cut off in the statement that is now removed.
       if (edit === 'remove') this.#abandon([statement])
-      if (edit === 'insert') this.#succeed('inserted')
+      if (edit === 'insert') this.#allowed.add('inserted')
+      // A cancellation may have come before the deployment.
+      if (edit === 'insert' && !this.#conditions.isCancelled) this.#succeed('inserted')
       const { value, failure } = edit === 'remove' ? {} : this.#statement(statement, seen)
       if (failure !== undefined) return failure
       if (value !== undefined) seen[statement.name] = value
@@ -216,10 +218,12 @@ class Interpreter {
     }
     const isGrown = this.#conditions.isEdited && task.edit === 'grow'
     const labels = labelsOf(task).filter((label) => isGrown || !label.endsWith(addedItem))
+    // A sleep has no effect that could be undone.
+    if (kind === 'sleep') return {}
     this.#succeed(...labels)
     if (kind === 'call') return { value: Object.fromEntries(inner.flatMap(labelsOf).map((label) => [label, label])) }
     if (kind === 'map') return { value: labels }
-    return { value: kind === 'sleep' ? undefined : kind === 'start' ? 'started' : name }
+    return { value: kind === 'start' ? 'started' : name }
   }
 
   #fails(task: Statement): boolean {
@@ -245,11 +249,10 @@ class Interpreter {
     }
   }
 
+  /** The statements are left at an unknown point, so any of their bodies may have run. */
   #abandon(statements: readonly Statement[]): void {
-    for (const statement of flat(statements)) {
-      this.#abandoned.add(statement)
-      for (const label of labelsOf(statement)) this.#allowed.add(label)
-    }
+    this.#isInDoubt = true
+    for (const label of flat(statements).flatMap(labelsOf)) this.#allowed.add(label)
   }
 }
 

@@ -12,11 +12,13 @@ import { addedItem, flat, items, type Statement } from './trials.ts'
 
 export type Release = 1 | 2
 
+/** Starts a run under the key of the step, and awaits it. */
+export type Launch = (context: StepContext) => Promise<unknown>
+
 /** What the code can use besides `step`. */
 export interface Outside {
   act(context: StepContext, run: number, label: string, act?: Act): Promise<string>
-  /** Starts a run under the key of the step, and awaits it. */
-  launch(context: StepContext): Promise<unknown>
+  readonly launch: Launch
   random(): number
 }
 
@@ -36,12 +38,23 @@ export function compile(program: readonly Statement[], release: Release, outside
 }
 
 export function sourceOf(program: readonly Statement[], release: Release): string {
-  const children = flat(program).flatMap(({ kind, name, inner }) => {
-    if (kind === 'tell')
-      return braces(`async function ${name}()`, [`return await step.receive('note', text, { timeoutMs: 60000 })`])
-    return kind === 'call' || kind === 'start' ? braces(`async function ${name}(run)`, functionOf(inner, release)) : []
-  })
-  return [...braces('async function main(run)', functionOf(program, release)), ...children].join('\n')
+  const others = flat(program).flatMap((each) => declarationOf(each, release))
+  return [...braces('async function main(run)', functionOf(program, release)), ...others].join('\n')
+}
+
+/** The child or the helper that a statement calls. */
+function declarationOf({ kind, name, inner }: Statement, release: Release): string[] {
+  const head = `async function ${name}(run)`
+  if (kind === 'call' || kind === 'start') return braces(head, functionOf(inner, release))
+  if (kind === 'tell') return braces(head, [`return await step.receive('note', text, { timeoutMs: 60000 })`])
+  if (kind !== 'loop') return []
+  return braces(head, [
+    'let line = 0 // only for a log',
+    ...braces(`for (const item of ${shown(items)})`, [
+      `await step('${name}', (context) => act(context, run, \`${name} \${item}\`, { line: ++line }))`,
+      `if (item === '${items[1]}') await step.sleep('pause ${name}', 600)`,
+    ]),
+  ])
 }
 
 function functionOf(block: readonly Statement[], release: Release): string[] {
@@ -51,6 +64,7 @@ function functionOf(block: readonly Statement[], release: Release): string[] {
 function linesOf(statement: Statement, release: Release): string[] {
   const { kind, name, inner } = statement
   const inputs = (): string[] => indented(inner.map((each) => `${callOf(each, release)},`))
+  const block = (): string[] => inner.flatMap((each) => linesOf(each, release))
   switch (kind) {
     case 'all':
       return [`seen.${name} = await Promise.all([`, ...inputs(), '])']
@@ -70,11 +84,7 @@ function linesOf(statement: Statement, release: Release): string[] {
     }
     case 'step.all':
     case 'step.race':
-      return braces(
-        `seen.${name} = await ${kind}('${name}',`,
-        inner.flatMap((each) => linesOf(each, release)),
-        '})',
-      )
+      return braces(`seen.${name} = await ${kind}('${name}',`, block(), '})')
     case 'branch':
       return braces(`${name}: async () =>`, functionOf(inner, release), '},')
     case 'catch':
@@ -83,24 +93,14 @@ function linesOf(statement: Statement, release: Release): string[] {
       const undo = `await ${stepOf(`undo ${name}`, { undoes: inner.flatMap(settledBy) }, { cancellable: false })}`
       const onward = { catch: [`if (error.code === 'cancelled') throw error`], rethrow: ['throw error'], finally: [] }
       const handler = kind === 'finally' ? '} finally' : '} catch (error)'
-      return [
-        'try {',
-        ...indented(inner.flatMap((each) => linesOf(each, release))),
-        ...braces(handler, [undo, ...onward[kind]]),
-      ]
+      return ['try {', ...indented(block()), ...braces(handler, [undo, ...onward[kind]])]
     }
     case 'forget':
       return inner.map((each) => `void ${callOf(each, release)}`)
     case 'listen':
       return [`void (async () => { for (;;) await step.receive('${name}', text) })()`]
     case 'loop':
-      return [
-        `let ${name} = 0 // a count for a log, on which nothing depends`,
-        ...braces(`for (const item of ${shown(items)})`, [
-          `await step('${name}', (context) => act(context, run, \`${name} \${item}\`, { line: ++${name} }))`,
-          `if (item === '${items[1]}') await step.sleep('pause ${name}', 600)`,
-        ]),
-      ]
+      return [`await ${name}(run)`]
     case 'tell':
       return [
         `const ${name}Result = step.call('${name}', ${name})`,
@@ -109,12 +109,7 @@ function linesOf(statement: Statement, release: Release): string[] {
       ]
     case 'launch':
       return [`await step('${name}', (context) => launch(context))`]
-    case 'step':
-    case 'map':
-    case 'sleep':
-    case 'receive':
-    case 'call':
-    case 'start': {
+    default: {
       const line = `seen.${name} = await ${callOf(statement, release)}`
       if (release === 2 && statement.edit === 'remove') return []
       return release === 2 && statement.edit === 'insert' ? [`await ${stepOf('inserted')}`, line] : [line]

@@ -17,13 +17,10 @@ export interface Body {
 /** How release 2 differs at a statement. A `random` name differs in every replay, without a release. */
 export type Edit = 'insert' | 'remove' | 'rename' | 'patch' | 'grow' | 'random'
 
-/** The kinds of statements that are one call of `step`. */
-export type TaskKind = 'step' | 'map' | 'sleep' | 'receive' | 'call' | 'start'
-
 export interface Statement extends Body {
-  /** `source.ts` shows the code of each kind. */
+  /** `source.ts` shows the code of each kind. Those of the first line are tasks: one call of `step`. */
   readonly kind:
-    | TaskKind
+    | ('step' | 'map' | 'sleep' | 'receive' | 'call' | 'start')
     | ('all' | 'allSettled' | 'race' | 'step.all' | 'step.race' | 'branch')
     | ('catch' | 'rethrow' | 'finally')
     | ('forget' | 'listen' | 'loop' | 'tell' | 'launch')
@@ -65,10 +62,10 @@ export const addedItem = 'zoe'
 
 type Drawn = fc.Arbitrary<Statement>
 
-const often = <Value>(weight: number, arbitrary: fc.Arbitrary<Value>): fc.WeightedArbitrary<Value> => ({
-  weight,
-  arbitrary,
-})
+function mixOf(...choices: readonly (readonly [weight: number, Drawn])[]): Drawn {
+  return fc.oneof(...choices.map(([weight, arbitrary]) => ({ weight, arbitrary })))
+}
+
 const oneIn = (count: number): fc.Arbitrary<boolean> => fc.nat(count - 1).map((drawn) => drawn === count - 1)
 const some = (of: Drawn, minLength: number, maxLength: number): fc.Arbitrary<Statement[]> =>
   fc.array(of, { minLength, maxLength })
@@ -98,20 +95,13 @@ const failures: Partial<Statement>[] = [
   { timeoutMs: 1_000 },
   { timeoutMs: 1_000, attempts: 2 },
 ]
-const body = (kind: 'step' | 'map'): Drawn =>
-  fc.oneof(often(3, leaf(kind, timings)), often(2, leaf(kind, timings, failures)))
+const body = (kind: 'step' | 'map'): Drawn => mixOf([3, leaf(kind, timings)], [2, leaf(kind, timings, failures)])
 const sleep = leaf('sleep', [{ durationMs: 600 }, { durationMs: 8_000 }])
-const child = around(['call', 'start'], some(fc.oneof(body('step'), sleep), 1, 2))
-const task = fc.oneof(
-  often(6, body('step')),
-  often(2, sleep),
-  often(1, leaf('receive', [{}, { timeoutMs: 2_000 }])),
-  often(1, body('map')),
-  often(2, child),
-)
-const combinator = around(['all', 'allSettled', 'race'], some(task, 2, 3))
+const receive = leaf('receive', [{}, {}, { timeoutMs: 2_000 }])
+const child = around(['call', 'call', 'start'], some(mixOf([2, body('step')], [1, sleep]), 1, 2))
+const task = mixOf([6, body('step')], [2, sleep], [2, receive], [1, body('map')], [2, child])
 const guarded = (inner: Drawn): Drawn => around(['rethrow', 'catch', 'finally'], some(inner, 1, 3))
-const branch = around(['branch'], some(fc.oneof(often(3, task), often(1, guarded(task))), 1, 2))
+const branch = around(['branch'], some(mixOf([3, task], [1, guarded(task)]), 1, 2))
 
 const editsByKind: Partial<Record<Statement['kind'], readonly Edit[]>> = {
   step: ['insert', 'remove', 'rename', 'patch', 'patch', 'random'],
@@ -122,32 +112,32 @@ const edited = fc.tuple(fc.oneof(body('step'), sleep, body('map')), fc.nat(5)).m
   const edits = editsByKind[statement.kind] ?? []
   return { ...statement, edit: edits[index % edits.length] }
 })
-const simple = fc.oneof(
-  often(6, task),
-  often(3, edited),
-  often(5, combinator),
-  often(2, around(['forget'], some(task, 1, 1))),
-  often(2, fc.oneof(leaf('listen'), leaf('loop'), leaf('tell'), leaf('launch'))),
-  often('all' in step ? 2 : 0, around(['step.all', 'step.race'], some(branch, 2, 2))),
+const simple = mixOf(
+  [6, task],
+  [3, edited],
+  [5, around(['all', 'allSettled', 'race'], some(mixOf([1, body('step')], [1, task]), 2, 3))],
+  [2, around(['forget'], some(mixOf([1, child], [2, task]), 1, 1))],
+  [2, fc.oneof(leaf('listen'), leaf('loop'), leaf('tell'), leaf('launch'))],
+  ['all' in step ? 2 : 0, around(['step.all', 'step.race'], some(branch, 2, 2))],
 )
-const statement = fc.oneof(often(6, simple), often(3, guarded(simple)), often(1, guarded(guarded(simple))))
-
-const incident = fc.record<Incident>({
-  kind: fc.constantFrom('crash', 'crash', 'shutdown', 'cancel'),
-  afterMs: fc.constantFrom(150, 0, 450, 1_500, 4_000, 9_000),
-})
+const incidentOf = (...kinds: Incident['kind'][]): fc.Arbitrary<Incident> =>
+  fc.record({ kind: fc.constantFrom(...kinds), afterMs: fc.constantFrom(0, 150, 450, 1_500, 4_000, 9_000) })
 
 export const trials: fc.Arbitrary<Trial> = fc
   .record({
-    program: some(statement, 1, 4),
-    incidents: fc.array(incident, { maxLength: 2 }),
+    program: some(mixOf([6, simple], [3, guarded(simple)], [1, guarded(guarded(simple))]), 1, 4),
+    deployment: incidentOf('crash', 'crash', 'shutdown'),
+    incidents: fc.array(incidentOf('crash', 'shutdown', 'cancel'), { maxLength: 2 }),
     attempts: fc.constantFrom(1, 2),
-    reusesKey: oneIn(5),
+    reusesKey: oneIn(6),
     hasNeighbour: oneIn(3),
     statesRelease: oneIn(2),
-    isPinned: oneIn(8),
+    isPinned: oneIn(10),
   })
-  .map(normalised)
+  .map(({ deployment, ...trial }) => {
+    const isEdited = editedIn(trial.program) !== undefined
+    return normalised(isEdited ? { ...trial, incidents: [deployment, ...trial.incidents.slice(1)] } : trial)
+  })
 
 /** Gives the statements their names, keeps the first edit, and leaves out the incidents that it rules out. */
 function normalised(drawn: Trial): Trial {
@@ -183,6 +173,7 @@ export function simplerThan(trial: Trial): Trial[] {
 function simplerBlocks(block: readonly Statement[]): Statement[][] {
   const replaced = (by: (statement: Statement) => (readonly Statement[])[]): Statement[][] =>
     block.flatMap((each, index) => by(each).map((others) => block.toSpliced(index, 1, ...others)))
+  const unwrapped = (each: Statement): readonly Statement[] => (each.kind === 'branch' ? each.inner : [each])
   const fields = ({ kind, fails }: Statement): (keyof Statement)[] => [
     ...(['edit', 'fails', 'timeoutMs', 'ignoresSignal'] as const),
     ...(kind === 'sleep' ? [] : (['durationMs'] as const)),
@@ -190,11 +181,7 @@ function simplerBlocks(block: readonly Statement[]): Statement[][] {
   ]
   return [
     ...replaced(() => [[]]),
-    ...replaced(({ kind, inner }) =>
-      kind === 'branch' || inner.length === 0
-        ? []
-        : [inner.flatMap((each) => (each.kind === 'branch' ? each.inner : each))],
-    ),
+    ...replaced(({ kind, inner }) => (kind === 'branch' || inner.length === 0 ? [] : [inner.flatMap(unwrapped)])),
     ...replaced((each) => simplerBlocks(each.inner).map((inner) => [{ ...each, inner }])),
     ...replaced((each) =>
       fields(each).flatMap((field) => (each[field] === undefined ? [] : [[{ ...each, [field]: undefined }]])),
@@ -205,6 +192,11 @@ function simplerBlocks(block: readonly Statement[]): Statement[][] {
 /** The statements with all those inside them. */
 export function flat(statements: readonly Statement[]): Statement[] {
   return statements.flatMap((each) => [each, ...flat(each.inner)])
+}
+
+/** Whether release 2 would take the statement's records for something else, or leave them over. */
+export function isBreaking(statement: Statement | undefined): statement is Statement {
+  return statement?.edit === 'remove' || statement?.edit === 'rename' || statement?.edit === 'grow'
 }
 
 export function editedIn(program: readonly Statement[]): Statement | undefined {

@@ -6,7 +6,7 @@ import { statementOf } from './ledger.ts'
 import { type Ending, hasRecordOf, type Path, play, type Played } from './paths.ts'
 import { type Expectation, expectationsOf } from './reference.ts'
 import { shown, sourceOf } from './source.ts'
-import { editedIn, flat, simplerThan, type Trial } from './trials.ts'
+import { editedIn, flat, isBreaking, simplerThan, type Trial } from './trials.ts'
 
 /** Plays a trial. Its ledger then has all claims that it has broken. */
 export async function judge(trial: Trial, path: Path): Promise<Played> {
@@ -28,22 +28,25 @@ function judgeRun(trial: Trial, path: Path, { ledger, endings }: Played, ending:
   const entries = ledger.entries.filter(({ run }) => endings[run - 1] === ending)
   const edited = editedIn(program)
   const summary = `the run is ${state} with ${error === undefined ? shown(ending.result) : messageOf(error)}`
-  if (edited?.edit === 'random' && (state === 'stopped' || isCardumenError(error, 'run-diverged'))) return
+  const isTest = path === 'under testRun'
+  const isCodeKnown = trial.statesRelease === true || path === 'in a module' || isTest
+  const hasDiverged = isCardumenError(error, 'run-diverged') || (state === 'stopped' && !isCodeKnown)
+  if (edited?.edit === 'random' && hasDiverged) return
   if (deployment !== undefined) {
     // A pinned run had to end without its code. Steps that share a name promise nothing after a change.
     if (trial.isPinned === true && path !== 'in a module') return
     if (flat(program).some(({ kind, name }) => kind === 'loop' && hasRecordOf(ending, name)) && state !== 'done') return
-    if (edited?.edit !== 'insert' && edited?.edit !== 'patch' && hasRecordOf(ending, edited?.name)) {
+    if (isBreaking(edited) && hasRecordOf(ending, edited.name)) {
       const ofChildren = flat(program).flatMap(({ kind, inner }) => (kind === 'call' || kind === 'start' ? inner : []))
       const late = entries.find(
-        (entry) => entry.turn[0] >= deployment.life && !ofChildren.some(({ name }) => name === statementOf(entry)),
+        (entry) => entry.life >= deployment.life && !ofChildren.some(({ name }) => name === statementOf(entry)),
       )
       ledger.expect(late === undefined, 'changed code begins nothing', `${late?.label} has begun, and ${summary}`)
       return ledger.expect(state === (isCancelled ? 'cancelled' : 'stopped'), 'changed code stops', summary)
     }
   }
   const begun = new Set(entries.map(({ label }) => label))
-  const done = new Set(entries.filter(({ hasTakenEffect }) => hasTakenEffect).map(({ label }) => label))
+  const done = new Set(entries.filter((entry) => entry.hasTakenEffect).map(({ label }) => label))
   const differences = ({ effects, allowed, hasProblem, ...expected }: Expectation): string[] => [
     ...(expected.state === state ? [] : [`it should be ${expected.state}`]),
     ...(isDeepStrictEqual(plain(expected.result), plain(ending.result))
@@ -51,18 +54,12 @@ function judgeRun(trial: Trial, path: Path, { ledger, endings }: Played, ending:
       : [`it should return ${shown(expected.result)}`]),
     ...[...effects].filter((label) => !done.has(label)).map((label) => `${label} should have taken effect`),
     ...[...begun].filter((label) => !allowed.has(label)).map((label) => `${label} should not have begun`),
-    ...(hasProblem && path !== 'under testRun' && ending.problem === undefined
-      ? ['its failed child should be reported']
-      : []),
+    ...(hasProblem && !isTest && ending.problem === undefined ? ['its failed child should be reported'] : []),
   ]
   const isEdited = ending.release === 2 || deployment !== undefined
+  const conditions = { attempts, isCancelled, isEdited, doBodiesTakeTime: !isTest }
   let nearest: string[] | undefined
-  for (const expectation of expectationsOf(program, {
-    attempts,
-    isCancelled,
-    isEdited,
-    doBodiesTakeTime: path !== 'under testRun',
-  })) {
+  for (const expectation of expectationsOf(program, conditions)) {
     const found = differences(expectation)
     if (found.length === 0) return
     if (found.length < (nearest?.length ?? Infinity)) nearest = found

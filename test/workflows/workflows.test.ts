@@ -1,6 +1,6 @@
 /**
  * Generated workflows, on every path, against a reference interpreter and a ledger of their effects.
- * `PROPERTY_SEED=7 SEEDS=5000 npm test -- workflows` plays so many other trials.
+ * `PROPERTY_SEED=7 SEEDS=1000 npm test -- workflows` plays so many other trials.
  */
 import assert from 'node:assert/strict'
 import process from 'node:process'
