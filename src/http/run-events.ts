@@ -134,10 +134,13 @@ async function* framesOf(
   withResult: boolean,
   signal: AbortSignal,
 ): AsyncGenerator<string, void> {
+  let last: number | typeof after = after
   try {
     try {
-      for await (const { kind, offset, step, value } of run.events({ after, signal }))
+      for await (const { kind, offset, step, value } of run.events({ after, signal })) {
+        last = offset
         yield kind === 'drop' ? frameOf(offset, { step }, kind) : frameOf(offset, { step, value: plain(value, false) })
+      }
     } catch (error) {
       recoverWith(undefined, 'run-stopped')(error)
     }
@@ -145,6 +148,8 @@ async function* framesOf(
     // The run may have been retried meanwhile.
     if (endedAtMs === undefined && state !== 'stopped') return
     const result = state === 'done' && withResult ? plain(await run.result({ signal }), false) : undefined
+    // This throws if another run has taken the key, whose outcome must not follow these events.
+    for await (const _ of run.events({ after: last, follow: false, signal })) break
     yield frameOf(endId, { state, result }, 'end')
   } catch (error) {
     if (!isCardumenError(error)) throw error

@@ -156,7 +156,7 @@ export interface RunHistory {
   readonly isAwaited?: boolean | undefined
   /** Of a run with `attempts`, from the second on. */
   readonly attempt?: number | undefined
-  /** How often the run has continued as a new one. */
+  /** Part of the keys of its steps. It counts how often the run has continued, from 0 or from the run's instance. */
   readonly generation?: number | undefined
   /** The number under which a thread may keep the function when it only waits. */
   readonly executionId?: number | undefined

@@ -64,6 +64,17 @@ export function stepTagOf(
   return generation === 0 ? name + count : `${name}${count}@${generation + 1}`
 }
 
+/** How often a run in this generation has continued. The generations of a run with an instance count from that. */
+export function continuedCountOf(generation: number, instance = 0): number {
+  return generation >= instance ? generation - instance : generation
+}
+
+/** The tag as readers see it, which is the same for every run of a key. */
+export function shownTagOf(tag: string, instance = 0): string {
+  if (instance === 0) return tag
+  return tag.replace(/@(\d+)$/, (_, number) => startTagOf(continuedCountOf(Number(number) - 1, instance)))
+}
+
 /** The name in a tag. */
 export function stepNameOf(tag: string): string {
   return tag.replace(/(#\d+)?(@\d+)?$/, '')

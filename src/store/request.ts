@@ -129,6 +129,9 @@ function givenUp(signal: Signal | undefined, timeoutMs: number, hint?: string): 
     : new CardumenError('timed-out', `No answer came within ${timeoutMs} ms.`, { hint })
 }
 
+/** The key of a step has up to this many characters, and is accepted wherever a key is. */
+export const keyCharactersMax = 255
+
 /** Does not repeat the text, which may be very long. */
 export function checkText(what: string, text: unknown, charactersMax: number): void {
   const refusal = (flaw: string): CardumenError =>

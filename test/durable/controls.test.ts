@@ -386,7 +386,7 @@ describe('tags', () => {
     await start('2', { tags: ['a', 'new'], replace: 'pending' })
     await system.serve(work)
     await client.parent.with({ key: '3', retentionMs: 20_000 })()
-    assert.deepEqual(await keysOf(system, { tag: 'a' }), ['1', '2', '3/down'])
+    assert.match((await keysOf(system, { tag: 'a' })).join(), /^1,2,3\/@\d+\/down$/)
     assert.deepEqual(await keysOf(system, { tag: 'a', after: '1', prefix: '2' }), ['2'])
     assert.deepEqual([await keysOf(system, { tag: 'old' }), (await keysOf(system, { tag: '9' })).length], [[], 30])
     for (const tags of ['a' as never, [''], [...many, 'more']]) await assert.rejects(start('4', { tags }), /tags/)

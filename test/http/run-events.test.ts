@@ -103,3 +103,16 @@ for (const [name, handler] of Object.entries(handlers))
         assert.equal((await get(key, id)).status, status)
     })
   })
+
+it('a stream continues with neither the events nor the outcome of a later run with its key', async () => {
+  const start = () => client.fail.with({ key: 'reused', replace: 'ended' }).start()
+  const run = await start()
+  await assert.rejects(run.result())
+  const describeNext: RunHandle['describe'] = async (given) => {
+    await assert.rejects((await start()).result())
+    return await run.describe(given)
+  }
+  const first = await eventsResponse({ ...run, describe: describeNext }, new Request('http://localhost/'))
+  const [, id = ''] = /id: (\d+)\ndata: {"step":"ask","value":2}\n\n$/.exec(await first.text()) ?? assert.fail()
+  assert.equal((await handlers.Fetch('reused', { headers: { 'last-event-id': id } })).status, 400)
+})

@@ -30,7 +30,7 @@ export async function printLog(run: RunHandle, options: Options): Promise<void> 
   const otherSteps = new Set<string>()
   const log: Log<LogLine> = {
     read: (range) => run.logs({ after, ...range }),
-    start: Number(after ?? 0),
+    start: Number(after ?? 0) || ((await run.describe({ stepsLimit: 0 })).instance ?? 0),
     isWanted({ step }) {
       if (wanted === undefined || isOfStep(step, wanted)) return true
       if (step !== undefined && otherSteps.size < stepsNamedMax) otherSteps.add(step)

@@ -86,7 +86,8 @@ export function oneRunOperations({ system }: ConsoleContext) {
     /** The last events, without those of attempts that were repeated. */
     workRunEvents: query(objectOf({ key: idText }), ({ key }, signal) =>
       about(key, async (run) => {
-        const after = Math.max(0, (await lastEventOffset(member.engine, key)) - eventsMax)
+        const skipped = Math.max(0, (await lastEventOffset(member.engine, key)) - eventsMax)
+        const after = skipped === 0 ? 0 : ((await run.describe({ stepsLimit: 0, signal })).instance ?? 0) + skipped
         const all = (await eventsOf(run, after, signal).catch(unlessCompacted)) ?? (await eventsOf(run, 0, signal))
         const events = all
           .slice(-eventsMax)

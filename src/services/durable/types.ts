@@ -24,7 +24,7 @@ export type QueueTarget = Queue | string
 export interface StartOptions extends JobOptions {
   /** The run waits in this queue, from `system.queue` or named by its path, and begins within its limits. */
   readonly queue?: QueueTarget | undefined
-  /** Names the run in the whole system: 1 to 200 characters, without "/". Default: a new key. */
+  /** Names the run in the whole system: 1 to 255 characters, such as the key of a step. Default: a new key. */
   readonly key?: string | undefined
   /**
    * Takes the `key` from a run that is in this state, or in one of these, instead of returning that run. A run that has
@@ -68,7 +68,7 @@ export interface StartMessage {
 
 /** Which starts are throttled together, and how. */
 export interface Throttle {
-  /** 1 to 200 characters. Each function has its own keys. */
+  /** 1 to 255 characters. Each function has its own keys. */
   readonly key: string
   /** The least time between two runs. */
   readonly periodMs: number
@@ -76,7 +76,7 @@ export interface Throttle {
 
 /** Which starts are debounced together, and how. */
 export interface Debounce {
-  /** 1 to 200 characters. Each function has its own keys. */
+  /** 1 to 255 characters. Each function has its own keys. */
   readonly key: string
   /** The run is due this long after the last start. */
   readonly periodMs: number
@@ -243,6 +243,8 @@ export interface RunSummary {
 export interface RunDescription extends RunSummary {
   /** The list of arguments. */
   readonly input: unknown
+  /** Set if its key may be used more than once. Its offsets count from this number instead of 0. */
+  readonly instance?: number
   /** How often it has gone on with `step.continueAs`, and the latest such call. `steps` are those of that call. */
   readonly continued?: { readonly count: number; readonly functionName: string; readonly input: unknown }
   readonly result?: unknown
@@ -386,7 +388,7 @@ export interface Startable<Function extends Callable> {
 export interface EventsOptions {
   /**
    * Continues after this offset. The text of a `Last-Event-ID` header will do. Default: from the oldest that is kept.
-   * Each run counts from 1, also one that takes another's key. An offset beyond the last is refused with `option-invalid`.
+   * An offset that is not one of the run that has the key now is refused with `option-invalid`.
    */
   readonly after?: number | string | null | undefined
   /** Whether it waits for more until the run ends. Default: true for `events`, and false for `logs`. */

@@ -6,11 +6,10 @@ import { checked, type Refusal } from '../../../base/schema-check.ts'
 import { checkOptions } from '../../../kernel/calls/call-binding.ts'
 import { rightsOf } from '../../../kernel/capabilities/rights.ts'
 import { hasState, type OperationDefinition, type Service } from '../../../kernel/service.ts'
-import { checkText } from '../../../store/request.ts'
+import { checkText, keyCharactersMax } from '../../../store/request.ts'
 import type { ResourceUse } from '../../naming/resources/client.ts'
 import type { ObjectCallOptions } from './types.ts'
 
-const keyCharactersMax = 200
 const callOptions = ['key', 'signal', 'timeoutMs', 'priority']
 
 export interface ObjectOperation extends ResourceUse {

@@ -51,7 +51,7 @@ export interface ChangeContext<State, Alarm extends string = string> extends Rea
 
 /** The options of a call to a durable object. */
 export interface ObjectCallOptions extends Omit<CallOptions, 'semantics'> {
-  /** A change whose key the object has seen gets the first result, and does not run again. 1 to 200 characters. */
+  /** A change whose key the object has seen gets the first result, and does not run again. 1 to 255 characters. */
   readonly key?: string | undefined
 }
 
@@ -96,6 +96,6 @@ export type TransactionClient<Ops extends Operations> = {
 
 /** `timeoutMs` covers all attempts. */
 export interface TransactionOptions extends Pick<CallOptions, 'signal' | 'timeoutMs'> {
-  /** If a transaction with this key has been committed in the system, its result is returned. 1 to 200 characters. */
+  /** If a transaction with this key has been committed in the system, its result is returned. 1 to 255 characters. */
   readonly key?: string | undefined
 }

@@ -11,6 +11,7 @@ import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
+import { continuedCountOf } from '../../../platform/run-output.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import { type Query, queryOf, type TextRow, type Transact } from '../../../platform/sql-libraries.ts'
 import type { System } from '../../system.ts'
@@ -244,7 +245,8 @@ async function isOver({ runs }: System, run: string): Promise<boolean> {
   const [key, startedAtMs, generation] = JSON.parse(run) as [string, number, number]
   try {
     const now = await runs.get(key).describe({ stepsLimit: 1 })
-    return now.startedAtMs !== startedAtMs || now.state === 'done' || (now.continued?.count ?? 0) > generation
+    const hasContinued = (now.continued?.count ?? 0) > continuedCountOf(generation, now.instance)
+    return now.startedAtMs !== startedAtMs || now.state === 'done' || hasContinued
   } catch (error) {
     return isCardumenError(error, 'run-unknown')
   }

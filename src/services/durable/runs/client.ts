@@ -29,6 +29,7 @@ import { removeDamagedRun } from './read/damaged-rows.ts'
 import { Endings, type FinalState } from './read/endings.ts'
 import { Enqueuer } from './start/enqueuer.ts'
 import { forkRun } from './start/fork.ts'
+import { withInstance } from './state/key-reuse.ts'
 import { type Message, storeMessage } from './state/messages.ts'
 import { pinProblemOf, unpinRun } from './code/pins.ts'
 import { startWithMessage } from './start/start-with-message.ts'
@@ -227,7 +228,8 @@ export class DurableClient implements Runs {
     return request(member, about('start', key, plan), async (progress) => {
       const [template] = await Promise.all([this.starts.templateOf(plan), runners.start()])
       for (;;) {
-        const spec = this.starts.specOf(template, await contents.store(plan.input, runKeyOf(key)), startedAtMs, startId)
+        const input = await contents.store(plan.input, runKeyOf(key))
+        const spec = withInstance(this.starts.specOf(template, input, startedAtMs, startId), plan)
         const runner = runners.choose(spec.module)
         if (runner !== undefined && (await progress.write(() => runner.start(key, spec)).catch(ignoreCardumenError)))
           return { isNew: true, runId: startId, firstOwner: runner }
@@ -236,7 +238,7 @@ export class DurableClient implements Runs {
           otherwise: [{ kind: 'get', key: runKeyOf(key) }],
         })
         const existing = reads[0] && (await runBehind(member.engine, reads[0]))
-        const next = existing && (await this.starts.meet(existing, spec, plan))
+        const next = existing && (await this.starts.resolveKeyConflict(existing, spec, plan))
         if (next !== undefined && 'isNew' in next) return next
         if (succeeded || (next !== undefined && (await progress.transact(next.change)).succeeded))
           return { isNew: true, runId: startId }
@@ -477,7 +479,7 @@ export class DurableClient implements Runs {
     const { key = startId, occurrence = 1 } = options
     checkNewKey(key)
     checkCount('occurrence', occurrence, 1)
-    const fork = { key, startId, from: { key: source, step, occurrence: occurrence - 1 } }
+    const fork = { key, startId, isKeyDrawn: key === startId, from: { key: source, step, occurrence: occurrence - 1 } }
     const { isNew, runId } = await request(this.#parts.member, about('fork', source, options), (progress) =>
       forkRun(this.#parts, fork, progress),
     )

@@ -84,7 +84,7 @@ export async function admit(
   runs: readonly NewRun[],
 ): Promise<{ readonly change: RunChange; readonly taken: number }> {
   const start = ({ key, template, startId }: NewRun): Promise<RunChange> =>
-    durable.starts.changeFrom(template, key, startId).catch(unlessTaken)
+    durable.starts.changeFor(template, { key, startId }).catch(unlessTaken)
   if (overlap === 'allow' || runs.length === 0)
     return { change: together(...(await Promise.all(runs.map(start)))), taken: runs.length }
   const backlog = await readBacklog(engine, id)

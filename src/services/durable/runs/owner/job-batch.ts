@@ -16,7 +16,7 @@ import { sleep } from '../../../../kernel/sleep.ts'
 import type { ExecutionEnd } from '../../../../platform/journal.ts'
 import { type Entry, operationsPerTransactionMax, type TransactionResult } from '../../../../platform/engine.ts'
 import { contentBytesMax, inlineBytesMax } from '../../../contents/interface.ts'
-import { firstHead, withItems } from '../state/output-rows.ts'
+import { firstHead, inGeneration, withItems } from '../state/output-rows.ts'
 import { type Batch, jobKeyOf, runOfJobKey } from '../state/queue-rows.ts'
 import { type RunChange, together, updateOf } from '../state/changes.ts'
 import { afterFailure, commitBytesMax } from '../state/decisions.ts'
@@ -24,6 +24,7 @@ import { EarlyExecution } from './early-execution.ts'
 import type { Code, RunContext } from './owned-run.ts'
 import { retryInBackground } from '../../../../store/retry.ts'
 import {
+  generationOf,
   hasEnded,
   isSegment,
   jobsOf,
@@ -176,7 +177,8 @@ export class JobBatch {
     const { key, row } = run
     if (!(row.input instanceof Uint8Array) || this.#needsOwner(row) || code.kind === 'absent' || this.#rung.has(key))
       return this.#claim(run, code)
-    const early = this.#start(key, row, row.input, row.traceContext, code, (end) => this.#onEvent(run, code, end))
+    const onEvent = (end?: ExecutionEnd): void => this.#onEvent(run, code, end)
+    const early = this.#start(key, row, row.input, row.traceContext, generationOf(row), code, onEvent)
     if (early !== undefined) this.#unclaimed.set(run, early)
   }
 
@@ -185,6 +187,7 @@ export class JobBatch {
     { functionName, deadlineAtMs, failures, job }: RunRow,
     input: Uint8Array,
     traceContext: RunRow['traceContext'],
+    generation: number | undefined,
     code: Code,
     onEvent: (end?: ExecutionEnd) => void,
   ): EarlyExecution | undefined {
@@ -202,6 +205,7 @@ export class JobBatch {
       isUnclaimed: true,
       isUntouched: true,
       mayPin: true,
+      generation: generation || undefined,
       attempt: failures && failures.count + 1,
       valueBytesMax: contentBytesMax,
     }
@@ -218,12 +222,12 @@ export class JobBatch {
     const open = new SegmentExecution(segment)
     this.#segments.add(open)
     if (this.#needsOwner(row) || code.kind === 'absent') return this.#unpack(open, code)
+    const { traceContexts, instances } = row.jobs
     for (const [index, key] of open.keys.entries()) {
       const onEvent = (end?: ExecutionEnd): void => this.#onSegmentEvent(open, index, code, end)
-      const early =
-        this.#rung.has(key) || !this.#table.hasRoomFor(row.job?.queue)
-          ? undefined
-          : this.#start(key, row, row.jobs.inputs[index] as Uint8Array, row.jobs.traceContexts?.[index], code, onEvent)
+      if (this.#rung.has(key) || !this.#table.hasRoomFor(row.job?.queue)) return this.#unpack(open, code)
+      const input = row.jobs.inputs[index] as Uint8Array
+      const early = this.#start(key, row, input, traceContexts?.[index], instances?.[index], code, onEvent)
       if (early === undefined) return this.#unpack(open, code)
       open.executions.push(early)
     }
@@ -269,16 +273,16 @@ export class JobBatch {
   /** Unpacks a segment, unless another process has. Resolves to those of its jobs that nothing else has happened to. */
   async #unpacked(segment: Segment): Promise<readonly StoredRun[]> {
     const { member, engine, closed } = this.#context
-    const places = new Set(jobsOf(segment).map(({ key, row }) => jobKeyOf(key, row)))
+    // A process of an earlier release that unpacks the segment drops the instances.
+    const placeOf = ({ key, row }: StoredRun): string => `${jobKeyOf(key, row)} ${row.instance}`
+    const places = new Set(jobsOf(segment).map(placeOf))
     const entries = await retryInBackground(member.clock, closed, async () => {
       await engine.transact(unpackingOf(segment))
       return await readRunEntries(engine, keysOfJobs(segment))
     })
     return entries
       .flatMap((entry) => readableRunOf(entry) ?? [])
-      .filter(
-        ({ key, row }) => places.has(jobKeyOf(key, row)) && row.tail.length === 0 && row.losses === segment.row.losses,
-      )
+      .filter((run) => places.has(placeOf(run)) && run.row.tail.length === 0 && run.row.losses === segment.row.losses)
   }
 
   #adopt(run: StoredRun, early: EarlyExecution, code: Code): void {
@@ -355,7 +359,7 @@ export class JobBatch {
     }
     if (output === undefined) this.#record({ ...updateOf(run, fields), onSettled })
     else {
-      const { writes } = withItems(run.key, firstHead, output.flat(), [])
+      const { writes } = withItems(run.key, inGeneration(firstHead, generationOf(run.row)), output.flat(), [])
       const change = together(updateOf(run, { ...fields, hasOutput: true }), { conditions: [], then: writes })
       this.#record({ ...change, onSettled })
     }

@@ -10,7 +10,7 @@ import type { Engine, Operation } from '../../../../platform/engine.ts'
 import type { Entry } from '../../../../platform/journal.ts'
 import { type EarlierEvents, eventsBytesMax, logBytesMax, type OutputItem } from '../../../../platform/run-output.ts'
 import { recoverWith } from '../../../../base/cardumen-error.ts'
-import type { RunRow } from '../state/rows.ts'
+import { generationOf, type RunRow } from '../state/rows.ts'
 import { PendingOutput } from './pending-output.ts'
 import {
   type Extent,
@@ -33,7 +33,7 @@ const keptBytesMax = { events: eventsBytesMax, log: logBytesMax }
 /** A stream is trimmed when it is this much over its size, so that one commit removes many rows. */
 const trimRatio = 1.25
 const deletionsAtOnce = 100
-/** More entries may need all operations of their transaction. */
+/** Items share a transaction with at most this many entries, since more may need all its operations. */
 const entriesBesideItemsMax = 8
 
 export interface OutputOwner {
@@ -43,9 +43,9 @@ export interface OutputOwner {
   row(): RunRow
   /** Repeats a read while the engine is away. */
   read<Result>(work: () => Promise<Result>): Promise<Result>
-  /** Commits under the fence, and sees to `hasOutput`. */
+  /** Commits under the fence, and sets `hasOutput`. */
   commit(writes: readonly Operation[]): Promise<void>
-  /** `isDue` has become true. */
+  /** Called when `isDue` has become true. */
   onDue(): void
 }
 
@@ -130,9 +130,9 @@ export class OutputRecord {
   }
 
   async #currentHead(): Promise<Head> {
-    const { hasOutput, continuation } = this.#owner.row()
-    this.#head ??= hasOutput === true ? await this.#owner.read(() => this.#readHead()) : firstHead
-    return inGeneration(this.#head, continuation?.generation ?? 0)
+    const row = this.#owner.row()
+    this.#head ??= row.hasOutput === true ? await this.#owner.read(() => this.#readHead()) : firstHead
+    return inGeneration(this.#head, generationOf(row))
   }
 
   /** A damaged head must not stop the run, so it is made again from the rows. */
@@ -140,7 +140,7 @@ export class OutputRecord {
     const head = await readHead(this.#owner.engine, this.#owner.key).catch(recoverWith(undefined, 'state-damaged'))
     if (head !== undefined) return head
     const [events, log] = [await this.#measure('events'), await this.#measure('log')]
-    const generation = this.#owner.row().continuation?.generation ?? 0
+    const generation = generationOf(this.#owner.row())
     return { ...firstHead, events, log, generation, open: events.last > 0 ? 'all' : [] }
   }
 

@@ -38,7 +38,15 @@ import type { PinnedBundles } from '../code/pinned-bundles.ts'
 import { pinProblemOf, unpinnableProblemOf } from '../code/pins.ts'
 import { type ReleaseOrder, versionText } from '../code/release-order.ts'
 import { misfitOf, type Route } from '../code/routing.ts'
-import { type EndedState, hasEnded, isUntouched, type RunRow, type StoredRun, type StoredState } from '../state/rows.ts'
+import {
+  type EndedState,
+  generationOf,
+  hasEnded,
+  isUntouched,
+  type RunRow,
+  type StoredRun,
+  type StoredState,
+} from '../state/rows.ts'
 import { type Parting, type RecordContext, RunRecord } from './run-record.ts'
 import type { RunnerMemory } from './runner-memory.ts'
 import type { LiveCandidate, Runners, WorkerLimits } from '../code/runners.ts'
@@ -353,7 +361,7 @@ export class OwnedRun {
       isUntouched: this.#isUntouched,
       mayPin: row.pin === undefined && row.unpinnedFrom !== code.version,
       isAwaited: row.parent?.awaits,
-      generation: continuation?.generation,
+      generation: generationOf(row) || undefined,
       threadLosses: memberLossesOf(row) > 0 ? 0 : row.losses,
       executionId,
       resumes: warm?.executionId,

@@ -16,18 +16,14 @@ import type { RunMeter } from '../../../members/run-meter.ts'
 import { OutputRecord } from './output-record.ts'
 import { noChange, outOfQueue, type RunChange, together, writesOf } from '../state/changes.ts'
 import { appended, arrivalOf, commitsOf } from '../state/decisions.ts'
-import {
-  awaitedChildren,
-  cancellationOfChild,
-  reportToParent,
-  type RunStores,
-  startOfChild,
-} from '../state/children.ts'
+import { awaitedChildren, cancellationOfChild, reportToParent, startOfChild } from '../state/children.ts'
 import { retryInBackground } from '../../../../store/retry.ts'
+import type { RunStores } from '../state/key-reuse.ts'
 import { receiptsBefore } from '../state/messages.ts'
 import {
   bellPrefixOf,
   type EndedState,
+  generationOf,
   hasEnded,
   holderKeyOf,
   inboxPrefixOf,
@@ -174,7 +170,7 @@ export class RunRecord {
     if (entries.length > 0) await this.write(entries)
     if (this.output !== undefined) await this.output.flush()
     const [key, before] = [this.#key, this.#row]
-    const generation = (before.continuation?.generation ?? 0) + 1
+    const generation = generationOf(before) + 1
     const holder = holderKeyOf(key, generation)
     const now = { revision: this.owned.revision, atMs: this.#context.member.clock.wallMs() }
     const last = before.continuation?.receipts ?? now

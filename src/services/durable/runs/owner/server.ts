@@ -353,10 +353,11 @@ export class DurableServer {
     const served = await this.#member.serve(
       Runner,
       {
-        start: async ({ key, spec: { traceContext, startId, ...rest } }) => {
+        start: async ({ key, spec: { traceContext, startId, instance, ...rest } }) => {
           // An undefined field would be stored with its name.
           const spec = { ...rest, ...(traceContext && { traceContext }), ...(startId && { startId }) }
-          return (await table.start(key, spec)) ? table.size : undefined
+          const isStarted = await table.start(key, instance === undefined ? spec : { ...spec, instance })
+          return isStarted ? table.size : undefined
         },
         outcome: (key) => table.outcome(key),
         takeOver: (key) => table.takeOver(key),

@@ -4,6 +4,7 @@ import { type Address, memberOf } from '../../../../base/identifiers.ts'
 import { pagesOf } from '../../../../kernel/engine-rows.ts'
 import { objectOf, optional, text } from '../../../../kernel/schemas.ts'
 import { type Engine, type Entry, keyBytesMax } from '../../../../platform/engine.ts'
+import { continuedCountOf } from '../../../../platform/run-output.ts'
 import { type RowTable, valueOf } from '../../../../store/rows.ts'
 import { type Candidate, candidatesOf, forgetCandidates } from './candidates.ts'
 import { failureTextOf } from '../state/failure-text.ts'
@@ -129,7 +130,7 @@ export async function outlineOf(
   }
 }
 
-/** 0 if the run has emitted nothing. */
+/** The stored offset, without the run's instance. It is 0 if the run has emitted nothing. */
 export async function lastEventOffset(engine: Engine, key: string): Promise<number> {
   return (await readHead(engine, key).catch(unlessUnreadable))?.events.last ?? 0
 }
@@ -458,14 +459,15 @@ function descriptionOf(
   problem: string | undefined,
   inbox: readonly InboxItem[],
 ): Omit<RunDescription, 'steps' | 'isCancelling'> {
-  const { input, state, versions, failures, continuation, unfinished } = run.row
+  const { input, state, versions, failures, continuation, instance, unfinished } = run.row
   const leftovers = hasEnded(state) ? [unfinished, unreadOf(inbox)].filter(Boolean).join(' ') : ''
   return {
     ...summaryOf(run, problem ?? (leftovers || undefined)),
     input: shown(input),
+    ...(instance !== undefined && { instance }),
     ...(continuation !== undefined && {
       continued: {
-        count: continuation.generation,
+        count: continuedCountOf(continuation.generation, instance),
         functionName: continuation.functionName,
         input: shown(continuation.input),
       },

@@ -1,6 +1,8 @@
 /**
  * Reads the events or the log of a run, in any process. It needs only the engine, and holds one page at a time, so a
  * slow reader delays nothing but itself. Once it has caught up, it watches the head and waits for the run's end.
+ *
+ * Stored offsets count from 1. Callers get them with the run's instance added, so one of another run is out of range.
  */
 import { CardumenError, ignoreCardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
 import { decode } from '../../../../base/codec/codec.ts'
@@ -8,24 +10,16 @@ import { withColours } from '../../../../base/colours.ts'
 import { checkFlag, checkOptionNames, checkWait } from '../../../../base/options.ts'
 import { safeText } from '../../../../base/safe-text.ts'
 import { linkedSignal, type Signal } from '../../../../base/signal.ts'
+import { attempt } from '../../../../base/thrown.ts'
 import { watchFromNow } from '../../../../kernel/follow.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import type { Entry } from '../../../../platform/engine.ts'
-import { type EventItem, isOfStep, type LineItem } from '../../../../platform/run-output.ts'
+import { type EventItem, isOfStep, type LineItem, shownTagOf } from '../../../../platform/run-output.ts'
 import { throwIfCancelled } from '../../../../platform/running-job.ts'
 import { request } from '../../../../store/request.ts'
 import type { Endings } from './endings.ts'
-import {
-  existingRun,
-  hasEnded,
-  missingRow,
-  runIdOf,
-  type RunRow,
-  stoppedRun,
-  unknownRun,
-  unlessUnreadable,
-} from '../state/rows.ts'
+import { existingRun, hasEnded, missingRow, runIdOf, type RunRow, stoppedRun, unknownRun } from '../state/rows.ts'
 import type { EventsOptions, LogLine, LogsOptions, RunEvent } from '../../types.ts'
 import {
   chunkKeyOf,
@@ -42,7 +36,7 @@ const rowsPerPage = 32
 const retryDelayMs = 200
 
 interface Page<Item> {
-  /** They follow the offset `after`, which is later than the one asked for if older items were removed. */
+  /** The items follow the offset `after`, which is later than the one asked for if older items were removed. */
   readonly items: readonly Item[]
   readonly after: number
   readonly head: Head | undefined
@@ -63,7 +57,8 @@ export async function* readEvents(
   const seen = offset === 0 ? new Set<string>() : undefined
   const reader = new StreamReader<EventItem>(member, endings, key, 'events', signal)
   for await (const page of reader.pages(offset, follow)) {
-    if (offset > 0 && page.after > offset)
+    const { instance = 0 } = page.row
+    if (offset > instance && page.after > offset)
       throw new CardumenError(
         'compacted',
         `The run ${JSON.stringify(key)} no longer keeps the events after ${offset}: read them again without "after".`,
@@ -72,11 +67,11 @@ export async function* readEvents(
     offset = page.after
     for (const item of page.items) {
       throwIfCancelled(signal)
-      const { step, atMs } = item
+      const [step, atMs] = [shownTagOf(item.step, instance), item.atMs]
       offset++
       if (item.kind === 'drop') {
         if (seen?.delete(step) !== false) yield { kind: 'drop', offset, step, atMs }
-      } else if (offset > (drops.get(step) ?? 0)) {
+      } else if (offset > instance + (drops.get(item.step) ?? 0)) {
         seen?.add(step)
         yield { kind: 'event', offset, step, atMs, value: decode(item.value) }
       }
@@ -97,10 +92,11 @@ export async function* readLog(
   if (wanted !== undefined && typeof wanted !== 'string') throw invalidOption('step', wanted, 'the name of a step')
   const reader = new StreamReader<LineItem>(member, endings, key, 'log', signal)
   for await (const page of reader.pages(offsetOf(options.after), follow))
-    for (const [index, { atMs, level, text, coloured, step, attempt = 1 }] of page.items.entries()) {
+    for (const [index, { atMs, level, text, coloured, step: tag, attempt: number = 1 }] of page.items.entries()) {
       throwIfCancelled(signal)
+      const step = tag && shownTagOf(tag, page.row.instance)
       if (wanted !== undefined && !isOfStep(step, wanted)) continue
-      const source = step === undefined ? {} : { step, attempt }
+      const source = step === undefined ? {} : { step, attempt: number }
       const shown = colours && coloured !== undefined ? withColours(coloured) : safeText(text)
       yield { offset: page.after + index + 1, atMs, ...source, level, text: shown }
     }
@@ -118,10 +114,10 @@ class StreamReader<Item> {
   readonly #key: string
   readonly #stream: Stream
   readonly #signal: Signal | undefined
-  /** Which of the runs with this key it reads. */
-  #runId: string | undefined
+  /** The run that is being read, of all that have had the key. */
+  #run: RunRow | undefined
   #isAwaitingEnd = false
-  /** Makes it read again. A spurious call is harmless. */
+  /** Makes the reader read again. A spurious call is harmless. */
   #wake = (): void => {}
 
   constructor(member: Participant, endings: Endings, key: string, stream: Stream, signal: Signal | undefined) {
@@ -156,37 +152,36 @@ class StreamReader<Item> {
   }
 
   /** The run is read after the rows, so they are its own. If it has ended by then, the head is final. */
-  async #read(after: number): Promise<Page<Item>> {
+  async #read(offset: number): Promise<Page<Item>> {
     const { engine } = this.#member
     const [key, stream] = [this.#key, this.#stream]
-    this.#runId ??= runIdOf((await existingRun(engine, key)).row)
+    this.#run ??= (await existingRun(engine, key)).row
+    const [runId, base] = [runIdOf(this.#run), this.#run.instance ?? 0]
+    const after = offset === 0 ? 0 : offset - base
     const range = { after: chunkKeyOf(key, stream, after), entriesMax: rowsPerPage }
     const listing = await engine.list(streamPrefixOf(key, stream), range)
     const { row } = await existingRun(engine, key)
     const headRow = row.hasOutput === true ? await engine.get(headKeyOf(key)) : undefined
     if (row.isBeingRemoved === true) throw unknownRun()
-    if (runIdOf(row) !== this.#runId) {
-      if (after > 0) throw new CardumenError('run-unknown', 'The run was removed, and another has taken its key.')
-      this.#runId = runIdOf(row)
-      return { items: [], after, head: undefined, row, hasMore: true }
-    }
     // The head goes with the run, which may have been removed since it was read.
-    if (
-      row.hasOutput === true &&
-      headRow === undefined &&
-      runIdOf((await existingRun(engine, key)).row) !== this.#runId
-    )
-      return { items: [], after, head: undefined, row, hasMore: true }
-    const head = headRow && readable(() => headOf(headRow))
+    const latest = row.hasOutput === true && headRow === undefined ? (await existingRun(engine, key)).row : row
+    if (runIdOf(latest) !== runId) {
+      if (after !== 0) throw new CardumenError('run-unknown', 'The run was removed, and another has taken its key.')
+      this.#run = latest
+      return { items: [], after, head: undefined, row: latest, hasMore: true }
+    }
+    const head = headRow && attempt(() => headOf(headRow))
     const page = this.#consecutive(listing.entries, after)
     const end = page.after + page.items.length
     const last = head?.[stream].last ?? (row.hasOutput === true ? undefined : 0)
-    if (last !== undefined && after > last)
-      throw invalidOption('after', after, `at most ${last}, the last offset of the run that has this key now`)
+    if (after < 0 || after > (last ?? Infinity)) {
+      const range = last === 0 || base === 0 ? `at most ${last}` : `from ${base + 1} to ${base + (last ?? end)}`
+      throw invalidOption('after', offset, `an offset of the run that has this key now: ${range}`)
+    }
     const isBehind = last === undefined ? page.items.length > 0 : end < last
     if (isBehind && page.items.length === 0 && (headRow?.revision ?? 0) <= listing.revision)
       throw missingRow(chunkKeyOf(key, stream, last ?? 0))
-    return { ...page, head, row, hasMore: isBehind }
+    return { items: page.items, after: base + page.after, head, row, hasMore: isBehind }
   }
 
   /** Stops before a gap or a row that cannot be read, so that the caller gets all items before it. */
@@ -194,7 +189,7 @@ class StreamReader<Item> {
     const page = { items: [] as Item[], after }
     for (const row of rows) {
       const isFirst = page.items.length === 0
-      const items = isFirst ? itemsOf<Item>(row) : readable(() => itemsOf<Item>(row))
+      const items = isFirst ? itemsOf<Item>(row) : attempt(() => itemsOf<Item>(row))
       const before = lastOffsetOf(row) - (items?.length ?? 0)
       if (isFirst) page.after = Math.max(after, before)
       else if (before !== page.after + page.items.length) break
@@ -219,17 +214,9 @@ class StreamReader<Item> {
   async #awaitEnd(signal: Signal): Promise<void> {
     this.#isAwaitingEnd = true
     await this.#endings
-      .wait(this.#key, signal, this.#runId)
+      .wait(this.#key, signal, this.#run && runIdOf(this.#run))
       .catch(() => sleep(this.#member.clock, retryDelayMs, signal).catch(() => undefined))
     this.#isAwaitingEnd = false
     this.#wake()
-  }
-}
-
-function readable<Content>(read: () => Content): Content | undefined {
-  try {
-    return read()
-  } catch (error) {
-    return unlessUnreadable(error)
   }
 }

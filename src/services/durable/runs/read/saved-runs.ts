@@ -6,6 +6,7 @@ import type { Contents } from '../../../contents/client.ts'
 import {
   hasEnded,
   isUntouched,
+  journalIdOf,
   jobsOf,
   pointerOf,
   readableRunOf,
@@ -46,9 +47,8 @@ export async function savedRunOf(
   const head = { key, module: row.module, functionName, attempt: (row.failures?.count ?? 0) + 1 }
   if (isUntouched(row)) return { ...head, input: new Uint8Array(0), journal: [] }
   const isCurrent = async (): Promise<boolean> => {
-    const now = (await readRun(engine, key))?.row
-    if (now?.startedAtMs !== row.startedAtMs || now.isBeingRemoved === true) return false
-    return now.continuation?.generation === row.continuation?.generation
+    const now = await readRun(engine, key)
+    return now !== undefined && now.row.isBeingRemoved !== true && journalIdOf(now) === journalIdOf({ row })
   }
   try {
     const journal: Entry[] = []

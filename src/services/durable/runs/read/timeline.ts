@@ -5,9 +5,9 @@
  * Showing other steps, or the same ones again, then costs the few pages that hold them.
  */
 import type { Engine } from '../../../../platform/engine.ts'
-import { stepTagOf } from '../../../../platform/run-output.ts'
+import { continuedCountOf, stepTagOf } from '../../../../platform/run-output.ts'
 import type { StepDescription } from '../../types.ts'
-import { isUnreadable, journalParts, runIdOf, type StoredEntry, type StoredRun } from '../state/rows.ts'
+import { isUnreadable, journalIdOf, journalParts, type StoredEntry, type StoredRun } from '../state/rows.ts'
 import { shown, stepsOfJournal } from './step-pages.ts'
 
 const recordsPerStepMax = 20
@@ -115,8 +115,9 @@ export class Timeline {
     const wanted = chosen.slice(start, start + limit)
     const entries = new Map<number, StoredEntry>(this.#orders.map((order) => [order.position, order as StoredEntry]))
     await this.#load(run, new Set(wanted.flatMap(({ positions }) => positions)), entries).catch(onError)
+    const generation = continuedCountOf(run.row.continuation?.generation ?? 0, run.row.instance)
     return {
-      steps: wanted.flatMap((step) => this.#timed(step, entries, run.row.continuation?.generation)),
+      steps: wanted.flatMap((step) => this.#timed(step, entries, generation)),
       start,
       total: chosen.length,
       counts: { all: all.length, failed: all.filter((step) => step.hasFailed).length },
@@ -178,10 +179,6 @@ export class Timeline {
     const identity = { tag: stepTagOf(record, generation), occurrence: record.occurrence + 1 }
     return [{ ...description, ...identity, spans: spansOf(history), omitted, movedFrom }]
   }
-}
-
-function journalIdOf({ row }: StoredRun): string {
-  return `${runIdOf(row)} ${row.continuation?.generation}`
 }
 
 /** @param history - the records of one step, and the orders among them. */

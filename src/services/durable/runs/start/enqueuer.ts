@@ -11,7 +11,7 @@ import { firstRow, type RunChange, startOf, together } from '../state/changes.ts
 import { commitBytesMax } from '../state/decisions.ts'
 import { type WriteGuard, request } from '../../../../store/request.ts'
 import { EarlierMembers } from '../code/earlier-members.ts'
-import { operationsPerReplacementMax } from '../state/key-reuse.ts'
+import { instanceOf, operationsPerReplacementMax, withInstance } from '../state/key-reuse.ts'
 import { isUnreadable, runBehind, runKeyOf, runPrefix, type RunSpec } from '../state/rows.ts'
 import { drawnKeysOf, segmentJobsMax, segmentKeyOf } from '../state/segment-keys.ts'
 import { haveSameAttempts, packingOf, segmentBytesMax, segmentJobsMin } from '../state/segments.ts'
@@ -24,7 +24,7 @@ import {
   templateFor,
 } from './starts.ts'
 
-/** By default, etcd refuses a large transaction with more than 93. */
+/** By default, etcd refuses a large transaction with more than 93 conditions. */
 const conditionsMax = 90
 
 export interface Enqueued extends Started {
@@ -53,7 +53,7 @@ export class Enqueuer {
   readonly #parts: StartParts
   readonly #starts: Starts
   readonly #earlierMembers: EarlierMembers
-  /** By queue, resolves when its latest batch has been sent or has failed. The next one must not overtake it. */
+  /** Each queue's promise resolves when its latest batch has been sent or has failed. The next one must not overtake it. */
   readonly #sent = new Map<unknown, Promise<void>>()
   #open: { readonly first: PlannedStart; readonly jobs: Job[]; readonly givenKeys: Set<string> } | undefined
 
@@ -138,7 +138,7 @@ export class Enqueuer {
         changes.push(
           unit.jobs.length > 1
             ? this.#packingOf(unit, own)
-            : (replacements.get(job.key) ?? startOf(job.key, firstRow(own))),
+            : (replacements.get(job.key) ?? startOf(job.key, firstRow(withInstance(own, job.plan)))),
         )
       }
       if (changes.length === 0) return
@@ -161,7 +161,8 @@ export class Enqueuer {
     if (drawn !== undefined) unit.segment = key
     const packed = jobs.map((job, index) => {
       const { input, startId, traceContext } = job.plan
-      return { key: (job.key = drawn?.[index] ?? job.key), input, startId, traceContext }
+      const instance = instanceOf(first, job.plan)
+      return { key: (job.key = drawn?.[index] ?? job.key), input, startId, traceContext, instance }
     })
     // The segment of an earlier attempt may have been unpacked since.
     const keys = drawn === undefined ? jobs.map((job) => job.key) : [key, drawn[0] as string]
@@ -181,29 +182,21 @@ export class Enqueuer {
       if ([unit.segment, unit.jobs[0]?.key ?? ''].some((key) => found.has(runKeyOf(key)))) unit.jobs = []
       return
     }
-    const meet = async (job: Job): Promise<void> => {
+    const resolveConflict = async (job: Job): Promise<void> => {
       const entry = found.get(runKeyOf(job.key))
-      const next =
-        entry && (await this.#meet(entry, unit.jobs.length > 1 ? specOfJob(first, job.plan) : first, job.plan))
-      if (next !== undefined && 'change' in next) replacements.set(job.key, next.change)
-      else job.clash = next
+      const spec = unit.jobs.length > 1 ? specOfJob(first, job.plan) : first
+      try {
+        const run = entry && (await runBehind(this.#parts.member.engine, entry))
+        const next = run && (await this.#starts.resolveKeyConflict(run, spec, job.plan))
+        if (next !== undefined && 'change' in next) replacements.set(job.key, next.change)
+        else job.clash = next
+      } catch (error) {
+        if (!isCardumenError(error, 'run-exists') && !isUnreadable(error)) throw error
+        job.clash = error
+      }
     }
-    await Promise.all(unit.jobs.map(meet))
+    await Promise.all(unit.jobs.map(resolveConflict))
     unit.jobs = unit.jobs.filter(({ clash }) => clash === undefined)
-  }
-
-  async #meet(
-    entry: Entry,
-    spec: RunSpec,
-    plan: PlannedStart,
-  ): Promise<Awaited<ReturnType<Starts['meet']>> | CardumenError> {
-    try {
-      const run = await runBehind(this.#parts.member.engine, entry)
-      return run && (await this.#starts.meet(run, spec, plan))
-    } catch (error) {
-      if (isCardumenError(error, 'run-exists') || isUnreadable(error)) return error
-      throw error
-    }
   }
 }
 

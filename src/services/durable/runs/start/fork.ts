@@ -12,11 +12,12 @@ import type { WriteGuard } from '../../../../store/request.ts'
 import { recordsInForce } from '../../replay/backlog.ts'
 import { firstRow, type RunChange, startOf, unchanged, writesOf } from '../state/changes.ts'
 import { appended } from '../state/decisions.ts'
-import { isOver, vacate } from '../state/key-reuse.ts'
+import { type Claim, isOver, vacate, withInstance } from '../state/key-reuse.ts'
 import type { MessageParts } from '../state/messages.ts'
 import {
   existingRun,
   holderKeyOf,
+  journalIdOf,
   pageKeyOf,
   readJournal,
   readRun,
@@ -33,8 +34,7 @@ import type { Started, StartParts } from './starts.ts'
 const pagesPerCommit = 8
 const unfinishedCopyKeptMs = 3_600_000
 
-export interface Fork {
-  readonly key: string
+export interface Fork extends Claim {
   readonly startId: string
   readonly from: NonNullable<RunSpec['forkedFrom']>
 }
@@ -47,7 +47,7 @@ export async function forkRun(parts: StartParts, fork: Fork, progress: WriteGuar
   for (;;) {
     const existing = await readRun(engine, key)
     if (existing !== undefined && isOver(existing.row, clock.wallMs()) && key !== from.key) {
-      await vacate({ engine, contents }, existing, clock.wallMs())
+      await vacate({ engine, contents }, existing, fork, clock.wallMs())
       continue
     }
     if (existing !== undefined) return sameFork(existing, fork)
@@ -55,15 +55,11 @@ export async function forkRun(parts: StartParts, fork: Fork, progress: WriteGuar
     if (source.row.isBeingRemoved === true) throw unknownRun()
     const journal = await readJournal(engine, source.key, source.row)
     // A run that continues as another call writes over its pages.
-    if (generationOf(await existingRun(engine, from.key)) !== generationOf(source)) continue
+    if (journalIdOf(await existingRun(engine, from.key)) !== journalIdOf(source)) continue
     const entries = recordsBefore(journal, from, clock.wallMs())
     await progress.write(() => versions.adopt(source.row.module))
     if (await copy(parts, fork, source.row, entries, progress)) return { isNew: true, runId: startId }
   }
-}
-
-function generationOf({ row }: StoredRun): string {
-  return `${runIdOf(row)} ${row.continuation?.generation}`
 }
 
 function sameFork({ key, row }: StoredRun, { from, startId }: Fork): Started {
@@ -94,7 +90,7 @@ function recordsBefore(
   const ended = new Set(before.flatMap(({ id, entry }) => (entry.kind === 'done' || entry.kind === 'failed' ? id : [])))
   const kept = before.filter(({ id }) => ended.has(id))
   const entries: StoredEntry[] = kept.map(({ entry }) => entry)
-  // Such as the cleanup after a failure that was retried.
+  // The code need not ask for some records, such as those of the cleanup after a failure that was retried.
   if (kept.some(({ isOptional }) => isOptional)) {
     const cleanup = kept.some(({ isCleanup }) => isCleanup) && ({ hasCleanup: true } as const)
     entries.push({ kind: 'retried', atMs: nowMs, skipsUnasked: true, ...cleanup })
@@ -107,14 +103,15 @@ function recordsBefore(
   return entries
 }
 
-/** False if the key was taken meanwhile. */
+/** Returns false if the key was taken meanwhile. */
 async function copy(
   { member: { clock }, contents }: MessageParts,
-  { key, startId, from }: Fork,
+  fork: Fork,
   source: RunRow,
   entries: readonly StoredEntry[],
   progress: WriteGuard,
 ): Promise<boolean> {
+  const { key, startId, from } = fork
   const { module, retentionMs, retries, tags, deadlineAtMs, versions } = source
   const call = source.continuation ?? source
   const held = async (value: RunSpec['input']): Promise<RunSpec['input']> =>
@@ -130,7 +127,7 @@ async function copy(
   }
   const value = encode(new CardumenError('cancelled', 'The records of this fork have not all been copied.'))
   const state = { kind: 'cancelled', atMs: startedAtMs, value } as const
-  const first = firstRow(spec)
+  const first = firstRow(withInstance(spec, fork))
   const unfinished: RunRow = { ...first, state, retentionMs: unfinishedCopyKeptMs, isBeingRemoved: true }
   const { succeeded, revision } = await progress.transact(startOf(key, unfinished))
   if (!succeeded) return false

@@ -11,12 +11,12 @@ import type { StagedWrite } from '../../../../store/staged-rows.ts'
 import type { Staged, StagedWrites } from '../../../../store/staged-writes.ts'
 import { checkValueSize, inlineBytesMax } from '../../../contents/interface.ts'
 import { noChange } from '../state/changes.ts'
-import { isOver, isPending } from '../state/key-reuse.ts'
+import { type Claim, isFree, isPending } from '../state/key-reuse.ts'
 import { endedRun, type Message, type MessageParts, sentPrefixOf, storeMessage } from '../state/messages.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import { existingRun, hasEnded, readRun, runLaneOf } from '../state/rows.ts'
 import { startWithMessage } from './start-with-message.ts'
-import { checkSameCall, type Claim, type PlannedStart, type RunTemplate, type Starts } from './starts.ts'
+import { checkSameCall, type PlannedStart, type RunTemplate, type Starts } from './starts.ts'
 
 type Parts = MessageParts & { readonly starts: Starts }
 
@@ -104,7 +104,7 @@ export function runAppliers(parts: Parts): { start: Applier<StagedStart>; send: 
   }
 }
 
-/** What `Starts.meet` would decide now, without its writes. @throws CardumenError `run-exists`. */
+/** Tells what `Starts.resolveKeyConflict` would decide now, without its writes. @throws CardumenError `run-exists`. */
 async function wouldCreate(
   { member: { engine, clock, crypto }, starts }: Parts,
   { key, replace }: Claim,
@@ -112,7 +112,7 @@ async function wouldCreate(
   hasMessage: boolean,
 ): Promise<boolean> {
   const run = await readRun(engine, key)
-  if (run === undefined || isOver(run.row, clock.wallMs(), replace ?? (hasMessage ? ['ended'] : []))) return true
+  if (run === undefined || isFree(run, clock.wallMs(), replace ?? (hasMessage ? ['ended'] : []))) return true
   if (replace?.includes('pending') === true && (await isPending(engine, run))) return true
   const bytes = template.input
   const input =

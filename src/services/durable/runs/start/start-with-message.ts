@@ -9,7 +9,7 @@ import type { Arrival, Entry } from '../../../../platform/journal.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
 import { firstRow, noChange, type RunChange, startOf, together } from '../state/changes.ts'
 import { arrivalOf } from '../state/decisions.ts'
-import { isOver, vacate } from '../state/key-reuse.ts'
+import { type Claim, isFree, vacate, withInstance } from '../state/key-reuse.ts'
 import {
   deliveryOfMessage,
   type Message,
@@ -20,7 +20,7 @@ import {
 } from '../state/messages.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import { hasEnded, readRun, runIdOf, runKeyOf, type StoredRun } from '../state/rows.ts'
-import type { Claim, RunTemplate, Started, Starts } from './starts.ts'
+import type { RunTemplate, Started, Starts } from './starts.ts'
 
 /** @throws CardumenError `run-exists` for a run of another function; `run-ended` for one that is not to be replaced. */
 export async function startWithMessage(
@@ -38,7 +38,8 @@ export async function startWithMessage(
     const run = await readRun(engine, key)
     if (run === undefined) {
       const spec = starts.specOf(template, await contents.store(template.input, runKeyOf(key)), startedAtMs, startId)
-      const row = { ...firstRow(spec), unreadStarts: fingerprintOf([messageIdOf(0)]) }
+      const unreadStarts = fingerprintOf([messageIdOf(0)])
+      const row = { ...firstRow(withInstance(spec, { ...claim, replace })), unreadStarts }
       const delivery = await deliveryOfMessage(parts, { key, row, revision: 0 as never }, message, 0)
       // The run has no revision yet; that it is absent takes the place of that condition.
       const conditions = delivery.conditions.filter((condition) => condition.key !== runKeyOf(key))
@@ -48,8 +49,8 @@ export async function startWithMessage(
     }
     const found = { isNew: run.row.startId === startId, runId: runIdOf(run.row) }
     if ((await engine.get(sentPrefixOf(key) + message.key)) !== undefined) return found
-    if (isOver(run.row, clock.wallMs(), replace)) {
-      await vacate({ engine, contents }, run, clock.wallMs())
+    if (isFree(run, clock.wallMs(), replace)) {
+      await vacate({ engine, contents }, run, claim, clock.wallMs())
       continue
     }
     const admit = async ({ row }: StoredRun): Promise<RunChange | Error> => {

@@ -18,18 +18,24 @@ import type { Values } from '../../../contents/client.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 import { firstRow, isSameCall, noChange, type RunChange, startOf } from '../state/changes.ts'
 import { refuseCopiedModule } from '../code/copied-modules.ts'
-import { checkText, encodeAs } from '../../../../store/request.ts'
-import { isOver, isPending, replaceablesOf, replacementOf, vacate } from '../state/key-reuse.ts'
+import { checkText, encodeAs, keyCharactersMax } from '../../../../store/request.ts'
+import {
+  type Claim,
+  isFree,
+  isPending,
+  replaceablesOf,
+  replacementOf,
+  vacate,
+  withInstance,
+} from '../state/key-reuse.ts'
+import { retentionMsDefault } from '../state/retention.ts'
 import { movesFeature, underNameOf } from '../code/module-moves.ts'
 import { deadlinePrefix, readRun, runIdOf, runKeyOf, type RunSpec, type StoredRun } from '../state/rows.ts'
-import type { QueueTarget, Replaceable, RunCallOptions, StartOptions } from '../../types.ts'
+import type { QueueTarget, RunCallOptions, StartOptions } from '../../types.ts'
 import type { Versions } from '../code/versions.ts'
 import { unpack } from '../state/segments.ts'
 
-const keyCharactersMax = 200
-const retentionDaysDefault = 7
-const retentionMsDefault = retentionDaysDefault * 86_400_000
-/** These need a transaction of their own. */
+/** These options need a transaction of their own. */
 const ownStartOptions = ['message', 'debounce', 'throttle', 'transaction'] as const
 const optionNames = [
   'key',
@@ -47,36 +53,24 @@ interface Call {
   readonly functionName: string
   /** The encoded list of arguments. */
   readonly input: Uint8Array
-  /** Both may be Infinity. */
+  /** The deadline and the retention may be Infinity. */
   readonly deadlineMs: number
   readonly retentionMs: number
   /** The span under which the run is started. */
   readonly traceContext?: TraceContext | undefined
 }
 
-export interface PlannedStart extends Call, RunCallOptions {
+export interface PlannedStart extends Call, Claim, RunCallOptions {
   readonly url: string
-  readonly key: string
   readonly isKeyDrawn: boolean
-  /** Undefined if the key is drawn. */
-  readonly startId: string | undefined
-  readonly replace: readonly Replaceable[] | undefined
   readonly settings: JobSettings<QueueTarget>
 }
 
 /** The run that a start has created or found. */
 export interface Started {
   readonly isNew: boolean
-  /** Undefined if the key was drawn. */
+  /** The id of the run. Undefined if the key was drawn. */
   readonly runId: string | undefined
-}
-
-/** What a start needs to know about a run that has its key. */
-export interface Claim
-  extends Pick<PlannedStart, 'key'>,
-    Partial<Pick<PlannedStart, 'isKeyDrawn' | 'startId' | 'replace'>> {
-  /** Default: now. */
-  readonly startedAtMs?: number
 }
 
 /** Templates are stored: fields may be added, never renamed. */
@@ -104,7 +98,7 @@ export class Starts {
   /** Whether any module of this system has ever moved. */
   hasMoves = false
   readonly #parts: StartParts
-  /** What the keys of one millisecond share. */
+  /** The parts that all keys of one millisecond share. */
   #keyParts: { readonly atMs: number; readonly time: string; readonly drawer: string } | undefined
   /** The options of the latest start, which the next one mostly has too. */
   #checked: (Pick<PlannedStart, 'settings' | 'replace'> & { readonly target: RemoteTarget }) | undefined
@@ -190,8 +184,8 @@ export class Starts {
   }
 
   /**
-   * See `changeFrom`. Reads nothing if the key was drawn. Unless it replaces a run that has not begun, the change has, besides its tags, at
-   * most two operations: the index row of a deadline is written beforehand, since it does no harm without its run.
+   * See `changeFor`. Unless it replaces a run that has not begun, the change has at most two operations besides its
+   * tags: the index row of a deadline is written beforehand, since it does no harm without its run.
    */
   async changeOf(plan: PlannedStart, destination: Destination): Promise<RunChange> {
     const change = await this.changeFor(templateFor(plan, destination), plan)
@@ -202,24 +196,19 @@ export class Starts {
   }
 
   /**
-   * At most two conditions and three operations, plus one for each tag; none if the key has a run of the same call. If a condition fails, call
-   * this again. One transaction must not have two changes for one key.
-   * @param startId - lets a repeated attempt recognise its own run, even if the retention of that is over.
+   * The change has at most two conditions and three operations, plus one for each tag. It is empty if the key has a run of the
+   * same call. If a condition fails, call this again. One transaction must not have two changes for one key. Nothing is
+   * read if the key was drawn.
    * @throws CardumenError `run-exists`, and what the engine throws.
    */
-  changeFrom(template: RunTemplate, key: string, startId?: string): Promise<RunChange> {
-    return this.changeFor(template, { key, startId })
-  }
-
-  /** Like `changeFrom`. Reads nothing if the key was drawn. */
   async changeFor(template: RunTemplate, claim: Claim): Promise<RunChange> {
     const { member, contents } = this.#parts
     const { key, startId, startedAtMs, isKeyDrawn = false } = claim
     for (;;) {
       const spec = this.specOf(template, await contents.store(template.input, runKeyOf(key)), startedAtMs, startId)
       const existing = isKeyDrawn ? undefined : await readRun(member.engine, key)
-      if (existing === undefined) return startOf(key, firstRow(spec))
-      const next = await this.meet(existing, spec, claim)
+      if (existing === undefined) return startOf(key, firstRow(withInstance(spec, claim)))
+      const next = await this.resolveKeyConflict(existing, spec, claim)
       if (next !== undefined) return 'isNew' in next ? noChange : next.change
     }
   }
@@ -229,24 +218,25 @@ export class Starts {
    * to undefined if the start should try again.
    * @throws CardumenError `run-exists`, and what the engine throws.
    */
-  async meet(
+  async resolveKeyConflict(
     existing: StoredRun,
     spec: RunSpec,
-    { key, isKeyDrawn, startId, replace }: Claim,
+    claim: Claim,
   ): Promise<Started | { readonly change: RunChange } | undefined> {
     const { member, contents } = this.#parts
     const { engine, clock } = member
+    const { key, isKeyDrawn, startId, replace } = claim
     const { row } = existing
     // An earlier attempt of this very start has succeeded without its knowledge.
     if (isKeyDrawn === true || (startId !== undefined && startId === row.startId))
       return { isNew: true, runId: startId }
-    if (isOver(row, clock.wallMs(), replace)) {
-      await vacate({ engine, contents }, existing, clock.wallMs())
+    if (isFree(existing, clock.wallMs(), replace)) {
+      await vacate({ engine, contents }, existing, claim, clock.wallMs())
       return undefined
     }
     if (replace?.includes('pending') === true && (await isPending(engine, existing))) {
       if (existing.segment !== undefined) return void (await unpack(engine, existing.segment))
-      return { change: replacementOf(existing, spec, clock.wallMs()) }
+      return { change: replacementOf(existing, withInstance(spec, claim), clock.wallMs()) }
     }
     checkSameCall(row, await underNameOf(engine, row, spec), key)
     return { isNew: false, runId: runIdOf(row) }
@@ -361,12 +351,12 @@ function checkOptionNames({ functionName, options }: RemoteTarget): void {
     )
 }
 
-/** With "/" allowed, a step of one run could have the same key as a step of another. */
+/** A run `a/@2` would have the step keys of the second generation of `a`, and the key of a segment ends with "/". */
 export function checkNewKey(key: string): void {
   checkText('The key of the run', key, keyCharactersMax)
-  if (!/[/\p{Cc}]/u.test(key)) return
+  if (!/\p{Cc}|^\/|\/(@\d+)?$/u.test(key)) return
   throw new CardumenError(
     'name-invalid',
-    `The key ${JSON.stringify(key)} is not valid: leave out control characters and "/", which is reserved for steps and children.`,
+    `The key ${JSON.stringify(key)} is not valid: it must not have control characters, begin with "/", or end with "/" or with "/@" and a number.`,
   )
 }

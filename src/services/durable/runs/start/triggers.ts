@@ -10,7 +10,7 @@ import { checkOptionNames } from '../../../../base/options.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import type { Condition, Entry } from '../../../../platform/engine.ts'
 import { checkDelay } from '../../../../platform/job-options.ts'
-import { checkText, type WriteGuard } from '../../../../store/request.ts'
+import { checkText, keyCharactersMax, type WriteGuard } from '../../../../store/request.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import { heldConditions } from '../../../contents/interface.ts'
 import type { StartOptions } from '../../types.ts'
@@ -21,13 +21,11 @@ import { namesOf, readMoves } from '../code/module-moves.ts'
 import { readRun, runKeyOf, type RunSpec, scoped, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import type { PlannedStart, Starts } from './starts.ts'
 
-const keyCharactersMax = 200
-
 export interface Trigger {
   readonly kind: 'debounce' | 'throttle'
   readonly key: string
   readonly periodMs: number
-  /** May be Infinity. */
+  /** The limit may be Infinity. */
   readonly maxWaitMs: number
 }
 

@@ -14,9 +14,11 @@ import {
   deadlineKeyOf,
   encodeRun,
   hasEnded,
+  holderKeyOf,
   type InboxItem,
   inboxPrefixOf,
   indexKeyOf,
+  isStoredAsContinued,
   livePrefixOf,
   misfitKeyOf,
   pinKeyOf,
@@ -86,20 +88,18 @@ export function writesOf(key: string, before: RunRow | undefined, after: RunRow)
     for (const each of had) if (!has.includes(each)) writes.push({ kind: 'delete', key: each })
     for (const each of has) if (!had.includes(each)) writes.push({ kind: 'put', key: each, value: empty })
   }
-  if ((before?.pin ?? after.pin) !== undefined) {
-    const [had, has] = [before && pinKeyOf(key, before), pinKeyOf(key, after)]
+  const move = (keyOf: (key: string, row: RunRow) => string | undefined, value: Uint8Array = empty): void => {
+    const [had, has] = [before && keyOf(key, before), keyOf(key, after)]
     if (had !== undefined && had !== has) writes.push({ kind: 'delete', key: had })
-    if (has !== undefined && had !== has) writes.push({ kind: 'put', key: has, value: empty })
+    if (has !== undefined && had !== has) writes.push({ kind: 'put', key: has, value })
   }
+  move(pinKeyOf)
+  if (after.instance !== undefined) move(firstHolderKeyOf, encodeRow([]))
   if (before?.state === after.state) return writes
   const [left, entered] = [before && jobKeyOf(key, before), jobKeyOf(key, after)]
   if (left !== undefined && left !== entered) writes.push({ kind: 'delete', key: left })
   if (entered !== undefined) writes.push({ kind: 'put', key: entered, value: jobRowOf(after, left === entered) })
-  for (const keyOf of secondIndexes) {
-    const [had, has] = [before && keyOf(key, before), keyOf(key, after)]
-    if (had !== undefined && had !== has) writes.push({ kind: 'delete', key: had })
-    if (has !== undefined && had !== has) writes.push({ kind: 'put', key: has, value: empty })
-  }
+  for (const keyOf of secondIndexes) move(keyOf)
   const [from, to] = [before && indexKeyOf(key, before), indexKeyOf(key, after)]
   if (from === to) return writes
   if (from !== undefined) writes.push({ kind: 'delete', key: from })
@@ -107,6 +107,13 @@ export function writesOf(key: string, before: RunRow | undefined, after: RunRow)
   if (to !== undefined)
     writes.push({ kind: 'put', key: to, value: after.state.kind === 'running' ? toUtf8(after.module) : empty })
   return writes
+}
+
+/** The row by which a member of an earlier release holds the large values of a run that it takes for continued. */
+function firstHolderKeyOf(key: string, row: RunRow): string | undefined {
+  const isInline = (part: object): boolean => !('value' in part) || part.value instanceof Uint8Array
+  const needsNone = row.state.kind === 'done' && row.pages === 0 && isInline(row.state) && row.tail.every(isInline)
+  return isStoredAsContinued(row) && !needsNone ? holderKeyOf(key, row.instance) : undefined
 }
 
 /** Fails if the run has changed since it was read. It fences an owner, if the run has one. */

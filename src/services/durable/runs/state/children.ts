@@ -12,7 +12,6 @@ import { idOf } from '../../replay/backlog.ts'
 import type { Entry } from '../../../../platform/journal.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { encodeRow } from '../../../../store/rows.ts'
-import type { Values } from '../../../contents/client.ts'
 import {
   deliveryOf,
   firstRow,
@@ -43,14 +42,9 @@ import {
   unlessUnreadable,
 } from './rows.ts'
 import { asideMarkOf } from './index-repair.ts'
-import { isOver, vacate } from './key-reuse.ts'
+import { type Claim, isOver, type RunStores, vacate, withInstance } from './key-reuse.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import type { Starts } from '../start/starts.ts'
-
-export interface RunStores {
-  readonly engine: Engine
-  readonly contents: Values
-}
 
 /**
  * The change that goes with a `child` entry. If the child exists already, the parent is being retried, or has the key of
@@ -79,17 +73,15 @@ export async function startOfChild(
   const spec = { ...stores.starts.specOf(template, input, atMs), parent: link }
   // Newer code may no longer have the function that a pinned parent calls.
   const { pin } = parent.row
-  const first = pin !== undefined && module === parent.row.module ? { ...firstRow(spec), pin } : firstRow(spec)
+  const claim: Claim = { key }
   const child = await readRun(stores.engine, key)
-  if (child === undefined) return startOf(key, first)
-  if (isOver(child.row, atMs, isOfEarlierParent(child.row, parent) ? ['ended'] : [])) {
-    await vacate(stores, child, atMs)
-    return startOf(key, first)
+  if (child === undefined || isOver(child.row, atMs, isOfEarlierParent(child.row, parent) ? ['ended'] : [])) {
+    if (child !== undefined) await vacate(stores, child, claim, atMs)
+    const first = firstRow(withInstance(spec, claim))
+    return startOf(key, pin !== undefined && module === parent.row.module ? { ...first, pin } : first)
   }
-  if (
-    !isSameCall(child.row, await underNameOf(stores.engine, child.row, spec)) ||
-    (child.row.parent ?? link).key !== parent.key
-  ) {
+  const isOwn = child.row.startId === undefined && (child.row.parent ?? link).key === parent.key
+  if (!isOwn || !isSameCall(child.row, await underNameOf(stores.engine, child.row, spec))) {
     const message = `The run "${parent.key}" cannot start "${key}": a run with another function, input or parent has that key. Give the step another name.`
     const error = new CardumenError('option-invalid', message)
     if (!link.awaits) throw error

@@ -39,6 +39,7 @@ const spec = objectOf({
   deadlineAtMs: optional(finiteNumber()),
   retentionMs: checked('a duration', (value): value is number => typeof value === 'number' && value >= 0),
   startId: optional(name),
+  instance: optional(finiteNumber()),
   traceContext: optional(text(traceContextCharactersMax)),
 })
 

@@ -4,9 +4,14 @@
  * A run that has ended is removed first, since it may have more rows than one transaction can delete. One that has not
  * begun is overwritten by the start itself, so that exactly one of the two is stored at all times, and its messages go to
  * its successor. Either way its outcome stays in a row of its own for a while, for callers that still wait for it.
+ *
+ * Nothing is known of a key once its run is gone. So a run gets an instance, which sets its step keys and offsets apart,
+ * not only if its start has met another run, but also if its options let the key come back soon.
  */
-import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
+import { sha256 } from '@noble/hashes/sha2.js'
+import { CardumenError, invalidOption, recoverWith } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
+import { toUtf8 } from '../../../../base/text.ts'
 import { pagesOf } from '../../../../kernel/engine-rows.ts'
 import type { Engine, Operation } from '../../../../platform/engine.ts'
 import { encodeRow } from '../../../../store/rows.ts'
@@ -14,7 +19,7 @@ import type { Values } from '../../../contents/client.ts'
 import { heldConditions, holdKey, isSameValue, type StoredValue } from '../../../contents/interface.ts'
 import { firstRow, type RunChange, unchanged, writesOf } from './changes.ts'
 import { batchKeyOf, batchOf, isInBatch, queuePrefixOf } from './queue-rows.ts'
-import { removeRun, type ReplacedRow } from './retention.ts'
+import { removeRun, type ReplacedRow, retentionMsDefault } from './retention.ts'
 import {
   cancelItem,
   type EndedState,
@@ -31,12 +36,38 @@ import {
 import { type Replaceable, replaceables, type StartOptions } from '../../types.ts'
 import { unpack } from './segments.ts'
 
-/** The operations of a start that replaces a run that has not begun. */
+/** A start that replaces a run that has not begun takes this many operations, besides those for tags. */
 export const operationsPerReplacementMax = 10
 
-interface Stores {
+export interface RunStores {
   readonly engine: Engine
   readonly contents: Values
+}
+
+/** The key that a start wants, and on which terms. Claims are stored with staged starts. */
+export interface Claim {
+  readonly key: string
+  readonly isKeyDrawn?: boolean
+  /** Lets a repeated attempt recognise its own run, even if the retention of that is over. Undefined if the key is drawn. */
+  readonly startId?: string | undefined
+  readonly replace?: readonly Replaceable[] | undefined
+  /** Default: now. */
+  readonly startedAtMs?: number
+  /** Set by `vacate` when it has found an earlier run, for the following attempts of the start. */
+  isKeyUsed?: true
+}
+
+/** An instance is a hash with 16 digits, since no counter outlives the runs of a key and clocks may disagree. */
+export function instanceOf({ startedAtMs, retentionMs }: RunSpec, claim: Claim): number | undefined {
+  const mayBeReused = claim.isKeyUsed === true || claim.replace !== undefined || retentionMs < retentionMsDefault
+  if (claim.isKeyDrawn === true || !mayBeReused) return undefined
+  const hash = sha256(toUtf8(`${claim.startId} ${startedAtMs}`))
+  return 1e15 + Number(new DataView(hash.buffer).getBigUint64(0) % BigInt(8e15))
+}
+
+export function withInstance(spec: RunSpec, claim: Claim): RunSpec {
+  const instance = instanceOf(spec, claim)
+  return instance === undefined ? spec : { ...spec, instance }
 }
 
 /** @throws CardumenError `option-invalid`. */
@@ -61,16 +92,26 @@ export function isOver(row: RunRow, nowMs: number, replace: readonly Replaceable
   return replace.includes('ended') || (state.kind !== 'done' && replace.includes('failed'))
 }
 
+/** Like `isOver`, for a start that is not a parent's. @throws CardumenError `run-exists` for the key of a child. */
+export function isFree({ key, row }: StoredRun, nowMs: number, replace?: readonly Replaceable[]): boolean {
+  if (row.parent === undefined || isOver(row, nowMs)) return isOver(row, nowMs, replace)
+  const message = `The key ${JSON.stringify(key)} belongs to a child of the run ${JSON.stringify(row.parent.key)}.`
+  throw new CardumenError('run-exists', message, { hint: 'Choose another key.' })
+}
+
 /** Removes a run that has ended, unless it has changed since it was read, or must be unpacked first. */
-export async function vacate({ engine, contents }: Stores, run: StoredRun, nowMs: number): Promise<void> {
+export async function vacate(
+  { engine, contents }: RunStores,
+  run: StoredRun,
+  claim: Claim,
+  nowMs: number,
+): Promise<void> {
   const { key, row, segment } = run
+  claim.isKeyUsed = true
   if (segment !== undefined) return void (await unpack(engine, segment))
   const state = row.state as EndedState
   const keptKey = replacedKeyOf(key, runIdOf(row))
-  const bytes = await contents.load(state.value).catch((error: unknown) => {
-    if (error instanceof CardumenError && error.code === 'content-missing') return undefined
-    throw error
-  })
+  const bytes = await contents.load(state.value).catch(recoverWith(undefined, 'content-missing'))
   const kept = bytes && keptOutcome(run, { ...state, value: await contents.store(bytes, keptKey) }, nowMs)
   const values = [row.input, state.value, ...row.tail.flatMap((entry) => ('value' in entry ? [entry.value] : []))]
   await removeRun(engine, run, [...releasesOf(key, values), ...(kept === undefined ? [] : [kept])])
@@ -78,11 +119,10 @@ export async function vacate({ engine, contents }: Stores, run: StoredRun, nowMs
 
 /** A queued job counts as begun once it is handed to a member, which writes nothing to its row. */
 export async function isPending(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
-  const { state, versions, tail, losses, failures, continuation, job } = row
+  const { state, versions, tail, losses, failures, continuation, hasOutput, job } = row
   if (state.kind !== 'ready' && state.kind !== 'waiting') return false
-  if (!isUntouched(row) || versions.length + tail.length + losses > 0 || (failures ?? continuation) !== undefined)
-    return false
-  if (row.hasOutput === true) return false
+  if (!isUntouched(row) || versions.length + tail.length + losses > 0) return false
+  if ((failures ?? continuation ?? hasOutput) !== undefined) return false
   if (job === undefined || state.kind === 'waiting') return true
   for await (const { entries } of pagesOf(engine, queuePrefixOf(job.queue, 'batch'))) {
     const batches = await Promise.all(entries.map((mark) => engine.get(batchKeyOf(mark.key))))

@@ -29,6 +29,8 @@ import {
 } from './rows.ts'
 import { unpack } from './segments.ts'
 
+const retentionDaysDefault = 7
+export const retentionMsDefault = retentionDaysDefault * 86_400_000
 /** A run also stays this long beyond its retention, so that waiting callers can read its result. */
 export const sweepEveryMs = 10_000
 const replacedKeptMs = 60_000
@@ -43,7 +45,7 @@ export interface ReplacedRow {
 
 interface Removal {
   readonly run: StoredRun
-  /** All of its rows, its own first. */
+  /** The keys of all rows of the run. Its own row comes first. */
   readonly keys: readonly string[]
 }
 
@@ -194,7 +196,7 @@ async function forgetTrigger(engine: Engine, run: StoredRun, key: string): Promi
   await engine.transact({ conditions, then: [deletionOf(key)] })
 }
 
-/** The run's own row goes last, so that a new run with its key finds nothing of the old one. False if it has changed. */
+/** The run's own row goes last, so that a new run with its key finds nothing of the old one. Returns false if the run has changed. */
 async function remove(engine: Engine, removal: Removal, last: readonly Operation[] = []): Promise<boolean> {
   let { run } = removal
   const keys = [...removal.keys]

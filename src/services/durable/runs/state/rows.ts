@@ -121,6 +121,8 @@ export interface RunSpec {
   readonly parent?: { readonly key: string; readonly awaits: boolean; readonly id?: string } | undefined
   /** Tells this start from others with the same key. A run whose key was drawn needs none. */
   readonly startId?: string | undefined
+  /** Set if other runs may have had or may get its key. Its generations and offsets count from this number (`key-reuse.ts`). */
+  readonly instance?: number | undefined
   readonly job?: JobPlacement | undefined
   /** Infinity while the run is in the backlog of a schedule. */
   readonly delayMs?: number
@@ -169,7 +171,9 @@ export interface RunRow extends RunSpec {
   /** It has events, a log or progress (`output-rows.ts`). */
   readonly hasOutput?: true
   /** The call that `step.continueAs` has put in the place of the one in `RunSpec`. */
-  readonly continuation?: Continuation
+  readonly continuation?: Continuation | undefined
+  /** A member of an earlier release has begun it, so its step keys lack the `instance`. */
+  readonly hasShortKeys?: true
   /** What its function left unfinished when it returned, as a sentence. */
   readonly unfinished?: string | undefined
   /** Takes the place of `job` while the run cleans up, for which it does not wait in its queue. */
@@ -194,7 +198,7 @@ export interface FailedAttempt {
 }
 
 export interface Continuation {
-  /** Counts from 1. */
+  /** See `generationOf`. */
   readonly generation: number
   readonly functionName: string
   readonly input: StoredValue
@@ -244,6 +248,7 @@ function jobAt({ key: segment, row: { jobs, ...shared }, revision }: Segment, ke
     job: job && { ...job, order: job.order + index },
     ...(startId && { startId }),
     ...(traceContext && { traceContext }),
+    ...(jobs.instances?.[index] !== undefined && { instance: jobs.instances[index] }),
   }
   return { key, row, revision, segment }
 }
@@ -265,6 +270,27 @@ export function isUntouched(row: Pick<RunRow, 'hasSteps' | 'pages' | 'tail'>): b
 /** Tells a run from earlier and later ones with its key. */
 export function runIdOf({ startId, startedAtMs }: RunSpec): string {
   return startId ?? String(startedAtMs)
+}
+
+/**
+ * The number in the keys of the run's steps, which grows with each `step.continueAs`. A child's key tells it from the
+ * children of other runs already, and a child that is started again must repeat its steps with the same keys.
+ */
+export function generationOf({ continuation, instance = 0, parent, hasShortKeys }: RunRow): number {
+  return continuation?.generation ?? (parent !== undefined || hasShortKeys === true ? 0 : instance)
+}
+
+/** Tells a journal from those of earlier and later generations and runs with its key. */
+export function journalIdOf({ row }: Pick<StoredRun, 'row'>): string {
+  return `${runIdOf(row)} ${generationOf(row)}`
+}
+
+/**
+ * Members of earlier releases know only the generation of a continuation. So a run that has begun under its `instance`
+ * is stored as if it had continued, and such a member computes the same keys.
+ */
+export function isStoredAsContinued(row: RunRow): boolean {
+  return row.continuation === undefined && generationOf(row) > 0 && (!isUntouched(row) || row.hasOutput === true)
 }
 
 export function replacedKeyOf(key: string, runId: string): string {
@@ -417,6 +443,10 @@ export function encodeRun(row: RunRow): Uint8Array {
   const others: Record<string, unknown> = {}
   for (const field in row) if (!packedFields.has(field)) others[field] = row[field as keyof RunRow]
   if (row.jobs !== undefined) others['jobs'] = storedJobsOf(row.jobs)
+  if (isStoredAsContinued(row)) {
+    const receipts = { revision: 0, atMs: startedAtMs }
+    others['continuation'] = { generation: row.instance, functionName, input, receipts }
+  }
   const packed: PackedRun = [
     module,
     functionName,
@@ -458,7 +488,7 @@ export function runOf(entry: Pick<RunEntry, 'key' | 'value' | 'revision' | 'segm
   if (!isPackedRun(content)) throw malformed(entry.key)
   const packed = content
   const placement = packed[11]
-  const row = {
+  let row: RunRow = {
     module: packed[0],
     functionName: packed[1],
     input: packed[2],
@@ -473,9 +503,13 @@ export function runOf(entry: Pick<RunEntry, 'key' | 'value' | 'revision' | 'segm
     job: placement && { queue: placement[0], group: placement[1], priority: placement[2], order: placement[3] },
     ...packed[12],
   }
+  // This release would have stored such a row with a continuation, so an earlier one has begun the run.
+  if (isStoredAsContinued(row)) row = { ...row, hasShortKeys: true }
+  else if (row.instance !== undefined && row.continuation?.generation === row.instance)
+    row = { ...row, continuation: undefined }
   const { revision, segment } = entry
   if (mustHaveJobs) {
-    const jobs = segmentJobsOf(key, (row as RunRow).jobs)
+    const jobs = segmentJobsOf(key, row.jobs)
     if (jobs === undefined) throw malformed(entry.key)
     return { key, row: { ...row, jobs }, revision }
   }

@@ -9,6 +9,7 @@ export interface SegmentJobs {
   /** Left out if they were drawn for the segment. */
   readonly keys?: readonly string[]
   readonly startIds?: readonly (string | undefined)[]
+  readonly instances?: readonly (number | undefined)[]
   readonly traceContexts?: readonly (TraceContext | undefined)[]
   readonly startTimes?: readonly (number | undefined)[]
   readonly results?: readonly Uint8Array[]

@@ -4,7 +4,7 @@
  *     ID-COUNT/    its jobs have the drawn keys ID-COUNT.INDEX, which sort just before it
  *     ID+COUNT/    its jobs have other keys, which the row lists
  *
- * No run has such a key: only a child's key contains "/", and a name follows it.
+ * No run has such a key, since none ends with "/".
  */
 
 /** Unpacking must fit into one transaction, with up to three rows for each job. */

@@ -34,12 +34,12 @@ export const segmentJobsMin = 8
 export const segmentBytesMax = 65_536
 
 const empty = new Uint8Array(0)
-const plainFields: ReadonlySet<string> = new Set([...packedFields, 'startId', 'traceContext', 'delayMs', 'retries'])
+const plainFields = new Set([...packedFields, 'startId', 'instance', 'traceContext', 'delayMs', 'retries'])
 /** By segment. Callers that cancel all jobs of one share a transaction. */
 const unpackings = new WeakMap<Engine, Map<string, Promise<TransactionResult | undefined>>>()
 
 /** What may differ between the jobs of a segment. */
-export interface SegmentJob extends Pick<RunRow, 'startId' | 'traceContext'> {
+export interface SegmentJob extends Pick<RunRow, 'startId' | 'instance' | 'traceContext'> {
   readonly key: string
   readonly input: Uint8Array
   readonly startedAtMs?: number
@@ -58,10 +58,11 @@ export function packingOf(key: string, first: RunRow, jobs: readonly SegmentJob[
     inputs: jobs.map(({ input }) => input),
     ...(!hasDrawnKeys && { keys: jobs.map((job) => job.key) }),
     ...(jobs.some(({ startId }) => startId !== undefined) && { startIds: jobs.map(({ startId }) => startId) }),
+    ...(jobs.some(({ instance }) => instance !== undefined) && { instances: jobs.map(({ instance }) => instance) }),
     ...(jobs.some((job) => job.traceContext !== undefined) && { traceContexts: jobs.map((job) => job.traceContext) }),
     ...(jobs[0]?.startedAtMs !== undefined && { startTimes: jobs.map(({ startedAtMs }) => startedAtMs) }),
   }
-  const { startId: _, traceContext: __, ...shared } = first
+  const { startId: _, instance: __, traceContext: ___, ...shared } = first
   const writes = writesOf(key, undefined, { ...shared, input: empty, jobs: columns })
   const value = encodePointer(key)
   for (const job of columns.keys ?? []) writes.push({ kind: 'put', key: runKeyOf(job), value })
