@@ -33,6 +33,17 @@ export async function* pagesOf(engine: Pick<Engine, 'list'>, prefix: string, sta
   }
 }
 
+export async function entriesBelow(engine: Engine, prefix: string): Promise<Entry[]> {
+  const entries: Entry[] = []
+  for await (const page of pagesOf(engine, prefix)) entries.push(...page.entries)
+  return entries
+}
+
+/** Holds if the row is as it was read: at the same revision, or still absent. */
+export function asRead(key: string, entry: Pick<Entry, 'revision'> | undefined): Condition {
+  return entry === undefined ? { kind: 'absent', key } : { kind: 'revision', key, equals: entry.revision }
+}
+
 /** The entries of those keys that exist. They may be of different moments. */
 export async function entriesAt(engine: Engine, keys: readonly string[]): Promise<Entry[]> {
   const entries: Entry[] = []

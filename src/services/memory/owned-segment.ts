@@ -23,7 +23,8 @@ import {
   rangeOf,
   unitsOf,
 } from './protocol.ts'
-import { blockPrefixOf, copyKeyOf, entriesBelow, type Head, pagerRowOf, putHead } from './rows.ts'
+import { entriesBelow } from '../../kernel/engine-rows.ts'
+import { blockPrefixOf, copyKeyOf, type Head, pagerRowOf, putHead } from './rows.ts'
 import { RangeLocks } from './waits.ts'
 
 /** The unit in which a flush stores what has changed. */

@@ -11,7 +11,7 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
-import { pagesOf } from '../../kernel/engine-rows.ts'
+import { entriesBelow } from '../../kernel/engine-rows.ts'
 import type { Condition, Engine, Entry, Operation } from '../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../store/rows.ts'
 import type { StoredValue } from '../contents/interface.ts'
@@ -81,12 +81,6 @@ export async function readState(engine: Engine, id: string): Promise<SegmentStat
 
 export function isLost({ head, owner }: SegmentState): boolean {
   return head.isDirty && owner === undefined
-}
-
-export async function entriesBelow(engine: Engine, prefix: string): Promise<Entry[]> {
-  const entries: Entry[] = []
-  for await (const page of pagesOf(engine, prefix)) entries.push(...page.entries)
-  return entries
 }
 
 /** Deleting the owner's row fences it, and tells it to free its memory. Safe to repeat. */

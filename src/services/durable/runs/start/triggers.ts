@@ -8,7 +8,8 @@
 import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
 import { checkOptionNames } from '../../../../base/options.ts'
 import { attempt } from '../../../../base/thrown.ts'
-import type { Condition, Entry } from '../../../../platform/engine.ts'
+import { asRead } from '../../../../kernel/engine-rows.ts'
+import type { Entry } from '../../../../platform/engine.ts'
 import { checkDelay } from '../../../../platform/job-options.ts'
 import { checkText, keyCharactersMax, type WriteGuard } from '../../../../store/request.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
@@ -97,9 +98,7 @@ export async function startTriggered(
         ? startOf(run, firstRow(firstSpec(starts.specOf(template, input, nowMs), trigger, rowKey, dueAtMs)))
         : mergeInto(pending, input, dueAtMs, nowMs)
     const value = encodeRow({ run, dueAtMs, start: plan.key } satisfies TriggerRow)
-    const isUnchanged: Condition =
-      entry === undefined ? { kind: 'absent', key: rowKey } : { kind: 'revision', key: rowKey, equals: entry.revision }
-    const own: RunChange = { conditions: [isUnchanged], then: [{ kind: 'put', key: rowKey, value }] }
+    const own: RunChange = { conditions: [asRead(rowKey, entry)], then: [{ kind: 'put', key: rowKey, value }] }
     if ((await progress.transact(together(change, own))).succeeded) return run
   }
 }

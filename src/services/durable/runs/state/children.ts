@@ -65,19 +65,18 @@ export async function startOfChild(
     traceContext = parent.row.traceContext,
   }: Extract<Entry, { kind: 'child' }>,
 ): Promise<RunChange> {
-  const { retentionMs } = parent.row
+  const { retentionMs, pin } = parent.row
   const input = await stores.contents.store(value, runKeyOf(key))
   const link = { key: parent.key, awaits: type === 'call', id: runIdOf(parent.row) }
   const resolved = settings && (await stores.starts.resolve(settings, stores.closed))
   const template = { module, functionName, input: value, deadlineMs: Infinity, retentionMs, traceContext, ...resolved }
   const spec = { ...stores.starts.specOf(template, input, atMs), parent: link }
-  // Newer code may no longer have the function that a pinned parent calls.
-  const { pin } = parent.row
   const claim: Claim = { key }
   const child = await readRun(stores.engine, key)
   if (child === undefined || isOver(child.row, atMs, isOfEarlierParent(child.row, parent) ? ['ended'] : [])) {
     if (child !== undefined) await vacate(stores, child, claim, atMs)
     const first = firstRow(withInstance(spec, claim))
+    // Newer code may no longer have the function that a pinned parent calls.
     return startOf(key, pin !== undefined && module === parent.row.module ? { ...first, pin } : first)
   }
   const isOwn = child.row.startId === undefined && (child.row.parent ?? link).key === parent.key

@@ -6,7 +6,7 @@
  */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Revision } from '../../../../base/identifiers.ts'
-import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
@@ -40,10 +40,9 @@ export function sentPrefixOf(key: string): string {
 
 /** The keys of the rows by which repeated messages are recognised, as far as they are older than the revision. */
 export async function receiptsBefore(engine: Engine, key: string, revision: Revision): Promise<string[]> {
-  const [prefix, keys] = [sentPrefixOf(key), [] as string[]]
-  for await (const { entries } of pagesOf(engine, prefix))
-    for (const entry of entries) if (entry.key !== prefix && entry.revision < revision) keys.push(entry.key)
-  return keys
+  const prefix = sentPrefixOf(key)
+  const entries = await entriesBelow(engine, prefix)
+  return entries.filter((entry) => entry.key !== prefix && entry.revision < revision).map((entry) => entry.key)
 }
 
 /** Says which messages a run that has ended did not take, if there are any. */
@@ -57,12 +56,9 @@ export function unreadOf(inbox: Iterable<{ readonly kind: string; readonly name?
 /** Writes the count of messages again, so that the next one sorts after all that are unread. */
 export async function recountOf(engine: Engine, { key, row }: StoredRun): Promise<RunChange> {
   const prefix = `${inboxPrefixOf(key)}m`
-  let [sent, least] = [row.received, 0]
-  for await (const { entries } of pagesOf(engine, prefix)) {
-    sent += entries.length
-    least = Number(entries.at(-1)?.key.slice(prefix.length) ?? -1) + 1
-  }
-  const value = encodeRow({ sent: Math.max(sent, least) })
+  const unread = await entriesBelow(engine, prefix)
+  const least = Number(unread.at(-1)?.key.slice(prefix.length) ?? -1) + 1
+  const value = encodeRow({ sent: Math.max(row.received + unread.length, least) })
   return { conditions: [], then: [{ kind: 'put', key: sentPrefixOf(key), value }] }
 }
 
@@ -116,12 +112,7 @@ export async function storeMessage(
       throw refusal
     }
     const change = together(await deliveryOfMessage(parts, run, message, sent), also as RunChange, {
-      conditions: [
-        { kind: 'absent', key: receiptKey },
-        counter === undefined
-          ? { kind: 'absent', key: counterKey }
-          : { kind: 'revision', key: counterKey, equals: counter.revision },
-      ],
+      conditions: [{ kind: 'absent', key: receiptKey }, asRead(counterKey, counter)],
       then: [],
     })
     const { succeeded, reads } = await progress.transact({ ...change, otherwise: [{ kind: 'get', key: receiptKey }] })

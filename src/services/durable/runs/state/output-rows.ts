@@ -16,7 +16,7 @@ import { outputBytesOf, type OutputItem, startTagOf, stepTagOf } from '../../../
 import { decodeRow, encodeRow, type Row } from '../../../../store/rows.ts'
 import { journalPrefixOf } from './rows.ts'
 
-/** These keep the head small. */
+/** These limits keep the head small. */
 const openStepsMax = 256
 const dropsRememberedMax = 128
 
@@ -32,9 +32,9 @@ export interface Extent {
 
 export interface Head extends Readonly<Record<Stream, Extent>> {
   readonly kind: 'output'
-  /** The next three are about this generation of the run. */
+  /** The next three fields are about this generation of the run. */
   readonly generation: number
-  /** Its events have greater offsets than this. */
+  /** The generation's events have greater offsets than this. */
   readonly continuedAt: number
   readonly usedBytes: number
   readonly open: readonly string[] | 'all'
@@ -100,18 +100,13 @@ export function inGeneration(head: Head, generation: number): Head {
   return { ...head, generation, continuedAt: head.events.last, usedBytes: 0, open: [] }
 }
 
-export interface Appended {
-  readonly head: Head
-  readonly writes: readonly Operation[]
-}
-
 /** The writes that store items, in one transaction with the entries that follow them. There are none if nothing changes. */
 export function withItems(
   key: string,
   before: Head,
   items: readonly OutputItem[],
   entries: readonly JournalEntry[],
-): Appended {
+): { readonly head: Head; readonly writes: readonly Operation[] } {
   const events = items.filter((item) => item.kind === 'event' || item.kind === 'drop')
   const open = new Set(before.open === 'all' ? [] : before.open)
   const drops = new Map(before.drops)

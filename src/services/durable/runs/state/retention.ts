@@ -3,7 +3,7 @@ import { ignoreCardumenError, isCardumenError } from '../../../../base/cardumen-
 import type { Signal } from '../../../../base/signal.ts'
 import { compareCodePoints } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
-import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import { asRead, pagesOf } from '../../../../kernel/engine-rows.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import { type Engine, type Operation, operationsPerTransactionMax } from '../../../../platform/engine.ts'
@@ -192,8 +192,7 @@ export async function partKeysOf(engine: Engine, key: string): Promise<string[]>
 async function forgetTrigger(engine: Engine, run: StoredRun, key: string): Promise<void> {
   const entry = await engine.get(key)
   if (entry === undefined || attempt(() => decodeRow(entry) as { readonly run?: string })?.run !== run.key) return
-  const conditions = [unchanged(run), { kind: 'revision', key, equals: entry.revision } as const]
-  await engine.transact({ conditions, then: [deletionOf(key)] })
+  await engine.transact({ conditions: [unchanged(run), asRead(key, entry)], then: [deletionOf(key)] })
 }
 
 /** The run's own row goes last, so that a new run with its key finds nothing of the old one. Returns false if the run has changed. */

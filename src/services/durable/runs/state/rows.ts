@@ -32,7 +32,7 @@
  */
 import { CardumenError, ignoreCardumenError, isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import type { Address, Revision } from '../../../../base/identifiers.ts'
-import { malformed, pagesOf } from '../../../../kernel/engine-rows.ts'
+import { asRead, entriesBelow, malformed } from '../../../../kernel/engine-rows.ts'
 import type { JobSettings, Retries } from '../../../../platform/job-options.ts'
 import type { Arrival, Entry as JournalEntry } from '../../../../platform/journal.ts'
 import type { Engine, Entry } from '../../../../platform/engine.ts'
@@ -586,8 +586,7 @@ export async function runBehind(engine: Engine, entry: Entry): Promise<StoredRun
   const later = await engine.get(entry.key)
   if (later?.revision !== entry.revision) return later && (await runBehind(engine, later))
   // An operator has removed the segment, because it was damaged.
-  const isSame = { kind: 'revision', key: entry.key, equals: entry.revision } as const
-  await engine.transact({ conditions: [isSame], then: [{ kind: 'delete', key: entry.key }] })
+  await engine.transact({ conditions: [asRead(entry.key, entry)], then: [{ kind: 'delete', key: entry.key }] })
   return undefined
 }
 
@@ -646,9 +645,7 @@ export function missingRow(key: string): CardumenError {
 }
 
 export async function readInbox(engine: Engine, key: string): Promise<readonly InboxItem[]> {
-  const items: InboxItem[] = []
-  for await (const page of pagesOf(engine, inboxPrefixOf(key))) items.push(...page.entries.map(inboxItemOf))
-  return items
+  return (await entriesBelow(engine, inboxPrefixOf(key))).map(inboxItemOf)
 }
 
 export async function existingRun(engine: Engine, key: string): Promise<StoredRun> {
