@@ -107,7 +107,7 @@ const segmentBugs: typeof bugs = [
     name: 'segments-overwrite-cancellation',
     breaks: 'A runner records the result of a job that was cancelled after its segment began.',
     file: 'src/services/durable/runs/owner/job-batch.ts',
-    find: 'places.has(jobKeyOf(key, row)) && ',
+    find: 'places.has(placeOf(run)) && ',
     replace: '',
   },
   {
