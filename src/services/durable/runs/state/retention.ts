@@ -3,7 +3,7 @@ import { ignoreCardumenError, isCardumenError } from '../../../../base/cardumen-
 import type { Signal } from '../../../../base/signal.ts'
 import { compareCodePoints } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
-import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import { asRead, pagesOf } from '../../../../kernel/engine-rows.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import { type Engine, type Operation, operationsPerTransactionMax } from '../../../../platform/engine.ts'
@@ -29,6 +29,8 @@ import {
 } from './rows.ts'
 import { unpack } from './segments.ts'
 
+const retentionDaysDefault = 7
+export const retentionMsDefault = retentionDaysDefault * 86_400_000
 /** A run also stays this long beyond its retention, so that waiting callers can read its result. */
 export const sweepEveryMs = 10_000
 const replacedKeptMs = 60_000
@@ -43,7 +45,7 @@ export interface ReplacedRow {
 
 interface Removal {
   readonly run: StoredRun
-  /** All of its rows, its own first. */
+  /** The keys of all rows of the run. Its own row comes first. */
   readonly keys: readonly string[]
 }
 
@@ -190,11 +192,10 @@ export async function partKeysOf(engine: Engine, key: string): Promise<string[]>
 async function forgetTrigger(engine: Engine, run: StoredRun, key: string): Promise<void> {
   const entry = await engine.get(key)
   if (entry === undefined || attempt(() => decodeRow(entry) as { readonly run?: string })?.run !== run.key) return
-  const conditions = [unchanged(run), { kind: 'revision', key, equals: entry.revision } as const]
-  await engine.transact({ conditions, then: [deletionOf(key)] })
+  await engine.transact({ conditions: [unchanged(run), asRead(key, entry)], then: [deletionOf(key)] })
 }
 
-/** The run's own row goes last, so that a new run with its key finds nothing of the old one. False if it has changed. */
+/** The run's own row goes last, so that a new run with its key finds nothing of the old one. Returns false if the run has changed. */
 async function remove(engine: Engine, removal: Removal, last: readonly Operation[] = []): Promise<boolean> {
   let { run } = removal
   const keys = [...removal.keys]
