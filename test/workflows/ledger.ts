@@ -44,10 +44,13 @@ export class Ledger {
 
   async act(wait: Wait, context: StepContext, run: number, label: string, act: Act = {}): Promise<string> {
     const { key, attempt, signal } = context
-    const entry: Entry = { ...act, run, label, key, life: this.life, jobAttempt: step.run.attempt, attempt }
+    // A child counts its own attempts, so it takes the number from its parent's entries.
+    const jobAttempt = Math.max(step.run.attempt, this.entries.findLast((each) => each.run === run)?.jobAttempt ?? 1)
+    const entry: Entry = { ...act, run, label, key, life: this.life, jobAttempt, attempt }
+    const isFailing = failsNow(entry, step.run.attempt)
     this.#onBegin(entry)
     if (act.durationMs !== undefined) await wait(act.durationMs, act.ignoresSignal === true ? undefined : signal)
-    if (isFailing(entry)) throw new Error(`${label} fails.`)
+    if (isFailing) throw new Error(`${label} fails.`)
     this.#onEffect(entry)
     return label
   }
@@ -94,7 +97,7 @@ function effectOf({ label, run, undoes, jobAttempt }: Entry): string {
   return `${label} of run ${run}${undoes === undefined ? '' : `, attempt ${jobAttempt}`}`
 }
 
-function isFailing({ label, fails, jobAttempt, attempt }: Entry): boolean {
+function failsNow({ label, fails, attempt }: Entry, runAttempt: number): boolean {
   if (fails === undefined || (label.includes(' ') && !label.endsWith(` ${items[1]}`))) return false
-  return fails === 'always' || (fails === 'in the first try' ? attempt : jobAttempt) === 1
+  return fails === 'always' || (fails === 'in the first try' ? attempt : runAttempt) === 1
 }

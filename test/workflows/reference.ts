@@ -66,11 +66,11 @@ class Interpreter {
   readonly #allowed = new Set<string>()
   /** Failures that the function has caught. A further attempt keeps their records. */
   readonly #caught = new Set<Statement>()
+  /** Statements that were left at an unknown point, so that any of their steps may have a record. */
+  readonly #abandoned: Statement[] = []
   #forgotten: Statement[] = []
   #attempt = 1
   #hasSucceeded = false
-  /** Whether there may be records besides those of the successes that are known. */
-  #isInDoubt = false
   #isCancelled = false
   #isImpossible = false
 
@@ -104,8 +104,10 @@ class Interpreter {
   #hasFurtherAttempt({ causes, isAfterSuccess, isFollowedBySteps }: Failure): boolean {
     if (this.#isCancelled || this.#attempt === this.#conditions.attempts) return false
     if (causes.some(({ kind }) => kind === 'call')) return false
+    // A child that was left may have failed or been cancelled too, and a call is never repeated.
+    if (this.#abandoned.some(({ kind }) => kind === 'call') && this.#choose(2) === 1) return false
     if (isFollowedBySteps !== true) return true
-    return !isAfterSuccess && (!this.#isInDoubt || this.#choose(2) === 0)
+    return !isAfterSuccess && (this.#abandoned.length === 0 || this.#choose(2) === 0)
   }
 
   #isCancelledNow(): boolean {
@@ -218,8 +220,8 @@ class Interpreter {
     }
     const isGrown = this.#conditions.isEdited && task.edit === 'grow'
     const labels = labelsOf(task).filter((label) => isGrown || !label.endsWith(addedItem))
-    // A sleep has no effect that could be undone.
-    if (kind === 'sleep') return {}
+    // A wait has no effect that could be undone.
+    if (kind === 'sleep' || kind === 'receive') return kind === 'sleep' ? {} : { value: name }
     this.#succeed(...labels)
     if (kind === 'call') return { value: Object.fromEntries(inner.flatMap(labelsOf).map((label) => [label, label])) }
     if (kind === 'map') return { value: labels }
@@ -249,9 +251,8 @@ class Interpreter {
     }
   }
 
-  /** The statements are left at an unknown point, so any of their bodies may have run. */
   #abandon(statements: readonly Statement[]): void {
-    this.#isInDoubt = true
+    this.#abandoned.push(...flat(statements))
     for (const label of flat(statements).flatMap(labelsOf)) this.#allowed.add(label)
   }
 }

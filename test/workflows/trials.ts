@@ -139,7 +139,7 @@ export const trials: fc.Arbitrary<Trial> = fc
     return normalised(isEdited ? { ...trial, incidents: [deployment, ...trial.incidents.slice(1)] } : trial)
   })
 
-/** Gives the statements their names, keeps the first edit, and leaves out the incidents that it rules out. */
+/** Gives the statements their names, keeps the first edit, and leaves out what cannot be judged together with it. */
 function normalised(drawn: Trial): Trial {
   const first = editedIn(drawn.program)
   let count = 0
@@ -150,6 +150,9 @@ function normalised(drawn: Trial): Trial {
     edit: each === first ? each.edit : undefined,
   })
   const trial = { ...drawn, program: drawn.program.map(named) }
+  // A further attempt drops the record of a failed step, which can then be removed or renamed.
+  const mayLoseRecord = first?.timeoutMs !== undefined || (first?.kind === 'step' && first.fails !== undefined)
+  if (isBreaking(first) && mayLoseRecord) return { ...trial, attempts: 1 }
   // If a step with a random name is cut off or repeated, no record can show that it has run.
   return first?.edit === 'random' ? { ...trial, incidents: [], attempts: 1 } : trial
 }
@@ -195,7 +198,7 @@ export function flat(statements: readonly Statement[]): Statement[] {
 }
 
 /** Whether release 2 would take the statement's records for something else, or leave them over. */
-export function isBreaking(statement: Statement | undefined): statement is Statement {
+export function isBreaking(statement: Statement | undefined): statement is Statement & { edit: Edit } {
   return statement?.edit === 'remove' || statement?.edit === 'rename' || statement?.edit === 'grow'
 }
 
