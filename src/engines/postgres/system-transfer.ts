@@ -109,7 +109,8 @@ export class PostgresTransfer implements Transfer {
   /** Returns the keys that have prevented a freeze. */
   async #step(name: string, stage: Stage, closed: string | null, ...more: readonly unknown[]): Promise<string[]> {
     await this.#endSnapshot()
-    await upgradeRoutines(this.#database, { signal: this.#signal })
+    // A step takes no signal: the one that opens the system again follows a cancellation.
+    await upgradeRoutines(this.#database, {})
     const text = JSON.stringify(stage)
     const values = [this.#text, text, closed, ...more]
     const call = `call @.transfer_${name}(${values.map((_, index) => `$${index + 1}`).join(', ')})`
