@@ -150,3 +150,17 @@ async function listAll(engine: Engine, prefix: string, follower: Follower): Prom
   follower.onRevision?.(from ?? 0)
   return from ?? 0
 }
+
+/** Reports the rest of each key under the prefix that exists or is written. */
+export function followKeys(
+  member: Parameters<typeof follow>[0],
+  prefix: string,
+  onKey: (rest: string) => void,
+): Promise<Following> {
+  return follow(member, prefix, {
+    onListing: (entries) => entries.forEach(({ key }) => onKey(key.slice(prefix.length))),
+    onChange: ({ kind, key }) => {
+      if (kind === 'put') onKey(key.slice(prefix.length))
+    },
+  })
+}

@@ -16,6 +16,7 @@ import type {
   CancelReason,
   Entry,
   ExecutionRequest,
+  Outcome,
   ReplayEnd,
   RunHistory,
   RunOrigin,
@@ -138,6 +139,12 @@ export function replayEndOf(sent: ReplayEnd | Uint8Array): ReplayEnd {
 export function cancellationOf(key: string, reason: CancelReason, remark?: string): CardumenError {
   const message = `The run "${key}" ${reason === 'cancelled' ? 'was cancelled' : 'has missed its deadline'}.`
   return new CardumenError(reason, remark === undefined ? message : `${message} ${remark}`, { executed: 'unknown' })
+}
+
+/** The end of a run that is cancelled or has missed its deadline, if its function does not end it. */
+export function outcomeOfCancellation(key: string, reason: CancelReason, remark?: string): Outcome {
+  const value = encode(cancellationOf(key, reason, remark))
+  return { kind: reason === 'cancelled' ? 'cancelled' : 'failed', entries: [], value }
 }
 
 export function attemptTimedOut({ step, attempt, timeoutMs }: Timing): CardumenError {

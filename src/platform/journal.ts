@@ -223,6 +223,9 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
   | { readonly kind: 'stopped'; readonly message: string }
 )
 
+export type Outcome = Extract<ReplayEnd, { kind: 'done' | 'failed' | 'cancelled' }>
+export type Suspension = Extract<ReplayEnd, { kind: 'suspended' }>
+
 export type ExecutionEnd =
   | ReplayEnd
   /** The function did not run: the thread's code is not what `terms` expect (`ExpectedVersion.compare`). */

@@ -119,6 +119,7 @@ export class System implements AsyncDisposable {
   readonly #machine: SystemEnvironment
   #onStopAsked: (options: CloseOptions) => void = (options) =>
     void this.close(options).catch((error: unknown) => this.#warnOfClosing(error))
+  #servingCount = 0
   #files: Files | undefined
   #directory: Directory | undefined
   #runs: Runs | undefined
@@ -255,8 +256,11 @@ export class System implements AsyncDisposable {
     options?: ServeOptions & ObjectServeOptions,
   ): Promise<ServedObjects> {
     if (isWork(service) || hasState(service)) {
+      const serving = `${this.#member.address}.${++this.#servingCount}`
       const objects = await (isWork(service)
-        ? this.#memberships.keep(`the work ${service[workKey].name}`, (wiring) => wiring.serveWork(service, handlers))
+        ? this.#memberships.keep(`the work ${service[workKey].name}`, (wiring) =>
+            wiring.serveWork(service, handlers, serving),
+          )
         : this.#memberships.keep(`the objects of ${service.name}`, (wiring) =>
             wiring.objects.serve(service, handlers as object, options),
           ))

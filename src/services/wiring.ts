@@ -224,7 +224,7 @@ export class Wiring {
     this.runs = new DurableClient({
       member,
       ...durable,
-      beforeStart: (module, url) => this.runner.beforeStart(module, url),
+      beforeStart: (module, url) => this.runner.offer.beforeStart(module, url),
       queueIdOf: (queue, options) => this.queues.idOf(queue, options),
       staged: () => this.staged(),
       latest: () => system.internals.runs,
@@ -351,7 +351,7 @@ export class Wiring {
   onImported(url: string, isByJob = false): void {
     if (this.#imported.size === 0) this.#machine.onFirstImport?.()
     this.#imported.set(url, isByJob && this.#imported.get(url) !== false)
-    if (this.#machine.onImported === undefined) this.runner.onImported(url, isByJob)
+    if (this.#machine.onImported === undefined) this.runner.offer.onImported(url, isByJob)
     else this.#machine.onImported(url)
   }
 
@@ -365,7 +365,7 @@ export class Wiring {
     return workClient({ start: (...call) => this.#system.internals.runs.start(...call) }, work)
   }
 
-  async serveWork(work: Work, options: ServeWorkOptions | undefined): Promise<ServedWork> {
+  async serveWork(work: Work, options: ServeWorkOptions | undefined, serving: string): Promise<ServedWork> {
     const { member, runner, queues } = this
     const { serveWork: serve = (await import('./durable/work/server.ts')).serveWork, runAsJob = (_, run) => run() } =
       this.#machine
@@ -373,8 +373,9 @@ export class Wiring {
       {
         member,
         system: this.lent,
-        runner,
+        runner: runner.offer,
         runAsJob,
+        serving,
         release: this.versions.release,
         queueIdOf: (path) => queues.idOf(path),
       },
@@ -443,7 +444,7 @@ export class Wiring {
       isPublic: options.isPublic,
     })
     this.#offers.push(server)
-    if (options.isPublic) this.runner.onOffered(server.threads)
+    if (options.isPublic) this.runner.offer.onOffered(server.threads)
     this.contents.startUpkeep()
     this.bundles.startUpkeep()
     return server

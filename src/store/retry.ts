@@ -84,6 +84,13 @@ export async function retryInBackground<Result>(
   }
 }
 
+/** `retryInBackground` with the clock and the signal of one service. */
+export type Retry = <Result>(work: () => Promise<Result>) => Promise<Result>
+
+export function backgroundRetry(clock: Clock, signal: Signal): Retry {
+  return (work) => retryInBackground(clock, signal, work)
+}
+
 /** Retries at a fixed delay after any CardumenError. Resolves to undefined once the work is no longer wanted. */
 export async function retryWhile<Result>(
   clock: Clock,

@@ -3,10 +3,9 @@
  * `src/services/durable/runs/owner/owned-run.ts` does with them in the engine.
  */
 import { randomBytes, randomUUID } from 'node:crypto'
-import { encode } from '../base/codec/codec.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { Cancel } from '../platform/clock.ts'
-import { cancellationOf, type ToReplayer } from '../platform/execution-messages.ts'
+import { outcomeOfCancellation, type ToReplayer } from '../platform/execution-messages.ts'
 import type { JobSettings } from '../platform/job-options.ts'
 import type { Arrival, CancelReason, Entry, ReplayEnd, StepIdentity } from '../platform/journal.ts'
 import type { EventItem, OutputItem } from '../platform/run-output.ts'
@@ -18,7 +17,7 @@ import { type BodyRequest, stepKey, type StepRequest } from '../services/durable
 import { type StepContext, withSystem } from '../services/durable/replay/step.ts'
 import { WarmRuns } from '../services/durable/replay/warm-runs.ts'
 import {
-  afterFailure,
+  afterExecution,
   arrivalOf,
   awaitsAny,
   type Outcome,
@@ -170,10 +169,7 @@ export class MemoryRun {
 
   #execute(): void {
     const reason = this.#cancelReason
-    if (reason !== undefined && this.#isUntouched) {
-      const value = encode(cancellationOf(this.key, reason))
-      return this.#end({ kind: reason === 'cancelled' ? reason : 'failed', entries: [], value })
-    }
+    if (reason !== undefined && this.#isUntouched) return this.#end(outcomeOfCancellation(this.key, reason))
     const history = {
       key: this.key,
       input: this.#call.input,
@@ -322,11 +318,11 @@ export class MemoryRun {
     const { nowMs } = this.#family.time
     const { retries } = this.#start.settings ?? {}
     const row = { ...(retries && { retries }), failures: { count: this.#failures, error: undefined } }
-    const next = this.#cancelReason === undefined ? afterFailure(row, end, nowMs)?.state : undefined
-    if (next?.kind === 'waiting') {
+    const { entries, fields } = afterExecution(row, end, this.#cancelReason !== undefined, nowMs)
+    this.journal.push(...entries.slice(end.entries.length))
+    if (fields.state.kind === 'waiting') {
       this.#failures++
-      if (end.entries.at(-1)?.kind === 'threw') this.journal.push({ kind: 'retried', atMs: nowMs })
-      return this.#wakeAt(next.wakeAtMs ?? nowMs)
+      return this.#wakeAt(fields.state.wakeAtMs ?? nowMs)
     }
     this.outcome = end
     const { key } = this

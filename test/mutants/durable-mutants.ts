@@ -41,7 +41,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-taken-from-the-living',
     breaks: 'A run is taken from an owner whose lease has not ended.',
     file: 'src/services/durable/runs/owner/run-table.ts',
-    find: "[{ kind: 'absent', key: runnerKeyOf(owner) }]",
+    find: "[{ kind: 'absent', key: runnerKeyOf(state.owner) }]",
     replace: '[]',
   },
   {
@@ -49,7 +49,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     breaks: 'A former owner can still write to a run.',
     file: 'src/services/durable/runs/owner/run-record.ts',
     find: "this.owned.commit(\n      { conditions: [{ kind: 'present', key }, ...conditions]",
-    replace: 'this.#context.member.ownership.transact(\n      { conditions',
+    replace: 'this.context.member.ownership.transact(\n      { conditions',
   },
   {
     name: 'durable-orphans-offered-once',
@@ -61,9 +61,9 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'durable-recorded-before-written',
     breaks: 'The next step begins before the last is committed.',
-    file: 'src/services/durable/runs/owner/owned-run.ts',
-    find: 'reported.entries = undefined',
-    replace: 'reported.entries = undefined\n          execution.recorded()',
+    file: 'src/services/durable/runs/owner/relay.ts',
+    find: 'this.#entries = undefined',
+    replace: 'this.#entries = undefined\n          execution.recorded()',
   },
   {
     name: 'durable-body-before-record',
@@ -112,7 +112,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-inbox-ignored',
     breaks: 'A run is suspended although its owner has read the awaited message.',
     file: 'src/services/durable/runs/owner/owned-run.ts',
-    find: 'awaitsAny({ ...suspension, entries }, record.inbox.values())',
+    find: 'awaitsAny(end, record.inbox.values())',
     replace: 'false',
   },
   {
@@ -132,8 +132,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'durable-cancel-not-passed-on',
     breaks: 'A cancellation does not reach a running step.',
-    file: 'src/services/durable/runs/owner/owned-run.ts',
-    find: "if (this.#record.isCancelAsked) execution.cancel('cancelled')",
+    file: 'src/services/durable/runs/owner/relay.ts',
+    find: "if (record.isCancelAsked) execution.cancel('cancelled')",
     replace: '',
   },
   {
@@ -168,8 +168,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-first-step-unmarked',
     breaks: 'A run whose first step was cut off is cancelled without its cleanup.',
     file: 'src/services/durable/runs/state/rows.ts',
-    find: 'row.hasSteps !== true && row.pages === 0',
-    replace: 'row.pages === 0',
+    find: 'row.hasSteps !== true && !hasRecords(row)',
+    replace: '!hasRecords(row)',
   },
 ]
 

@@ -7,11 +7,12 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { Transaction } from '../../platform/engine.ts'
-import { readRun, runKeyOf, type StoredRun, updateOf } from '../../services/durable/runs/client.ts'
+import { readRun, runKeyOf, type StoredRun } from '../../services/durable/runs/client.ts'
 import type { RunState, StartedRun, StartOptions } from '../../services/durable/types.ts'
 import type { System } from '../../services/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
 import { scenarioFactory, persistently, SystemRun } from '../../simulator/runs/system-run.ts'
+import { stoppingOf } from './stopped-run.ts'
 
 const [pausedQueue, singleQueue] = ['/queues/paused', '/queues/single']
 const shapes = ['healthy', 'healthy', 'late', 'damaged', 'held up', 'cancelled', 'replaced'] as const
@@ -97,7 +98,7 @@ class StandstillRun extends SystemRun {
         return await this.#change(
           leafOf(key),
           ({ row }) => row.state.kind !== 'running',
-          (run) => updateOf(run, { state: { kind: 'stopped', atMs: 0, message: 'The director has stopped it.' } }),
+          (run) => stoppingOf(run, 'The director has stopped it.'),
         )
       case 'cancelled':
         await this.#start('undo', { key, queue: `/queues/${key}` })

@@ -5,7 +5,7 @@
  * what is checked is up to the director (`directed-world.ts`). Each source of randomness has its own stream, so
  * removing one fault from a script changes the rest of the run as little as possible.
  */
-import { unreachable } from '../../base/assert.ts'
+import { makeInvariantWarningsFatal, unreachable } from '../../base/assert.ts'
 import type { Address } from '../../base/identifiers.ts'
 import type { VirtualFile } from '../disk/virtual-content-files.ts'
 import { VirtualDisk } from '../disk/virtual-disk.ts'
@@ -51,6 +51,7 @@ export class MemberWorld {
   #traced = 0
 
   constructor(options: MemberWorldOptions) {
+    makeInvariantWarningsFatal()
     const { seed, names, layout, surroundings } = options
     this.options = options
     this.timeline = new Timeline(randomStream(seed, 'ties'), surroundings.macrotask)

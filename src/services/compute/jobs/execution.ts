@@ -23,8 +23,8 @@ import type {
 } from '../../../platform/journal.ts'
 import {
   attemptTimedOut,
-  cancellationOf,
   type FromReplayer,
+  outcomeOfCancellation,
   replayEndOf,
   type Timing,
   type ToReplayer,
@@ -130,11 +130,8 @@ export class JobExecution implements Execution, PoolRun {
 
   #endUnbegun(reason: CancelReason): void {
     const key = this.#untouchedKey
-    const kind = reason === 'cancelled' ? reason : 'failed'
     this.#close()
-    this.#events.onEnd(
-      key === undefined ? dueAtOnce([]) : { kind, entries: [], value: encode(cancellationOf(key, reason)) },
-    )
+    this.#events.onEnd(key === undefined ? dueAtOnce([]) : outcomeOfCancellation(key, reason))
   }
 
   drain(): void {

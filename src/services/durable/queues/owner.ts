@@ -22,6 +22,7 @@ import {
   afterMemberLoss,
   delayedState,
   type EarlierMembers,
+  enter,
   type KnownRunner,
   readBlocked,
   readRun,
@@ -598,7 +599,7 @@ async function makeReady({ engine, clock }: Member, key: string): Promise<boolea
   const run = await readRun(engine, key)
   const sinceMs = run?.row.state.kind === 'waiting' ? run.row.state.wakeAtMs : undefined
   if (run === undefined || run.segment !== undefined || sinceMs === undefined || sinceMs > clock.wallMs()) return false
-  return (await engine.transact(updateOf(run, { state: { kind: 'ready', sinceMs } }))).succeeded
+  return (await engine.transact(updateOf(run, { state: enter.ready('wake', sinceMs) }))).succeeded
 }
 
 /** Ends a batch if its runner's lease has ended. One of its jobs may be the cause, so each counts a loss. */

@@ -14,7 +14,6 @@ import { queuePrefixOf } from './state/queue-rows.ts'
 import {
   bellPrefixOf,
   cancelItem,
-  type EndedState,
   existingRun,
   hasEnded,
   inboxPrefixOf,
@@ -24,6 +23,7 @@ import {
   unknownRun,
 } from './state/rows.ts'
 import { unpackedRun } from './state/segments.ts'
+import { enter } from './state/transitions.ts'
 
 const batchesReadMax = 1_000
 const bellsMax = 64
@@ -58,7 +58,7 @@ async function endAtOnce(
 ): Promise<void> {
   const message = `The run ${JSON.stringify(run.key)} was cancelled${isUntouched(run.row) ? '' : ' without cleaning up'}.`
   const value = encode(new CardumenError('cancelled', message, { executed: 'unknown' }))
-  const state: EndedState = { kind: 'cancelled', atMs: clock.wallMs(), value }
+  const state = enter.ended('abort', clock.wallMs(), { kind: 'cancelled', value })
   const report = await reportToParent({ engine, contents }, run.key, run.row, state)
   const { conditions, then } = together(updateOf(run, { state }), report)
   // A bell makes its member check the run and abort it. That member can no longer clear the bell, so this one does.
@@ -116,7 +116,7 @@ export async function retryRun(
   const nowMs = clock.wallMs()
   const change =
     state.kind === 'waiting' && state.isMisfit !== true
-      ? updateOf(run, { state: { kind: 'ready', sinceMs: nowMs } })
+      ? updateOf(run, { state: enter.ready('retry', nowMs) })
       : together(retryOf(run, nowMs, skipsUnasked), withdrawalFromParent(run))
   if ((await progress.transact(change)).succeeded) return
   const later = skipsUnasked ? await afterTrial(member, run.key) : await existingRun(engine, run.key)

@@ -60,29 +60,30 @@ import { checkNewKey, type PlannedStart, type Started, type StartParts, Starts }
 import { afterTrial, cancelRun, retryRun } from './cancel-and-retry.ts'
 import { describeRun, type PageReader, readerOf, storedProblemOf, summariesOf } from './read/inspect.ts'
 import type { StuckWarnings } from './owner/stuck-warnings.ts'
-import type {
-  CancelOptions,
-  DescribeOptions,
-  EventsOptions,
-  ForkOptions,
-  RetryOptions,
-  RunCallOptions,
-  RunDescription,
-  RunEvent,
-  RunFilter,
-  RunHandle,
-  Runs,
-  RunSummary,
-  SendOptions,
-  StartedRun,
-  StartMessage,
-  StartOptions,
+import {
+  type CancelOptions,
+  type DescribeOptions,
+  type EventsOptions,
+  type ForkOptions,
+  type RetryOptions,
+  type RunCallOptions,
+  type RunDescription,
+  type RunEvent,
+  type RunFilter,
+  type RunHandle,
+  type Runs,
+  runStates,
+  type RunSummary,
+  type SendOptions,
+  type StartedRun,
+  type StartMessage,
+  type StartOptions,
 } from '../types.ts'
-import { runStates } from '../types.ts'
 import { unpack } from './state/segments.ts'
 import { segmentOfDrawnKey } from './state/segment-keys.ts'
 
 export { delayedState, noChange, type RunChange, together, updateOf } from './state/changes.ts'
+export { enter } from './state/transitions.ts'
 export { afterMemberLoss } from './state/decisions.ts'
 export { repairIndexRows } from './state/index-repair.ts'
 export { seniorAmong, shareOf } from './code/duties.ts'
@@ -97,7 +98,7 @@ export {
   unlessUnreadable,
 } from './state/rows.ts'
 export { unfinishedRun, untilFinished } from './state/unfinished.ts'
-export type { LocalWork } from './owner/owned-run.ts'
+export type { LocalWork } from './code/code.ts'
 export { versionOf } from './code/release-order.ts'
 export { EarlierMembers } from './code/earlier-members.ts'
 export { drawnKeysOf, segmentJobsMax } from './state/segment-keys.ts'

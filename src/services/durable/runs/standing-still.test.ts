@@ -16,10 +16,10 @@ import { listObjects } from '../objects/inspect.ts'
 import { describeQueue } from '../queues/client.ts'
 import type { Step } from '../replay/step.ts'
 import type { RunHandle, StartedRun, StartOptions, StepDescription } from '../types.ts'
-import { updateOf } from './state/changes.ts'
 import { removeDamagedRow, unreadableRows } from './read/inspect.ts'
 import { sweepEveryMs } from './state/retention.ts'
 import { deadlinePrefix, existingRun, inboxPrefixOf, pageKeyOf, runKeyOf } from './state/rows.ts'
+import { stoppingOf } from '../../../scenarios/durable/stopped-run.ts'
 
 const queue = '/queues/q'
 const routes: Record<string, StartOptions> = { 'a plain start': {}, 'a queued job': { queue } }
@@ -246,8 +246,7 @@ describe('a parent', () => {
       const { system, engine } = stage
       const top = await parentsOfPausedLeaf(stage)
       assert.equal((await top.describe()).problem, undefined)
-      const state = { kind: 'stopped', atMs: 0, message: 'The code has changed.' } as const
-      await engine.transact(updateOf(await existingRun(engine, leaf), { state }))
+      await engine.transact(stoppingOf(await existingRun(engine, leaf), 'The code has changed.'))
       assert.match((await top.describe()).problem ?? '', /"top\/down\/leaf".*The code has changed/)
       assert.deepEqual(
         (await all(system.runs.list())).map(({ stuckChild }) => stuckChild),

@@ -19,6 +19,7 @@ import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import {
   delayedState,
   type DurableClient,
+  enter,
   noChange,
   type RunChange,
   type RunTemplate,
@@ -174,7 +175,7 @@ async function advance({ member, durable }: Parts, backlog: Backlog, signal: Sig
     const [{ delayMs }, nowMs] = [entry, clock.wallMs()]
     const dueAtMs = run.row.startedAtMs + delayMs
     const isDelayed = delayMs > 0 && dueAtMs > nowMs
-    const state = isDelayed ? delayedState(run.row, dueAtMs) : ({ kind: 'ready', sinceMs: nowMs } as const)
+    const state = isDelayed ? delayedState(run.row, dueAtMs) : enter.ready('wake', nowMs)
     if (!(await engine.transact(updateOf(run, { delayMs, state }))).succeeded) return true
   }
   await untilFinished(engine, run.key, signal)

@@ -15,6 +15,8 @@ export interface WorkParts {
   readonly runner: { add(work: LocalWork): Promise<void>; remove(work: LocalWork): void }
   readonly runAsJob: RunAsJob
   readonly release: string | undefined
+  /** Stays the same when the system joins again. */
+  readonly serving: string
   queueIdOf(this: void, path: string): Promise<string>
 }
 
@@ -31,6 +33,8 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
   const ids = queues && (await Promise.all(queues.map((path: string) => parts.queueIdOf(path))))
   const executor = new WorkExecutor(member, work, parts.runAsJob, parts.system)
   const local: LocalWork = {
+    kind: 'work',
+    serving: parts.serving,
     url: executor.module,
     version: versionOf(executor.digest, parts.release),
     release: parts.release,

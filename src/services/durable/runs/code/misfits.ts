@@ -12,6 +12,7 @@ import { updateOf } from '../state/changes.ts'
 import { repairIndexRows } from '../state/index-repair.ts'
 import { misfitKeyOf, misfitPrefix, readableRunOf, runKeyOf } from '../state/rows.ts'
 import type { Runners } from './runners.ts'
+import { enter } from '../state/transitions.ts'
 
 const runsPerRead = 64
 /** With more rows than this to look at, all are listed instead. */
@@ -82,7 +83,7 @@ export class Misfits {
       await Promise.all(
         runs.map(async (run) => {
           if (!(await this.#runners.routeOf(run.row)).mayFit) return
-          const change = updateOf(run, { state: { kind: 'ready', sinceMs: clock.wallMs() } })
+          const change = updateOf(run, { state: enter.ready('resume', clock.wallMs()) })
           if (!(await engine.transact(change)).succeeded) this.#noted.add(misfitPrefix + run.key)
         }),
       )

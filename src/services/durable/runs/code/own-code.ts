@@ -8,7 +8,7 @@
 import { backoffMs } from '../../../../base/backoff.ts'
 import { incarnationOf } from '../../../../base/identifiers.ts'
 import type { Member } from '../../../../kernel/member.ts'
-import type { Code, LocalWork } from '../owner/owned-run.ts'
+import type { Code, LocalWork } from './code.ts'
 import { versionOf } from './release-order.ts'
 import type { LiveCode } from './routing.ts'
 import type { Runners } from './runners.ts'

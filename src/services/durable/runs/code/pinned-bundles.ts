@@ -13,7 +13,7 @@ import type { Member } from '../../../../kernel/member.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import type { Entry } from '../../../../platform/engine.ts'
 import type { Execute } from '../../../../platform/journal.ts'
-import { retryInBackground } from '../../../../store/retry.ts'
+import type { Retry } from '../../../../store/retry.ts'
 import type { Bundles } from '../../../compute/bundles/client.ts'
 import type { BundleThreads, Threads } from '../../../compute/interface.ts'
 import {
@@ -54,6 +54,7 @@ interface Parts {
   readonly host: string | undefined
   readonly isConfined: boolean
   readonly closed: Signal
+  readonly retry: Retry
   threads(): Promise<Threads>
   /** What this member's offer of threads says, if anything. */
   acceptsCode(): boolean | undefined
@@ -91,12 +92,11 @@ export class PinnedBundles {
 
   /** Stores the bundle of this code, unless it is there. Resolves to what must be committed with a pin to it. */
   async keep(module: string, code: LocalFiles): Promise<RunChange | Refusal> {
-    const { member, closed, isConfined } = this.#parts
+    const { retry, isConfined } = this.#parts
     if (isConfined) return noChange
     const key = bundleKeyOf({ module, version: code.version })
     const storing =
-      this.#storing.get(key) ??
-      retryInBackground(member.clock, closed, () => this.#store(module, code)).finally(() => this.#storing.delete(key))
+      this.#storing.get(key) ?? retry(() => this.#store(module, code)).finally(() => this.#storing.delete(key))
     this.#storing.set(key, storing)
     const stored = await storing
     return typeof stored === 'object' && 'revision' in stored ? useOf(stored) : stored
@@ -107,12 +107,10 @@ export class PinnedBundles {
    * @throws CardumenError `try-again`, and those of `BundleFiles.open`.
    */
   async executorOf(wanted: ModuleVersion): Promise<Execute | undefined> {
-    const { member, closed } = this.#parts
+    const { member, retry } = this.#parts
     const bundle = this.#known.get(bundleKeyOf(wanted))
     if (bundle === undefined || !this.#isUsable(bundle)) return undefined
-    const { execute } = await this.#threadsOf(bundle, () =>
-      retryInBackground(member.clock, closed, () => loadBundle(member.engine, bundle)),
-    )
+    const { execute } = await this.#threadsOf(bundle, () => retry(() => loadBundle(member.engine, bundle)))
     return execute
   }
 

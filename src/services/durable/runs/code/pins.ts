@@ -9,6 +9,7 @@ import type { WriteGuard } from '../../../../store/request.ts'
 import { updateOf } from '../state/changes.ts'
 import { versionText } from './release-order.ts'
 import { existingRun, type Pin, pinOf } from '../state/rows.ts'
+import { enter } from '../state/transitions.ts'
 
 const runningPollMs = 50
 
@@ -41,7 +42,7 @@ export async function unpinRun({ engine, clock }: Participant, key: string, prog
     const change = updateOf(run, {
       pin: undefined,
       unpinnedFrom: pin.version,
-      ...('isMisfit' in state && { state: { kind: 'ready', sinceMs: clock.wallMs() } }),
+      ...('isMisfit' in state && { state: enter.ready('resume', clock.wallMs()) }),
     })
     if ((await progress.transact(change)).succeeded) return true
   }

@@ -39,6 +39,11 @@ export class ReleaseOrder {
     return rank ?? 0
   }
 
+  async isOlder(module: string, version: string, other: string): Promise<boolean> {
+    const rank = await this.rankOf(module, version)
+    return rank > 0 && rank < (await this.rankOf(module, other))
+  }
+
   /** Oldest first. */
   async of(module: string): Promise<readonly KnownVersion[]> {
     return versionsIn(await this.#member.engine.get(releasesPrefix + module))

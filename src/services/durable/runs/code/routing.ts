@@ -51,13 +51,19 @@ export function routeAmong<Each extends Candidate>(
   seenRank: number,
 ): Route<Each> {
   const allowed = preferring(candidates, ({ rank }) => rank >= seenRank)
-  const untried = allowed.filter(({ version, runner }) => !misfits.includes(misfitOf(module, version, runner.address)))
+  const untried = allowed.filter((each) => !hasTried(module, misfits, each))
   return { takers: newestOf(untried.length > 0 ? untried : allowed), mayFit: untried.length > 0 }
 }
 
 /** What a run notes of code that it does not fit. The version of a work leaves out what it calls, so each member counts. */
 export function misfitOf(module: string, version: string, member: Address): string {
   return workNameOf(module) === undefined ? version : `${version} ${member}`
+}
+
+/** Members that state the same release have the same code, so one of them stands for all. */
+export function hasTried(module: string, misfits: readonly string[], { version, release, runner }: Candidate): boolean {
+  if (release !== undefined) return misfits.some((each) => each.split(' ')[0] === version)
+  return misfits.includes(misfitOf(module, version, runner.address))
 }
 
 export function preferring<Each>(all: readonly Each[], isPreferred: (each: Each) => boolean): readonly Each[] {

@@ -133,6 +133,10 @@ export class Runners {
     this.#onChanged()
   }
 
+  get hasPeers(): boolean {
+    return this.all().some(({ address }) => address !== this.#member.address)
+  }
+
   get canCall(): boolean {
     return this.#caller !== undefined
   }
@@ -244,6 +248,12 @@ export class Runners {
     // The code of a module's later name has no place in this module's order.
     const liveRanks = candidates.flatMap(({ version, rank }) => (version === seen ? rank : []))
     return routeAmong(candidates, row, seenRank || Math.max(0, ...liveRanks))
+  }
+
+  /** The members that should have the run; undefined if this is one of them. */
+  async othersFor(row: RoutedRun): Promise<readonly KnownRunner[] | undefined> {
+    const takers = (await this.routeOf(row)).takers.map(({ runner }) => runner)
+    return takers.some(({ address }) => address === this.#member.address) ? undefined : takers
   }
 
   /** The runners as the engine has them now. */

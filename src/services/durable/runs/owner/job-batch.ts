@@ -19,10 +19,10 @@ import { contentBytesMax, inlineBytesMax } from '../../../contents/interface.ts'
 import { firstHead, withItems } from '../state/output-rows.ts'
 import { type Batch, jobKeyOf, runOfJobKey } from '../state/queue-rows.ts'
 import { type RunChange, together, updateOf } from '../state/changes.ts'
-import { afterFailure, commitBytesMax } from '../state/decisions.ts'
+import { afterExecution, commitBytesMax } from '../state/decisions.ts'
 import { EarlyExecution } from './early-execution.ts'
-import type { Code, RunContext } from './owned-run.ts'
-import { retryInBackground } from '../../../../store/retry.ts'
+import type { Code, OfferedCode } from '../code/code.ts'
+import type { RunContext } from './run-record.ts'
 import {
   hasEnded,
   isSegment,
@@ -81,7 +81,7 @@ export class JobBatch {
   /** Which jobs have been unclaimed for too long. */
   #overdue: 'none' | 'begun' | 'all' = 'none'
   /** Set when the jobs begin. */
-  #code: Code | undefined
+  #code: OfferedCode | undefined
   #beganMs = 0
   /** The keys whose bells rang before their jobs had begun, or had rows of their own. */
   readonly #rung = new Set<string>()
@@ -97,14 +97,14 @@ export class JobBatch {
    * @throws CardumenError if this member has ended.
    */
   async execute({ module, keys, segments = [], isRated }: Batch, handedAt: Revision): Promise<void> {
-    const { member, engine, closed } = this.#context
+    const { member, engine, closed, retry, offer } = this.#context
     const all = [...keys.filter((key) => !isSegmentKey(key)), ...segments.map(runOfJobKey)]
-    const entries = await retryInBackground(member.clock, closed, () => readRunEntries(engine, all))
+    const entries = await retry(() => readRunEntries(engine, all))
     const runs = entries.filter(({ revision }) => revision < handedAt).flatMap((entry) => this.#readable(entry))
-    const code = (await this.#turn.begins) ? await this.#context.codeOf(module) : undefined
+    const code = (await this.#turn.begins) ? await offer.codeOf(module) : undefined
     await member.ownership.whenHeld(closed)
     if (code === undefined) this.#hasRefused = true
-    else if (code.slots !== undefined) {
+    else if (code.kind === 'work' && code.slots !== undefined) {
       const jobs = await Promise.all(runs.map(async (run) => (isSegment(run) ? await this.#unpacked(run) : run)))
       await this.#claimInTurn(jobs.flat(), code, code.slots, isRated === true)
     } else {
@@ -146,7 +146,7 @@ export class JobBatch {
   }
 
   /** Jobs that wait would begin together later, which a queue with a rate must not allow. */
-  async #claimInTurn(runs: readonly StoredRun[], code: Code, slots: Slots, isRated: boolean): Promise<void> {
+  async #claimInTurn(runs: readonly StoredRun[], code: OfferedCode, slots: Slots, isRated: boolean): Promise<void> {
     await Promise.all(
       runs.map(async (run) => {
         if (!this.#admits(run)) return
@@ -171,7 +171,7 @@ export class JobBatch {
     return isAdmitted
   }
 
-  #begin(run: StoredRun, code: Code): void {
+  #begin(run: StoredRun, code: OfferedCode): void {
     if (!this.#admits(run)) return
     const { key, row } = run
     if (!(row.input instanceof Uint8Array) || this.#needsOwner(row) || code.kind === 'absent' || this.#rung.has(key))
@@ -192,7 +192,7 @@ export class JobBatch {
       key,
       moduleUrl: code.url,
       functionName,
-      terms: code.terms,
+      terms: code.kind === 'work' ? undefined : code.terms,
       traceContext,
       deadlineAtMs,
       input,
@@ -205,14 +205,15 @@ export class JobBatch {
       attempt: failures && failures.count + 1,
       valueBytesMax: contentBytesMax,
     }
-    const early = new EarlyExecution(this.#context.execute, request, onEvent)
-    if (early.execution === undefined) return void (this.#hasRefused = true)
+    const early = new EarlyExecution(code.execute, request, onEvent)
+    this.#hasRefused ||= early.execution === undefined
+    if (early.execution === undefined) return undefined
     this.#table.countUnclaimed(job?.queue, 1)
     this.#started.push(early)
     return early
   }
 
-  #beginSegment(segment: Segment, code: Code): void {
+  #beginSegment(segment: Segment, code: OfferedCode): void {
     if (!this.#admits(segment)) return
     const { row } = segment
     const open = new SegmentExecution(segment)
@@ -229,27 +230,27 @@ export class JobBatch {
     }
   }
 
-  #onSegmentEvent(open: SegmentExecution, index: number, code: Code, end: ExecutionEnd | undefined): void {
+  #onSegmentEvent(open: SegmentExecution, index: number, code: OfferedCode, end: ExecutionEnd | undefined): void {
     if (open.isClosing) return
     if (!open.take(index, end)) return this.#unpack(open, code)
     this.#table.countUnclaimed(open.segment.row.job?.queue, -1)
     if (!open.isDone) return
     open.isClosing = true
     const { member, meter } = this.#context
-    const atMs = member.clock.wallMs()
+    const fields = open.outcome(code.version, member.clock.wallMs())
     const onSettled = (isCommitted: boolean): void => {
       if (!isCommitted) return this.#unpack(open, code)
-      meter.onEnded(open.segment.row, { kind: 'done', atMs }, open.keys.length)
+      if (hasEnded(fields.state)) meter.onEnded(open.segment.row, fields.state, open.keys.length)
       this.#meterBusy(open.segment, open.keys.length)
       this.#removeSegment(open)
     }
-    this.#record({ ...open.outcome(code.version, atMs), onSettled }, true)
+    this.#record({ ...updateOf(open.segment, fields), onSettled }, true)
     if (this.#unclaimed.size > 0 || [...this.#segments].some(({ isDone }) => !isDone)) return
     this.#turn.end()
     this.#flush()
   }
 
-  #unpack(open: SegmentExecution, code: Code): void {
+  #unpack(open: SegmentExecution, code: OfferedCode): void {
     open.isClosing = true
     const continueSingly = (jobs: readonly StoredRun[] = []): void => {
       if (!this.#segments.has(open)) return
@@ -268,9 +269,9 @@ export class JobBatch {
 
   /** Unpacks a segment, unless another process has. Resolves to those of its jobs that nothing else has happened to. */
   async #unpacked(segment: Segment): Promise<readonly StoredRun[]> {
-    const { member, engine, closed } = this.#context
+    const { engine, retry } = this.#context
     const places = new Set(jobsOf(segment).map(({ key, row }) => jobKeyOf(key, row)))
-    const entries = await retryInBackground(member.clock, closed, async () => {
+    const entries = await retry(async () => {
       await engine.transact(unpackingOf(segment))
       return await readRunEntries(engine, keysOfJobs(segment))
     })
@@ -281,7 +282,7 @@ export class JobBatch {
       )
   }
 
-  #adopt(run: StoredRun, early: EarlyExecution, code: Code): void {
+  #adopt(run: StoredRun, early: EarlyExecution, code: OfferedCode): void {
     this.#unclaimed.set(run, early)
     this.#table.countUnclaimed(run.row.job?.queue, 1)
     early.redirect((end) => this.#onEvent(run, code, end))
@@ -294,7 +295,7 @@ export class JobBatch {
     if (this.#isEmpty) this.#onEmpty?.()
   }
 
-  #claimOverdue(code: Code): void {
+  #claimOverdue(code: OfferedCode): void {
     if (this.#overdue === 'none') return
     const isOverdue = ({ execution }: EarlyExecution): boolean =>
       this.#overdue === 'all' || execution?.hasBegun === true
@@ -304,12 +305,13 @@ export class JobBatch {
 
   /** A job that has had an owner may have a journal, output or a request to cancel. One that was lost may need a trial. */
   #needsOwner({ versions, losses, parent, deadlineAtMs, hasOutput, pin, unpinnedFrom }: RunRow): boolean {
-    if (hasOutput === true || (pin ?? unpinnedFrom) !== undefined) return true
+    const wasEverPinned = pin !== undefined || unpinnedFrom !== undefined
+    if (hasOutput === true || wasEverPinned) return true
     const isLate = deadlineAtMs !== undefined && deadlineAtMs <= this.#context.member.clock.wallMs()
     return versions.length > 0 || losses > 0 || parent?.awaits === true || isLate
   }
 
-  async #untilEmpty(code: Code): Promise<void> {
+  async #untilEmpty(code: OfferedCode): Promise<void> {
     const { clock, ownership } = this.#context.member
     const empty = new Promise<void>((resolve) => (this.#onEmpty = resolve))
     let cancel = clock.after(unclaimedMsMin + this.#table.size, () => {
@@ -337,32 +339,25 @@ export class JobBatch {
     })
   }
 
-  #onEvent(run: StoredRun, code: Code, end: ExecutionEnd | undefined): void {
+  #onEvent(run: StoredRun, code: OfferedCode, end: ExecutionEnd | undefined): void {
     if (!this.#unclaimed.has(run)) return
     const isPlain = (end?.kind === 'done' || end?.kind === 'failed') && end.entries.length === 0 && !end.unfinished
     if (!isPlain || end.value.length > inlineBytesMax) return this.#claim(run, code)
     const output = this.#unclaimed.get(run)?.output?.parts()
     if (output !== undefined && output.length > 1) return this.#claim(run, code)
-    const { kind, value } = end
-    const atMs = this.#context.member.clock.wallMs()
-    const fields =
-      kind === 'done'
-        ? { state: { kind, atMs, value }, versions: [code.version] }
-        : (afterFailure(run.row, end, atMs) ?? { state: { kind, atMs, value } })
+    const { fields } = afterExecution(run.row, end, false, this.#context.member.clock.wallMs())
     const onSettled = (isCommitted: boolean): void => {
       if (isCommitted && hasEnded(fields.state)) this.#context.meter.onEnded(run.row, fields.state)
       this.#meterBusy(run, 1)
     }
-    if (output === undefined) this.#record({ ...updateOf(run, fields), onSettled })
-    else {
-      const { writes } = withItems(run.key, firstHead, output.flat(), [])
-      const change = together(updateOf(run, { ...fields, hasOutput: true }), { conditions: [], then: writes })
-      this.#record({ ...change, onSettled })
-    }
+    const row = end.kind === 'done' ? { ...fields, versions: [code.version] } : fields
+    const { conditions, then } = updateOf(run, output === undefined ? row : { ...row, hasOutput: true })
+    const writes = output && withItems(run.key, firstHead, output.flat(), []).writes
+    this.#record({ conditions, then: writes === undefined ? then : [...then, ...writes], onSettled })
     this.#remove(run)
   }
 
-  #claim(run: StoredRun, code: Code): void {
+  #claim(run: StoredRun, code: OfferedCode): void {
     const early = this.#remove(run)
     if (early !== undefined) this.#meterBusy(run, 1)
     const claiming = this.#table.takeJob(run, code, early)
@@ -404,10 +399,10 @@ export class JobBatch {
 
   /** If one job has changed, the others are committed one by one. */
   async #commit(changes: readonly Outcome[]): Promise<void> {
-    const { member, engine, closed } = this.#context
+    const { member, engine, retry } = this.#context
     const isRunner: RunChange = { conditions: [{ kind: 'present', key: runnerKeyOf(member.address) }], then: [] }
     const commit = (): Promise<TransactionResult> => engine.transact(together(isRunner, ...changes))
-    const result = await retryInBackground(member.clock, closed, commit).catch(ignoreCardumenError)
+    const result = await retry(commit).catch(ignoreCardumenError)
     if (result?.succeeded === false && changes.length > 1)
       await Promise.all(changes.map((change) => this.#commit([change])))
     else for (const { onSettled } of changes) onSettled?.(result?.succeeded === true)

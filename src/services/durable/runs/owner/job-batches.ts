@@ -5,10 +5,8 @@
 import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import { follow, type Following } from '../../../../kernel/follow.ts'
 import type { Entry } from '../../../../platform/engine.ts'
-import { retryInBackground } from '../../../../store/retry.ts'
 import { JobBatch, type Turn } from './job-batch.ts'
-import type { OwnRow } from '../code/own-row.ts'
-import type { RunContext } from './owned-run.ts'
+import type { RunContext } from './run-record.ts'
 import { type Batch, batchOf, batchPrefixOf, endOfBatch, jobCountAt, runnerJobsMax } from '../state/queue-rows.ts'
 import type { RunTable } from './run-table.ts'
 import { type Clock } from '../../../../platform/clock.ts'
@@ -28,7 +26,6 @@ type BatchRow = Pick<Entry, 'key' | 'value' | 'revision'>
 export class JobBatches {
   readonly #context: RunContext
   readonly #table: RunTable
-  readonly #ownRow: OwnRow
   readonly #parts = new Set<JobBatch>()
   readonly #batches = new Set<Promise<unknown>>()
   /** By queue, while it has a batch here. */
@@ -37,10 +34,9 @@ export class JobBatches {
   #seen = new Set<string>()
   #following: Following | undefined
 
-  constructor(context: RunContext, table: RunTable, ownRow: OwnRow) {
+  constructor(context: RunContext, table: RunTable) {
     this.#context = context
     this.#table = table
-    this.#ownRow = ownRow
   }
 
   /** May be called again after it has failed. */
@@ -82,15 +78,15 @@ export class JobBatches {
   }
 
   async #execute(row: BatchRow): Promise<void> {
-    const { member, engine, closed } = this.#context
-    const cleared = this.#ownRow.beforeBatch(row.revision)
+    const { engine, retry, offer } = this.#context
+    const cleared = offer.row.beforeBatch(row.revision)
     if (cleared !== undefined) {
       await cleared
-      if ((await retryInBackground(member.clock, closed, () => engine.get(row.key))) === undefined) return
+      if ((await retry(() => engine.get(row.key))) === undefined) return
     }
     const batch = batchOf(row)
     if (batch !== undefined) await Promise.all(partsOf(batch).map((part) => this.#executePart(part, row)))
-    await retryInBackground(member.clock, closed, () => engine.transact({ then: endOfBatch(row.key) }))
+    await retry(() => engine.transact({ then: endOfBatch(row.key) }))
   }
 
   async #executePart(part: Part, { key, revision }: BatchRow): Promise<void> {

@@ -8,14 +8,23 @@ import { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Owned } from '../../../../kernel/ownership.ts'
-import type { Arrival, Entry, ReplayEnd, RunHistory, RunOrigin } from '../../../../platform/journal.ts'
+import type {
+  Arrival,
+  CancelReason,
+  Entry,
+  Outcome,
+  ReplayEnd,
+  RunHistory,
+  RunOrigin,
+  Suspension,
+} from '../../../../platform/journal.ts'
 import type { OutputItem } from '../../../../platform/run-output.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import { inlineBytesMax, type StoredValue } from '../../../contents/interface.ts'
 import type { RunMeter } from '../../../members/run-meter.ts'
 import { OutputRecord } from './output-record.ts'
-import { noChange, outOfQueue, type RunChange, together, writesOf } from '../state/changes.ts'
-import { appended, arrivalOf, commitsOf } from '../state/decisions.ts'
+import { asCutOff, noChange, outOfQueue, type RunChange, together, writesOf } from '../state/changes.ts'
+import { afterExecution, appended, arrivalOf, commitsOf, type Parting } from '../state/decisions.ts'
 import {
   awaitedChildren,
   cancellationOfChild,
@@ -23,11 +32,10 @@ import {
   type RunStores,
   startOfChild,
 } from '../state/children.ts'
-import { retryInBackground } from '../../../../store/retry.ts'
+import type { Retry } from '../../../../store/retry.ts'
 import { receiptsBefore } from '../state/messages.ts'
 import {
   bellPrefixOf,
-  type EndedState,
   hasEnded,
   holderKeyOf,
   inboxPrefixOf,
@@ -39,49 +47,61 @@ import {
   type StoredEntry,
   type StoredRun,
 } from '../state/rows.ts'
-import type { WarmPosition } from './runner-memory.ts'
-import { runnerKeyOf } from '../code/runners.ts'
+import type { RunnerMemory, WarmPosition } from './runner-memory.ts'
+import { runnerKeyOf, type Runners } from '../code/runners.ts'
 import type { Starts } from '../start/starts.ts'
 import { usedTokenKeys } from '../state/tokens.ts'
+import { chunksOf } from '../../../../base/chunks.ts'
+import { enter } from '../state/transitions.ts'
+import { type Code, withRecorder } from '../code/code.ts'
+import { type CodeOffer } from '../code/code-offer.ts'
+import { type ReleaseOrder } from '../code/release-order.ts'
+import { type StuckWarnings } from './stuck-warnings.ts'
 
 const cancellationsAtOnce = 64
 const deletionsAtOnce = 100
 /** However short a run's retention, a message that is sent again within this time counts once. */
 const receiptsKeptMsMin = 3_600_000
 
-export interface RecordContext extends RunStores {
+/** What all runs of this member share. */
+export interface RunContext extends RunStores {
   readonly member: Member
   readonly starts: Starts
   readonly meter: RunMeter
+  readonly memory: RunnerMemory
+  readonly runners: Runners
+  readonly order: ReleaseOrder
+  readonly offer: CodeOffer
   /** Aborts when the member stops taking part. */
   readonly closed: Signal
+  readonly retry: Retry
+  readonly warnings: StuckWarnings | undefined
+  /** The key of the run that is on trial here. */
+  onTrial: string | undefined
 }
 
-/** The fields with which the owner gives a run up. */
-export type Parting = Pick<RunRow, 'state'> &
-  Partial<Pick<RunRow, 'losses' | 'memberLosses' | 'loadFailures' | 'failures' | 'unfinished' | 'misfits'>>
-
 export class RunRecord {
+  readonly context: RunContext
+  readonly key: string
   readonly owned: Owned
   /** The items that were read and are not consumed yet. */
   readonly inbox = new Map<string, Arrival>()
   isCancelAsked = false
-  /** The version of the code whose entries are appended. */
-  version = ''
+  /** The inbox may have changed since it was read. */
+  isRung = false
   /** Undefined while the run has none. */
   output: OutputRecord | undefined
-  readonly #context: RecordContext
-  readonly #key: string
-  readonly #onOutputDue: () => void
+  /** The code whose entries are appended. */
+  code: Code | undefined
+  /** Ends the owner's wait for something to do. A spurious call is harmless. */
+  wake: (() => void) | undefined
   #row: RunRow
 
-  /** @param onOutputDue - called when `output.isDue` has become true. */
-  constructor(context: RecordContext, { key, row, revision }: StoredRun, onOutputDue: () => void) {
+  constructor(context: RunContext, { key, row, revision }: StoredRun) {
     this.owned = context.member.ownership.adopt(runKeyOf(key), revision)
-    this.#context = context
-    this.#key = key
+    this.context = context
+    this.key = key
     this.#row = row
-    this.#onOutputDue = onOutputDue
     if (row.hasOutput === true) this.output = this.#openOutput()
   }
 
@@ -89,9 +109,18 @@ export class RunRecord {
     return this.#row
   }
 
+  get nowMs(): number {
+    return this.context.member.clock.wallMs()
+  }
+
+  get cancelReason(): CancelReason | undefined {
+    if (this.isCancelAsked) return 'cancelled'
+    return (this.#row.deadlineAtMs ?? Infinity) <= this.nowMs ? 'timed-out' : undefined
+  }
+
   get origin(): RunOrigin {
     const { startedAtMs, startId } = this.#row
-    return { systemId: this.#context.engine.systemId, startedAtMs, startId, fence: this.owned.revision }
+    return { systemId: this.context.engine.systemId, startedAtMs, startId, fence: this.owned.revision }
   }
 
   /**
@@ -99,10 +128,10 @@ export class RunRecord {
    * @throws CardumenError `content-missing`, `state-damaged`, `state-newer`.
    */
   history(after?: WarmPosition): Promise<Pick<RunHistory, 'input' | 'journal'>> {
-    const { engine, contents } = this.#context
-    return this.#retryInBackground(async () => {
+    const { engine, contents } = this.context
+    return this.context.retry(async () => {
       const journal: Entry[] = []
-      const stored = await readJournal(engine, this.#key, this.#row, after?.pages)
+      const stored = await readJournal(engine, this.key, this.#row, after?.pages)
       for (const entry of after === undefined ? stored : stored.slice(after.tailLength)) {
         const isInFile = 'value' in entry && !(entry.value instanceof Uint8Array)
         journal.push(isInFile ? { ...entry, value: await contents.load(entry.value) } : (entry as Entry))
@@ -119,18 +148,18 @@ export class RunRecord {
 
   /** The arguments of the run's start. */
   firstInput(): Promise<Uint8Array> {
-    return this.#retryInBackground(() => this.#context.contents.load(this.#row.input))
+    return this.context.retry(() => this.context.contents.load(this.#row.input))
   }
 
   /** Returns the items that are new. */
   async readInbox(): Promise<readonly Arrival[]> {
-    const { engine, contents } = this.#context
-    const items = await this.#retryInBackground(() => readInbox(engine, this.#key))
+    const { engine, contents } = this.context
+    const items = await this.context.retry(() => readInbox(engine, this.key))
     this.isCancelAsked = items.some((item) => item.kind === 'cancel')
     const arrivals: Arrival[] = []
     for (const item of items) {
       if (item.kind === 'cancel' || this.inbox.has(item.id)) continue
-      const arrival = { ...item, value: await this.#retryInBackground(() => contents.load(item.value)) }
+      const arrival = { ...item, value: await this.context.retry(() => contents.load(item.value)) }
       this.inbox.set(item.id, arrival)
       arrivals.push(arrival)
     }
@@ -139,17 +168,22 @@ export class RunRecord {
 
   /** Clears the bell before it reads, so an item that comes later rings again. */
   async answerBell(): Promise<readonly Arrival[]> {
-    await this.#retryInBackground(() =>
-      this.#commit({ conditions: [], then: [{ kind: 'delete', key: this.#bellKey }] }),
-    )
+    this.isRung = false
+    await this.#commit({ conditions: [], then: [{ kind: 'delete', key: this.#bellKey }] })
     return await this.readInbox()
   }
 
+  /** Notes that an execution has ended without a report. The next write stores it. */
+  onCutOff(): void {
+    this.#row = asCutOff(this.#row)
+  }
+
   /**
-   * Appends entries, and with `parting` gives the run up. Returns false if it cannot wait or stop because the bell has
-   * rung; the entries are appended even then.
+   * Appends entries, and with `parting` gives the run up. Returns false if it cannot wait, stop or be done because the bell
+   * has rung; the entries are appended even then.
    */
   async write(entries: readonly Entry[], parting?: Parting): Promise<boolean> {
+    if (parting === undefined && entries.length === 0) return true
     const parts = commitsOf(entries)
     // A child that has ended already rings this run's bell, which must not be in the transaction that checks it.
     const last = parting === undefined || parts.at(-1)?.some(({ kind }) => kind === 'child') ? [] : (parts.pop() ?? [])
@@ -159,31 +193,63 @@ export class RunRecord {
     return false
   }
 
+  /** Commits what follows an execution. Returns false as `write` does. */
+  async settle(end: Outcome | Suspension): Promise<boolean> {
+    const { entries, fields } = afterExecution(this.#row, end, this.isCancelAsked, this.nowMs)
+    const { state } = fields
+    if (end.kind === 'suspended' || !hasEnded(state)) return await this.write(entries, fields)
+    // A function that is gone, or no longer fits its journal, has not cancelled its children.
+    const isAborted = end.kind === 'cancelled' || (end.kind === 'failed' && this.cancelReason !== undefined)
+    if (isAborted && !entries.some(({ kind }) => kind === 'cancelled'))
+      await this.context.retry(() => this.#cancelAwaited())
+    if (end.value.length <= inlineBytesMax) return await this.write(entries, fields)
+    const value = await this.#store(end.value)
+    return await this.write(entries, { ...fields, state: enter.ended('end', this.nowMs, { ...state, value }) })
+  }
+
+  /** Gives the run up, so that any member can take it. */
+  async release(fields?: Partial<RunRow>): Promise<void> {
+    await this.write([], { ...fields, state: enter.ready('release', this.nowMs) })
+  }
+
+  /** Changes what the state says while this member keeps the run. */
+  async annotate(details: {
+    readonly trouble?: string | undefined
+    readonly isOnTrial?: true | undefined
+  }): Promise<void> {
+    const { state } = this.#row
+    if (state.kind === 'running')
+      await this.update({ state: enter.running('claim', state.owner, { ...state, ...details }) })
+  }
+
   /** Changes fields of the row while this member keeps the run, unless a condition of `also` fails. */
   async update(fields: Partial<RunRow>, also: RunChange = noChange): Promise<void> {
     const row = { ...this.#row, ...fields }
-    const change = together({ conditions: [], then: writesOf(this.#key, this.#row, row) }, also)
-    if (await this.#retryInBackground(() => this.#commit(change))) this.#row = row
+    const change = together({ conditions: [], then: writesOf(this.key, this.#row, row) }, also)
+    if (await this.#commit(change)) this.#row = row
   }
 
   /** Puts another call in the place of the run's own, with an empty journal. What a crash leaves over is harmless. */
   async continueAs(
     { entries, functionName, value, unfinished }: Extract<ReplayEnd, { kind: 'continued' }>,
-    marked: (row: RunRow) => RunRow,
+    code: Code,
+    fields?: Pick<RunRow, 'unreadStarts'>,
   ): Promise<void> {
-    if (entries.length > 0) await this.write(entries)
+    await this.write(entries)
     if (this.output !== undefined) await this.output.flush()
-    const [key, before] = [this.#key, this.#row]
+    const { engine, memory, retry } = this.context
+    const [key, before] = [this.key, this.#row]
     const generation = (before.continuation?.generation ?? 0) + 1
     const holder = holderKeyOf(key, generation)
-    const now = { revision: this.owned.revision, atMs: this.#context.member.clock.wallMs() }
+    const now = { revision: this.owned.revision, atMs: this.nowMs }
     const last = before.continuation?.receipts ?? now
     const forgetsReceipts = now.atMs - last.atMs > Math.max(before.retentionMs, receiptsKeptMsMin)
     const input = await this.#store(value, holder)
-    const row = marked({
+    const row: RunRow = {
       ...before,
+      ...fields,
       continuation: { generation, functionName, input, receipts: forgetsReceipts ? now : last },
-      versions: [this.version],
+      versions: [code.version],
       pages: 0,
       tail: [],
       losses: 0,
@@ -192,67 +258,54 @@ export class RunRecord {
       hasSteps: undefined,
       ...((before.pin ?? before.unpinnedFrom) !== undefined && { pin: undefined, unpinnedFrom: undefined }),
       unfinished: unfinished ?? before.unfinished,
+    }
+    await this.update(memory.withStepsFlag(row, code), {
+      conditions: [],
+      then: [{ kind: 'put', key: holder, value: encodeRow([]) }],
     })
-    await this.update(row, { conditions: [], then: [{ kind: 'put', key: holder, value: encodeRow([]) }] })
     const unused = Array.from({ length: before.pages }, (_, page) => pageKeyOf(key, page))
     if (this.#row.hasTokens === true)
-      for (const used of await this.#retryInBackground(() => usedTokenKeys(this.#context.engine, key)))
-        unused.push(used)
+      for (const used of await retry(() => usedTokenKeys(engine, key))) unused.push(used)
     if (generation > 1) unused.push(holderKeyOf(key, generation - 1))
     for (const { kind, id } of this.inbox.values())
       if (kind === 'child' && this.inbox.delete(id)) unused.push(inboxPrefixOf(key) + id)
-    const receipts = forgetsReceipts
-      ? await this.#retryInBackground(() => receiptsBefore(this.#context.engine, key, last.revision))
-      : []
-    for (const keys = unused.concat(receipts); keys.length > 0; ) {
-      const then = keys.splice(-deletionsAtOnce).map((each) => ({ kind: 'delete', key: each }) as const)
-      await this.#retryInBackground(() => this.#commit({ conditions: [], then }))
-    }
-  }
-
-  /** Returns false if a run that is done cannot end, because the bell has rung; the entries are appended even then. */
-  async end(
-    entries: readonly Entry[],
-    kind: EndedState['kind'],
-    result: Uint8Array,
-    unfinished?: string,
-  ): Promise<boolean> {
-    // A function that is gone, or no longer fits its journal, has not cancelled its children.
-    if (kind === 'cancelled' && !entries.some((entry) => entry.kind === 'cancelled'))
-      await this.#retryInBackground(() => this.#cancelAwaited())
-    const value = result.length > inlineBytesMax ? await this.#store(result) : result
-    const state = { kind, atMs: this.#context.member.clock.wallMs(), value }
-    return await this.write(entries, unfinished === undefined ? { state } : { state, unfinished })
+    const receipts = forgetsReceipts ? await retry(() => receiptsBefore(engine, key, last.revision)) : []
+    for (const keys of chunksOf(unused.concat(receipts), deletionsAtOnce))
+      await this.#commit({ conditions: [], then: keys.map((each) => ({ kind: 'delete', key: each })) })
   }
 
   async #writePart(entries: readonly Entry[], parting?: Parting): Promise<boolean> {
     const stored: StoredEntry[] = []
-    const member = this.#context.member.id
+    const member = this.context.member.id
     for (const entry of entries)
       stored.push(Object.assign({ member }, isStoredAsItIs(entry) ? entry : await this.#prepare(entry)))
     const output = this.output && (await this.output.shareOf(entries))
     const isProgress = entries.length > 0 || parting?.state.kind === 'done'
-    const grown = isProgress ? appended(this.#key, this.#row, stored, this.version) : { row: this.#row, writes: [] }
-    let row = parting === undefined ? grown.row : { ...grown.row, ...parting, ...this.#placeAfter(parting) }
+    const code = isProgress ? this.code : undefined
+    const grown = code ? appended(this.key, this.#row, stored, code.version) : { row: this.#row, writes: [] }
+    let row = code !== undefined && entries.length > 0 ? withRecorder(this.#row, grown.row, code) : grown.row
+    if (parting !== undefined) row = { ...row, ...parting }
+    // A job that is given up in the middle of its cleanup does not wait in its queue again.
+    if (parting !== undefined && this.isCancelAsked && !hasEnded(row.state)) row = { ...row, ...outOfQueue(row) }
     if (output !== undefined && output.writes.length > 0) row = { ...row, hasOutput: true }
     // Only a run whose key was chosen can get the message of a start.
     const mayBeginAgain = row.state.kind === 'done' && row.startId !== undefined
     const needsQuiet = row.state.kind === 'waiting' || row.state.kind === 'stopped' || mayBeginAgain
-    const then = writesOf(this.#key, this.#row, row)
+    const then = writesOf(this.key, this.#row, row)
     then.push(...grown.writes, ...(output?.writes ?? []))
     const own: RunChange = { conditions: needsQuiet ? [{ kind: 'absent', key: this.#bellKey }] : [], then }
     const hasFamily = row.parent !== undefined || entries.some(({ kind }) => kind === 'child')
     const attempt = (): Promise<boolean> =>
-      hasFamily ? this.#withFamily(own, entries, row).then((change) => this.#commit(change)) : this.#commit(own)
+      hasFamily ? this.#withFamily(own, entries, row).then((change) => this.#tryCommit(change)) : this.#tryCommit(own)
     // Any other condition that fails is about a parent or child that has changed since it was read.
-    while (!(await this.#retryInBackground(attempt)))
+    while (!(await this.context.retry(attempt)))
       if (needsQuiet) {
         await output?.storeAlone()
         return false
       }
     this.#row = row
     output?.onCommitted()
-    const { meter } = this.#context
+    const { meter } = this.context
     for (const entry of entries) {
       this.inbox.delete(arrivalOf(entry) ?? '')
       if ('attempt' in entry && entry.type === 'step') meter.onStep(row, entry.tookMs ?? 0)
@@ -263,77 +316,72 @@ export class RunRecord {
 
   #openOutput(): OutputRecord {
     return new OutputRecord({
-      engine: this.#context.engine,
-      clock: this.#context.member.clock,
-      key: this.#key,
+      engine: this.context.engine,
+      clock: this.context.member.clock,
+      key: this.key,
       row: () => this.#row,
-      read: (work) => this.#retryInBackground(work),
+      read: this.context.retry,
       commit: async (then) => {
         const change = { conditions: [], then }
-        if (this.#row.hasOutput === true) await this.#retryInBackground(() => this.#commit(change))
+        if (this.#row.hasOutput === true) await this.#commit(change)
         else await this.update({ hasOutput: true }, change)
       },
-      onDue: this.#onOutputDue,
+      onDue: () => this.wake?.(),
     })
-  }
-
-  /** A job that is given up in the middle of its cleanup does not wait in its queue again. */
-  #placeAfter({ state }: Parting): Partial<RunRow> {
-    return this.isCancelAsked && !hasEnded(state) ? outOfQueue(this.#row) : {}
   }
 
   /** Does what must be durable before the entry is, and returns its stored form. */
   async #prepare(entry: Entry): Promise<StoredEntry> {
     if ('value' in entry) return { ...entry, value: await this.#store(entry.value) }
     if (entry.kind !== 'cancelled') return entry
-    for (let from = 0; from < entry.children.length; from += cancellationsAtOnce)
-      await Promise.all(entry.children.slice(from, from + cancellationsAtOnce).map((key) => this.#cancelChild(key)))
+    for (const keys of chunksOf(entry.children, cancellationsAtOnce))
+      await Promise.all(keys.map((key) => this.#cancelChild(key)))
     // The list can be larger than a row, and a replay does not need it.
     return { ...entry, children: [] }
   }
 
   async #cancelAwaited(): Promise<void> {
-    for await (const { key, row } of awaitedChildren(this.#context.engine, { key: this.#key, row: this.#row }))
+    for await (const { key, row } of awaitedChildren(this.context.engine, { key: this.key, row: this.#row }))
       if (!hasEnded(row.state)) await this.#cancelChild(key)
   }
 
   async #cancelChild(child: string): Promise<void> {
-    const { clock } = this.#context.member
     const attempt = async (): Promise<boolean> =>
-      await this.#commit(await cancellationOfChild(this.#context, this.#key, child, clock.wallMs()))
-    for (let isDone = false; !isDone; ) isDone = await this.#retryInBackground(attempt)
+      await this.#tryCommit(await cancellationOfChild(this.context, this.key, child, this.nowMs))
+    // The commit fails if the child has changed since it was read.
+    while (!(await this.context.retry(attempt))) continue
   }
 
   async #withFamily(own: RunChange, entries: readonly Entry[], row: RunRow): Promise<RunChange> {
-    const run = { key: this.#key, row, revision: this.owned.revision }
+    const run = { key: this.key, row, revision: this.owned.revision }
     const changes = entries
       .filter((entry) => entry.kind === 'child')
-      .map((entry) => startOfChild(this.#context, run, entry))
+      .map((entry) => startOfChild(this.context, run, entry))
     if (hasEnded(row.state) && row.parent !== undefined)
-      changes.push(reportToParent(this.#context, run.key, row, row.state))
+      changes.push(reportToParent(this.context, run.key, row, row.state))
     return together(own, ...(await Promise.all(changes)))
   }
 
-  async #commit({ conditions, then }: RunChange): Promise<boolean> {
-    const key = runnerKeyOf(this.#context.member.address)
+  #commit(change: RunChange): Promise<boolean> {
+    return this.context.retry(() => this.#tryCommit(change))
+  }
+
+  async #tryCommit({ conditions, then }: RunChange): Promise<boolean> {
+    const key = runnerKeyOf(this.context.member.address)
     const { succeeded } = await this.owned.commit(
       { conditions: [{ kind: 'present', key }, ...conditions], then },
-      this.#context.closed,
+      this.context.closed,
     )
-    if (succeeded || (await this.#context.engine.get(key)) !== undefined) return succeeded
-    throw new CardumenError('lease-lost', `This member's lease has ended, so it no longer owns the run "${this.#key}".`)
+    if (succeeded || (await this.context.engine.get(key)) !== undefined) return succeeded
+    throw new CardumenError('lease-lost', `This member's lease has ended, so it no longer owns the run "${this.key}".`)
   }
 
-  #store(value: Uint8Array, holder = holderKeyOf(this.#key, this.#row.continuation?.generation)): Promise<StoredValue> {
-    return this.#retryInBackground(() => this.#context.contents.store(value, holder, this.#context.closed))
-  }
-
-  #retryInBackground<Result>(work: () => Promise<Result>): Promise<Result> {
-    return retryInBackground(this.#context.member.clock, this.#context.closed, work)
+  #store(value: Uint8Array, holder = holderKeyOf(this.key, this.#row.continuation?.generation)): Promise<StoredValue> {
+    return this.context.retry(() => this.context.contents.store(value, holder, this.context.closed))
   }
 
   get #bellKey(): string {
-    return bellPrefixOf(this.#context.member.address) + this.#key
+    return bellPrefixOf(this.context.member.address) + this.key
   }
 }
 

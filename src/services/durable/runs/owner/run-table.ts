@@ -12,8 +12,7 @@ import { executionsMax } from '../../../../platform/workers.ts'
 import { firstRow, noChange, outOfQueue, type RunChange, startOf, together, updateOf } from '../state/changes.ts'
 import { afterMemberLoss } from '../state/decisions.ts'
 import type { EarlyExecution } from './early-execution.ts'
-import { type Code, OwnedRun, type RunContext } from './owned-run.ts'
-import { retryInBackground } from '../../../../store/retry.ts'
+import { OwnedRun } from './owned-run.ts'
 import {
   cancelItem,
   inboxPrefixOf,
@@ -27,11 +26,14 @@ import {
 } from '../state/rows.ts'
 import { type KnownRunner, runnerKeyOf, type ToldOutcome } from '../code/runners.ts'
 import type { Slots } from './slots.ts'
+import { enter } from '../state/transitions.ts'
+import { type OfferedCode } from '../code/code.ts'
+import { type RunContext } from './run-record.ts'
 
 interface Claimed {
   readonly run: StoredRun
-  readonly code: Code
-  /** Before the claim, which may have marked it as having steps. */
+  readonly code: OfferedCode
+  /** Whether the run had no steps before the claim. A claim may set `hasSteps` early, to save a commit. */
   readonly wasUntouched: boolean
 }
 
@@ -89,38 +91,34 @@ export class RunTable {
 
   start(key: string, spec: RunSpec): Promise<boolean> {
     return this.#admit(key, true, async () => {
-      const code = await this.#context.codeOf(spec.module)
+      const code = await this.#context.offer.codeOf(spec.module)
       if (code === undefined || code.kind === 'absent' || !this.#context.runners.takes(spec.module)) return undefined
       if (!(await this.#takeSlot(key, code, 0))) return undefined
-      const row = this.#context.memory.marked(firstRow(spec, this.#context.member.address), code)
+      const row = this.#context.memory.withStepsFlag(firstRow(spec, this.#context.member.address), code)
       return await this.#claim(key, row, startOf(key, row), code, true)
     })
   }
 
   /** Takes a run if it is due by this member's clock, or if its owner is gone. A job only goes back to its queue. */
   async take(key: string, isPassedOn = false): Promise<boolean> {
-    const { member, engine, memory, runners } = this.#context
+    const { member, engine, memory, runners, offer } = this.#context
     let others: readonly KnownRunner[] = []
     // If the run is here and is offered nevertheless, it may have been taken away from this member.
     this.#entries.get(key)?.run?.ring()
     const isTaken = await this.#admit(key, false, async () => {
       const run = await readRun(engine, key)
       if (run === undefined) return undefined
-      const orphan = withoutOwner(member, run)
-      const { guard } = orphan
-      const isCleaningUp =
-        orphan.row !== run.row &&
-        run.row.job !== undefined &&
-        (await engine.get(inboxPrefixOf(key) + cancelItem.id)) !== undefined
-      const row = isCleaningUp ? { ...orphan.row, ...outOfQueue(run.row) } : orphan.row
+      const { row, guard } = await withoutOwner(member, run)
       const code =
-        row.job === undefined && isDue(row, member.clock.wallMs()) ? await this.#context.codeOf(row.module) : undefined
-      const elsewhere = code && !runners.isUsual(row, code.version) ? await this.#othersFor(row) : undefined
+        row.job === undefined && isDue(row, member.clock.wallMs()) ? await offer.codeOf(row.module) : undefined
+      const elsewhere = code && !runners.isUsual(row, code.version) ? await runners.othersFor(row) : undefined
       others = elsewhere ?? []
-      if (code === undefined || elsewhere !== undefined)
-        return row === run.row ? undefined : void (await engine.transact(together(guard, updateOf(run, row))))
+      if (code === undefined || elsewhere !== undefined) {
+        if (row !== run.row) await engine.transact(together(guard, updateOf(run, row)))
+        return undefined
+      }
       if (!(await this.#takeSlot(key, code, offerWaitMs))) return undefined
-      const claimed = memory.marked({ ...row, state: { kind: 'running', owner: member.address } }, code)
+      const claimed = memory.withStepsFlag({ ...row, state: enter.running('claim', member.address) }, code)
       return await this.#claim(key, claimed, together(guard, updateOf(run, claimed)), code, isUntouched(row))
     })
     return isTaken || (!isPassedOn && (await this.#passOn(key, others)))
@@ -128,18 +126,12 @@ export class RunTable {
 
   /** Takes a run or job that was offered to a member with other code. */
   async takeOver(key: string): Promise<boolean> {
-    const run = await readRun(this.#context.engine, key)
+    const { engine, offer, runners } = this.#context
+    const run = await readRun(engine, key)
     if (run?.row.job === undefined || run.row.state.kind !== 'ready' || run.segment !== undefined)
       return await this.take(key, true)
-    const code = await this.#context.codeOf(run.row.module)
-    return code !== undefined && (await this.#othersFor(run.row)) === undefined && (await this.#claimJob(run, code))
-  }
-
-  /** The members that should have the run; undefined if this is one of them. */
-  async #othersFor(row: RunRow): Promise<readonly KnownRunner[] | undefined> {
-    const { member, runners } = this.#context
-    const takers = (await runners.routeOf(row)).takers.map(({ runner }) => runner)
-    return takers.some(({ address }) => address === member.address) ? undefined : takers
+    const code = await offer.codeOf(run.row.module)
+    return code !== undefined && (await runners.othersFor(run.row)) === undefined && (await this.#claimJob(run, code))
   }
 
   async #passOn(key: string, others: readonly KnownRunner[]): Promise<boolean> {
@@ -149,16 +141,16 @@ export class RunTable {
   }
 
   /** Claims a job that its queue has handed to this member, with its execution if that has begun. */
-  async takeJob(run: StoredRun, code: Code, early: EarlyExecution | undefined): Promise<boolean> {
-    if (early !== undefined || this.#context.runners.isUsual(run.row, code.version))
-      return await this.#claimJob(run, code, early)
-    const others = await this.#othersFor(run.row).catch((error: unknown) => ignoreCardumenError(error) ?? [])
+  async takeJob(run: StoredRun, code: OfferedCode, early: EarlyExecution | undefined): Promise<boolean> {
+    const { runners } = this.#context
+    if (early !== undefined || runners.isUsual(run.row, code.version)) return await this.#claimJob(run, code, early)
+    const others = await runners.othersFor(run.row).catch((error: unknown) => ignoreCardumenError(error) ?? [])
     // Its batch holds the job's slot in the queue until the other member has claimed it.
     return await (others === undefined ? this.#claimJob(run, code) : this.#passOn(run.key, others))
   }
 
-  async #claimJob(run: StoredRun, code: Code, early?: EarlyExecution): Promise<boolean> {
-    const { member, closed, memory } = this.#context
+  async #claimJob(run: StoredRun, code: OfferedCode, early?: EarlyExecution): Promise<boolean> {
+    const { member, retry, memory } = this.#context
     const { key, row } = run
     // The answer to the write with which this member last gave the job up may still be on its way.
     for (let held = this.#entries.get(key); held !== undefined; held = this.#entries.get(key)) {
@@ -167,12 +159,12 @@ export class RunTable {
     }
     const isFirst = code.kind !== 'absent' && row.pin === undefined && (row.versions.length === 0 || isUntouched(row))
     const versions = isFirst ? [code.version] : row.versions
-    const claimed = memory.marked({ ...row, versions, state: { kind: 'running', owner: member.address } }, code)
+    const claimed = memory.withStepsFlag({ ...row, versions, state: enter.running('claim', member.address) }, code)
     const claim = async (): Promise<Claimed | undefined> =>
       (await this.#takeSlot(key, code, offerWaitMs))
         ? await this.#claim(key, claimed, updateOf(run, claimed), code, isUntouched(row))
         : undefined
-    return await this.#admit(key, false, () => retryInBackground(member.clock, closed, claim), row.job?.queue, early)
+    return await this.#admit(key, false, () => retry(claim), row.job?.queue, early)
   }
 
   has(key: string): boolean {
@@ -202,10 +194,10 @@ export class RunTable {
     for (const { run } of this.#entries.values()) run?.abandon()
   }
 
-  #takeSlot(key: string, { slots }: Code, withinMs: number): boolean | Promise<boolean> {
-    if (slots === undefined) return true
-    this.#limited.set(key, slots)
-    return slots.take(key, withinMs)
+  #takeSlot(key: string, code: OfferedCode, withinMs: number): boolean | Promise<boolean> {
+    if (code.kind !== 'work' || code.slots === undefined) return true
+    this.#limited.set(key, code.slots)
+    return code.slots.take(key, withinMs)
   }
 
   async #admit(
@@ -260,19 +252,17 @@ export class RunTable {
     key: string,
     row: RunRow,
     change: RunChange,
-    code: Code,
+    code: OfferedCode,
     wasUntouched: boolean,
   ): Promise<Claimed | undefined> {
-    const { member, engine, closed } = this.#context
+    const { member, engine, retry } = this.#context
     const transaction: Transaction = {
       conditions: [{ kind: 'present', key: runnerKeyOf(member.address) }, ...change.conditions],
       then: change.then,
     }
     const { succeeded, revision, reads } = await engine.transact(transaction).catch((error: unknown) => {
       if (!isCardumenError(error) || error.executed === 'no') throw error
-      return retryInBackground(member.clock, closed, () =>
-        engine.transact({ ...transaction, otherwise: [{ kind: 'get', key: runKeyOf(key) }] }),
-      )
+      return retry(() => engine.transact({ ...transaction, otherwise: [{ kind: 'get', key: runKeyOf(key) }] }))
     })
     const run = succeeded ? { key, row, revision } : reads[0] && runOf(reads[0])
     return run?.row.state.kind === 'running' && run.row.state.owner === member.address
@@ -282,13 +272,15 @@ export class RunTable {
 }
 
 /** The row of a running run after the loss of its owner, and the condition that the owner's lease has ended. */
-function withoutOwner({ clock }: Member, { row }: StoredRun): { readonly row: RunRow; readonly guard: RunChange } {
-  if (row.state.kind !== 'running') return { row, guard: noChange }
-  const { owner } = row.state
-  return {
-    row: { ...row, ...afterMemberLoss(row, memberOf(owner), clock.wallMs()) },
-    guard: { conditions: [{ kind: 'absent', key: runnerKeyOf(owner) }], then: [] },
-  }
+async function withoutOwner({ clock, engine }: Member, run: StoredRun): Promise<{ row: RunRow; guard: RunChange }> {
+  const { state, job } = run.row
+  if (state.kind !== 'running') return { row: run.row, guard: noChange }
+  const row = { ...run.row, ...afterMemberLoss(run.row, memberOf(state.owner), clock.wallMs()) }
+  const guard: RunChange = { conditions: [{ kind: 'absent', key: runnerKeyOf(state.owner) }], then: [] }
+  // A cancelled run neither waits in its queue nor stays stopped.
+  const wouldWait = job !== undefined || row.state.kind === 'stopped'
+  if (!wouldWait || (await engine.get(inboxPrefixOf(run.key) + cancelItem.id)) === undefined) return { row, guard }
+  return { row: { ...row, ...outOfQueue(row), state: enter.ready('requeue', clock.wallMs()) }, guard }
 }
 
 function isDue({ state }: RunRow, nowMs: number): boolean {

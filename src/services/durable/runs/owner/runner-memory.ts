@@ -27,7 +27,7 @@ export class RunnerMemory {
   }
 
   /** Sets `hasSteps` in a row that is written anyway, if the function is known to have steps. That saves a commit. */
-  marked(row: RunRow, code: Version): RunRow {
+  withStepsFlag(row: RunRow, code: Version): RunRow {
     return row.hasSteps !== true && this.#withSteps.has(functionIdOf(row, code)) ? { ...row, hasSteps: true } : row
   }
 

@@ -1,9 +1,9 @@
 /** The executions of the jobs of one segment, until all have returned or the segment must be unpacked. */
 import type { ExecutionEnd } from '../../../../platform/journal.ts'
-import { type RunChange, updateOf } from '../state/changes.ts'
 import type { EarlyExecution } from './early-execution.ts'
 import { keysOfJobs, type Segment } from '../state/rows.ts'
 import { segmentBytesMax } from '../state/segments.ts'
+import { afterExecution, type Parting } from '../state/decisions.ts'
 
 export class SegmentExecution {
   readonly segment: Segment
@@ -42,12 +42,10 @@ export class SegmentExecution {
     return true
   }
 
-  outcome(version: string, atMs: number): RunChange {
-    const jobs = { ...this.segment.row.jobs, results: this.#results }
-    return updateOf(this.segment, {
-      state: { kind: 'done', atMs, value: new Uint8Array(0) },
-      versions: [version],
-      jobs,
-    })
+  /** The segment ends like one job with an empty result, and has the real results in a column. */
+  outcome(version: string, atMs: number): Parting {
+    const { row } = this.segment
+    const { fields } = afterExecution(row, { kind: 'done', entries: [], value: new Uint8Array(0) }, false, atMs)
+    return { ...fields, versions: [version], jobs: { ...row.jobs, results: this.#results } }
   }
 }

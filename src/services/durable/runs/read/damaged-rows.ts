@@ -14,7 +14,6 @@ import { recountOf } from '../state/messages.ts'
 import { queuePrefixOf, runOfJobKey } from '../state/queue-rows.ts'
 import { partKeysOf } from '../state/retention.ts'
 import {
-  type EndedState,
   flawOf,
   hasEnded,
   inboxItemOf,
@@ -29,6 +28,7 @@ import {
 } from '../state/rows.ts'
 import { awaitedKeysOf } from './stuck-children.ts'
 import { unpackedRun } from '../state/segments.ts'
+import { enter } from '../state/transitions.ts'
 
 interface Parts {
   readonly member: Pick<Member, 'engine' | 'clock'>
@@ -100,7 +100,7 @@ export async function removeDamagedRun(parts: Parts, key: string, writer: Writer
     while (deletions.length > 0)
       await writer.transact({ conditions, then: deletions.splice(-operationsPerTransactionMax) })
     const parent = await awaiterOf(engine, key)
-    const end: EndedState = { kind: 'cancelled', atMs: clock.wallMs(), value: encode(error) }
+    const end = enter.ended('abort', clock.wallMs(), { kind: 'cancelled', value: encode(error) })
     const report = parent === undefined ? noChange : await outcomeFor({ engine, ...parts }, parent, key, end)
     // The mark wakes callers that wait for the run.
     const removal: RunChange = { conditions, then: [{ kind: 'delete', key: entry.key }, asideMarkOf(key)] }

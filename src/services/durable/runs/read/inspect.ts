@@ -49,7 +49,8 @@ export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './
 export { drawnKeysOf, isSegmentKey } from '../state/segment-keys.ts'
 export { ModuleFinder } from '../code/module-finder.ts'
 export { liveRuns, type SavedRun, savedRunOf } from './saved-runs.ts'
-export { afterFailure, arrivalOf, awaitsAny, type Outcome, type Suspension } from '../state/decisions.ts'
+export { afterExecution, arrivalOf, awaitsAny } from '../state/decisions.ts'
+export type { Outcome, Suspension } from '../../../../platform/journal.ts'
 export { stepsOfJournal } from './step-pages.ts'
 export { removeDamagedRow, type UnreadableRow, unreadableRows } from './damaged-rows.ts'
 export { type VersionInUse, versionsInUse } from './release-listing.ts'
@@ -65,6 +66,7 @@ export {
 import { unpack } from '../state/segments.ts'
 import { drawnKeysOf, isSegmentKey, segmentOfDrawnKey } from '../state/segment-keys.ts'
 import { compareCodePoints } from '../../../../base/text.ts'
+import { enter } from '../state/transitions.ts'
 export { countRuns, failedRuns, headsOfParts, type RunCounts, stuckRuns } from './survey.ts'
 export { holdupBy } from './stuck-children.ts'
 export { unpinnableProblemOf } from '../code/pins.ts'
@@ -349,7 +351,7 @@ export function indexedRunOf(entry: RunEntry, before?: IndexedRun): IndexedRun {
   const run = readableRunOf(entry)
   if (run === undefined) {
     const summary = summaryOfUnreadable(entry)
-    const state = { kind: 'stopped', atMs: 0, message: summary.problem } as const
+    const state = enter.stopped(0, summary.problem)
     const situation = { state, module: '', id: entry.key }
     return {
       summary,

@@ -26,6 +26,7 @@ import {
 import { segmentJobsMax, segmentKeyOf } from '../state/segment-keys.ts'
 import { packingOf, unpack } from '../state/segments.ts'
 import { isStateIndexComplete } from '../state/state-index.ts'
+import { enter } from '../state/transitions.ts'
 
 const value = encode([])
 const job = { queue: 'q', group: 'a/"b', priority: 2, order: 0 } as const
@@ -236,7 +237,7 @@ describe('a listing of runs', () => {
       await store(engine, 'k', 1, rowOf('ready'))
       let last: Promise<unknown> = Promise.resolve()
       const dodge = async (prefix: string, options: Parameters<Engine['list']>[1]) => {
-        const { state } = prefix === readyPrefix ? rowOf('waiting') : rowOf('ready')
+        const state = prefix === readyPrefix ? enter.waiting('delay', undefined) : enter.ready('requeue', 0)
         if (prefix !== livePrefix) await engine.transact(updateOf(await existingRun(engine, 'k0'), { state }))
         return await engine.list(prefix, options)
       }
@@ -285,7 +286,8 @@ describe('the index by state', () => {
       // The mark is valid: this member has drawn its incarnation before the upgrade.
       const leave = await enterAsEarlierRelease(engine, 1)
       await world.sleep(1_000)
-      await asEarlierRelease(engine, updateOf(await existingRun(engine, 'k0'), rowOf('failed')).then)
+      const state = enter.ended('abort', 0, { kind: 'failed', value })
+      await asEarlierRelease(engine, updateOf(await existingRun(engine, 'k0'), { state }).then)
       assert.deepEqual(await keysOf(listRuns(engine, { state: 'failed' })), ['k0'])
       await leave()
       await untilIndexed(stage)

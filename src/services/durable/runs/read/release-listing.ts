@@ -4,7 +4,7 @@ import { pagesOf } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { bundleOf, bundlePrefix } from '../state/bundle-rows.ts'
 import { type KnownVersion, releasesPrefix, versionsIn } from '../code/release-order.ts'
-import { misfitOf } from '../code/routing.ts'
+import { hasTried } from '../code/routing.ts'
 import { hasEnded, isUntouched, readableRunOf, runPrefix, type RunRow } from '../state/rows.ts'
 import type { LiveCandidate, Runners } from '../code/runners.ts'
 
@@ -83,10 +83,8 @@ export async function versionsInUse(
 }
 
 /** Whether the run has tried other code, and fits none of the other versions that are alive. */
-function needs({ module, misfits, state }: RunRow, own: string, candidates: readonly LiveCandidate[]): boolean {
+function needs({ module, misfits = [], state }: RunRow, own: string, candidates: readonly LiveCandidate[]): boolean {
   const others = candidates.filter(({ version }) => version !== own)
-  const isRefused = ({ version, runner }: LiveCandidate): boolean =>
-    misfits?.includes(misfitOf(module, version, runner.address)) === true
-  if ('isMisfit' in state) return misfits?.some((each) => each.split(' ')[0] === own) !== true
-  return others.length > 0 && others.every(isRefused)
+  if ('isMisfit' in state) return !misfits.some((each) => each.split(' ')[0] === own)
+  return others.length > 0 && others.every((each) => hasTried(module, misfits, each))
 }

@@ -28,6 +28,7 @@ import {
   unknownRun,
 } from '../state/rows.ts'
 import type { Started, StartParts } from './starts.ts'
+import { enter } from '../state/transitions.ts'
 
 /** A page has at most 16 KiB and one inline value. */
 const pagesPerCommit = 8
@@ -129,7 +130,7 @@ async function copy(
     forkedFrom: from,
   }
   const value = encode(new CardumenError('cancelled', 'The records of this fork have not all been copied.'))
-  const state = { kind: 'cancelled', atMs: startedAtMs, value } as const
+  const state = enter.ended('reserve', startedAtMs, { kind: 'cancelled', value })
   const first = firstRow(spec)
   const unfinished: RunRow = { ...first, state, retentionMs: unfinishedCopyKeptMs, isBeingRemoved: true }
   const { succeeded, revision } = await progress.transact(startOf(key, unfinished))

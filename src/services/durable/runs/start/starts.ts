@@ -94,7 +94,7 @@ export interface StartParts {
   readonly member: Participant
   readonly contents: Values
   readonly versions: Versions
-  /** See `DurableServer.beforeStart`. */
+  /** See `CodeOffer.beforeStart`. */
   beforeStart(this: void, module: string, url: string): Promise<void>
   /** Creates the queue if need be, and checks that this process may add jobs to it. */
   queueIdOf(this: void, queue: QueueTarget, options: RunCallOptions): Promise<string>

@@ -17,6 +17,8 @@ import {
   type InboxItem,
   inboxPrefixOf,
   indexKeyOf,
+  isUntouched,
+  journalEndOf,
   livePrefixOf,
   misfitKeyOf,
   pinKeyOf,
@@ -29,6 +31,7 @@ import {
   tagKeysOf,
 } from './rows.ts'
 import { assert } from '../../../../base/assert.ts'
+import { checkTransition, enter } from './transitions.ts'
 
 export interface RunChange {
   readonly conditions: readonly Condition[]
@@ -55,13 +58,17 @@ export function firstRow(spec: RunSpec, owner?: Address): RunRow {
 }
 
 function firstState(spec: RunSpec, owner: Address | undefined): StoredState {
-  if (spec.delayMs !== undefined) return delayedState(spec, spec.startedAtMs + spec.delayMs)
-  return owner === undefined ? { kind: 'ready', sinceMs: spec.startedAtMs } : { kind: 'running', owner }
+  if (spec.delayMs !== undefined) return delayedState(spec, spec.startedAtMs + spec.delayMs, 'start')
+  return owner === undefined ? enter.ready('start', spec.startedAtMs) : enter.running('start', owner)
 }
 
 /** No message ends this wait, but the deadline does. */
-export function delayedState({ deadlineAtMs = Infinity }: Pick<RunSpec, 'deadlineAtMs'>, untilMs: number): StoredState {
-  return { kind: 'waiting', wakeAtMs: Math.ceil(Math.min(untilMs, deadlineAtMs)), messages: [], children: 0 }
+export function delayedState(
+  { deadlineAtMs = Infinity }: Pick<RunSpec, 'deadlineAtMs'>,
+  untilMs: number,
+  by: 'start' | 'delay' = 'delay',
+): StoredState {
+  return enter.waiting(by, Math.ceil(Math.min(untilMs, deadlineAtMs)))
 }
 
 /** Fails if the key is in use. */
@@ -86,32 +93,40 @@ export function writesOf(key: string, before: RunRow | undefined, after: RunRow)
     for (const each of had) if (!has.includes(each)) writes.push({ kind: 'delete', key: each })
     for (const each of has) if (!had.includes(each)) writes.push({ kind: 'put', key: each, value: empty })
   }
-  if ((before?.pin ?? after.pin) !== undefined) {
-    const [had, has] = [before && pinKeyOf(key, before), pinKeyOf(key, after)]
-    if (had !== undefined && had !== has) writes.push({ kind: 'delete', key: had })
-    if (has !== undefined && had !== has) writes.push({ kind: 'put', key: has, value: empty })
-  }
+  if ((before?.pin ?? after.pin) !== undefined) moveRow(writes, before && pinKeyOf(key, before), pinKeyOf(key, after))
   if (before?.state === after.state) return writes
+  checkTransition(before?.state, after.state)
   const [left, entered] = [before && jobKeyOf(key, before), jobKeyOf(key, after)]
   if (left !== undefined && left !== entered) writes.push({ kind: 'delete', key: left })
   if (entered !== undefined) writes.push({ kind: 'put', key: entered, value: jobRowOf(after, left === entered) })
-  for (const keyOf of secondIndexes) {
-    const [had, has] = [before && keyOf(key, before), keyOf(key, after)]
-    if (had !== undefined && had !== has) writes.push({ kind: 'delete', key: had })
-    if (has !== undefined && had !== has) writes.push({ kind: 'put', key: has, value: empty })
-  }
+  for (const keyOf of secondIndexes) moveRow(writes, before && keyOf(key, before), keyOf(key, after))
   const [from, to] = [before && indexKeyOf(key, before), indexKeyOf(key, after)]
-  if (from === to) return writes
-  if (from !== undefined) writes.push({ kind: 'delete', key: from })
-  if (before?.state.kind === 'running') writes.push({ kind: 'delete', key: bellPrefixOf(before.state.owner) + key })
-  if (to !== undefined)
-    writes.push({ kind: 'put', key: to, value: after.state.kind === 'running' ? toUtf8(after.module) : empty })
+  moveRow(writes, from, to, after.state.kind === 'running' && from !== to ? toUtf8(after.module) : empty)
+  if (from !== to && before?.state.kind === 'running')
+    writes.push({ kind: 'delete', key: bellPrefixOf(before.state.owner) + key })
   return writes
 }
 
-/** Fails if the run has changed since it was read. It fences an owner, if the run has one. */
+function moveRow(
+  writes: Operation[],
+  from: string | undefined,
+  to: string | undefined,
+  value: Uint8Array = empty,
+): void {
+  if (from === to) return
+  if (from !== undefined) writes.push({ kind: 'delete', key: from })
+  if (to !== undefined) writes.push({ kind: 'put', key: to, value })
+}
+
+/** Fails if the run has changed since it was read. It fences an owner, if the run has one, and so cuts off its steps. */
 export function updateOf(run: StoredRun, fields: Partial<RunRow>): RunChange {
-  return { conditions: [unchanged(run)], then: writesOf(run.key, run.row, { ...run.row, ...fields }) }
+  const row = run.row.state.kind === 'running' ? asCutOff({ ...run.row, ...fields }) : { ...run.row, ...fields }
+  return { conditions: [unchanged(run)], then: writesOf(run.key, run.row, row) }
+}
+
+/** The row after an execution that has ended without a report. */
+export function asCutOff(row: RunRow): RunRow {
+  return isUntouched(row) ? row : { ...row, cutOffAt: journalEndOf(row) }
 }
 
 /**
@@ -124,20 +139,21 @@ export function outOfQueue({ job, delayMs = 0 }: RunRow): Partial<RunRow> {
 
 /** Makes a run without an owner ready to clean up. */
 export function readyToCleanUp(run: StoredRun, nowMs: number): RunChange {
-  return updateOf(run, { ...outOfQueue(run.row), state: { kind: 'ready', sinceMs: nowMs } })
+  return updateOf(run, { ...outOfQueue(run.row), state: enter.ready('requeue', nowMs) })
 }
 
 /** Continues a run that has failed, was cancelled or is stopped. A deadline that has passed no longer applies. */
 export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): RunChange {
   const { tail, deadlineAtMs = 0, formerJob } = run.row
   const { conditions, then } = updateOf(run, {
-    state: { kind: 'ready', sinceMs: atMs },
+    state: enter.ready('retry', atMs),
     tail: [...tail, { kind: 'retried', atMs, skipsUnasked }],
     deadlineAtMs: deadlineAtMs > atMs ? deadlineAtMs : undefined,
     losses: 0,
     failures: undefined,
     misfits: undefined,
     unfinished: undefined,
+    obstructedAtMs: undefined,
     ...(formerJob && { job: formerJob, formerJob: undefined }),
   })
   return { conditions, then: [...then, { kind: 'delete', key: inboxPrefixOf(run.key) + cancelItem.id }] }
@@ -158,7 +174,7 @@ export function deliveryOf(run: StoredRun, item: InboxItem, nowMs: number): RunC
   if (item.kind === 'cancel' && (state.kind === 'stopped' || (run.row.job !== undefined && !hasEnded(state))))
     return together({ conditions: [], then: [put] }, readyToCleanUp(run, nowMs))
   const wakes = state.kind === 'waiting' && (item.kind !== 'message' || (state.messages?.includes(item.name) ?? true))
-  const waking = wakes ? updateOf(run, { state: { kind: 'ready', sinceMs: nowMs } }).then : []
+  const waking = wakes ? updateOf(run, { state: enter.ready('wake', nowMs) }).then : []
   return { conditions: [unchanged(run)], then: [put, ...waking] }
 }
 

@@ -7,7 +7,7 @@
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
 import type { Signal } from '../../../../base/signal.ts'
-import { cancellationOf } from '../../../../platform/execution-messages.ts'
+import { outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
 import { idOf } from '../../replay/backlog.ts'
 import type { Entry } from '../../../../platform/journal.ts'
 import type { Engine } from '../../../../platform/engine.ts'
@@ -46,6 +46,7 @@ import { asideMarkOf } from './index-repair.ts'
 import { isOver, vacate } from './key-reuse.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import type { Starts } from '../start/starts.ts'
+import { enter } from './transitions.ts'
 
 export interface RunStores {
   readonly engine: Engine
@@ -93,7 +94,7 @@ export async function startOfChild(
     const message = `The run "${parent.key}" cannot start "${key}": a run with another function, input or parent has that key. Give the step another name.`
     const error = new CardumenError('option-invalid', message)
     if (!link.awaits) throw error
-    return await outcomeFor(stores, parent, key, { kind: 'failed', atMs, value: encode(error) })
+    return await outcomeFor(stores, parent, key, enter.ended('abort', atMs, { kind: 'failed', value: encode(error) }))
   }
   const { state } = child.row
   if (!link.awaits) return noChange
@@ -101,7 +102,7 @@ export async function startOfChild(
   if (hasEnded(state)) return retryOf({ ...child, row: { ...child.row, parent: link } }, atMs)
   if (child.row.parent?.awaits === true) return { conditions: [unchanged(child)], then: [] }
   // Rewriting the row fences an owner, so the child must be handed out again.
-  return updateOf(child, { parent: link, state: { kind: 'ready', sinceMs: atMs } })
+  return updateOf(child, { parent: link, state: enter.ready('requeue', atMs) })
 }
 
 /** Whether the child was started by an earlier run with the key of `parent`. Earlier releases stored no `id`. */
@@ -161,7 +162,7 @@ export async function cancellationOfChild(
   const child = await readRun(stores.engine, key).catch(unlessUnreadable)
   if (child?.row.parent?.key !== parent || hasEnded(child.row.state)) return noChange
   if (child.row.state.kind === 'running' || !isUntouched(child.row)) return deliveryOf(child, cancelItem, nowMs)
-  const state: EndedState = { kind: 'cancelled', atMs: nowMs, value: encode(cancellationOf(key, 'cancelled')) }
+  const state = enter.ended('abort', nowMs, outcomeOfCancellation(key, 'cancelled'))
   return together(updateOf(child, { state }), await reportToParent(stores, key, child.row, state))
 }
 

@@ -3,7 +3,7 @@ import { backoffMs } from '../../../../base/backoff.ts'
 import type { Random } from '../../../../base/random.ts'
 import { isError } from '../../../../base/thrown.ts'
 import { pauseMsAfter } from '../../../../platform/job-options.ts'
-import type { Entry, ReplayEnd } from '../../../../platform/journal.ts'
+import type { Entry, Outcome, Suspension } from '../../../../platform/journal.ts'
 import type { Operation } from '../../../../platform/engine.ts'
 import type { JobFailure } from '../../../../platform/workers.ts'
 import { encodeRow } from '../../../../store/rows.ts'
@@ -11,6 +11,7 @@ import { inlineBytesMax } from '../../../contents/interface.ts'
 import { delayedState } from './changes.ts'
 import { failureTextOf } from './failure-text.ts'
 import {
+  hasRecords,
   type InboxItem,
   inboxPrefixOf,
   outcomeIdOf,
@@ -21,7 +22,7 @@ import {
   type StoredState,
 } from './rows.ts'
 import { tokenWriteOf } from './tokens.ts'
-import { memberLossesOf, memberLossesUnsuspected } from './trials.ts'
+import { enter } from './transitions.ts'
 
 /** The tail is written again at every step, so beyond this size it becomes a page. */
 const tailBytesMax = 2_048
@@ -45,14 +46,19 @@ const lossDelayMs = 50
 
 const loadPauseMsMin = 1_000
 const loadPauseMsMax = 8_000
-/** A failure to load that comes this long after the previous one starts a new series. */
-const loadSeriesGapMs = 600_000
+/** A failure to load, or another obstacle, that comes this long after the previous one starts a new series. */
+const seriesGapMs = 600_000
 /** Loads before a run without further attempts is stopped: 7 s of pauses, or a minute if it has recorded steps. */
 const loadsOfNewRunMax = 4
 const loadsOfBegunRunMax = 10
 
-export type Outcome = Extract<ReplayEnd, { kind: 'done' | 'failed' | 'cancelled' }>
-export type Suspension = Extract<ReplayEnd, { kind: 'suspended' }>
+/** Delay before a run is retried after a temporary failure. */
+const postponeMs = 2_000
+/** Members end for many reasons, so this many losses in a row raise no suspicion. */
+export const memberLossesUnsuspected = 3
+
+/** The fields with which an owner gives a run up. */
+export type Parting = Pick<RunRow, 'state'> & Partial<RunRow>
 
 /** Cuts entries into the parts that one transaction each can take. Returns at least one part. */
 export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
@@ -136,19 +142,52 @@ export function awaitsAny({ messages, children, entries }: Suspension, inbox: It
   )
 }
 
-export function suspendedState({ wakeAtMs, messages, children }: Suspension, nowMs: number): StoredState {
-  if (wakeAtMs !== undefined && wakeAtMs <= nowMs) return { kind: 'ready', sinceMs: nowMs }
-  const names = [...new Set(messages)]
+/**
+ * What follows an execution that has ended the function or only waits: the entries to append, and the run's new fields.
+ * Each kind of owner commits these in its own way: under a fence, in a batch, or in the memory of a test.
+ */
+export function afterExecution(
+  run: Pick<RunRow, 'failures' | 'retries' | 'deadlineAtMs'>,
+  end: Outcome | Suspension,
+  isCancelAsked: boolean,
+  nowMs: number,
+): { readonly entries: readonly Entry[]; readonly fields: Parting } {
+  const { entries } = end
+  if (end.kind === 'suspended') return { entries, fields: { state: suspendedState(end, nowMs), losses: 0 } }
+  const { value, unfinished } = end
+  const count = (run.failures?.count ?? 0) + 1
+  if (end.mayRepeat !== true || isCancelAsked || run.retries === undefined || count >= run.retries.attempts) {
+    const state = enter.ended('end', nowMs, end)
+    return { entries, fields: unfinished === undefined ? { state } : { state, unfinished } }
+  }
+  const untilMs = nowMs + (end.pauseMs ?? pauseMsAfter(run.retries, count))
+  const attempt = { attempt: count, atMs: nowMs, untilMs, failure: failureTextOf(value) }
+  const latest = [...(run.failures?.latest ?? []), attempt].slice(-failedAttemptsMax)
+  const failures = { count, error: value.length > inlineBytesMax ? undefined : value, latest }
   return {
-    kind: 'waiting',
-    wakeAtMs,
-    messages: names.length > awaitedNamesMax ? undefined : names,
-    children: children.length,
+    // The next attempt repeats the steps that have failed the run.
+    entries: entries.at(-1)?.kind === 'threw' ? [...entries, { kind: 'retried', atMs: nowMs }] : entries,
+    fields: { state: delayedState(run, untilMs), failures, losses: 0 },
   }
 }
 
-export function postponedState(wakeAtMs: number, trouble: string): StoredState {
-  return { kind: 'waiting', wakeAtMs, messages: [], children: 0, trouble }
+function suspendedState({ wakeAtMs, messages, children }: Suspension, nowMs: number): StoredState {
+  if (wakeAtMs !== undefined && wakeAtMs <= nowMs) return enter.ready('release', nowMs)
+  const names = [...new Set(messages)]
+  const awaited = { messages: names.length > awaitedNamesMax ? undefined : names, children: children.length }
+  return enter.waiting('release', wakeAtMs, awaited)
+}
+
+/**
+ * What follows when a run cannot be executed for a reason that may pass. It is tried again and again. But if it is cancelled
+ * or past its deadline, it is stopped after `graceMs`, and its owner then ends it without a cleanup.
+ */
+export function afterObstacle(row: RunRow, problem: string, graceMs: number, nowMs: number): Parting {
+  const state = enter.waiting('release', nowMs + postponeMs, { trouble: problem })
+  if (graceMs === Infinity) return { state, obstructedAtMs: undefined }
+  const { obstructedAtMs = -Infinity } = row
+  if (nowMs - obstructedAtMs > seriesGapMs) return { state, obstructedAtMs: nowMs }
+  return { state: nowMs - obstructedAtMs < graceMs ? state : enter.stopped(nowMs, problem) }
 }
 
 /**
@@ -158,22 +197,24 @@ export function postponedState(wakeAtMs: number, trouble: string): StoredState {
 export function afterThreadLoss(row: RunRow, reason: string, nowMs: number, random: Random): AfterLoss {
   const losses = row.losses + 1
   const counts = { losses, memberLosses: undefined }
-  if (losses <= lossesForgiven) return { ...counts, state: { kind: 'ready', sinceMs: nowMs } }
+  if (losses <= lossesForgiven) return { ...counts, state: enter.ready('release', nowMs) }
   const message = lossMessage(losses, reason)
-  if (losses >= lossesMax) return { ...counts, state: { kind: 'stopped', atMs: nowMs, message } }
+  if (losses >= lossesMax) return { ...counts, state: enter.stopped(nowMs, message) }
   const delayMs = random.below(backoffMs(losses - lossesForgiven, lossDelayMs, Infinity))
-  return { ...counts, state: postponedState(nowMs + delayMs, message) }
+  return { ...counts, state: enter.waiting('release', nowMs + delayMs, { trouble: message }) }
 }
 
-/** What follows when a run's member has ended. Only a run on trial comes closer to being stopped (`trials.ts`). */
+/** What follows when a run's member has ended. Only a run on trial comes closer to being stopped (`trial.ts`). */
 export function afterMemberLoss(row: RunRow, member: string, nowMs: number): AfterLoss {
   const isCharged = row.state.kind === 'running' && row.state.isOnTrial === true
   const losses = isCharged || row.losses < memberLossesUnsuspected ? row.losses + 1 : row.losses
-  const state: StoredState =
-    losses < lossesMax
-      ? { kind: 'ready', sinceMs: nowMs }
-      : { kind: 'stopped', atMs: nowMs, message: lossMessage(losses, `the member ${member} ended.`) }
+  const message = lossMessage(losses, `the member ${member} ended.`)
+  const state = losses < lossesMax ? enter.ready('release', nowMs) : enter.stopped(nowMs, message)
   return { losses, memberLosses: memberLossesOf(row) + 1, state }
+}
+
+export function memberLossesOf({ losses, memberLosses = 0 }: RunRow): number {
+  return losses === 0 ? 0 : memberLosses
 }
 
 type AfterLoss = Pick<RunRow, 'state' | 'losses' | 'memberLosses'>
@@ -184,7 +225,8 @@ function lossMessage(losses: number, reason: string): string {
 
 /**
  * What follows when a run's module has failed to load. The function was not called, so no attempt is used up, and a run
- * that has further attempts waits for as long as it takes. Any other is stopped before long, so that its caller is told.
+ * that has further attempts waits for as long as it takes. Any other is stopped before long, so that its caller is told,
+ * and continues by itself when other code is deployed.
  * @param isEnding - the run is cancelled or has missed its deadline.
  */
 export function afterLoadFailure(
@@ -194,30 +236,17 @@ export function afterLoadFailure(
   nowMs: number,
 ): Pick<RunRow, 'state' | 'loadFailures'> {
   const before = row.loadFailures
-  const count = before !== undefined && nowMs - before.atMs < loadSeriesGapMs ? before.count + 1 : 1
-  const hasRecords = row.pages > 0 || row.tail.some(({ kind }) => kind !== 'retried')
+  const count = before !== undefined && nowMs - before.atMs < seriesGapMs ? before.count + 1 : 1
   const waitsWithoutLimit = !isEnding && (row.retries?.attempts ?? 1) > 1
   const isBroken = isError(error) && error.name === 'SyntaxError'
-  if (!waitsWithoutLimit && (isBroken || count >= (hasRecords ? loadsOfBegunRunMax : loadsOfNewRunMax)))
-    return { loadFailures: undefined, state: { kind: 'stopped', atMs: nowMs, message } }
+  if (!waitsWithoutLimit && (isBroken || count >= (hasRecords(row) ? loadsOfBegunRunMax : loadsOfNewRunMax)))
+    return { loadFailures: undefined, state: enter.stopped(nowMs, message, { isMisfit: true }) }
   const dueMs = nowMs + backoffMs(count - 1, loadPauseMsMin, loadPauseMsMax)
   const wakeAtMs = isEnding ? dueMs : Math.min(dueMs, row.deadlineAtMs ?? Infinity)
-  return { loadFailures: { count, atMs: nowMs }, state: postponedState(Math.ceil(wakeAtMs), message) }
-}
-
-/** The wait for the run's next attempt, if it gets one. */
-export function afterFailure(
-  row: Pick<RunRow, 'failures' | 'retries' | 'deadlineAtMs'>,
-  { mayRepeat, pauseMs, value }: Outcome,
-  nowMs: number,
-): Pick<RunRow, 'state' | 'failures' | 'losses'> | undefined {
-  const count = (row.failures?.count ?? 0) + 1
-  if (mayRepeat !== true || row.retries === undefined || count >= row.retries.attempts) return undefined
-  const untilMs = nowMs + (pauseMs ?? pauseMsAfter(row.retries, count))
-  const attempt = { attempt: count, atMs: nowMs, untilMs, failure: failureTextOf(value) }
-  const latest = [...(row.failures?.latest ?? []), attempt].slice(-failedAttemptsMax)
-  const failures = { count, error: value.length > inlineBytesMax ? undefined : value, latest }
-  return { state: delayedState(row, untilMs), failures, losses: 0 }
+  return {
+    loadFailures: { count, atMs: nowMs },
+    state: enter.waiting('release', Math.ceil(wakeAtMs), { trouble: message }),
+  }
 }
 
 function bytesOf(entry: StoredEntry): number {

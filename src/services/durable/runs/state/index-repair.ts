@@ -21,6 +21,7 @@ import {
   type StoredRun,
 } from './rows.ts'
 import { chunksOf } from '../../../../base/chunks.ts'
+import { enter } from './transitions.ts'
 
 /** Each is a condition, and by default etcd refuses a large transaction with more than 93. */
 const additionsAtOnce = 64
@@ -101,7 +102,7 @@ async function restorationOf(engine: Engine, run: StoredRun): Promise<readonly O
   const { state, startedAtMs } = run.row
   const mayBeDue = state.kind === 'running' || (state.kind === 'waiting' && state.children > 0)
   if (!mayBeDue) return await lackingRows(engine, run)
-  return updateOf(run, { state: { kind: 'ready', sinceMs: startedAtMs } }).then
+  return updateOf(run, { state: enter.ready('requeue', startedAtMs) }).then
 }
 
 async function lackingRows(engine: Engine, { key, row }: StoredRun): Promise<Operation[]> {

@@ -30,6 +30,7 @@ import {
 } from './rows.ts'
 import { type Replaceable, replaceables, type StartOptions } from '../../types.ts'
 import { unpack } from './segments.ts'
+import { enter } from './transitions.ts'
 
 /** The operations of a start that replaces a run that has not begun. */
 export const operationsPerReplacementMax = 10
@@ -100,7 +101,7 @@ export function replacementOf(run: StoredRun, spec: RunSpec, nowMs: number): Run
     conditions: [unchanged(run), ...heldConditions(spec.input, runKeyOf(key))],
     then: [
       ...writesOf(key, row, firstRow(spec)),
-      keptOutcome(run, { kind: 'cancelled', atMs: nowMs, value: encode(error) }, nowMs),
+      keptOutcome(run, enter.ended('abort', nowMs, { kind: 'cancelled', value: encode(error) }), nowMs),
       { kind: 'delete', key: inboxPrefixOf(key) + cancelItem.id },
       ...releasesOf(key, isSameValue(row.input, spec.input) ? [] : [row.input]),
     ],

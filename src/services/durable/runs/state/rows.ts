@@ -80,6 +80,8 @@ export interface EndedState {
   readonly kind: 'done' | 'failed' | 'cancelled'
   readonly atMs: number
   readonly value: StoredValue
+  /** Steps have followed the failure, and may have undone earlier ones. */
+  readonly mayBeUndone?: true
 }
 
 export type StoredState =
@@ -160,6 +162,12 @@ export interface RunRow extends RunSpec {
   readonly memberLosses?: number | undefined
   /** How often its module has failed to load in a row, and when last. */
   readonly loadFailures?: { readonly count: number; readonly atMs: number } | undefined
+  /** When the run, cancelled or past its deadline, was first found unable to clean up. */
+  readonly obstructedAtMs?: number | undefined
+  /** The end of the journal when an execution last ended without a report (`journalEndOf`). */
+  readonly cutOffAt?: string | undefined
+  /** The serving of a work without a release that has written all records, and the end of the journal (`code.ts`). */
+  readonly recordedBy?: string | undefined
   /** Attempts that have failed and were followed by another, with the error of the last if it is small. */
   readonly failures?:
     | { readonly count: number; readonly error: Uint8Array | undefined; readonly latest?: readonly FailedAttempt[] }
@@ -259,7 +267,16 @@ export function isJob({ job, delayMs, retries }: JobSettings<unknown>): boolean 
 
 /** Such a run has nothing to clean up, and calling its function might do its work. So it is ended without its code. */
 export function isUntouched(row: Pick<RunRow, 'hasSteps' | 'pages' | 'tail'>): boolean {
-  return row.hasSteps !== true && row.pages === 0 && row.tail.every(({ kind }) => kind === 'retried')
+  return row.hasSteps !== true && !hasRecords(row)
+}
+
+export function hasRecords({ pages, tail }: Pick<RunRow, 'pages' | 'tail'>): boolean {
+  return pages > 0 || tail.some(({ kind }) => kind !== 'retried')
+}
+
+/** Changes with every record. So a field that holds it also expires when a member of an earlier release appends one. */
+export function journalEndOf({ continuation, pages, tail }: RunRow): string {
+  return `${continuation?.generation ?? 0}.${pages}.${tail.filter(({ kind }) => kind !== 'retried').length}`
 }
 
 /** Tells a run from earlier and later ones with its key. */
@@ -322,11 +339,12 @@ export function indexKeyOf(key: string, { state, module, retentionMs, job }: Run
   return timedKey(endedPrefix, state.kind === 'stopped' ? Number.POSITIVE_INFINITY : state.atMs + retentionMs, key)
 }
 
-/** A run with records that is not in a queue has no such row: it is ready, or wakes by its deadline. */
+/** A run with records needs this row only if no other index offers it by its deadline: in a queue, or set aside. */
 export function deadlineKeyOf(key: string, row: RunRow): string | undefined {
   const { deadlineAtMs, state, job } = row
-  if (deadlineAtMs === undefined || (state.kind !== 'ready' && state.kind !== 'waiting')) return undefined
-  return job === undefined && !isUntouched(row) ? undefined : timedKey(deadlinePrefix, deadlineAtMs, key)
+  if (deadlineAtMs === undefined || state.kind === 'running' || hasEnded(state)) return undefined
+  const isSetAside = state.kind === 'stopped' || (state.kind === 'waiting' && state.isMisfit && !state.wakeAtMs)
+  return isSetAside || job !== undefined || isUntouched(row) ? timedKey(deadlinePrefix, deadlineAtMs, key) : undefined
 }
 
 export function misfitKeyOf(key: string, { state }: Pick<RunRow, 'state'>): string | undefined {

@@ -1,0 +1,18 @@
+/**
+ * Returns a function that asks for a pass of `work`, and resolves when that pass is over. Passes never overlap, and all
+ * calls that come before a pass has begun share it. So the last call is always followed by a whole pass.
+ * @param work - must not reject, or no later pass begins.
+ */
+export function coalesced(work: () => Promise<unknown> | undefined): () => Promise<unknown> {
+  let last: Promise<unknown> = Promise.resolve()
+  let isDue = false
+  return () => {
+    if (isDue) return last
+    isDue = true
+    last = last.then(() => {
+      isDue = false
+      return work()
+    })
+    return last
+  }
+}

@@ -1,0 +1,300 @@
+/**
+ * The code that this member offers to durable runs. It keeps the member's row as a runner up to date, and gives owners the
+ * code of a module.
+ *
+ * A member that offers its threads has every module, and any other those that it has imported; `own-code.ts` says in
+ * which version. A work goes to the members that serve it. Nothing here reads, writes or watches until the system's first
+ * run is started, or a work is served.
+ */
+import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { coalesced } from '../../../../base/coalesced.ts'
+import type { Signal } from '../../../../base/signal.ts'
+import type { Capability } from '../../../../kernel/capabilities/capability.ts'
+import { followKeys, type Following } from '../../../../kernel/follow.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
+import type { Cancel } from '../../../../platform/clock.ts'
+import type { Execute } from '../../../../platform/journal.ts'
+import { workNameOf } from '../../../../platform/work-targets.ts'
+import { request } from '../../../../store/request.ts'
+import type { Retry } from '../../../../store/retry.ts'
+import type { Bundles } from '../../../compute/bundles/client.ts'
+import { runName, type Threads } from '../../../compute/interface.ts'
+import type { StuckWarnings } from '../owner/stuck-warnings.ts'
+import { durableFeature, modulePrefix } from '../state/interface.ts'
+import type { Code, LocalWork, OfferedCode } from './code.ts'
+import { FormerNames } from './former-names.ts'
+import type { Moves } from './module-moves.ts'
+import { type ChosenCode, OwnCode } from './own-code.ts'
+import { OwnRow } from './own-row.ts'
+import { PinnedBundles } from './pinned-bundles.ts'
+import type { Runners } from './runners.ts'
+import type { Versions } from './versions.ts'
+
+/** How often a member looks whether the files of a module that it lacks have arrived. */
+const filesPollMs = 2_000
+
+export interface OfferOptions {
+  readonly bundles: Bundles
+  readonly versions: Versions
+  readonly runners: Runners
+  readonly warnings: StuckWarnings | undefined
+  /** Confined code must not run with its few rights what other members could run with theirs. */
+  readonly isConfined: boolean
+  /** The threads that the member has for its own jobs. */
+  ownThreads(): Promise<Threads>
+}
+
+interface Parts extends OfferOptions {
+  readonly closed: Signal
+  readonly retry: Retry
+  /** Called before the member's row is first written, and again if it has failed. */
+  serveRunner(): Promise<Capability>
+  onRunnersChanged(): void
+}
+
+export class CodeOffer {
+  readonly row: OwnRow
+  readonly bundles: PinnedBundles
+  /** The threads that execute modules. Undefined until the code of one was asked for. */
+  threads: Threads | undefined
+  readonly #member: Member
+  readonly #options: Parts
+  readonly #offered = new Set<Threads>()
+  /** By URL, whether the program itself has imported the module, and not only one of its jobs. */
+  readonly #importedUrls = new Map<string, boolean>()
+  /** In the order in which they were served. */
+  readonly #servedWorks = new Set<LocalWork>()
+  /** By module. If a work is served twice, as after a hot reload, the later counts until it is closed. */
+  #works: ReadonlyMap<string, LocalWork> = new Map()
+  /** The modules of which runs were started, and what this member has of them. */
+  readonly #modules = new Set<string>()
+  #chosen: ReadonlyMap<string, ChosenCode> = new Map()
+  readonly #ownCode: OwnCode
+  readonly #formerNames: FormerNames
+  /** By module, the digest of the files from which this member has last started a run. */
+  readonly #starting = new Map<string, string>()
+  /** The modules of which this member would execute bundles. */
+  #bundled: ReadonlySet<string> = new Set()
+  #published: string | undefined
+  #moduleRows: Following | undefined
+  #capability: Capability | undefined
+  #nextReview: { readonly atMs: number; readonly cancel: Cancel } | undefined
+  #isInUse = false
+  #isLeaving = false
+  readonly #execute: Execute = (run, events) => this.threads?.execute(run, events)
+  readonly #publishNext = coalesced(() =>
+    this.#options.closed.aborted ? undefined : this.#options.retry(() => this.#publish()).catch(ignoreCardumenError),
+  )
+
+  constructor(member: Member, options: Parts) {
+    this.#member = member
+    this.#options = options
+    const { versions, runners } = options
+    const review = (): void => void this.review()
+    this.#ownCode = new OwnCode({ member, versions, runners, reviewAfter: (delayMs) => this.#reviewAfter(delayMs) })
+    this.#formerNames = new FormerNames(member, versions, review)
+    this.bundles = new PinnedBundles({
+      ...options,
+      member,
+      host: versions.host,
+      threads: async () => [...this.#offered][0] ?? (await options.ownThreads()),
+      acceptsCode: () => [...this.#offered][0]?.acceptsCode,
+      versionOf: async (module) => (await this.codeOf(module))?.version,
+      onChanged: review,
+    })
+    this.row = new OwnRow(member)
+    this.row.marked.add(review)
+    member.onceInUse(durableFeature, () => this.#onInUse())
+  }
+
+  #onInUse(): void {
+    if (this.#isInUse) return
+    this.#isInUse = true
+    this.#member.onServersChanged(runName, () => void this.review())
+    this.#options.runners.changed.add(() => {
+      this.#options.onRunnersChanged()
+      if (this.#modules.size > 0) void this.review()
+    })
+    void this.review()
+  }
+
+  /** Resolves when the other members can see that this one takes its runs. @throws CardumenError what the engine throws. */
+  async add(work: LocalWork): Promise<void> {
+    await request(this.#member, { subject: `serve ${work.url}` }, (progress) =>
+      progress.transact({ then: [inUseMark(durableFeature)] }),
+    )
+    this.#servedWorks.add(work)
+    this.#onInUse()
+    await this.#onWorksChanged()
+  }
+
+  remove(work: LocalWork): void {
+    this.#servedWorks.delete(work)
+    void this.#onWorksChanged()
+  }
+
+  #onWorksChanged(): Promise<unknown> {
+    this.#works = new Map([...this.#servedWorks].map((work) => [work.url, work]))
+    return this.review()
+  }
+
+  /** Call this before a start. Resolves when the other members can see that this one has the files, so older code does not get the run. */
+  async beforeStart(module: string, url: string): Promise<void> {
+    const files = this.#importedUrls.has(url) ? this.#options.versions.filesAt(url) : undefined
+    if (files === undefined || this.#starting.get(module) === files.digest) return
+    this.#modules.add(module)
+    this.#onInUse()
+    await this.review()
+    this.#starting.set(module, files.digest)
+  }
+
+  onOffered(threads: Threads): void {
+    this.#offered.add(threads)
+    void this.review()
+    threads.closed.addEventListener('abort', () => {
+      this.#offered.delete(threads)
+      void this.review()
+    })
+  }
+
+  onImported(url: string, isByJob: boolean): void {
+    if (this.#importedUrls.get(url) === true || (isByJob && this.#importedUrls.has(url))) return
+    this.#importedUrls.set(url, !isByJob)
+    void this.review()
+  }
+
+  /** Resolves when the other members can see that this one cannot load the module. */
+  async onLoadFailed(module: string, code: Code): Promise<void> {
+    this.#ownCode.onLoadFailed(this.#formerNames.currentOf(module), code)
+    await this.review()
+  }
+
+  /** Offers nothing from now on. */
+  withdraw(): void {
+    this.#isLeaving = true
+    void this.review()
+  }
+
+  async close(): Promise<void> {
+    this.#nextReview?.cancel()
+    this.row.close()
+    await Promise.all([this.#moduleRows?.close(), this.#formerNames.close(), this.bundles.close()])
+  }
+
+  /** Brings this member's row up to date, after any review that is under way. A spurious call is harmless. */
+  review(): Promise<unknown> {
+    const hasCode = this.#offered.size + this.#importedUrls.size + this.#works.size > 0
+    return this.#isInUse && (hasCode || this.#capability !== undefined) ? this.#publishNext() : Promise.resolve()
+  }
+
+  #reviewAfter(delayMs: number): void {
+    const { clock } = this.#member
+    const atMs = clock.now() + delayMs
+    if (atMs >= (this.#nextReview?.atMs ?? Infinity)) return
+    this.#nextReview?.cancel()
+    const onDue = (): void => {
+      this.#nextReview = undefined
+      void this.review()
+    }
+    this.#nextReview = { atMs, cancel: clock.after(Math.ceil(delayMs), onDue, { background: true }) }
+  }
+
+  async #publish(): Promise<void> {
+    const offersThreads = this.#offered.size > 0
+    const moves = await this.#formerNames.moves()
+    const owned = this.#isLeaving ? new Map<string, ChosenCode>() : await this.#modulesHere(offersThreads, moves)
+    const works = this.#isLeaving ? [] : [...this.#works.values()]
+    const stored = await this.bundles.versions()
+    // A process that only serves works may be unable to start threads.
+    const bundles = !this.#isLeaving && (offersThreads || this.#importedUrls.size > 0) ? stored : undefined
+    this.#bundled = new Set(Object.keys(bundles ?? {}))
+    if (owned.size + works.length + this.#bundled.size === 0 && !offersThreads && this.#capability === undefined) return
+    const code = new Map([...owned].map(([module, { live }]) => [module, live]))
+    for (const work of works) code.set(work.url, await this.#ownCode.workOf(work))
+    this.#capability ??= await this.#options.serveRunner()
+    this.#formerNames.addTo(code, moves)
+    const limits = [...code.keys()].flatMap((module) => {
+      const work = works.find(({ url }) => url === this.#formerNames.currentOf(module))
+      return work === undefined ? [] : [[module, work.limits] as const]
+    })
+    const { probationLeftMs } = this.row
+    if (probationLeftMs > 0) this.#reviewAfter(probationLeftMs)
+    const offer = {
+      modules: [...code].flatMap(([module, { isStandby }]) => (isStandby === true ? [] : module)),
+      code: Object.fromEntries(code),
+      offersThreads,
+      ...(bundles && { bundles }),
+      ...(works.length > 0 && { limits: Object.fromEntries(limits) }),
+      ...(probationLeftMs > 0 && { wasBlocked: true }),
+    }
+    const text = JSON.stringify(offer)
+    if (text !== this.#published || this.row.isMarked) {
+      this.#published = undefined
+      const entry = await this.row.write({ capability: this.#capability, ...offer })
+      this.#published = text
+      this.#chosen = owned
+      this.#options.runners.onPublished(entry)
+    }
+    this.#chosen = owned
+  }
+
+  async #modulesHere(offersThreads: boolean, moves: Moves): Promise<Map<string, ChosenCode>> {
+    const { versions, runners, warnings, isConfined } = this.#options
+    const role = offersThreads ? 'offers' : this.#member.servers(runName).length > 0 ? 'stands by' : 'alone'
+    const owned = new Map<string, ChosenCode>()
+    if (role !== 'offers' && (this.#importedUrls.size === 0 || (isConfined && role === 'stands by'))) return owned
+    this.#moduleRows ??= await followKeys(this.#member, modulePrefix, (module) => {
+      this.#modules.add(module)
+      void this.review()
+    })
+    const imported = new Map<string, string>()
+    for (const [url, isOwn] of this.#importedUrls)
+      if (isOwn || !offersThreads) imported.set(await versions.idOf(url), url)
+    const others = [...this.#modules].filter((module) => !imported.has(module))
+    if (!isConfined) await this.#formerNames.takeOver(others, [...imported.values()])
+    const targets = [...moves.values()].filter((module) => workNameOf(module) === undefined)
+    for (const module of new Set([...this.#modules, ...targets])) {
+      if (!offersThreads && !imported.has(module)) continue
+      await runners.start()
+      const choose = (): Promise<ChosenCode | undefined> => this.#ownCode.moduleOf(module, imported.get(module), role)
+      const chosen = await this.#options.retry(choose).catch(ignoreCardumenError)
+      if (chosen !== undefined) owned.set(module, chosen)
+      else if (!moves.has(module)) {
+        warnings?.onMissing(module)
+        this.#reviewAfter(filesPollMs)
+      }
+    }
+    return owned
+  }
+
+  /** Undefined if this member does not have the module, or is leaving. */
+  codeOf(module: string): Promise<OfferedCode | undefined> {
+    const own = this.#currentCodeOf(this.#formerNames.currentOf(module))
+    if (!this.#bundled.has(module) || this.#isLeaving) return own
+    return own.then((code) => code ?? { kind: 'absent', version: '' })
+  }
+
+  async #currentCodeOf(module: string): Promise<Code | undefined> {
+    if (!this.#chosen.has(module)) return this.#isLeaving ? undefined : this.#works.get(module)
+    const { versions } = this.#options
+    let owned = this.#chosen.get(module)
+    // The watch may be late, and a run would then begin on the files that its own start has just replaced.
+    const start =
+      owned?.startRevision === undefined ? undefined : await versions.lastStart(module).catch(ignoreCardumenError)
+    const isCurrent = (each: ChosenCode | undefined): each is ChosenCode =>
+      each !== undefined && versions.filesAt(each.files.url)?.digest === each.files.digest
+    if (!isCurrent(owned) || (start?.revision ?? 0) > (owned.startRevision ?? 0)) {
+      await this.review()
+      owned = this.#chosen.get(module)
+    }
+    const [offered] = this.#offered
+    if (owned === undefined || this.#isLeaving) return undefined
+    this.threads = offered ?? (await this.#options.ownThreads())
+    if (!isCurrent(owned)) return undefined
+    const expected = versions.expectedAt(owned.files.url)
+    const { version, release } = owned.live
+    const { url } = owned.files
+    return { kind: 'module', url, version, release, terms: expected.terms(), expected, execute: this.#execute }
+  }
+}

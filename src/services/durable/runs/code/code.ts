@@ -1,0 +1,60 @@
+/** The code with which this member executes a run, and how it relates to the code that has executed the run so far. */
+import type { Execute, RunHistory } from '../../../../platform/journal.ts'
+import type { ExpectedVersion } from '../../../compute/client.ts'
+import type { Slots } from '../owner/slots.ts'
+import { hasRecords, journalEndOf, type Pin, type RunRow } from '../state/rows.ts'
+import type { WorkerLimits } from './runners.ts'
+
+interface Executable extends Pin {
+  readonly url: string
+  readonly execute: Execute
+}
+
+export interface LocalWork extends Executable {
+  readonly kind: 'work'
+  /** Tells one call of `serve` from all others in the system. */
+  readonly serving: string
+  readonly limits: WorkerLimits
+  readonly slots: Slots | undefined
+}
+
+export type Code =
+  | LocalWork
+  | (Executable & { readonly kind: 'module'; readonly terms: string; readonly expected: ExpectedVersion })
+  | (Executable & { readonly kind: 'bundle'; readonly terms: '' })
+
+/** `absent`: this member has only bundles of the module, and nothing for a run without a pin. */
+export type OfferedCode = Code | { readonly kind: 'absent'; readonly version: '' }
+
+/**
+ * @param isUntouched - no step can have begun, although the row may have `hasSteps` already.
+ * @param isOlder - the code comes before the run's latest version in the order of releases.
+ */
+export function compareCode(
+  row: RunRow,
+  code: Code,
+  { isUntouched, isOlder }: { readonly isUntouched: boolean; readonly isOlder: boolean },
+): Pick<RunHistory, 'code' | 'wasCutOff'> {
+  // Earlier releases count a loss, but do not write `cutOffAt`.
+  const wasCutOff = !isUntouched && (row.losses > 0 || row.cutOffAt === journalEndOf(row))
+  if (!hasRecords(row)) return { code: wasCutOff ? 'unknown' : 'same', wasCutOff }
+  if (row.versions.some((version) => version !== code.version))
+    return { code: isOlder ? 'older' : 'changed', wasCutOff }
+  return { code: !needsServing(code) || row.recordedBy === markOf(row, code) ? 'same' : 'unknown', wasCutOff }
+}
+
+/** The row after `code` has added records, with a mark if it has written all of them. */
+export function withRecorder(before: RunRow, after: RunRow, code: Code): RunRow {
+  if (!needsServing(code)) return after
+  const hasWrittenAll = !hasRecords(before) || before.recordedBy === markOf(before, code)
+  return { ...after, recordedBy: hasWrittenAll ? markOf(after, code) : undefined }
+}
+
+/** A work's digest omits its helpers. They are known to be the same only within one release or one serving. */
+function needsServing(code: Code): code is LocalWork {
+  return code.kind === 'work' && code.release === undefined
+}
+
+function markOf(row: RunRow, { serving }: LocalWork): string {
+  return `${serving} ${journalEndOf(row)}`
+}

@@ -1,0 +1,112 @@
+/**
+ * What an owner does with a run that it cannot execute: the code is missing, does not load or does not fit, or the thread
+ * was lost. Each function gives the run up, unless it resolves to code.
+ *
+ * A run that is cancelled or past its deadline is never left stopped. It ends instead, with a remark that it could not
+ * clean up. While no code of its module is alive at all, it waits, since that may be a gap between two deployments.
+ */
+import { isCardumenError } from '../../../../base/cardumen-error.ts'
+import { outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
+import type { JobFailure } from '../../../../platform/workers.ts'
+import type { Code, OfferedCode } from '../code/code.ts'
+import { pinProblemOf } from '../code/pins.ts'
+import { versionText } from '../code/release-order.ts'
+import { hasTried, misfitOf } from '../code/routing.ts'
+import { afterLoadFailure, afterObstacle, afterThreadLoss, type Parting } from '../state/decisions.ts'
+import { enter } from '../state/transitions.ts'
+import type { RunRecord } from './run-record.ts'
+
+/** A cleanup waits this long for the version that its run is pinned to, whose process may only be restarting. */
+const pinnedCodeGraceMs = 5_000
+/** A cleanup waits this long for a bundle or a large value that cannot be read. */
+const unreadableGraceMs = 60_000
+
+/** The bundle of a run whose version this member lacks. Without one, the run waits until its code is back. */
+export async function bundleOrSetAside(record: RunRecord, own: OfferedCode): Promise<Code | void> {
+  const { module, pin, deadlineAtMs } = record.row
+  try {
+    const execute = pin && (await record.context.offer.bundles.executorOf({ module, version: pin.version }))
+    if (pin !== undefined && execute !== undefined) return { ...pin, kind: 'bundle', url: module, terms: '', execute }
+  } catch (error) {
+    if (!isCardumenError(error)) throw error
+    return await postpone(record, `The bundle that it is pinned to cannot be opened. ${error.message}`)
+  }
+  const problem = pin ? pinProblemOf(module, pin) : `No live member can take it: none runs the functions of ${module}.`
+  if (record.cancelReason === undefined)
+    return await setAside(record, {
+      state: enter.waiting('release', deadlineAtMs, { trouble: problem, isMisfit: true }),
+    })
+  if (pin === undefined || own.kind === 'absent') return await postpone(record, problem, Infinity)
+  await postpone(record, `It is pinned to ${versionText(pin)}, which no live member has.`, pinnedCodeGraceMs)
+}
+
+export async function onLost(record: RunRecord, failure: JobFailure, used: Code): Promise<void> {
+  const { code, message } = failure
+  if (code === 'address-unknown' || code === 'closed') await record.release()
+  else if (code === 'worker-exited')
+    await setAside(record, afterThreadLoss(record.row, message, record.nowMs, record.context.member.random))
+  else if (code === 'module-failed') await onLoadFailed(record, failure, used)
+  // The callers of a work are deployed apart from its servers, and may come first.
+  else if (code === 'function-unknown') await onMisfit(record, message, used, used.kind === 'work')
+  else await stop(record, message)
+}
+
+async function onLoadFailed(record: RunRecord, failure: JobFailure, code: Code): Promise<void> {
+  const { row, context } = record
+  if (code.kind !== 'bundle') {
+    await context.offer.onLoadFailed(row.module, code)
+    const { takers } = await context.retry(() => context.runners.routeOf(row))
+    if (takers.some(({ isFailing, runner }) => isFailing !== true && runner.address !== context.member.address))
+      return await record.release()
+  }
+  const fields = afterLoadFailure(row, failure, record.cancelReason !== undefined, record.nowMs)
+  await setAside(record, fields.state.kind === 'stopped' ? { ...fields, misfits: misfitsWith(record, code) } : fields)
+}
+
+/** Passes the run on to other live code. Without any, it waits if this is a rollback, and is stopped otherwise. */
+export async function onMisfit(record: RunRecord, message: string, code: Code, isWaiting = false): Promise<void> {
+  const { runners, order, retry } = record.context
+  const { module, deadlineAtMs, pin } = record.row
+  const misfits = misfitsWith(record, code)
+  if ((await retry(() => runners.routeOf({ ...record.row, misfits }))).mayFit) return await record.release({ misfits })
+  const known = await retry(() => order.of(module))
+  // Files that have just been saved have no place in the order yet, and are not older than any.
+  const newest = known.some(({ version }) => version === code.version) ? known.at(-1) : undefined
+  const isRollback =
+    pin === undefined &&
+    newest !== undefined &&
+    newest.version !== code.version &&
+    runners.candidatesOf(module).every(({ version }) => version !== newest.version)
+  const cause = isRollback ? `Only older code than ${versionText(newest)} is alive. ` : ''
+  const problem = `${cause}It continues when code is deployed that it fits. ${message}`
+  const state =
+    (isRollback || isWaiting) && record.cancelReason === undefined
+      ? enter.waiting('release', deadlineAtMs, { trouble: problem, isMisfit: true })
+      : enter.stopped(record.nowMs, message, { isMisfit: true })
+  await setAside(record, { misfits, state })
+}
+
+/** The live code that the run does not fit, including this member's. It names each member, as earlier releases expect. */
+function misfitsWith({ context: { member, runners }, row }: RunRecord, { version }: Code): readonly string[] {
+  const { module, misfits = [] } = row
+  const own = misfitOf(module, version, member.address)
+  const tried = runners.candidatesOf(module).filter((each) => hasTried(module, [...misfits, own], each))
+  return [...new Set([...tried.map((each) => misfitOf(module, each.version, each.runner.address)), own])]
+}
+
+/** @param graceMs - how long a run that is cancelled or past its deadline waits for the problem to pass. */
+export function postpone(record: RunRecord, problem: string, graceMs = unreadableGraceMs): Promise<void> {
+  const limitMs = record.cancelReason === undefined ? Infinity : graceMs
+  return setAside(record, afterObstacle(record.row, problem, limitMs, record.nowMs))
+}
+
+export function stop(record: RunRecord, message: string): Promise<void> {
+  return setAside(record, { state: enter.stopped(record.nowMs, message) })
+}
+
+async function setAside(record: RunRecord, parting: Parting): Promise<void> {
+  const [reason, { state }] = [record.cancelReason, parting]
+  if (reason !== undefined && state.kind === 'stopped')
+    await record.settle(outcomeOfCancellation(record.key, reason, `It could not clean up. ${state.message}`))
+  else if (!(await record.write([], parting))) await record.release()
+}

@@ -1,0 +1,95 @@
+/**
+ * Relays between one execution and the rows of its run: commits what the thread reports, and passes on what arrives in the
+ * inbox. Events only note what has happened, and one loop acts on them, so no two writes of a run overlap.
+ */
+import type { Entry, Execution, ExecutionEnd, ExecutionEvents } from '../../../../platform/journal.ts'
+import type { OutputItem } from '../../../../platform/run-output.ts'
+import type { Code } from '../code/code.ts'
+import { isUntouched } from '../state/rows.ts'
+import type { RunRecord } from './run-record.ts'
+import type { Trial } from './trial.ts'
+import { type JobFailure } from '../../../../platform/workers.ts'
+
+export class Relay implements ExecutionEvents {
+  readonly #record: RunRecord
+  #entries: readonly Entry[] | undefined
+  #end: ExecutionEnd | undefined
+  #needsClaim = false
+  #annotation: { readonly trouble: string | undefined } | undefined
+
+  constructor(record: RunRecord) {
+    this.#record = record
+  }
+
+  onClaimNeeded(): void {
+    this.#needsClaim = true
+    this.#record.wake?.()
+  }
+
+  onTrouble(problem: string | undefined): void {
+    this.#annotation = { trouble: problem }
+    this.#record.wake?.()
+  }
+
+  onOutput(item: OutputItem): void {
+    this.#record.addOutput(item)
+  }
+
+  onEntries(entries: readonly Entry[]): void {
+    this.#entries = entries
+    this.#record.wake?.()
+  }
+
+  onEnd(end: ExecutionEnd): void {
+    this.#end = end
+    this.#record.wake?.()
+  }
+
+  /** Resolves to the end of the execution, or to undefined if the ownership is lost or in doubt. */
+  async run(execution: Execution, code: Code, trial: Trial | undefined): Promise<ExecutionEnd | undefined> {
+    const record = this.#record
+    const { member, closed, memory } = record.context
+    let isLost = false
+    const stopListening = record.owned.whenLost(() => {
+      isLost = true
+      execution.abandon()
+      record.wake?.()
+    })
+    try {
+      for (;;) {
+        const [entries, annotation] = [this.#entries, this.#annotation]
+        if (entries !== undefined) {
+          this.#entries = undefined
+          await record.write(entries)
+          // The answer may be from before a pause, and the next step must not begin on a former owner.
+          await member.ownership.whenHeld(closed)
+          execution.recorded()
+        } else if (this.#end !== undefined || isLost) return this.#end
+        else if (record.isRung) {
+          for (const arrival of await record.answerBell()) execution.deliver(arrival)
+          if (record.isCancelAsked) execution.cancel('cancelled')
+        } else if (trial?.isOver === true) await trial.pass()
+        else if (this.#needsClaim) {
+          this.#needsClaim = false
+          memory.onStepReached(record.row, code)
+          if (isUntouched(record.row)) await record.update({ hasSteps: true })
+          await member.ownership.whenHeld(closed)
+          execution.claimed(record.origin)
+        } else if (annotation !== undefined) {
+          this.#annotation = undefined
+          await record.annotate(annotation)
+        } else if (record.output?.isDue === true) await record.output.flush()
+        else await new Promise<void>((resolve) => (record.wake = resolve))
+      }
+    } finally {
+      stopListening()
+      execution.abandon()
+      const end = this.#end
+      if (end === undefined || (end.kind === 'lost' && mayHaveBegunBody(end.failure))) record.onCutOff()
+    }
+  }
+}
+
+function mayHaveBegunBody({ code, executed }: JobFailure): boolean {
+  return executed !== 'no' && code !== 'module-failed'
+}

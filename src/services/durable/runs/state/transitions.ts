@@ -1,0 +1,75 @@
+/**
+ * The states of a run, and the transitions between them. Only this file builds a state, and each state is built for one
+ * named transition. `writesOf` checks at every write that this transition may leave the state that it replaces.
+ *
+ * The diagram in the README is generated from the table (`transitions.test.ts`).
+ */
+import { warnOfBrokenInvariant } from '../../../../base/assert.ts'
+import type { Address } from '../../../../base/identifiers.ts'
+import type { RunState } from '../../types.ts'
+import type { EndedState, StoredState } from './rows.ts'
+
+export const transitions = {
+  start: { from: ['new'], to: ['ready', 'waiting', 'running'] },
+  /** A fork holds its key while it copies its records. */
+  reserve: { from: ['new'], to: ['cancelled'] },
+  /** A running run is claimed when its owner's lease has ended. */
+  claim: { from: ['ready', 'waiting', 'running'], to: ['running'] },
+  /** The owner gives the run up, or has lost it. */
+  release: { from: ['running'], to: ['ready', 'waiting'] },
+  stop: { from: ['running'], to: ['stopped'] },
+  /** A job in a batch is executed without a claim, so it is still ready when it ends or waits for its next attempt. */
+  end: { from: ['ready', 'running'], to: ['done', 'failed', 'cancelled'] },
+  delay: { from: ['ready', 'waiting', 'running'], to: ['waiting'] },
+  wake: { from: ['waiting'], to: ['ready'] },
+  /** Code is alive that the run may fit, or its pin was removed. */
+  resume: { from: ['waiting', 'stopped'], to: ['ready'] },
+  /** The run must be handed out again: to clean up, for a new parent, or after its row was restored. */
+  requeue: { from: ['ready', 'waiting', 'running', 'stopped'], to: ['ready'] },
+  /** A cancellation or a deadline ends the run without its code. */
+  abort: { from: ['ready', 'waiting', 'running', 'stopped'], to: ['failed', 'cancelled'] },
+  retry: { from: ['waiting', 'stopped', 'failed', 'cancelled'], to: ['ready'] },
+} as const satisfies Record<string, Edges>
+
+interface Edges {
+  readonly from: readonly (RunState | 'new')[]
+  readonly to: readonly RunState[]
+}
+
+type Transition = keyof typeof transitions
+/** The transitions that lead to a state. */
+type Into<Kind> = { [By in Transition]: Kind extends (typeof transitions)[By]['to'][number] ? By : never }[Transition]
+type Details<Kind> = Partial<Omit<Extract<StoredState, { readonly kind: Kind }>, 'kind'>>
+
+/** The name of a transition is not stored, so it is kept beside the state. */
+const builtFor = new WeakMap<StoredState, Transition>()
+
+function built<State extends StoredState>(by: Transition, state: State): State {
+  builtFor.set(state, by)
+  return state
+}
+
+export const enter = {
+  ready: (by: Into<'ready'>, sinceMs: number): StoredState => built(by, { kind: 'ready', sinceMs }),
+  running: (by: Into<'running'>, owner: Address, details?: Details<'running'>): StoredState =>
+    built(by, { kind: 'running', owner, ...details }),
+  /** Without details, no message ends the wait. */
+  waiting: (by: Into<'waiting'>, wakeAtMs: number | undefined, details?: Details<'waiting'>): StoredState =>
+    built(by, { kind: 'waiting', wakeAtMs, messages: [], children: 0, ...details }),
+  stopped: (atMs: number, message: string, details?: Details<'stopped'>): StoredState =>
+    built('stop', { kind: 'stopped', atMs, message, ...details }),
+  ended: (by: Into<'cancelled'>, atMs: number, { kind, value, mayBeUndone }: Omit<EndedState, 'atMs'>): EndedState =>
+    built(by, mayBeUndone === true ? { kind, atMs, value, mayBeUndone } : { kind, atMs, value }),
+}
+
+/** A wrong transition fails a simulation. In production it only warns, since a refused write would strand the run. */
+export function checkTransition(before: StoredState | undefined, after: StoredState): void {
+  const by = builtFor.get(after)
+  // A state that was read is only copied: when a segment is packed or unpacked, or its run moves to another module.
+  if (by === undefined && (before === undefined || before.kind === after.kind)) return
+  // A start may overwrite another run with its key, unless that has an owner.
+  const from = before === undefined || (by === 'start' && before.kind !== 'running') ? 'new' : before.kind
+  const edges: Edges | undefined = by && transitions[by]
+  if (edges?.from.includes(from) !== true || !edges.to.includes(after.kind))
+    warnOfBrokenInvariant(`a run went from ${from} to ${after.kind} by the transition ${by ?? 'without a name'}`)
+}
