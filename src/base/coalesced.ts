@@ -1,7 +1,11 @@
+/** Background work that is repeated whenever something has changed. */
+import { ignoreCardumenError } from './cardumen-error.ts'
+
 /**
  * Returns a function that asks for a pass of `work`, and resolves when that pass is over. Passes never overlap, and all
  * calls that come before a pass has begun share it. So the last call is always followed by a whole pass.
- * @param work - must not reject, or no later pass begins.
+ *
+ * A CardumenError only ends its pass, so `work` must itself retry what is worth it.
  */
 export function coalesced(work: () => Promise<unknown> | undefined): () => Promise<unknown> {
   let last: Promise<unknown> = Promise.resolve()
@@ -11,7 +15,7 @@ export function coalesced(work: () => Promise<unknown> | undefined): () => Promi
     isDue = true
     last = last.then(() => {
       isDue = false
-      return work()
+      return work()?.catch(ignoreCardumenError)
     })
     return last
   }

@@ -33,6 +33,52 @@ export async function* pagesOf(engine: Pick<Engine, 'list'>, prefix: string, sta
   }
 }
 
+export async function* entriesOf(engine: Pick<Engine, 'list'>, prefix: string): AsyncGenerator<Entry> {
+  for await (const page of pagesOf(engine, prefix)) yield* page.entries
+}
+
+/** Reads all entries under a prefix, and keeps what `pick` makes of each, unless that is undefined. */
+export async function pickUnder<Item>(
+  engine: Pick<Engine, 'list'>,
+  prefix: string,
+  pick: (entry: Entry) => Item | undefined,
+): Promise<Item[]> {
+  const items: Item[] = []
+  for await (const { entries } of pagesOf(engine, prefix))
+    items.push(...entries.map(pick).filter((item) => item !== undefined))
+  return items
+}
+
+/** Sorts after all keys under a prefix that ends with "/". */
+export function beyond(prefix: string): string {
+  return `${prefix.slice(0, -1)}0`
+}
+
+/**
+ * Yields the parts into which the keys under a prefix are divided, with one read for each.
+ * @param partOf - the beginning of a key that names its part, with the "/" at its end.
+ */
+export async function* partsUnder(
+  engine: Pick<Engine, 'list'>,
+  prefix: string,
+  partOf: (key: string) => string,
+  start = prefix,
+): AsyncGenerator<string> {
+  for (let after = start; ; ) {
+    const [first] = (await engine.list(prefix, { after, entriesMax: 1 })).entries
+    if (first === undefined) return
+    const part = partOf(first.key)
+    yield part
+    // A damaged key may belong to no part.
+    after = first.key.startsWith(part) ? beyond(part) : first.key
+  }
+}
+
+/** The condition that a row is as it was read, or still absent. */
+export function asRead(key: string, entry: { readonly revision?: Revision | undefined } | undefined): Condition {
+  return entry?.revision === undefined ? { kind: 'absent', key } : { kind: 'revision', key, equals: entry.revision }
+}
+
 /** The entries of those keys that exist. They may be of different moments. */
 export async function entriesAt(engine: Engine, keys: readonly string[]): Promise<Entry[]> {
   const entries: Entry[] = []

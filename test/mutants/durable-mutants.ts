@@ -55,8 +55,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-orphans-offered-once',
     breaks: 'A run whose take-over failed is not offered again.',
     file: 'src/services/durable/runs/owner/dispatcher.ts',
-    find: 'if (found > 0) this.#mustSearch = true',
-    replace: '',
+    find: 'if (found === 0) return',
+    replace: 'return',
   },
   {
     name: 'durable-recorded-before-written',

@@ -27,8 +27,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'queues-backlog-forgotten',
     breaks: 'A new owner sees only the jobs that are added later.',
     file: 'src/services/durable/queues/owner.ts',
-    find: 'if (first === undefined) break',
-    replace: 'if (after === readyPrefix) break',
+    find: "partsUnder(engine, queuePrefixOf(id, 'ready')",
+    replace: "partsUnder(engine, 'nothing/'",
   },
   {
     name: 'queues-rate-forgotten',
@@ -48,7 +48,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'queues-returned-job-dropped',
     breaks: 'A job that comes back from a batch is forgotten.',
     file: 'src/services/durable/queues/queue-state.ts',
-    find: 'this.#free(job.key)\n      this.#addReady(job)',
+    find: 'this.#free(job.key)\n      this.addReady(job)',
     replace: 'this.#free(job.key)',
   },
   {
@@ -62,8 +62,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'queues-group-limit-exceeded',
     breaks: 'A group runs one job too many.',
     file: 'src/services/durable/queues/queue-state.ts',
-    find: '?? 0) >= (this.limits.perGroup',
-    replace: '?? 0) > (this.limits.perGroup',
+    find: 'this.#slotsOfGroup.of(group) >= (this.limits.perGroup',
+    replace: 'this.#slotsOfGroup.of(group) > (this.limits.perGroup',
   },
   {
     name: 'queues-held-job-read-again',

@@ -20,7 +20,6 @@ import { forgetGroupStarts } from './group-rates.ts'
 import type { Rate } from './rate.ts'
 import {
   countOfJobs,
-  entriesOf,
   ownerKeyOf,
   queuesFeature,
   readBatch,
@@ -31,6 +30,7 @@ import {
 } from './rows.ts'
 import { askForTally, countRow, noJobs } from './tally.ts'
 import { originalOf } from '../../../base/view.ts'
+import { entriesOf } from '../../../kernel/engine-rows.ts'
 
 const enqueue = { rights: rights.create, operation: 'enqueue' }
 const steer = { rights: rights.modify, operation: 'steer' }

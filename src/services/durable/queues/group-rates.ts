@@ -7,11 +7,12 @@
  * own prefix, which its owner watches and `describe` reads.
  */
 import { attempt } from '../../../base/thrown.ts'
-import { pagesOf } from '../../../kernel/engine-rows.ts'
+import { asRead, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Entry, Operation } from '../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import { nextStartAtMs, onOtherClock, type Rate, type Starts, startsLeft, withoutStart, withStarts } from './rate.ts'
+import { chunksOf } from '../../../base/chunks.ts'
 
 const groupsKeptMax = 4_096
 const deletionsAtOnce = 100
@@ -38,7 +39,8 @@ export class GroupRates {
     this.#starts.set(group, starts)
     const planned = this.#planned.get(group) ?? 0
     if (startsLeft(starts, rate, nowMs) <= planned) return nextStartAtMs(starts, rate, nowMs)
-    return void this.#planned.set(group, planned + 1)
+    this.#planned.set(group, planned + 1)
+    return undefined
   }
 
   /** Batches are written concurrently, so each counts all that is planned for its groups. */
@@ -48,11 +50,8 @@ export class GroupRates {
       const count = this.#planned.get(group)
       if (count === undefined) return []
       const starts = withStarts(this.#starts.get(group) ?? [], rate, clock.now(), count)
-      return {
-        kind: 'put',
-        key: this.#prefix + group,
-        value: encodeRow(onOtherClock(starts, clock.now(), clock.wallMs())),
-      }
+      const value = encodeRow(onOtherClock(starts, clock.now(), clock.wallMs()))
+      return { kind: 'put', key: this.#prefix + group, value }
     })
   }
 
@@ -82,18 +81,14 @@ export class GroupRates {
 
 /** Removes the rows of the groups that have had no start for this long. */
 export async function forgetGroupStarts({ engine, clock }: Parts, id: string, perMs: number): Promise<void> {
-  for await (const { entries } of pagesOf(engine, prefixOf(id))) {
-    const over = entries.filter(
-      (entry) => perMs === 0 || startsOf(entry).every(([atMs]) => atMs + perMs <= clock.wallMs()),
-    )
-    while (over.length > 0) {
-      const some = over.splice(-deletionsAtOnce)
+  const isOver = (entry: Entry): boolean =>
+    perMs === 0 || startsOf(entry).every(([atMs]) => atMs + perMs <= clock.wallMs())
+  for await (const { entries } of pagesOf(engine, prefixOf(id)))
+    for (const some of chunksOf(entries.filter(isOver), deletionsAtOnce))
       await engine.transact({
-        conditions: some.map(({ key, revision }) => ({ kind: 'revision', key, equals: revision })),
+        conditions: some.map((entry) => asRead(entry.key, entry)),
         then: some.map(({ key }) => ({ kind: 'delete', key })),
       })
-    }
-  }
 }
 
 function prefixOf(id: string): string {

@@ -8,7 +8,7 @@ import type { Engine, Entry, Listing } from '../../../platform/engine.ts'
 import { decodeRow, type RowTable, tableById } from '../../../store/rows.ts'
 import type { QueueLevel } from '../../members/metrics/inspect.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
-import { beyond, type JobPlacement, queuePrefixOf, quotedAt, readyPrefixOf } from '../runs/state/queue-rows.ts'
+import { type JobPlacement, queuePrefixOf, quotedAt, readyPrefixOf } from '../runs/state/queue-rows.ts'
 import type { QueueCounts, QueueOptions } from '../types.ts'
 import { describeQueue } from './client.ts'
 import {
@@ -22,6 +22,7 @@ import {
   unfinishedStates,
 } from './rows.ts'
 import { askForTally, countRow, noJobs } from './tally.ts'
+import { beyond } from '../../../kernel/engine-rows.ts'
 
 const states = ['ready', 'running', 'waiting', 'failed'] as const
 const readyRunsMax = 2_000

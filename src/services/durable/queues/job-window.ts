@@ -9,8 +9,9 @@
 import { firstNotBefore } from '../../../base/binary-search.ts'
 import type { Revision } from '../../../base/identifiers.ts'
 import { compareCodePoints } from '../../../base/text.ts'
-import { beyond, quotedAt, type ReadyJob } from './rows.ts'
+import { quotedAt, type ReadyJob } from './rows.ts'
 import { jobCountAt } from '../runs/state/queue-rows.ts'
+import { beyond } from '../../../kernel/engine-rows.ts'
 
 export interface WindowBounds {
   /** Not counting groups at their limit, of which there are no more than running jobs and paused groups. */

@@ -7,28 +7,21 @@
  * so that they can pass new jobs.
  */
 import { type ReadyJob, runOfJobKey } from './rows.ts'
+import { Counters } from '../../../base/counters.ts'
 
 export class KeptSlots {
   /** By the keys of their index rows, in the order of arrival. */
   readonly ready = new Map<string, ReadyJob>()
+  readonly slotsOfGroup = new Counters()
   /** By the key of the job that keeps the slot, its group with quotes. */
   readonly #groups = new Map<string, string>()
-  readonly #slotsOfGroup = new Map<string, number>()
 
   get size(): number {
     return this.#groups.size
   }
 
-  countOf(group: string): number {
-    return this.#slotsOfGroup.get(group) ?? 0
-  }
-
   runs(): readonly string[] {
     return [...this.#groups.keys()]
-  }
-
-  groups(): Iterable<string> {
-    return this.#slotsOfGroup.keys()
   }
 
   has(run: string): boolean {
@@ -46,16 +39,14 @@ export class KeptSlots {
 
   add(run: string, group: string): void {
     this.#groups.set(run, group)
-    this.#slotsOfGroup.set(group, this.countOf(group) + 1)
+    this.slotsOfGroup.add(group, 1)
   }
 
   /** Returns the group of the slot, if the job kept one. */
   remove(run: string): string | undefined {
     const group = this.#groups.get(run)
-    if (group === undefined) return undefined
     this.#groups.delete(run)
-    if (this.countOf(group) > 1) this.#slotsOfGroup.set(group, this.countOf(group) - 1)
-    else this.#slotsOfGroup.delete(group)
+    if (group !== undefined) this.slotsOfGroup.add(group, -1)
     return group
   }
 

@@ -40,8 +40,6 @@ import { forgetGroupStarts, GroupRates } from './group-rates.ts'
 import { type BatchEvents, QueueState, ungrouped } from './queue-state.ts'
 import { nextStartAtMs, onOtherClock, type Starts, startsLeft, withoutStart, withStarts } from './rate.ts'
 import {
-  beyond,
-  entriesOf,
   parseBatchMark,
   readBatch,
   readyDescendants,
@@ -56,6 +54,7 @@ import {
 import { Merger } from './merger.ts'
 import { Paces } from './paces.ts'
 import { Tally } from './tally.ts'
+import { entriesOf, partsUnder } from '../../../kernel/engine-rows.ts'
 
 /** Each job is a condition, and etcd by default takes only about a hundred. The outcomes of these fill two commits. */
 const batchJobsMax = 84
@@ -122,7 +121,6 @@ export async function ownQueue(parts: OwnerParts): Promise<void> {
     (['starts', 'limits', 'paused'] as const).map((name) => engine.get(settingKeyOf(id, name))),
   )
   for (const entry of settings) if (entry !== undefined) state.onChange({ kind: 'put', ...entry })
-  const readyPrefix = queuePrefixOf(id, 'ready')
   for await (const slot of entriesOf(engine, queuePrefixOf(id, 'kept'))) {
     const run = runOfJobKey(slot.key)
     const stored = await unfinishedRun(engine, run).catch(unlessUnreadable)
@@ -130,11 +128,8 @@ export async function ownQueue(parts: OwnerParts): Promise<void> {
     if (stored?.row.job?.queue !== id || state.limits.keepSlot !== true) state.leftKept.push(run)
     state.onReadyInKept([...(await readyRowOf(engine, id, stored)), ...(await readyDescendants(engine, id, run))])
   }
-  for (let after = readyPrefix; ; ) {
-    const [first] = (await engine.list(readyPrefix, { after, entriesMax: 1 })).entries
-    if (first === undefined) break
-    after = beyond(state.windowOf(first.key).prefix)
-  }
+  // Each key that the scan meets creates its window.
+  for await (const _ of partsUnder(engine, queuePrefixOf(id, 'ready'), (key) => state.windowOf(key).prefix)) continue
   // A row that cannot be read is written again with the next start.
   const stored = (starts && attempt(() => decodeRow(starts) as Starts)) ?? []
   await new Owner(parts, state, onOtherClock(stored, clock.wallMs(), clock.now())).run()
@@ -360,11 +355,13 @@ class Owner {
   async #postpone(job: ReadyJob, untilMs: number): Promise<void> {
     const { engine, clock } = this.#parts.member
     const run = await readRun(engine, runOfJobKey(job.key)).catch(unlessUnreadable)
-    if (run === undefined || run.segment !== undefined || jobKeyOf(run.key, run.row) !== job.key)
-      return void (await repairJobRows(engine, [job.key]))
+    if (run === undefined || run.segment !== undefined || jobKeyOf(run.key, run.row) !== job.key) {
+      await repairJobRows(engine, [job.key])
+      return
+    }
     const state = delayedState(run.row, clock.wallMs() + Math.max(0, untilMs - clock.now()))
     if ((await engine.transact(updateOf(run, { state }))).succeeded) return
-    this.#state.giveBack(job)
+    this.#state.addReady(job)
     this.#hasNews = true
   }
 
@@ -418,12 +415,9 @@ class Owner {
 
   #takes({ address, takes }: Taker, module: string): boolean {
     const { runners, id } = this.#parts
-    if (!takes.has(module))
-      takes.set(
-        module,
-        runners.of(module, id).some((each) => each.address === address),
-      )
-    return takes.get(module) === true
+    const isTaker = takes.get(module) ?? runners.of(module, id).some((each) => each.address === address)
+    takes.set(module, isTaker)
+    return isTaker
   }
 
   #roomOf(taker: Taker, module: string): number {
@@ -468,23 +462,13 @@ class Owner {
   }
 
   async #handOut(batches: readonly NewBatch[]): Promise<void> {
-    const {
-      member: { clock, engine },
-      id,
-      signal,
-    } = this.#parts
+    const { member, id, signal } = this.#parts
+    const { clock, engine } = member
     const { limits } = this.#state
     const { rate, ratePerGroup } = limits
     const groupsOf = ({ jobs }: NewBatch): string[] => jobs.map((job) => this.#state.groupOf(job))
     const startsWith = (some: readonly NewBatch[], nowMs = clock.now()): Starts =>
-      rate === undefined
-        ? []
-        : withStarts(
-            this.#starts,
-            rate,
-            nowMs,
-            some.reduce((sum, { jobs }) => sum + jobs.length, 0),
-          )
+      rate === undefined ? [] : withStarts(this.#starts, rate, nowMs, some.flatMap(({ jobs }) => jobs).length)
     const value = rate && encodeRow(onOtherClock(startsWith(batches), clock.now(), clock.wallMs()))
     const also: Operation[] = value === undefined ? [] : [{ kind: 'put', key: settingKeyOf(id, 'starts'), value }]
     const writesWith = (batch: NewBatch): readonly Operation[] =>
@@ -544,10 +528,8 @@ class Owner {
 
   /** A job that cleans up has left the queue, and keeps its slot all the same. */
   async #releaseFinished(): Promise<void> {
-    const {
-      member: { engine, clock },
-      signal,
-    } = this.#parts
+    const { member, signal } = this.#parts
+    const { engine, clock } = member
     const state = this.#state
     const runs = state.leftKept.splice(0)
     const isKept = state.limits.keepSlot === true

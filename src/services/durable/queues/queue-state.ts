@@ -15,6 +15,7 @@ import type { QueueOptions } from '../types.ts'
 import { JobWindow, type Line, type Read, type WindowBounds, windowBounds } from './job-window.ts'
 import { KeptSlots } from './kept-slots.ts'
 import { keptKeyOf, quotedAt, type ReadyJob, readyJobOf, runOfJobKey, settingKeyOf, unfinishedStates } from './rows.ts'
+import { Counters } from '../../../base/counters.ts'
 
 export const ungrouped = JSON.stringify(noGroup)
 const spentGroupsPerWindowGroup = 4
@@ -64,7 +65,7 @@ export class QueueState {
   readonly #sources: Source[] = []
   /** By the key of a job's index row. */
   readonly #slots = new Map<string, Slot>()
-  readonly #slotsOfGroup = new Map<string, number>()
+  readonly #slotsOfGroup = new Counters()
   readonly #kept = new KeptSlots()
   /** The groups that have used up their rate, and until when. */
   readonly #spentUntilMs = new Map<string, number>()
@@ -149,7 +150,7 @@ export class QueueState {
       const job = isPut ? readyJobOf(change, this.#revision) : undefined
       if (job !== undefined && jobCountAt(key) === 1) this.singlesAdded++
       if (job !== undefined && batch !== undefined) batch.set(key, job)
-      else if (job !== undefined) this.#addReady(job)
+      else if (job !== undefined) this.addReady(job)
       else if (batch !== undefined) this.#free(key)
       else if (!this.#kept.ready.delete(key)) this.windowOf(key).remove(key)
     } else if (key.startsWith(this.#runningPrefix)) {
@@ -158,7 +159,7 @@ export class QueueState {
     } else if (key === settingKeyOf(this.#id, 'limits')) {
       this.limits = isPut ? decodeRow(change) : {}
       this.resumeGroups(Infinity)
-      for (const group of [...this.#slotsOfGroup.keys(), ...this.#kept.groups()]) this.#onGroupFree(group)
+      for (const group of [...this.#slotsOfGroup.keys(), ...this.#kept.slotsOfGroup.keys()]) this.#onGroupFree(group)
     } else if (key === settingKeyOf(this.#id, 'paused')) this.#isPaused = isPut
   }
 
@@ -233,12 +234,8 @@ export class QueueState {
   pauseGroupOf(job: ReadyJob, untilMs: number): boolean {
     if (this.#spentUntilMs.size >= spentGroupsPerWindowGroup * this.#bounds.groupsMax) return false
     this.#spentUntilMs.set(this.groupOf(job), untilMs)
-    this.giveBack(job)
+    this.addReady(job)
     return true
-  }
-
-  giveBack(job: ReadyJob): void {
-    this.#addReady(job)
   }
 
   /** Ends the pauses that are over by this time. */
@@ -263,7 +260,7 @@ export class QueueState {
   endBatch(mark: string): void {
     for (const job of this.batches.get(mark)?.values() ?? []) {
       this.#free(job.key)
-      this.#addReady(job)
+      this.addReady(job)
     }
     this.batches.delete(mark)
     this.#claimed.delete(mark)
@@ -286,7 +283,7 @@ export class QueueState {
   onReadyInKept(jobs: readonly ReadyJob[]): void {
     for (const job of jobs.filter((each) => this.#isKnownToWait(each))) {
       this.windowOf(job.key).remove(job.key)
-      this.#addReady(job)
+      this.addReady(job)
     }
   }
 
@@ -298,32 +295,32 @@ export class QueueState {
       this.released.push(keptKeyOf(this.#id, group, run))
       this.#onGroupFree(group)
     }
-    if (runs.length > 0) for (const job of this.#kept.takeUncovered()) this.#addReady(job)
+    if (runs.length > 0) for (const job of this.#kept.takeUncovered()) this.addReady(job)
   }
 
   readonly #isAtLimit = (group: string): boolean =>
-    this.#runsAtLimit(group) || (group !== ungrouped && this.#kept.countOf(group) >= (this.limits.perGroup ?? Infinity))
+    this.#runsAtLimit(group) ||
+    (group !== ungrouped && this.#kept.slotsOfGroup.of(group) >= (this.limits.perGroup ?? Infinity))
 
   /** Rates and kept slots are counted job by job. */
   #hasRoomFor(segment: ReadyJob): boolean {
     const { concurrency = Infinity, perGroup = Infinity, rate, ratePerGroup, keepSlot } = this.limits
     const [count, group] = [jobCountAt(segment.key), this.groupOf(segment)]
     if (rate !== undefined || keepSlot === true || this.#occupied + count > concurrency) return false
-    return (
-      group === ungrouped || (ratePerGroup === undefined && (this.#slotsOfGroup.get(group) ?? 0) + count <= perGroup)
-    )
+    return group === ungrouped || (ratePerGroup === undefined && this.#slotsOfGroup.of(group) + count <= perGroup)
   }
 
   #runsAtLimit(group: string): boolean {
     if (this.#spentUntilMs.has(group)) return true
-    return group !== ungrouped && (this.#slotsOfGroup.get(group) ?? 0) >= (this.limits.perGroup ?? Infinity)
+    return group !== ungrouped && this.#slotsOfGroup.of(group) >= (this.limits.perGroup ?? Infinity)
   }
 
   #isKnownToWait({ key, revision }: ReadyJob): boolean {
     return revision <= this.#revision && !this.#slots.has(key)
   }
 
-  #addReady(job: ReadyJob): void {
+  /** Also takes back a job from `next`. */
+  addReady(job: ReadyJob): void {
     if (this.#kept.covers(job.key)) this.#kept.ready.set(job.key, job)
     else this.windowOf(job.key).add(job)
   }
@@ -347,7 +344,7 @@ export class QueueState {
     const count = jobCountAt(key)
     this.#slots.set(key, { group, count, mark })
     this.#occupied += count
-    this.#slotsOfGroup.set(group, (this.#slotsOfGroup.get(group) ?? 0) + count)
+    this.#slotsOfGroup.add(group, count)
   }
 
   #free(key: string): void {
@@ -356,9 +353,7 @@ export class QueueState {
     this.#slots.delete(key)
     this.#occupied -= slot.count
     this.batches.get(slot.mark ?? '')?.delete(key)
-    const left = (this.#slotsOfGroup.get(slot.group) ?? 0) - slot.count
-    if (left > 0) this.#slotsOfGroup.set(slot.group, left)
-    else this.#slotsOfGroup.delete(slot.group)
+    this.#slotsOfGroup.add(slot.group, -slot.count)
     this.#onGroupFree(slot.group)
   }
 

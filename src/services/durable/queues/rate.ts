@@ -11,10 +11,8 @@ export type Starts = readonly (readonly [atMs: number, count: number])[]
 const slicesPerPeriod = 64
 
 export function startsLeft(starts: Starts, rate: Rate, nowMs: number): number {
-  return Math.max(
-    0,
-    recent(starts, rate, nowMs).reduce((left, [, count]) => left - count, rate.calls),
-  )
+  const used = recent(starts, rate, nowMs).reduce((sum, [, count]) => sum + count, 0)
+  return Math.max(0, rate.calls - used)
 }
 
 /** When `startsLeft` may have grown. */

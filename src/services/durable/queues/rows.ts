@@ -11,7 +11,7 @@
  */
 import type { Address, Revision } from '../../../base/identifiers.ts'
 import { sortableDigits } from '../../../base/sortable-number.ts'
-import { entriesAt, pagesOf } from '../../../kernel/engine-rows.ts'
+import { entriesAt, entriesOf, pickUnder } from '../../../kernel/engine-rows.ts'
 import type { Engine, Entry, Listing } from '../../../platform/engine.ts'
 import {
   batchKeyOf,
@@ -28,6 +28,7 @@ import {
   drawnKeysOf,
   keysOfJobs,
   readableRunOf,
+  readableRunsAt,
   readRun,
   repairIndexRows,
   runKeyOf,
@@ -37,7 +38,7 @@ import {
   unpack,
 } from '../runs/client.ts'
 
-export { beyond, idsWithRows, quotedAt, runOfJobKey } from '../runs/state/queue-rows.ts'
+export { idsWithRows, quotedAt, runOfJobKey } from '../runs/state/queue-rows.ts'
 
 /** Members look for queues once this is marked as in use (`inUseMark`). */
 export const queuesFeature = 'queues'
@@ -82,9 +83,9 @@ export async function readBatch(engine: Engine, mark: string): Promise<readonly 
   const entry = await engine.get(parseBatchMark(mark).batchKey)
   if (entry === undefined) return []
   const { keys = [], segments = [] } = batchOf(entry) ?? {}
-  const jobKeys = (await entriesAt(engine, keys.map(runKeyOf)))
-    .flatMap((each) => (each.revision < entry.revision ? (readableRunOf(each) ?? []) : []))
-    .flatMap(({ key, row }) => (row.state.kind === 'ready' ? (jobKeyOf(key, row) ?? []) : []))
+  const jobKeys = (await readableRunsAt(engine, keys))
+    .filter(({ revision, row }) => revision < entry.revision && row.state.kind === 'ready')
+    .flatMap(({ key, row }) => jobKeyOf(key, row) ?? [])
   const rows = await entriesAt(engine, [...jobKeys, ...segments])
   for (const segment of segments.filter((each) => !rows.some(({ key }) => key === each)))
     rows.push(...(await unpackedRowsOf(engine, segment)))
@@ -113,10 +114,11 @@ export async function runsOfJobKey(engine: Engine, jobKey: string): Promise<read
   if (drawn !== undefined) return drawn
   const segment = await readRun(engine, key).catch(unlessUnreadable)
   if (segment !== undefined) return keysOfJobs(segment)
-  const rows: Entry[] = []
-  if (jobKey.split('/', 3)[2] === 'ready') rows.push(...(await unpackedRowsOf(engine, jobKey)))
   // Waiting jobs have no positions, so these are all that are due in the same millisecond.
-  else for await (const row of entriesOf(engine, jobKey.slice(0, -key.length))) rows.push(row)
+  const isReady = jobKey.split('/', 3)[2] === 'ready'
+  const rows = await (isReady
+    ? unpackedRowsOf(engine, jobKey)
+    : pickUnder(engine, jobKey.slice(0, -key.length), (row) => row))
   return rows.flatMap((row) => (jobCountAt(row.key) === 1 ? runOfJobKey(row.key) : []))
 }
 
@@ -165,8 +167,4 @@ export async function readyDescendants(engine: Engine, id: string, run: string):
   for await (const entry of entriesOf(engine, runKeyOf(`${run}/`)))
     jobs.push(...(await readyRowOf(engine, id, readableRunOf(entry))))
   return jobs
-}
-
-export async function* entriesOf(engine: Engine, prefix: string): AsyncGenerator<Entry> {
-  for await (const page of pagesOf(engine, prefix)) yield* page.entries
 }

@@ -91,6 +91,7 @@ export {
   flawOf,
   keysOfJobs,
   readableRunOf,
+  readableRunsAt,
   readRun,
   runKeyOf,
   scoped,

@@ -84,7 +84,7 @@ export class CodeOffer {
   #isLeaving = false
   readonly #execute: Execute = (run, events) => this.threads?.execute(run, events)
   readonly #publishNext = coalesced(() =>
-    this.#options.closed.aborted ? undefined : this.#options.retry(() => this.#publish()).catch(ignoreCardumenError),
+    this.#options.closed.aborted ? undefined : this.#options.retry(() => this.#publish()),
   )
 
   constructor(member: Member, options: Parts) {

@@ -20,6 +20,7 @@ import {
   type Project,
 } from '../../../../platform/project.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
+import { asRead } from '../../../../kernel/engine-rows.ts'
 
 const identityPrefix = 'durable/identity/'
 const modulesKeptMax = 256
@@ -69,9 +70,7 @@ export class ModuleIdentities {
       if (!decides) return id
       const rows = [{ ...decided, value: id }, ...(isFree && holder !== undefined ? [{ ...holder, value: name }] : [])]
       await this.#engine.transact({
-        conditions: rows.map(({ key, revision }) =>
-          revision === undefined ? { kind: 'absent', key } : { kind: 'revision', key, equals: revision },
-        ),
+        conditions: rows.map((row) => asRead(row.key, row)),
         then: rows.map(({ key, value }) => ({ kind: 'put', key, value: encodeRow({ is: value }) })),
       })
     }

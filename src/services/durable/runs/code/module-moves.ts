@@ -5,13 +5,13 @@
  * everything at once, including what an old release still starts. `moveRuns` only renames the stored runs afterwards.
  */
 import { attempt } from '../../../../base/thrown.ts'
-import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import { entriesOf, pagesOf, pickUnder } from '../../../../kernel/engine-rows.ts'
 import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import { updateOf } from '../state/changes.ts'
 import { modulePrefix } from '../state/interface.ts'
-import { type Batch, batchOf, isInBatch } from '../state/queue-rows.ts'
+import { batchOf, isInBatch } from '../state/queue-rows.ts'
 import { releasesPrefix } from './release-order.ts'
 import {
   countOfRuns,
@@ -34,11 +34,10 @@ export type Moves = ReadonlyMap<string, string>
 /** A row that cannot be read is left out. */
 export async function readMoves(engine: Engine): Promise<Moves> {
   const moves = new Map<string, string>()
-  for await (const { entries } of pagesOf(engine, movedPrefix))
-    for (const entry of entries) {
-      const to = attempt(() => (decodeRow(entry) as { readonly to?: unknown }).to)
-      if (typeof to === 'string') moves.set(entry.key.slice(movedPrefix.length), to)
-    }
+  for await (const entry of entriesOf(engine, movedPrefix)) {
+    const to = attempt(() => (decodeRow(entry) as { readonly to?: unknown }).to)
+    if (typeof to === 'string') moves.set(entry.key.slice(movedPrefix.length), to)
+  }
   return moves
 }
 
@@ -89,8 +88,7 @@ export async function forgetMove(engine: Engine, from: string): Promise<void> {
 export async function knownModules(engine: Engine): Promise<readonly string[]> {
   const known = new Set((await readMoves(engine)).values())
   for (const prefix of [modulePrefix, releasesPrefix, movedPrefix])
-    for await (const { entries } of pagesOf(engine, prefix))
-      for (const { key } of entries) known.add(key.slice(prefix.length))
+    for await (const { key } of entriesOf(engine, prefix)) known.add(key.slice(prefix.length))
   return [...known].toSorted()
 }
 
@@ -106,9 +104,7 @@ export async function* runsOfModule(engine: Engine, module: string): AsyncGenera
  */
 export async function moveRuns(engine: Engine, runs: readonly StoredRun[], to: string): Promise<number> {
   if (runs.length === 0) return 0
-  const batches: Batch[] = []
-  for await (const { entries } of pagesOf(engine, 'durable/batch/'))
-    batches.push(...entries.flatMap((entry) => batchOf(entry) ?? []))
+  const batches = await pickUnder(engine, 'durable/batch/', batchOf)
   const isHandedOut = ({ key, row }: StoredRun): boolean => batches.some((batch) => isInBatch(batch, key, row))
   const move = async (first: StoredRun): Promise<boolean> => {
     for (let run: StoredRun | undefined = first; run?.row.module === first.row.module; ) {

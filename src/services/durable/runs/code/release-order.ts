@@ -9,6 +9,8 @@ import { attempt } from '../../../../base/thrown.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Entry } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
+import { asRead } from '../../../../kernel/engine-rows.ts'
+import { type Pin } from '../state/rows.ts'
 
 export const releasesPrefix = 'durable/releases/'
 const releasesKeptMax = 256
@@ -62,7 +64,7 @@ export class ReleaseOrder {
       const added = { version, release, rank: rankAmong(known, release), appearedAtMs: clock.wallMs() }
       const versions = [...known.slice(1 - releasesKeptMax), added].toSorted((left, right) => left.rank - right.rank)
       await engine.transact({
-        conditions: [entry === undefined ? { kind: 'absent', key } : { kind: 'revision', key, equals: entry.revision }],
+        conditions: [asRead(key, entry)],
         then: [{ kind: 'put', key, value: encodeRow({ versions }) }],
       })
     }
@@ -103,12 +105,6 @@ export function versionOf(digest: string, release: string | undefined): string {
 }
 
 /** How a message names a version. */
-export function versionText({
-  version,
-  release,
-}: {
-  readonly version: string
-  readonly release?: string | undefined
-}): string {
+export function versionText({ version, release }: Pin): string {
   return release === undefined ? `version ${version}` : `release ${release}`
 }

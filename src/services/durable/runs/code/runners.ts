@@ -9,7 +9,7 @@ import { type Address, incarnationOf } from '../../../../base/identifiers.ts'
 import { Lazy } from '../../../../base/lazy.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import type { Capability } from '../../../../kernel/capabilities/capability.ts'
-import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import { pickUnder } from '../../../../kernel/engine-rows.ts'
 import { follow, type Following } from '../../../../kernel/follow.ts'
 import { Listeners } from '../../../../kernel/listeners.ts'
 import type { Member } from '../../../../kernel/member.ts'
@@ -82,10 +82,6 @@ export interface KnownRunner {
 export type LiveCandidate = Candidate<KnownRunner>
 type RoutedRun = Pick<RunRow, 'module' | 'job' | 'versions' | 'misfits' | 'hasSteps' | 'pages' | 'tail' | 'pin'>
 
-function takesQueue(limits: WorkerLimits | undefined, queue: string): boolean {
-  return limits?.queues?.includes(queue) ?? true
-}
-
 export function runnerKeyOf(address: Address): string {
   return runnerPrefix + address
 }
@@ -120,13 +116,18 @@ export class Runners {
     this.#caller = 'reach' in member ? member : undefined
     this.#order = order
     this.changed = new Listeners(member.clock)
-    this.#caller?.reach.changed.add((address) => void (this.#known.has(runnerKeyOf(address)) && this.changed.tell()))
+    this.#caller?.reach.changed.add((address) => {
+      if (this.#known.has(runnerKeyOf(address))) this.changed.tell()
+    })
     this.#rotation = incarnationOf(member.address)
   }
 
   /** May be called again, also after it has failed. @throws CardumenError what the engine throws. */
   async start(): Promise<void> {
-    if (this.#caller !== undefined) return void (await this.#following.get())
+    if (this.#caller !== undefined) {
+      await this.#following.get()
+      return
+    }
     const runners = await this.read()
     this.#known.clear()
     for (const runner of runners) this.#known.set(runnerKeyOf(runner.address), runner)
@@ -184,9 +185,8 @@ export class Runners {
   candidatesOf(module: string, queue?: string, runners = this.all()): readonly LiveCandidate[] {
     return runners.flatMap((runner) => {
       const code = runner.code.get(module)
-      return code === undefined || (queue !== undefined && !takesQueue(runner.limits[module], queue))
-        ? []
-        : { ...code, runner }
+      const takesQueue = queue === undefined || runner.limits[module]?.queues?.includes(queue) !== false
+      return code !== undefined && takesQueue ? { ...code, runner } : []
     })
   }
 
@@ -257,11 +257,8 @@ export class Runners {
   }
 
   /** The runners as the engine has them now. */
-  async read(): Promise<readonly KnownRunner[]> {
-    const runners: KnownRunner[] = []
-    for await (const { entries } of pagesOf(this.#member.engine, runnerPrefix))
-      runners.push(...entries.flatMap((entry) => this.#runnerOf(entry) ?? []))
-    return runners
+  read(): Promise<readonly KnownRunner[]> {
+    return pickUnder(this.#member.engine, runnerPrefix, (entry) => this.#runnerOf(entry))
   }
 
   /**
@@ -304,17 +301,8 @@ export class Runners {
   /** A row in a later format is ignored. */
   #runnerOf(entry: Pick<Entry, 'key' | 'value'>): KnownRunner | undefined {
     try {
-      const {
-        capability,
-        modules,
-        code,
-        offersThreads = false,
-        limits = {},
-        bundles = {},
-        edition,
-        blockedAfter,
-        wasBlocked = false,
-      } = decodeRow(entry) as RunnerRow
+      const row = decodeRow(entry) as RunnerRow
+      const { capability, modules, code } = row
       const address = entry.key.slice(runnerPrefix.length) as Address
       return {
         address,
@@ -322,12 +310,12 @@ export class Runners {
         code: new Map(
           code === undefined ? modules.map((module) => [module, { version: '', rank: 0 }]) : Object.entries(code),
         ),
-        offersThreads,
-        bundles: new Map(Object.entries(bundles)),
-        limits,
-        blockedAfter,
-        wasBlocked,
-        sharesDuties: edition !== undefined,
+        offersThreads: row.offersThreads ?? false,
+        bundles: new Map(Object.entries(row.bundles ?? {})),
+        limits: row.limits ?? {},
+        blockedAfter: row.blockedAfter,
+        wasBlocked: row.wasBlocked ?? false,
+        sharesDuties: row.edition !== undefined,
         client: this.#known.get(entry.key)?.client ?? (this.#caller?.open(Runner, capability) as KnownRunner['client']),
         isUnreachable: () => this.#caller?.reach.isUnreachable(address) ?? true,
         load: { runs: 0, askedAtMs: 0 },

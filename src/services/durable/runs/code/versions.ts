@@ -18,6 +18,8 @@ import { durableFeature, modulePrefix } from '../state/interface.ts'
 import { ModuleIdentities } from './module-identities.ts'
 import { ReleaseOrder, versionOf } from './release-order.ts'
 import { unlessUnreadable } from '../state/rows.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import { namesOf, readMoves } from './module-moves.ts'
 
 const format = 1
 const idCharactersMax = 1_000
@@ -140,7 +142,9 @@ export class Versions {
 
   /** What a thread must find at this URL. */
   expectedAt(url: string): ExpectedVersion {
-    return remembered(this.#expected, url, () => new ExpectedVersion(this.#project, url))
+    const expected = this.#expected.get(url) ?? new ExpectedVersion(this.#project, url)
+    this.#expected.set(url, expected)
+    return expected
   }
 
   /** Where the module may be on this host: where it was started from, or in this member's own project. */
@@ -181,8 +185,31 @@ export class Versions {
   }
 }
 
-function remembered<Value>(known: Map<string, Value>, key: string, make: () => Value): Value {
-  const value = known.get(key) ?? make()
-  known.set(key, value)
-  return value
+/** Finds the modules of stored runs in a project that is not deployed yet. Unlike a member, it announces nothing. */
+export class ModuleFinder {
+  readonly #member: Member
+  readonly #project: Project
+  readonly #versions: Versions
+
+  constructor(member: Member, project: Project) {
+    this.#member = member
+    this.#project = project
+    this.#versions = new Versions(member, project, undefined)
+  }
+
+  async idOf(url: string): Promise<string> {
+    return await this.#versions.idOf(url, false)
+  }
+
+  async latestNameOf(module: string): Promise<string> {
+    return namesOf(await readMoves(this.#member.engine), module)[0] ?? module
+  }
+
+  /** Never the copy that the module was last started from, unless its identifier is that URL and it has no successor. */
+  async urlOf(module: string, candidates: readonly string[]): Promise<string | undefined> {
+    const last = await this.#versions.lastStart(module).catch(unlessUnreadable)
+    const own = this.#versions.ownFiles(module, undefined)?.url
+    if (last === undefined || last.name !== undefined || (own !== undefined && own !== module)) return own
+    return this.#project.packages.successorOf(last, candidates) ?? own
+  }
 }

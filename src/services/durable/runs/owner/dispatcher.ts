@@ -9,7 +9,7 @@ import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import type { Address } from '../../../../base/identifiers.ts'
 import { signalSource, type SignalSource } from '../../../../base/signal.ts'
 import { fromUtf8 } from '../../../../base/text.ts'
-import { entriesAt } from '../../../../kernel/engine-rows.ts'
+import { partsUnder } from '../../../../kernel/engine-rows.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import { settlesWithin } from '../../../../kernel/sleep.ts'
 import { DueIndex } from '../../../../store/due-index.ts'
@@ -18,23 +18,28 @@ import { seniorAmong, shareOf } from '../code/duties.ts'
 import { repairIndexRows, restoreSetAside } from '../state/index-repair.ts'
 import { runsPerOfferMax } from '../state/interface.ts'
 import { retryInBackground, pause } from '../../../../store/retry.ts'
-import { Misfits } from '../code/misfits.ts'
+import { resumeMisfits } from '../code/misfits.ts'
 import { removeExpiredRuns } from '../state/retention.ts'
 import {
   deadlinePrefix,
   livePrefix,
   livePrefixOf,
-  readableRunOf,
+  readableRunsAt,
   readyPrefix,
-  runKeyOf,
   scoped,
   timerPrefix,
 } from '../state/rows.ts'
 import { type KnownRunner, runnerKeyOf, type Runners } from '../code/runners.ts'
 import { keepStateIndex } from '../state/state-index.ts'
+import { coalesced } from '../../../../base/coalesced.ts'
 
 /** A runner that takes longer to answer gets no further offers until it has. */
 const answerMsMax = 500
+
+interface Upkeep {
+  readonly stopper: SignalSource
+  onCodeChanged(): void
+}
 
 export class Dispatcher {
   readonly #member: Member
@@ -44,10 +49,8 @@ export class Dispatcher {
   readonly #followed = new Map<string, () => void>()
   readonly #late = new Set<Address>()
   /** Set while this member is the senior. */
-  #upkeep: { readonly stopper: SignalSource; readonly misfits: Misfits } | undefined
+  #upkeep: Upkeep | undefined
   #rotation = 0
-  #isSearching = false
-  #mustSearch = false
 
   /** @param onSweep - called on the senior at the intervals at which ended runs are removed. */
   constructor(member: Member, runners: Runners, onSweep: () => Promise<void>) {
@@ -60,24 +63,17 @@ export class Dispatcher {
   onRunnersChanged(): void {
     const { address } = this.#member
     const all = this.#runners.all()
-    const hostsByModule = Map.groupBy(
-      all.flatMap((runner) =>
-        [...new Set([...runner.modules, ...runner.bundles.keys()])].map((module) => ({ module, runner })),
-      ),
-      ({ module }) => module,
-    )
     const modules = new Set<string>()
-    for (const [module, pairs] of hostsByModule) {
-      const hosts = pairs.flatMap(({ runner }) => (runner.sharesDuties ? runner : []))
+    for (const module of new Set(all.flatMap((runner) => [...runner.modules, ...runner.bundles.keys()]))) {
+      const hosts = all.filter((each) => each.sharesDuties && (each.modules.has(module) || each.bundles.has(module)))
       if (shareOf(address, hosts.length > 0 ? hosts : all)(`runs ${module}`)) modules.add(module)
     }
     for (const [module, stop] of this.#followed) if (!modules.has(module)) stop()
     for (const module of modules) if (!this.#followed.has(module)) this.#follow(module)
     if (seniorAmong(all) !== address) return this.#endUpkeep()
     this.#upkeep ??= this.#beginUpkeep()
-    this.#upkeep.misfits.onCodeChanged()
-    this.#mustSearch = true
-    if (!this.#isSearching) void this.#searchOrphans()
+    this.#upkeep.onCodeChanged()
+    void this.#searchOrphans()
   }
 
   close(): void {
@@ -85,11 +81,11 @@ export class Dispatcher {
     for (const stop of this.#followed.values()) stop()
   }
 
-  #beginUpkeep(): { readonly stopper: SignalSource; readonly misfits: Misfits } {
+  #beginUpkeep(): Upkeep {
     const member = this.#member
     const stopper = signalSource()
     const { signal } = stopper
-    const misfits = new Misfits(member, this.#runners, signal)
+    const onCodeChanged = resumeMisfits(member, this.#runners, signal)
     void removeExpiredRuns(member, signal, async () => {
       if ((await restoreSetAside(member.engine)) && !signal.aborted) this.onRunnersChanged()
       await this.#onSweep()
@@ -97,7 +93,7 @@ export class Dispatcher {
     keepStateIndex(member, signal)
     const offer = (keys: readonly string[]): Promise<number> => this.#enforceDeadlines(keys)
     new DueIndex(member, { prefix: deadlinePrefix, isTimed: true, signal, offer, onRefused: this.#repair }).start()
-    return { stopper, misfits }
+    return { stopper, onCodeChanged }
   }
 
   #endUpkeep(): void {
@@ -126,36 +122,29 @@ export class Dispatcher {
 
   async #enforceDeadlines(keys: readonly string[]): Promise<number> {
     const { engine, clock } = this.#member
-    const runs = (await entriesAt(engine, keys.map(runKeyOf))).flatMap((entry) => readableRunOf(entry) ?? [])
+    const runs = await readableRunsAt(engine, keys)
     return (await Promise.all(runs.map((run) => enforceDeadline(engine, run, clock.wallMs())))).filter(Boolean).length
   }
 
-  async #searchOrphans(): Promise<void> {
+  readonly #searchOrphans = coalesced(async () => {
     const { clock } = this.#member
-    this.#isSearching = true
-    for (let rounds = 0; this.#mustSearch && this.#upkeep !== undefined; ) {
-      const { signal } = this.#upkeep.stopper
-      this.#mustSearch = false
-      try {
-        const { found, taken } = await retryInBackground(clock, signal, () => this.#offerOrphans())
-        if (found > 0) this.#mustSearch = true
-        if (found > 0 && taken === 0) await pause(clock, rounds++, signal)
-      } catch (error) {
-        // This member may be the senior again by now.
-        ignoreCardumenError(error)
-      }
+    const signal = this.#upkeep?.stopper.signal
+    for (let rounds = 0; signal?.aborted === false; ) {
+      const { found, taken } = await retryInBackground(clock, signal, () => this.#offerOrphans())
+      if (found === 0) return
+      if (taken === 0) await pause(clock, rounds++, signal)
     }
-    this.#isSearching = false
-  }
+  })
 
   /** Offers a page of the runs of each owner that is gone. */
   async #offerOrphans(): Promise<{ readonly found: number; readonly taken: number }> {
     const { engine } = this.#member
     const counts = { found: 0, taken: 0 }
-    for await (const owner of this.#owners()) {
+    const ownerOf = (key: string): Address => key.slice(livePrefix.length).split('/', 1)[0] as Address
+    for await (const prefix of partsUnder(engine, livePrefix, (key) => livePrefixOf(ownerOf(key)))) {
+      const owner = ownerOf(prefix)
       if (this.#runners.all().some(({ address }) => address === owner)) continue
       if ((await engine.get(runnerKeyOf(owner))) !== undefined) continue
-      const prefix = livePrefixOf(owner)
       const { entries } = await engine.list(prefix, { entriesMax: runsPerOfferMax })
       counts.found += entries.length
       for (const [module, rows] of Map.groupBy(entries, ({ value }) => fromUtf8(value) ?? '')) {
@@ -168,18 +157,6 @@ export class Dispatcher {
       }
     }
     return counts
-  }
-
-  /** The members that have runs in the index, with one read for each. */
-  async *#owners(): AsyncGenerator<Address> {
-    for (let after = livePrefix; ; ) {
-      const [first] = (await this.#member.engine.list(livePrefix, { after, entriesMax: 1 })).entries
-      if (first === undefined) return
-      const [owner] = first.key.slice(livePrefix.length).split('/', 1)
-      yield owner as Address
-      // "0" is the character after "/".
-      after = `${livePrefix}${owner}0`
-    }
   }
 
   /** Deals the runs out, beginning with another runner each time. Resolves to the number that were taken. */

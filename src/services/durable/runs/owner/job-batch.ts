@@ -19,7 +19,7 @@ import { contentBytesMax, inlineBytesMax } from '../../../contents/interface.ts'
 import { firstHead, withItems } from '../state/output-rows.ts'
 import { type Batch, jobKeyOf, runOfJobKey } from '../state/queue-rows.ts'
 import { type RunChange, together, updateOf } from '../state/changes.ts'
-import { afterExecution, commitBytesMax } from '../state/decisions.ts'
+import { afterExecution, commitBytesMax, type Parting } from '../state/decisions.ts'
 import { EarlyExecution } from './early-execution.ts'
 import type { Code, OfferedCode } from '../code/code.ts'
 import type { RunContext } from './run-record.ts'
@@ -37,9 +37,8 @@ import {
 import type { RunTable } from './run-table.ts'
 import { runnerKeyOf } from '../code/runners.ts'
 import type { Slots } from './slots.ts'
-import { SegmentExecution } from './segment-execution.ts'
 import { isSegmentKey } from '../state/segment-keys.ts'
-import { unpackingOf } from '../state/segments.ts'
+import { segmentBytesMax, unpackingOf } from '../state/segments.ts'
 import { type Cancel } from '../../../../platform/clock.ts'
 
 /** A job is claimed after this long, plus 1 ms for each run on this member: a backlog must not cause more writes. */
@@ -406,5 +405,51 @@ export class JobBatch {
     if (result?.succeeded === false && changes.length > 1)
       await Promise.all(changes.map((change) => this.#commit([change])))
     else for (const { onSettled } of changes) onSettled?.(result?.succeeded === true)
+  }
+}
+
+/** The executions of the jobs of one segment, until all have returned or the segment must be unpacked. */
+class SegmentExecution {
+  readonly segment: Segment
+  readonly keys: readonly string[]
+  /** In the order of `keys`. Those that could not begin are missing at the end. */
+  readonly executions: EarlyExecution[] = []
+  /** Set once its commit or its unpacking is under way. */
+  isClosing = false
+  readonly #results: Uint8Array[]
+  #resultBytes = 0
+  #left: number
+
+  constructor(segment: Segment) {
+    this.segment = segment
+    this.keys = keysOfJobs(segment)
+    this.#left = this.keys.length
+    this.#results = [...segment.row.jobs.inputs]
+  }
+
+  get isDone(): boolean {
+    return this.#left === 0
+  }
+
+  /** The executions whose result it has not taken. */
+  get openCount(): number {
+    return this.executions.length - (this.keys.length - this.#left)
+  }
+
+  /** Returns false if the job needs a row of its own. */
+  take(index: number, end: ExecutionEnd | undefined): boolean {
+    if (end?.kind !== 'done' || end.entries.length > 0 || end.unfinished !== undefined) return false
+    this.#resultBytes += end.value.length
+    if (this.#resultBytes > segmentBytesMax || this.executions[index]?.output !== undefined) return false
+    this.#results[index] = end.value
+    this.#left--
+    return true
+  }
+
+  /** The segment ends like one job with an empty result, and has the real results in a column. */
+  outcome(version: string, atMs: number): Parting {
+    const { row } = this.segment
+    const { fields } = afterExecution(row, { kind: 'done', entries: [], value: new Uint8Array(0) }, false, atMs)
+    return { ...fields, versions: [version], jobs: { ...row.jobs, results: this.#results } }
   }
 }

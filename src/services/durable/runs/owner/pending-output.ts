@@ -1,5 +1,6 @@
 /** The output that a run's thread has sent and that is not stored yet. The limit on a run's events bounds it. */
 import { logBytesMax, outputBytesOf, type OutputItem } from '../../../../platform/run-output.ts'
+import { chunksBySize } from '../../../../base/chunks.ts'
 
 /** One transaction takes this much, and one more item. */
 const partBytesMax = 65_536
@@ -12,8 +13,8 @@ export class PendingOutput {
   #dropped: { readonly count: number; readonly atMs: number } | undefined
 
   add(item: OutputItem): void {
-    if (item.kind === 'progress') return void (this.#progress = item)
-    this.#items.push(item)
+    if (item.kind === 'progress') this.#progress = item
+    else this.#items.push(item)
     if (item.kind !== 'line') return
     this.#logBytes += outputBytesOf(item)
     if (this.#logBytes > 2 * logBytesMax) this.#dropOldestLines()
@@ -21,18 +22,8 @@ export class PendingOutput {
 
   /** Each part fits into one transaction. */
   parts(): OutputItem[][] {
-    const parts: OutputItem[][] = []
-    let sizeBytes = Infinity
-    for (const item of [this.#notice(), ...this.#items, this.#progress]) {
-      if (item === undefined) continue
-      if (sizeBytes >= partBytesMax) {
-        parts.push([])
-        sizeBytes = 0
-      }
-      parts.at(-1)?.push(item)
-      sizeBytes += outputBytesOf(item)
-    }
-    return parts
+    const items = [this.#notice(), ...this.#items, this.#progress].filter((item) => item !== undefined)
+    return chunksBySize(items, outputBytesOf, partBytesMax)
   }
 
   #notice(): OutputItem | undefined {

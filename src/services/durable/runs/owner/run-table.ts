@@ -29,6 +29,7 @@ import type { Slots } from './slots.ts'
 import { enter } from '../state/transitions.ts'
 import { type OfferedCode } from '../code/code.ts'
 import { type RunContext } from './run-record.ts'
+import { Counters } from '../../../../base/counters.ts'
 
 interface Claimed {
   readonly run: StoredRun
@@ -58,7 +59,7 @@ export class RunTable {
   /** By key, the slots of the runs whose work limits its concurrency. */
   readonly #limited = new Map<string, Slots>()
   /** By queue, the places that its jobs fill. */
-  readonly #filled = new Map<string, number>()
+  readonly #filled = new Counters()
   #unclaimed = 0
   #isDraining = false
 
@@ -72,21 +73,14 @@ export class RunTable {
 
   /** @param queue - undefined for a run that is not a job. */
   hasRoomFor(queue: string | undefined): boolean {
-    const filled = queue === undefined ? 0 : (this.#filled.get(queue) ?? 0)
+    const filled = queue === undefined ? 0 : this.#filled.of(queue)
     return !this.#isDraining && filled < placesPerFreePlace * (executionsMax - this.size)
   }
 
   /** Counts the jobs that this member executes without having claimed them (`job-batch.ts`). */
   countUnclaimed(queue: string | undefined, change: number): void {
     this.#unclaimed += change
-    this.#count(queue, change)
-  }
-
-  #count(queue: string | undefined, change: number): void {
-    if (queue === undefined) return
-    const filled = (this.#filled.get(queue) ?? 0) + change
-    if (filled === 0) this.#filled.delete(queue)
-    else this.#filled.set(queue, filled)
+    if (queue !== undefined) this.#filled.add(queue, change)
   }
 
   start(key: string, spec: RunSpec): Promise<boolean> {
@@ -208,7 +202,7 @@ export class RunTable {
     early?: EarlyExecution,
   ): Promise<boolean> {
     if (this.#entries.has(key) || (!this.hasRoomFor(queue) && early === undefined)) return false
-    this.#count(queue, 1)
+    if (queue !== undefined) this.#filled.add(queue, 1)
     const held: Held = { queue, early, run: undefined, isRung: false, outcome: undefined }
     this.#entries.set(key, held)
     const claiming = claim().catch(ignoreCardumenError)
@@ -238,7 +232,7 @@ export class RunTable {
     } finally {
       held.early?.interrupt()
       this.#entries.delete(key)
-      this.#count(held.queue, -1)
+      if (held.queue !== undefined) this.#filled.add(held.queue, -1)
       if (sinceMs !== undefined) meter.onBusy(held.queue, member.clock.now() - sinceMs)
       this.#limited.get(key)?.release(key)
       this.#limited.delete(key)

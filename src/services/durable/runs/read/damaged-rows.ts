@@ -85,13 +85,8 @@ export async function removeDamagedRow(parts: Parts, row: string): Promise<boole
  */
 export async function removeDamagedRun(parts: Parts, key: string, writer: Writer): Promise<boolean> {
   const { engine, clock } = parts.member
-  const error = new CardumenError(
-    'cancelled',
-    `The run ${JSON.stringify(key)} was removed, since its row was damaged.`,
-    {
-      executed: 'unknown',
-    },
-  )
+  const message = `The run ${JSON.stringify(key)} was removed, since its row was damaged.`
+  const error = new CardumenError('cancelled', message, { executed: 'unknown' })
   for (;;) {
     const entry = await damagedAt(engine, runKeyOf(key))
     if (entry === undefined) return false

@@ -47,7 +47,7 @@ export { candidatesOf, existingRun, readRunEntries, runPrefix }
 export { countOfRuns, type StoredRun } from '../state/rows.ts'
 export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './timeline.ts'
 export { drawnKeysOf, isSegmentKey } from '../state/segment-keys.ts'
-export { ModuleFinder } from '../code/module-finder.ts'
+export { ModuleFinder } from '../code/versions.ts'
 export { liveRuns, type SavedRun, savedRunOf } from './saved-runs.ts'
 export { afterExecution, arrivalOf, awaitsAny } from '../state/decisions.ts'
 export type { Outcome, Suspension } from '../../../../platform/journal.ts'

@@ -1,6 +1,6 @@
 /** Which versions of each module are alive, and which unfinished runs have them or need them. */
 import { memberOf } from '../../../../base/identifiers.ts'
-import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import { entriesOf, pagesOf, pickUnder } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { bundleOf, bundlePrefix } from '../state/bundle-rows.ts'
 import { type KnownVersion, releasesPrefix, versionsIn } from '../code/release-order.ts'
@@ -37,8 +37,8 @@ export async function versionsInUse(
   onRunsRead: (count: number) => void,
 ): Promise<readonly VersionInUse[]> {
   const order = new Map<string, readonly KnownVersion[]>()
-  for await (const { entries } of pagesOf(engine, releasesPrefix))
-    for (const entry of entries) order.set(entry.key.slice(releasesPrefix.length), versionsIn(entry))
+  for await (const entry of entriesOf(engine, releasesPrefix))
+    order.set(entry.key.slice(releasesPrefix.length), versionsIn(entry))
   const knownOf = (module: string, version: string): KnownVersion | undefined =>
     order.get(module)?.find((each) => each.version === version)
   const found = new Map<string, VersionInUse>()
@@ -59,9 +59,8 @@ export async function versionsInUse(
       if (isFailing === true) use.failing.push(memberOf(runner.address))
       use.isCurrent ||= runners.of(module).includes(runner)
     }
-  for await (const { entries } of pagesOf(engine, bundlePrefix))
-    for (const { module, version, state } of entries.flatMap((entry) => bundleOf(entry) ?? []))
-      if (state === 'stored') useOf(module, version).hasBundle = true
+  for (const { module, version, state } of await pickUnder(engine, bundlePrefix, bundleOf))
+    if (state === 'stored') useOf(module, version).hasBundle = true
   let count = 0
   for await (const { entries } of pagesOf(engine, runPrefix)) {
     for (const { key, row } of entries.flatMap((entry) => readableRunOf(entry) ?? [])) {

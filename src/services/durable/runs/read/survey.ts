@@ -2,11 +2,10 @@
  * Finds the runs that have failed or are stuck, and counts runs by state and function. It reads the indexes up to a bound,
  * and only some of the rows that they lead to, so its cost does not grow with the number of runs.
  */
-import { chunksOf } from '../../../../base/chunks.ts'
-import { type Engine, type Entry, type Listing, operationsPerTransactionMax } from '../../../../platform/engine.ts'
+import type { Engine, Entry, Listing } from '../../../../platform/engine.ts'
 import type { RunState } from '../../types.ts'
 import { runOfIndexKey } from './candidates.ts'
-import { beyond, functionNameIn, idsWithRows, queuePrefixOf, quotedAt } from '../state/queue-rows.ts'
+import { functionNameIn, idsWithRows, queuePrefixOf, quotedAt } from '../state/queue-rows.ts'
 import {
   asidePrefix,
   flawOf,
@@ -14,18 +13,19 @@ import {
   livePrefix,
   misfitPrefix,
   readableRunOf,
+  readableRunsAt,
   readRunEntries,
   readyPrefix,
   runOf,
   runPrefix,
   type RunRow,
   statePrefixOf,
-  type StoredRun,
   timerPrefix,
 } from '../state/rows.ts'
 import { jobCountOf } from '../state/segment-keys.ts'
 import { failureTextOf } from '../state/failure-text.ts'
 import type { ProblemOf } from './stuck-children.ts'
+import { partsUnder } from '../../../../kernel/engine-rows.ts'
 
 /** Of the modules, functions and queues that an index is divided into. */
 const partsMax = 200
@@ -62,7 +62,7 @@ export async function failedRuns(engine: Engine): Promise<TroubledRuns[]> {
     const keys = entries.toSorted((left, right) => right.revision - left.revision).map(({ key }) => runOfIndexKey(key))
     const [children, others] = [keys.filter((key) => key.includes('/')), keys.filter((key) => !key.includes('/'))]
     const read = children.slice(0, Math.max(headRowsMax, rowsReadMax / parts.length))
-    const runs = (await runsAt(engine, [...new Set([...others.slice(0, 1), ...others.slice(-1), ...read])]))
+    const runs = (await readableRunsAt(engine, [...new Set([...others.slice(0, 1), ...others.slice(-1), ...read])]))
       .flatMap(({ key, row }) => (row.state.kind === 'failed' ? { key, ...row, state: row.state } : []))
       .filter(({ parent }) => parent?.awaits !== true)
       .sort((left, right) => right.state.atMs - left.state.atMs)
@@ -97,7 +97,7 @@ export async function stuckRuns(engine: Engine, nowMs: number, problemOf: Proble
     for (const { key } of entries)
       isCutAt.set(key.startsWith(misfitPrefix) ? key.slice(misfitPrefix.length) : runOfIndexKey(key), more)
   const stuck: TroubledRuns[] = []
-  for (const entry of await entriesOf(engine, [...isCutAt.keys()])) {
+  for (const entry of await readRunEntries(engine, [...isCutAt.keys()])) {
     const [key, row] = [entry.key.slice(runPrefix.length), readableRunOf(entry)?.row]
     const sinceMs = row && standsSinceMs(row)
     const isTold = row !== undefined && (row.state.kind === 'stopped' || 'trouble' in row.state)
@@ -144,7 +144,7 @@ export async function countRuns(engine: Engine, entriesMax: number): Promise<Run
       if (more) cutStates.add(state)
     }
     const unnamed = [...names].flatMap(([key, name]) => (name === '' ? key : [])).slice(0, indexRowsMax)
-    for (const { key, row } of await runsAt(engine, unnamed)) names.set(key, row.functionName)
+    for (const { key, row } of await readableRunsAt(engine, unnamed)) names.set(key, row.functionName)
     for (const [functionName, runs] of Map.groupBy(names, ([, name]) => name))
       counts.push({ state, functionName, count: runs.reduce((sum, [key]) => sum + jobCountOf(key), 0) })
   }
@@ -161,24 +161,11 @@ function functionNameAt(state: RunState, { key, value }: Entry): string {
 /** The first rows of each part of an index whose keys continue with a quoted name. */
 export async function headsOfParts(engine: Engine, prefix: string, entriesMax: number): Promise<Listing[]> {
   const parts: Listing[] = []
-  for (let after = prefix; parts.length < partsMax; ) {
-    const [first] = (await engine.list(prefix, { after, entriesMax: 1 })).entries
-    if (first === undefined) break
-    const part = `${prefix}${quotedAt(first.key, prefix.length)}/`
+  for await (const part of partsUnder(engine, prefix, (key) => `${prefix}${quotedAt(key, prefix.length)}/`)) {
     parts.push(
       await engine.list(part, { entriesMax: parts.length < 8 ? entriesMax : Math.min(entriesMax, headRowsMax) }),
     )
-    // A damaged key may have no quoted name.
-    after = first.key.startsWith(part) ? beyond(part) : first.key
+    if (parts.length === partsMax) break
   }
   return parts
-}
-
-async function entriesOf(engine: Engine, keys: readonly string[]): Promise<Entry[]> {
-  const pages = chunksOf(keys, operationsPerTransactionMax).map((some) => readRunEntries(engine, some))
-  return (await Promise.all(pages)).flat()
-}
-
-async function runsAt(engine: Engine, keys: readonly string[]): Promise<StoredRun[]> {
-  return (await entriesOf(engine, keys)).flatMap((entry) => readableRunOf(entry) ?? [])
 }

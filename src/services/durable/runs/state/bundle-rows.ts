@@ -14,6 +14,8 @@ import type { Condition, Engine, Entry, Operation } from '../../../../platform/e
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import type { RunChange } from './changes.ts'
 import { missingRow, pinPrefixOf, runKeyOf, scoped } from './rows.ts'
+import { asRead } from '../../../../kernel/engine-rows.ts'
+import { chunksOf } from '../../../../base/chunks.ts'
 
 /** Members follow the bundles once this is marked as in use. */
 export const bundlesFeature = 'pinned-bundles'
@@ -86,16 +88,11 @@ export async function storeBundle(
   const key = bundleKeyOf(described)
   const row: BundleRow = { ...described, state: 'storing', parts: Math.ceil(bytes.length / partBytesMax) }
   const { succeeded, revision } = await engine.transact({
-    conditions: [unreadable ? { kind: 'revision', key, equals: unreadable.revision } : { kind: 'absent', key }],
+    conditions: [asRead(key, unreadable)],
     then: [{ kind: 'put', key, value: encodeRow(row) }, inUseMark(bundlesFeature)],
   })
-  const writes = partKeysOf(row).map(
-    (part, index): Operation => ({
-      kind: 'put',
-      key: part,
-      value: bytes.subarray(index * partBytesMax, (index + 1) * partBytesMax),
-    }),
-  )
+  const partAt = (index: number): Uint8Array => bytes.subarray(index * partBytesMax, (index + 1) * partBytesMax)
+  const writes = partKeysOf(row).map((part, index): Operation => ({ kind: 'put', key: part, value: partAt(index) }))
   writes.push({ kind: 'put', key, value: encodeRow({ ...row, state: 'stored' }) })
   if (succeeded) await commitInTurn(engine, { ...row, revision }, writes)
 }
@@ -117,10 +114,7 @@ export async function removeBundle(engine: Engine, bundle: StoredBundle): Promis
   const use = await engine.get(useKey)
   if (bundle.state === 'stored' && (await hasPins(engine, bundle))) return
   const { succeeded, revision } = await engine.transact({
-    conditions: [
-      unchanged(bundle),
-      use === undefined ? { kind: 'absent', key: useKey } : { kind: 'revision', key: useKey, equals: use.revision },
-    ],
+    conditions: [unchanged(bundle), asRead(useKey, use)],
     then: [{ kind: 'put', key, value: encodeRow({ ...bundle, state: 'removing' }) }],
   })
   const deletions = [...partKeysOf(bundle), useKey, key].map((each): Operation => ({ kind: 'delete', key: each }))
@@ -139,8 +133,6 @@ async function hasPins(engine: Engine, { module, version }: ModuleVersion): Prom
 }
 
 async function commitInTurn(engine: Engine, fence: StoredBundle, writes: Operation[]): Promise<void> {
-  while (writes.length > 0) {
-    const then = writes.splice(0, partsPerCommit)
+  for (const then of chunksOf(writes, partsPerCommit))
     if (!(await engine.transact({ conditions: [unchanged(fence)], then })).succeeded) return
-  }
 }

@@ -23,6 +23,7 @@ import {
 } from './rows.ts'
 import { tokenWriteOf } from './tokens.ts'
 import { enter } from './transitions.ts'
+import { chunksBySize } from '../../../../base/chunks.ts'
 
 /** The tail is written again at every step, so beyond this size it becomes a page. */
 const tailBytesMax = 2_048
@@ -104,25 +105,12 @@ export function appended(
     if ('type' in entry && entry.type === 'receive') received++
   }
   if (tail.reduce((sum, entry) => sum + bytesOf(entry), 0) > tailBytesMax) {
-    for (const page of pagesOf(tail)) writes.push({ kind: 'put', key: pageKeyOf(key, pages++), value: encodeRow(page) })
+    for (const page of chunksBySize(tail, bytesOf, pageBytesMax))
+      writes.push({ kind: 'put', key: pageKeyOf(key, pages++), value: encodeRow(page) })
     tail = []
   }
   const row = { ...before, versions, pages, tail, received, losses: 0 }
   return { row: hasTokens ? { ...row, hasTokens } : row, writes }
-}
-
-function pagesOf(entries: readonly StoredEntry[]): StoredEntry[][] {
-  const pages: StoredEntry[][] = []
-  let sizeBytes = Infinity
-  for (const entry of entries) {
-    if (sizeBytes >= pageBytesMax) {
-      pages.push([])
-      sizeBytes = 0
-    }
-    pages.at(-1)?.push(entry)
-    sizeBytes += bytesOf(entry)
-  }
-  return pages
 }
 
 /** The id of the inbox item that the entry consumes. Starting a child discards any outcome that it had before. */

@@ -6,9 +6,9 @@
  * is. Once it can be read again, because it was restored or this program was upgraded, it gets its index rows back.
  */
 import { toUtf8 } from '../../../../base/text.ts'
-import { entriesAt, pagesOf } from '../../../../kernel/engine-rows.ts'
-import type { Condition, Engine, Entry, Operation } from '../../../../platform/engine.ts'
-import { unchanged, updateOf } from './changes.ts'
+import { asRead, entriesAt, pagesOf } from '../../../../kernel/engine-rows.ts'
+import type { Engine, Entry, Operation } from '../../../../platform/engine.ts'
+import { updateOf } from './changes.ts'
 import {
   asidePrefix,
   indexKeysOf,
@@ -44,7 +44,7 @@ export async function repairIndexRows(
     if (run !== undefined && indexKeysOf(key, run.row).includes(indexKey)) return false
     const instead = run === undefined ? (isRunRow(entry) ? [asideMarkOf(key)] : []) : await lackingRows(engine, run)
     const { succeeded } = await engine.transact({
-      conditions: [asRead(key, entry), { kind: 'present', key: indexKey }],
+      conditions: [asRead(runKeyOf(key), entry), { kind: 'present', key: indexKey }],
       then: [{ kind: 'delete', key: indexKey }, ...instead],
     })
     return succeeded
@@ -66,7 +66,7 @@ export async function addIndexRows(engine: Engine, entries: readonly Entry[]): P
   for (const { key } of await entriesAt(engine, [...wanted.keys()])) wanted.delete(key)
   for (const some of chunksOf([...wanted], additionsAtOnce)) {
     const { succeeded } = await engine.transact({
-      conditions: some.map(([, { key, revision }]) => ({ kind: 'revision', key, equals: revision })),
+      conditions: some.map(([, entry]) => asRead(entry.key, entry)),
       then: some.map(([key]) => ({ kind: 'put', key, value: empty })),
     })
     const keys = some.map(([, { key }]) => key)
@@ -90,7 +90,7 @@ export async function restoreSetAside(engine: Engine): Promise<boolean> {
       if (isRunRow(entry) && run === undefined) continue
       const writes = run === undefined ? [] : await restorationOf(engine, run)
       const then = [{ kind: 'delete', key: asidePrefix + key } as const, ...writes]
-      await engine.transact({ conditions: [asRead(key, entry)], then })
+      await engine.transact({ conditions: [asRead(runKeyOf(key), entry)], then })
       isAnyRestored = true
     }
   }
@@ -120,8 +120,4 @@ async function entriesOfRuns(engine: Engine, keys: readonly string[]): Promise<M
 /** A pointer has no index rows, and is not damaged. */
 function isRunRow(entry: Entry | undefined): boolean {
   return entry !== undefined && pointerOf(entry) === undefined
-}
-
-function asRead(key: string, entry: Entry | undefined): Condition {
-  return entry === undefined ? { kind: 'absent', key: runKeyOf(key) } : unchanged({ key, revision: entry.revision })
 }

@@ -6,7 +6,7 @@
  */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Revision } from '../../../../base/identifiers.ts'
-import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import { asRead, pagesOf, pickUnder } from '../../../../kernel/engine-rows.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
@@ -39,11 +39,11 @@ export function sentPrefixOf(key: string): string {
 }
 
 /** The keys of the rows by which repeated messages are recognised, as far as they are older than the revision. */
-export async function receiptsBefore(engine: Engine, key: string, revision: Revision): Promise<string[]> {
-  const [prefix, keys] = [sentPrefixOf(key), [] as string[]]
-  for await (const { entries } of pagesOf(engine, prefix))
-    for (const entry of entries) if (entry.key !== prefix && entry.revision < revision) keys.push(entry.key)
-  return keys
+export function receiptsBefore(engine: Engine, key: string, revision: Revision): Promise<string[]> {
+  const prefix = sentPrefixOf(key)
+  return pickUnder(engine, prefix, (entry) =>
+    entry.key !== prefix && entry.revision < revision ? entry.key : undefined,
+  )
 }
 
 /** Says which messages a run that has ended did not take, if there are any. */
@@ -116,12 +116,7 @@ export async function storeMessage(
       throw refusal
     }
     const change = together(await deliveryOfMessage(parts, run, message, sent), also as RunChange, {
-      conditions: [
-        { kind: 'absent', key: receiptKey },
-        counter === undefined
-          ? { kind: 'absent', key: counterKey }
-          : { kind: 'revision', key: counterKey, equals: counter.revision },
-      ],
+      conditions: [{ kind: 'absent', key: receiptKey }, asRead(counterKey, counter)],
       then: [],
     })
     const { succeeded, reads } = await progress.transact({ ...change, otherwise: [{ kind: 'get', key: receiptKey }] })

@@ -27,6 +27,7 @@ import type { Engine, Operation } from '../../../../platform/engine.ts'
 import { decodeRow, type Row } from '../../../../store/rows.ts'
 import { jobCountOf } from './segment-keys.ts'
 import { fromUtf8, toUtf8 } from '../../../../base/text.ts'
+import { beyond, partsUnder } from '../../../../kernel/engine-rows.ts'
 
 export const noGroup = ''
 /** A runner executes about this many jobs of a queue's batches at a time. */
@@ -158,21 +159,16 @@ export function readyPrefixOf(module: string, { queue, priority, group }: Omit<J
   return `${queuePrefixOf(queue, 'ready')}${JSON.stringify(module)}/${priority}/${JSON.stringify(group)}/`
 }
 
-/** Sorts after all keys under a prefix that ends with "/". */
-export function beyond(prefix: string): string {
-  return `${prefix.slice(0, -1)}0`
-}
-
 /** The queues that have jobs or settings and whose ids lie strictly between two, with one read for each. Undefined is no limit. */
 export async function idsWithRows(engine: Engine, first?: string, last?: string): Promise<readonly string[]> {
-  const prefix = 'queue/'
+  const idOf = (key: string): string => key.split('/', 2)[1] ?? ''
+  const start = first === undefined ? undefined : beyond(queuePrefixOf(first))
   const ids: string[] = []
-  for (let after = first === undefined ? prefix : beyond(queuePrefixOf(first)); ; ) {
-    const id = (await engine.list(prefix, { after, entriesMax: 1 })).entries[0]?.key.split('/', 2)[1]
-    if (id === undefined || (last !== undefined && id >= last)) return ids
-    ids.push(id)
-    after = beyond(queuePrefixOf(id))
+  for await (const part of partsUnder(engine, 'queue/', (key) => queuePrefixOf(idOf(key)), start)) {
+    if (last !== undefined && idOf(part) >= last) break
+    ids.push(idOf(part))
   }
+  return ids
 }
 
 export function batchPrefixOf(runner: Address): string {

@@ -32,7 +32,7 @@
  */
 import { CardumenError, ignoreCardumenError, isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import type { Address, Revision } from '../../../../base/identifiers.ts'
-import { malformed, pagesOf } from '../../../../kernel/engine-rows.ts'
+import { entriesAt, malformed, pickUnder } from '../../../../kernel/engine-rows.ts'
 import type { JobSettings, Retries } from '../../../../platform/job-options.ts'
 import type { Arrival, Entry as JournalEntry } from '../../../../platform/journal.ts'
 import type { Engine, Entry } from '../../../../platform/engine.ts'
@@ -537,7 +537,8 @@ export const unlessUnreadable = recoverWith(undefined, 'state-damaged', 'state-n
 /** The error with which `read` refuses a row, if it does. */
 export function flawOf(read: () => unknown): CardumenError | undefined {
   try {
-    return void read()
+    read()
+    return undefined
   } catch (error) {
     if (isUnreadable(error)) return error
     throw error
@@ -575,11 +576,14 @@ export async function runBehind(engine: Engine, entry: Entry): Promise<StoredRun
   return undefined
 }
 
-/** The rows that exist, of at most `operationsPerTransactionMax` runs. */
-export async function readRunEntries(engine: Engine, keys: readonly string[]): Promise<readonly Entry[]> {
-  if (engine.getMany !== undefined) return await engine.getMany(keys.map(runKeyOf))
-  const { reads } = await engine.transact({ then: keys.map((key) => ({ kind: 'get', key: runKeyOf(key) })) })
-  return reads.filter((entry) => entry !== undefined)
+/** The rows of those runs that exist. */
+export function readRunEntries(engine: Engine, keys: readonly string[]): Promise<readonly Entry[]> {
+  return entriesAt(engine, keys.map(runKeyOf))
+}
+
+/** Leaves out the runs that do not exist, cannot be read, or are in a segment. */
+export async function readableRunsAt(engine: Engine, keys: readonly string[]): Promise<StoredRun[]> {
+  return (await readRunEntries(engine, keys)).flatMap((entry) => readableRunOf(entry) ?? [])
 }
 
 /** Undefined for a row that is damaged or in a later format, which must not hold up the work on other runs. */
@@ -629,10 +633,8 @@ export function missingRow(key: string): CardumenError {
   return new CardumenError('state-damaged', `The row ${key} is missing; restore the state from a backup.`)
 }
 
-export async function readInbox(engine: Engine, key: string): Promise<readonly InboxItem[]> {
-  const items: InboxItem[] = []
-  for await (const page of pagesOf(engine, inboxPrefixOf(key))) items.push(...page.entries.map(inboxItemOf))
-  return items
+export function readInbox(engine: Engine, key: string): Promise<readonly InboxItem[]> {
+  return pickUnder(engine, inboxPrefixOf(key), inboxItemOf)
 }
 
 export async function existingRun(engine: Engine, key: string): Promise<StoredRun> {

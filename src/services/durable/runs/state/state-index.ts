@@ -5,7 +5,6 @@
  * missing rows, and stores in a mark for which upgrade it has done so. The mark is out of date as soon as such a member
  * joins again, even if no member of this release is alive to see it.
  */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import { fromUtf8, toUtf8 } from '../../../../base/text.ts'
 import type { Member } from '../../../../kernel/member.ts'
@@ -16,6 +15,7 @@ import { Scanner } from '../../../../store/scanner.ts'
 import { addIndexRows, repairIndexRows } from './index-repair.ts'
 import { sweepEveryMs } from './retention.ts'
 import { runOfStateKey, runPrefix, segmentFormat, statePrefix } from './rows.ts'
+import { coalesced } from '../../../../base/coalesced.ts'
 
 const markKey = 'durable/state-indexed'
 
@@ -26,17 +26,9 @@ export async function isStateIndexComplete(engine: Engine): Promise<boolean> {
 
 /** Checks now, and whenever a member joins or leaves, until the signal aborts. Two members may do this at once. */
 export function keepStateIndex(member: Member, signal: Signal): void {
-  let last: Promise<unknown> = Promise.resolve()
-  let isDue = false
-  const check = (): void => {
-    if (isDue) return
-    isDue = true
-    last = last.then(() => {
-      isDue = false
-      const isWanted = (): boolean => !signal.aborted
-      return retryWhile(member.clock, sweepEveryMs, isWanted, () => complete(member, signal)).catch(ignoreCardumenError)
-    })
-  }
+  const isWanted = (): boolean => !signal.aborted
+  const pass = coalesced(() => retryWhile(member.clock, sweepEveryMs, isWanted, () => complete(member, signal)))
+  const check = (): void => void pass()
   for (const stop of [member.joined.add(check), member.left.add(check)]) signal.addEventListener('abort', stop)
   check()
 }

@@ -5,7 +5,7 @@
  *
  * The row is among the pages of the journal and has their form, so every release removes it with its run.
  */
-import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import { asRead, pickUnder } from '../../../../kernel/engine-rows.ts'
 import type { Engine, Entry, Operation } from '../../../../platform/engine.ts'
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
@@ -41,10 +41,7 @@ export async function completeToken(
     if (entry === undefined || tokenRowOf(entry).runId !== runId) return tokenRefusal('callback-unknown')
     if (tokenRowOf(entry).kind === 'used') return tokenRefusal('callback-used')
     if (expiresAtMs <= clock.wallMs()) return tokenRefusal('callback-expired')
-    return {
-      conditions: [{ kind: 'revision', key: entry.key, equals: entry.revision }],
-      then: [tokenWriteOf(runKey, id, { kind: 'used', runId })],
-    }
+    return { conditions: [asRead(entry.key, entry)], then: [tokenWriteOf(runKey, id, { kind: 'used', runId })] }
   }
   // Without the secret, nothing is learned about the run, not even that its row is damaged.
   if ((await engine.get(tokenKeyOf(runKey, id))) === undefined) throw tokenRefusal('callback-unknown')
@@ -54,11 +51,8 @@ export async function completeToken(
 }
 
 /** An endless run removes these rows when it drops its records. */
-export async function usedTokenKeys(engine: Engine, key: string): Promise<string[]> {
-  const keys: string[] = []
-  for await (const { entries } of pagesOf(engine, tokenKeyOf(key, '')))
-    for (const entry of entries) if (tokenRowOf(entry).kind === 'used') keys.push(entry.key)
-  return keys
+export function usedTokenKeys(engine: Engine, key: string): Promise<string[]> {
+  return pickUnder(engine, tokenKeyOf(key, ''), (entry) => (tokenRowOf(entry).kind === 'used' ? entry.key : undefined))
 }
 
 function tokenKeyOf(key: string, id: string): string {

@@ -1,0 +1,18 @@
+/** A count for each key. Only keys whose count is above zero take memory. */
+export class Counters {
+  readonly #counts = new Map<string, number>()
+
+  of(key: string): number {
+    return this.#counts.get(key) ?? 0
+  }
+
+  add(key: string, change: number): void {
+    const count = this.of(key) + change
+    if (count > 0) this.#counts.set(key, count)
+    else this.#counts.delete(key)
+  }
+
+  keys(): Iterable<string> {
+    return this.#counts.keys()
+  }
+}
