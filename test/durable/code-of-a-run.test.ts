@@ -9,6 +9,8 @@ import { simulate, type World } from 'cardumen/simulate'
 import { z } from 'zod'
 import type { ExecutionRequest } from '../../src/platform/journal.ts'
 import { WorkExecutor } from '../../src/services/durable/work/executor.ts'
+import { enter, updateOf } from '../../src/services/durable/runs/client.ts'
+import { existingRun } from '../../src/services/durable/runs/state/rows.ts'
 
 type Flow = () => Promise<unknown>
 
@@ -235,6 +237,17 @@ for (const code of ['cancelled', 'timed-out'])
           assert.deepEqual(stage.log, ['undo k/child', 'undo k'])
         },
       )
+
+    play('ends a pinned run that an earlier release has set aside', async (stage) => {
+      const run = await orphaned(stage, 'fixed')
+      if (code === 'cancelled') await run.cancel()
+      await stage.world.on('m2', async ({ internals: { member } }) => {
+        const state = enter.waiting('delay', undefined, { trouble: 'It is pinned.', isMisfit: true })
+        await member.engine.transact(updateOf(await existingRun(member.engine, 'k'), { state }))
+      })
+      await stage.serve('m3', parent(stage), '2')
+      await assert.rejects(run.result({ timeoutMs: 40_000 }), { code, message: /could not clean up/ })
+    })
 
     play('ends a stopped run, whose child cleans up', async (stage) => {
       const first = await stage.serve('m1', () => Promise.all([parent(stage)(), step.sleep('short', 3_000)]), '1')

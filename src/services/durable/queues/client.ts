@@ -45,7 +45,7 @@ interface Parts {
   readonly member: Member
   readonly resources: Resources
   readonly runs: Runs
-  /** Those of the system's current member, which serve the queues that the program has opened on an earlier one. */
+  /** The queues of the system's current member, which also serve the handles that were opened on an earlier one. */
   latest(this: void): Queues
 }
 

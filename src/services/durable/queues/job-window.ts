@@ -26,7 +26,7 @@ export const windowBounds: WindowBounds = { groupsMax: 1_024, jobsShared: 16_384
 const readsAtOnce = 32
 
 export interface Page {
-  /** Those of the rows that are to be handed out. */
+  /** The rows of the page that are to be handed out. */
   readonly jobs: readonly ReadyJob[]
   /** The key of the last row, if more follow. */
   readonly through: string | undefined

@@ -42,7 +42,7 @@ export class Merger {
     if (count > 0) this.#addedAtMs = nowMs
   }
 
-  /** When `step` has something to do. */
+  /** The time from which `step` has something to do. */
   get dueAtMs(): number {
     if (this.#cursor !== undefined) return 0
     if (this.#added < Math.max(jobsMin, this.#rowsLeft / 8)) return Infinity

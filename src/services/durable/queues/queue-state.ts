@@ -247,7 +247,7 @@ export class QueueState {
     if (this.#spentUntilMs.delete(group)) this.#onGroupFree(group)
   }
 
-  /** When the first pause of a group ends. */
+  /** The time at which the first pause of a group ends. */
   get resumesAtMs(): number {
     return Math.min(...this.#spentUntilMs.values())
   }

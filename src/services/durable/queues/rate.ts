@@ -15,7 +15,7 @@ export function startsLeft(starts: Starts, rate: Rate, nowMs: number): number {
   return Math.max(0, rate.calls - used)
 }
 
-/** When `startsLeft` may have grown. */
+/** The next time at which `startsLeft` may have grown. */
 export function nextStartAtMs(starts: Starts, rate: Rate, nowMs: number): number {
   return (recent(starts, rate, nowMs)[0]?.[0] ?? nowMs) + rate.perMs
 }

@@ -63,11 +63,11 @@ export class CodeOffer {
   readonly #offered = new Set<Threads>()
   /** By URL, whether the program itself has imported the module, and not only one of its jobs. */
   readonly #importedUrls = new Map<string, boolean>()
-  /** In the order in which they were served. */
+  /** The works that are not closed, in the order in which they were served. */
   readonly #servedWorks = new Set<LocalWork>()
-  /** By module. If a work is served twice, as after a hot reload, the later counts until it is closed. */
+  /** The work of each module. If a work is served twice, as after a hot reload, the later counts until it is closed. */
   #works: ReadonlyMap<string, LocalWork> = new Map()
-  /** The modules of which runs were started, and what this member has of them. */
+  /** The modules of which runs were started. */
   readonly #modules = new Set<string>()
   #chosen: ReadonlyMap<string, ChosenCode> = new Map()
   readonly #ownCode: OwnCode

@@ -9,7 +9,7 @@ import { scoreOf } from '../../../../store/rendezvous.ts'
 import { preferring } from './routing.ts'
 import type { KnownRunner } from './runners.ts'
 
-/** Most important first. A runner without code may be leaving. */
+/** The qualities that a runner needs for a duty, the most important first. A runner without code may be leaving. */
 const preferences: readonly ((runner: KnownRunner) => boolean)[] = [
   ({ blockedAfter }) => blockedAfter === undefined,
   ({ modules, bundles }) => modules.size + bundles.size > 0,

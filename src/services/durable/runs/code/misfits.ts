@@ -10,11 +10,12 @@ import type { Member } from '../../../../kernel/member.ts'
 import { retryInBackground } from '../../../../store/retry.ts'
 import { updateOf } from '../state/changes.ts'
 import { repairIndexRows } from '../state/index-repair.ts'
-import { misfitKeyOf, misfitPrefix, readableRunsAt } from '../state/rows.ts'
+import { cancelItem, inboxPrefixOf, misfitKeyOf, misfitPrefix, readableRunsAt, type StoredRun } from '../state/rows.ts'
 import type { Runners } from './runners.ts'
 import { enter } from '../state/transitions.ts'
 import { chunksOf } from '../../../../base/chunks.ts'
 import { coalesced } from '../../../../base/coalesced.ts'
+import { type Engine } from '../../../../platform/engine.ts'
 
 const runsPerRead = 64
 /** With more rows than this to look at, all are listed instead. */
@@ -25,28 +26,33 @@ export function resumeMisfits({ clock, engine }: Member, runners: Runners, signa
   const noted = new Set<string>()
   let mustList = false
 
-  const resume = async (indexKeys: readonly string[]): Promise<void> => {
+  const resume = async (indexKeys: readonly string[], isListed: boolean): Promise<void> => {
     const keys = indexKeys.map((indexKey) => indexKey.slice(misfitPrefix.length))
     const runs = (await readableRunsAt(engine, keys)).filter(({ key, row }) => misfitKeyOf(key, row) !== undefined)
     if (runs.length < keys.length) await repairIndexRows(engine, keys, indexKeys)
     await Promise.all(
       runs.map(async (run) => {
-        if (!(await runners.routeOf(run.row)).mayFit) return
+        // Only a listing wakes a stranded run, since a member of an earlier release would set it aside again at once.
+        if (!(await runners.routeOf(run.row)).mayFit && !(isListed && (await isStranded(engine, run)))) return
         const change = updateOf(run, { state: enter.ready('resume', clock.wallMs()) })
         if (!(await engine.transact(change)).succeeded) note(misfitPrefix + run.key)
       }),
     )
   }
-  const resumeAll = async (indexKeys: readonly string[]): Promise<void> => {
-    for (const some of chunksOf(indexKeys, runsPerRead)) if (!signal.aborted) await resume(some)
+  const resumeAll = async (indexKeys: readonly string[], isListed: boolean): Promise<void> => {
+    for (const some of chunksOf(indexKeys, runsPerRead)) if (!signal.aborted) await resume(some, isListed)
   }
   const look = coalesced(() => {
     const indexKeys = mustList ? undefined : [...noted]
     mustList = false
     noted.clear()
     return retryInBackground(clock, signal, async () => {
-      if (indexKeys !== undefined) return await resumeAll(indexKeys)
-      for await (const { entries } of pagesOf(engine, misfitPrefix)) await resumeAll(entries.map(({ key }) => key))
+      if (indexKeys !== undefined) return await resumeAll(indexKeys, false)
+      for await (const { entries } of pagesOf(engine, misfitPrefix))
+        await resumeAll(
+          entries.map(({ key }) => key),
+          true,
+        )
     })
   })
   /** Without a key, all rows are looked at. */
@@ -64,4 +70,10 @@ export function resumeMisfits({ clock, engine }: Member, runners: Runners, signa
     }),
   ).catch(ignoreCardumenError)
   return note
+}
+
+/** Whether an earlier release has set a pinned run aside without regard to its deadline or its cancellation. */
+async function isStranded(engine: Engine, { key, row: { pin, state, deadlineAtMs } }: StoredRun): Promise<boolean> {
+  if (pin === undefined || state.kind !== 'waiting' || state.wakeAtMs !== undefined) return false
+  return deadlineAtMs !== undefined || (await engine.get(inboxPrefixOf(key) + cancelItem.id)) !== undefined
 }

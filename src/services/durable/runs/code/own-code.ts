@@ -101,7 +101,7 @@ export class OwnCode {
     return await this.#ranked(module, files, versions.release)
   }
 
-  /** Without this, members that offer threads would keep the files of the last start, which are those that were rolled back. */
+  /** Announces this version again. Otherwise members that offer threads would keep the files that were rolled back. */
   async #announceAfterRollback(module: string, { files, live }: ChosenCode): Promise<void> {
     const { member, versions, runners } = this.#parts
     const programs = runners

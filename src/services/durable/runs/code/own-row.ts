@@ -19,7 +19,7 @@ export class OwnRow {
   readonly marked: Listeners<void>
   readonly #member: Member
   readonly #key: string
-  /** What the engine may have: the latest acknowledged row, and those sent since. */
+  /** The rows that the engine may have: the latest acknowledged row, and those sent since. */
   #candidates: { readonly row: RunnerRow; readonly value: Uint8Array }[] = []
   #marks: StandingWrite[] = []
   #edition = 0

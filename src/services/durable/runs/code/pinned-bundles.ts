@@ -56,7 +56,7 @@ interface Parts {
   readonly closed: Signal
   readonly retry: Retry
   threads(): Promise<Threads>
-  /** What this member's offer of threads says, if anything. */
+  /** Whether this member accepts code from other hosts. Undefined if its offer of threads does not say. */
   acceptsCode(): boolean | undefined
   /** The version of the module that this member has now. */
   versionOf(module: string): Promise<string | undefined>
@@ -65,7 +65,7 @@ interface Parts {
 
 export class PinnedBundles {
   readonly #parts: Parts
-  /** By the key of its row. */
+  /** The stored bundles, by the keys of their rows. */
   readonly #known = new Map<string, StoredBundle>()
   readonly #storing = new Map<string, Promise<StoredBundle | Refusal>>()
   readonly #obstacles = new BoundedMap<string, { obstacle: string; untilMs: number }>(obstaclesKeptMax)

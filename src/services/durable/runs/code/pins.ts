@@ -13,7 +13,7 @@ import { enter } from '../state/transitions.ts'
 
 const runningPollMs = 50
 
-/** Why a pinned run waits. */
+/** The problem of a pinned run whose version is not alive. */
 export function pinProblemOf(module: string, pin: Pin): string {
   const work = workNameOf(module)
   const cause =
@@ -27,7 +27,7 @@ export function unpinnableProblemOf(module: string, obstacle: string): string {
   return `The function is pinned, but ${module} cannot be kept as a bundle: ${obstacle.replace(/\.?$/, '.')} Move the function to a module without that import, or remove "pinned".`
 }
 
-/** False if the run has no pin. Rewriting its row would cut off a running step, so this waits until it has no owner. */
+/** Resolves to false if the run has no pin. Rewriting its row would cut off a running step, so this waits until it has no owner. */
 export async function unpinRun({ engine, clock }: Participant, key: string, progress: WriteGuard): Promise<boolean> {
   for (;;) {
     const run = await existingRun(engine, key)

@@ -32,7 +32,7 @@ export class ReleaseOrder {
     this.#member = member
   }
 
-  /** 0 for a version that has not been added, or has been forgotten. */
+  /** Resolves to 0 for a version that has not been added, or has been forgotten. */
   async rankOf(module: string, version: string): Promise<number> {
     const known = this.#ranks.get(`${version} ${module}`)
     if (known !== undefined) return known
@@ -46,7 +46,7 @@ export class ReleaseOrder {
     return rank > 0 && rank < (await this.rankOf(module, other))
   }
 
-  /** Oldest first. */
+  /** The known versions of the module, oldest first. */
   async of(module: string): Promise<readonly KnownVersion[]> {
     return versionsIn(await this.#member.engine.get(releasesPrefix + module))
   }
@@ -94,7 +94,7 @@ function isLower(release: string | undefined, other: string | undefined): boolea
   return at !== -1 && (own[at] ?? 0) < (others[at] as number)
 }
 
-/** Of releases such as 412, v1.10.2 and 2026-12-26.3. */
+/** The numbers in a release such as 412, v1.10.2 or 2026-12-26.3. */
 function numbersOf(release = ''): number[] | undefined {
   return /^v?\d+(?:[._-]\d+)*$/.test(release) ? release.match(/\d+/g)?.map(Number) : undefined
 }
@@ -104,7 +104,7 @@ export function versionOf(digest: string, release: string | undefined): string {
   return release === undefined ? digest : digest === '' ? release : `${release}+${digest}`
 }
 
-/** How a message names a version. */
+/** The name of a version in a message. */
 export function versionText({ version, release }: Pin): string {
   return release === undefined ? `version ${version}` : `release ${release}`
 }

@@ -10,10 +10,10 @@ import { workNameOf } from '../../../../platform/work-targets.ts'
 /** The version of one module that a member has. It is stored: fields may be added, never renamed. */
 export interface LiveCode {
   readonly version: string
-  /** Greater for newer versions; 0 if the system does not know where it belongs (`release-order.ts`). */
+  /** The rank is greater for newer versions, and 0 if the version's place is unknown (`release-order.ts`). */
   readonly rank: number
   readonly release?: string | undefined
-  /** Where a program has imported it from. Members on that host that offer threads load it from there. */
+  /** The place from which a program has imported it. Members on that host that offer threads load it from there. */
   readonly imported?: { readonly url: string; readonly host: string | undefined; readonly digest: string } | undefined
   /** The member leaves the runs to those that offer threads, unless no other has this version. */
   readonly isStandby?: boolean | undefined
@@ -28,7 +28,7 @@ export interface Candidate<Runner extends { readonly address: Address } = { read
   readonly runner: Runner
 }
 
-/** Those with the newest version that loads. */
+/** The candidates with the newest version that loads. */
 export function newestOf<Each extends Candidate>(candidates: readonly Each[]): readonly Each[] {
   const loading = preferring(candidates, ({ isFailing }) => isFailing !== true)
   const rank = Math.max(...loading.map((each) => each.rank))
@@ -55,7 +55,7 @@ export function routeAmong<Each extends Candidate>(
   return { takers: newestOf(untried.length > 0 ? untried : allowed), mayFit: untried.length > 0 }
 }
 
-/** What a run notes of code that it does not fit. The version of a work leaves out what it calls, so each member counts. */
+/** The name under which a run notes code that it does not fit. A work's version omits its helpers, so it names the member. */
 export function misfitOf(module: string, version: string, member: Address): string {
   return workNameOf(module) === undefined ? version : `${version} ${member}`
 }

@@ -36,7 +36,7 @@ export interface FirstOwner {
   outcome(key: string): Promise<ToldOutcome | undefined> | undefined
 }
 
-/** What the server of a work has chosen. */
+/** The options with which a work is served. */
 export interface WorkerLimits {
   /** The ids of the queues whose jobs it takes. */
   readonly queues?: readonly string[] | undefined
@@ -47,12 +47,12 @@ export interface RunnerRow {
   readonly capability: Capability
   /** The modules for which it does not only stand by. Empty while it is leaving. */
   readonly modules: readonly string[]
-  /** By module. Earlier releases leave it out. */
+  /** The version of each module. Earlier releases leave it out. */
   readonly code?: Readonly<Record<string, LiveCode>>
   readonly offersThreads?: boolean
   /** By module, the versions that it would execute from their bundles. */
   readonly bundles?: Readonly<Record<string, readonly string[]>> | undefined
-  /** By module. */
+  /** The limits of each work, by its module. */
   readonly limits?: Readonly<Record<string, WorkerLimits>>
   /** Counts the writes of the row. Earlier releases leave it out. */
   readonly edition?: number
@@ -72,7 +72,7 @@ export interface KnownRunner {
   readonly client: Client<(typeof Runner)['operations']>
   readonly blockedAfter: number | undefined
   readonly wasBlocked: boolean
-  /** False for an earlier release (`duties.ts`). */
+  /** Whether it takes part in the sharing of duties. A runner of an earlier release does not (`duties.ts`). */
   readonly sharesDuties: boolean
   isUnreachable(): boolean
   /** How many runs it had when it last answered a start, and when it was last sent one. */
@@ -206,7 +206,7 @@ export class Runners {
     return live.length > 0 ? live : this.#withBundles(module, version)
   }
 
-  /** Those with the newest version. Without any, pinned runs may still have bundles; the others are then set aside. */
+  /** The members with the newest version. Without any, pinned runs may still have bundles; the others are then set aside. */
   #firstOf(module: string, queue: string | undefined): readonly LiveCandidate[] {
     const candidates = this.candidatesOf(module, queue)
     return candidates.length > 0 ? newestOf(candidates) : this.#withBundles(module)
@@ -223,7 +223,7 @@ export class Runners {
     return takers
   }
 
-  /** Whether this member is one of them. */
+  /** Whether runs of the module are offered to this member. */
   takes(module: string, queue?: string): boolean {
     return this.of(module, queue).some(({ address }) => address === this.#member.address)
   }

@@ -30,7 +30,7 @@ interface ModuleRow {
   /** Where the module was on `host`. */
   readonly url: string
   readonly host: string | undefined
-  /** Empty in a simulation, where modules are not files. */
+  /** The digest of its files. It is empty in a simulation, where modules are not files. */
   readonly digest: string
   readonly release?: string | undefined
   /** Its name by its package. Earlier releases leave it out. */
@@ -46,7 +46,7 @@ export interface Files {
 }
 
 export class Versions {
-  /** What the program has stated. A simulation may set it before the first import. */
+  /** The release that the program has stated. A simulation may set it before the first import. */
   release: string | undefined
   readonly order: ReleaseOrder
   readonly #engine: Engine
@@ -140,7 +140,7 @@ export class Versions {
     return url === undefined ? undefined : this.filesAt(url)
   }
 
-  /** What a thread must find at this URL. */
+  /** The files that a thread must find at this URL. */
   expectedAt(url: string): ExpectedVersion {
     const expected = this.#expected.get(url) ?? new ExpectedVersion(this.#project, url)
     this.#expected.set(url, expected)
@@ -205,7 +205,7 @@ export class ModuleFinder {
     return namesOf(await readMoves(this.#member.engine), module)[0] ?? module
   }
 
-  /** Never the copy that the module was last started from, unless its identifier is that URL and it has no successor. */
+  /** The module's copy in this project. It is never the one of the last start, unless its identifier is that URL and it has no successor. */
   async urlOf(module: string, candidates: readonly string[]): Promise<string | undefined> {
     const last = await this.#versions.lastStart(module).catch(unlessUnreadable)
     const own = this.#versions.ownFiles(module, undefined)?.url

@@ -43,7 +43,7 @@ import { type Cancel } from '../../../../platform/clock.ts'
 
 /** A job is claimed after this long, plus 1 ms for each run on this member: a backlog must not cause more writes. */
 const unclaimedMsMin = 100
-/** One that has not begun by then gets this much longer, since its thread may still be starting. */
+/** A job that has not begun by then gets this much longer, since its thread may still be starting. */
 const threadStartMs = 1_000
 /** Jobs that this member could not take go back after this long, since they may well be handed to it again. */
 const refusalMs = 100
@@ -53,7 +53,7 @@ const slotWaitMs = 1_000
 const segmentsAwaitedMs = 10
 const nothing: readonly never[] = []
 
-/** `onSettled` learns whether it was committed. */
+/** The writes that end a job or a segment. `onSettled` learns whether they were committed. */
 type Outcome = RunChange & { readonly onSettled?: (isCommitted: boolean) => void }
 
 /** A part's place among those of its queue. */
@@ -71,7 +71,7 @@ export class JobBatch {
   readonly #unclaimed = new Map<StoredRun, EarlyExecution>()
   readonly #started: EarlyExecution[] = []
   readonly #segments = new Set<SegmentExecution>()
-  /** Claims and commits; none rejects with a CardumenError. */
+  /** The claims and commits that are under way. None rejects with a CardumenError. */
   readonly #writes: Promise<unknown>[] = []
   #outcomes = { changes: [] as Outcome[], operations: 0, sizeBytes: 0 }
   #onEmpty: (() => void) | undefined
@@ -79,7 +79,7 @@ export class JobBatch {
   #hasRefused = false
   /** Which jobs have been unclaimed for too long. */
   #overdue: 'none' | 'begun' | 'all' = 'none'
-  /** Set when the jobs begin. */
+  /** The code of the jobs. Undefined until they begin. */
   #code: OfferedCode | undefined
   #beganMs = 0
   /** The keys whose bells rang before their jobs had begun, or had rows of their own. */
@@ -412,9 +412,9 @@ export class JobBatch {
 class SegmentExecution {
   readonly segment: Segment
   readonly keys: readonly string[]
-  /** In the order of `keys`. Those that could not begin are missing at the end. */
+  /** The executions, in the order of `keys`. Those that could not begin are missing at the end. */
   readonly executions: EarlyExecution[] = []
-  /** Set once its commit or its unpacking is under way. */
+  /** Whether its commit or its unpacking is under way. */
   isClosing = false
   readonly #results: Uint8Array[]
   #resultBytes = 0

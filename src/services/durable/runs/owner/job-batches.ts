@@ -28,7 +28,7 @@ export class JobBatches {
   readonly #table: RunTable
   readonly #parts = new Set<JobBatch>()
   readonly #batches = new Set<Promise<unknown>>()
-  /** By queue, while it has a batch here. */
+  /** The line of each queue that has a batch here. */
   readonly #lines = new Map<string, Line>()
   /** The keys of the rows that exist as far as the watch has reported, since a new listing shows them again. */
   #seen = new Set<string>()
@@ -58,7 +58,7 @@ export class JobBatches {
     for (const part of this.#parts) part.ring(key)
   }
 
-  /** Resolves when the batches that have come so far are through. */
+  /** Resolves once every batch that has arrived so far has ended. */
   async settled(): Promise<void> {
     await Promise.all(this.#batches)
   }

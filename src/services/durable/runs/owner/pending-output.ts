@@ -6,7 +6,7 @@ import { chunksBySize } from '../../../../base/chunks.ts'
 const partBytesMax = 65_536
 
 export class PendingOutput {
-  /** Events, and lines. */
+  /** The events and the lines of the log. */
   #items: OutputItem[] = []
   #progress: OutputItem | undefined
   #logBytes = 0

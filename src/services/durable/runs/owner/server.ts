@@ -19,9 +19,9 @@ import { RunTable } from './run-table.ts'
 import { RunnerMemory } from './runner-memory.ts'
 import type { Starts } from '../start/starts.ts'
 
-/** Most calls only wait for the outcome of a run. */
+/** The bound on concurrent calls is high, since most only wait for the outcome of a run. */
 const callsMax = 16_384
-/** Well within the time after which an idle thread ends. */
+/** The interval between samples is well within the time after which an idle thread ends. */
 const sampleEveryMs = 2_000
 const sampleEntries = 64
 

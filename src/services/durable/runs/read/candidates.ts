@@ -36,7 +36,7 @@ export interface Candidate {
   readonly indexKey: string
 }
 
-/** In the order of their keys. Undefined if there are more than `countMax`, or if only a scan finds all matches. */
+/** The candidates, sorted by key. Undefined if there are more than `countMax`, or if only a scan finds all matches. */
 export async function candidatesOf(
   engine: Engine,
   { state, functionName, tag }: RunFilter,
@@ -65,7 +65,7 @@ export async function forgetCandidates(engine: Engine, gone: readonly Candidate[
   await repairIndexRows(engine, indexKeys.map(runOfStateKey), indexKeys).catch(ignoreCardumenError)
 }
 
-/** In the order in which a run can move without changing its state. */
+/** Yields the indexes of a state, in the order in which a run can move between them. */
 async function* prefixesOf(engine: Engine, state: RunState, functionName?: string): AsyncGenerator<string> {
   yield asidePrefix
   if (state === 'ready' || state === 'waiting')

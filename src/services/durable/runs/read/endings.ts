@@ -44,7 +44,7 @@ const rereadMs = 10_000
 interface Awaited {
   /** Each function makes a waiting caller read the run again. A spurious call is harmless. */
   readonly waiters: Set<() => void>
-  /** Wakes them when the run leaves the state that it had at `revision`. */
+  /** The watch that wakes the callers when the run leaves the state that it had at `revision`. */
   watch?: SignalSource | undefined
   revision?: Revision
 }

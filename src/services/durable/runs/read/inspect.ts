@@ -131,7 +131,7 @@ export async function outlineOf(
   }
 }
 
-/** 0 if the run has emitted nothing. */
+/** Resolves to 0 if the run has emitted nothing. */
 export async function lastEventOffset(engine: Engine, key: string): Promise<number> {
   return (await readHead(engine, key).catch(unlessUnreadable))?.events.last ?? 0
 }
@@ -231,11 +231,11 @@ async function* pagesOfRuns(engine: Engine, filter: RunFilter): AsyncGenerator<r
   }
 }
 
-/** May be called again after it has failed. */
+/** Reads one page of a listing. It may be called again after it has failed. */
 export type PageReader = () => Promise<ListedPage>
 
 export interface ListedPage {
-  /** Not all of them match. */
+  /** The rows of the page, some of which may not match the filter. */
   readonly entries: readonly Entry[]
   readonly next: PageReader | undefined
 }
@@ -332,7 +332,7 @@ const membersPerRunMax = 4
 
 export interface IndexedRun {
   readonly summary: RunSummary
-  /** When it ended, or else started. */
+  /** The time of the run's end, or else of its start. */
   readonly atMs: number
   /** The revision since which it has existed, or has been ended. */
   readonly since: number
@@ -343,7 +343,7 @@ export interface IndexedRun {
   readonly awaiter: string | undefined
   /** The last members that were seen to work on it, in order. */
   readonly members: readonly string[]
-  /** What decides whether it is stuck; undefined once it has ended. Runs with the same `id` get the same answer. */
+  /** The fields that decide whether it is stuck, until it ends. Runs with the same `id` get the same answer. */
   readonly situation: (Pick<RunRow, 'state' | 'module' | 'job' | 'pin'> & { readonly id: string }) | undefined
 }
 

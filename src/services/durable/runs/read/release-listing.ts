@@ -8,7 +8,7 @@ import { hasTried } from '../code/routing.ts'
 import { hasEnded, isUntouched, readableRunOf, runPrefix, type RunRow } from '../state/rows.ts'
 import type { LiveCandidate, Runners } from '../code/runners.ts'
 
-/** Of the runs that need a version, this many are named. */
+/** A listing names this many of the runs that need a version. */
 const keysNamedMax = 100
 const runsPerReport = 100_000
 
@@ -20,7 +20,7 @@ export interface VersionInUse {
   /** The live members that have it, and those of them on which it has just failed to load. */
   readonly members: string[]
   readonly failing: string[]
-  /** New runs go to it. */
+  /** Whether new runs go to this version. */
   isCurrent: boolean
   /** Its code is stored, so its pinned runs need no member that has it. */
   hasBundle: boolean
@@ -30,7 +30,7 @@ export interface VersionInUse {
   readonly neededBy: string[]
 }
 
-/** By module, newest first. Versions without members, runs and a bundle are left out. */
+/** Lists the versions by module, newest first. Versions without members, runs and a bundle are left out. */
 export async function versionsInUse(
   engine: Engine,
   runners: Runners,

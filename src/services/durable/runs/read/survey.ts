@@ -27,7 +27,7 @@ import { failureTextOf } from '../state/failure-text.ts'
 import type { ProblemOf } from './stuck-children.ts'
 import { partsUnder } from '../../../../kernel/engine-rows.ts'
 
-/** Of the modules, functions and queues that an index is divided into. */
+/** A survey looks at this many of the modules, functions or queues that an index is divided into. */
 const partsMax = 200
 const indexRowsMax = 1_000
 const headRowsMax = 32
@@ -37,7 +37,7 @@ const graceMs = 10_000
 
 /** The runs of one function that have failed, or that are stuck. */
 export interface TroubledRuns {
-  /** Empty for runs that cannot be read. */
+  /** The name is empty for runs that cannot be read. */
   readonly functionName: string
   readonly count: number
   readonly isCut: boolean
@@ -80,7 +80,7 @@ export async function failedRuns(engine: Engine): Promise<TroubledRuns[]> {
   return found
 }
 
-/** What holds up one run of a module or queue mostly holds up the first of them too, so only those are read. */
+/** Reads only the first runs of each module and queue, since a cause that holds up one run mostly holds up those too. */
 export async function stuckRuns(engine: Engine, nowMs: number, problemOf: ProblemOf): Promise<TroubledRuns[]> {
   const queues = (await idsWithRows(engine)).slice(0, partsMax)
   const list = (prefix: string, entriesMax: number): Promise<Listing> => engine.list(prefix, { entriesMax })
@@ -124,7 +124,7 @@ function standsSinceMs({ state, tail, startedAtMs, loadFailures }: RunRow): numb
   return 'atMs' in state ? state.atMs : (tail.at(-1)?.atMs ?? loadFailures?.atMs ?? startedAtMs)
 }
 
-/** Of the runs that are not done or cancelled. @param entriesMax - of each index. */
+/** Counts the runs that are not done or cancelled. @param entriesMax - the rows that are read of each index. */
 export async function countRuns(engine: Engine, entriesMax: number): Promise<RunCounts> {
   const queues = await idsWithRows(engine)
   const indexes: Partial<Record<RunState, readonly string[]>> = {
@@ -151,7 +151,7 @@ export async function countRuns(engine: Engine, entriesMax: number): Promise<Run
   return { counts, cutStates }
 }
 
-/** Empty if the index row does not tell. */
+/** The name of the run's function, or an empty text if the index row does not have it. */
 function functionNameAt(state: RunState, { key, value }: Entry): string {
   const prefix = statePrefixOf(state)
   if (key.startsWith(prefix)) return JSON.parse(quotedAt(key, prefix.length)) as string

@@ -29,7 +29,7 @@ export interface Span {
 }
 
 export interface TimedStep extends StepDescription {
-  /** As in the run's events and log: `ask`, or `ask#2` for the second of that name. */
+  /** The step's name in the run's events and log: `ask`, or `ask#2` for the second of that name. */
   readonly tag: string
   /** Counts from 1. */
   readonly occurrence: number
@@ -52,7 +52,7 @@ export interface StepChoice {
   /** Only steps with an attempt that has failed. */
   readonly hasFailed?: boolean | undefined
   readonly limit: number
-  /** From 1; beyond the end, the last. */
+  /** The number of the page, from 1. A number beyond the end means the last page. */
   readonly page: number
 }
 
@@ -72,7 +72,7 @@ export interface TimelinePage {
 
 interface IndexedStep {
   readonly name: string
-  /** Of its latest records, in the journal. */
+  /** The positions of its latest records in the journal. */
   readonly positions: number[]
   omitted: number
   hasFailed: boolean
@@ -167,7 +167,7 @@ export class Timeline {
     }
   }
 
-  /** Nothing if its records could not be read. */
+  /** Returns an empty list if the step's records could not be read. */
   #timed(step: IndexedStep, entries: ReadonlyMap<number, StoredEntry>, generation: number | undefined): TimedStep[] {
     const positions = [...step.positions, ...this.#orders.map(({ position }) => position)]
     const history = positions.sort((left, right) => left - right).flatMap((position) => entries.get(position) ?? [])

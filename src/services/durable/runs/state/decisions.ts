@@ -1,4 +1,4 @@
-/** What an owner decides about a run, as plain functions of its row. */
+/** The decisions of an owner about a run, as plain functions of its row. */
 import { backoffMs } from '../../../../base/backoff.ts'
 import type { Random } from '../../../../base/random.ts'
 import { isError } from '../../../../base/thrown.ts'
@@ -35,7 +35,7 @@ export const commitBytesMax = 262_144
 const commitOperationsMax = 100
 const operationsPerChild = 6
 const awaitedNamesMax = 64
-/** They are in the run's row, which is written again at every step. */
+/** A run keeps this many failed attempts in its row, which is written again at every step. */
 const failedAttemptsMax = 5
 /** Two versions of a program can alternate at every step. Beyond this length, a run's list of them drops repetitions. */
 const repeatedVersionsMax = 32
@@ -49,7 +49,7 @@ const loadPauseMsMin = 1_000
 const loadPauseMsMax = 8_000
 /** A failure to load, or another obstacle, that comes this long after the previous one starts a new series. */
 const seriesGapMs = 600_000
-/** Loads before a run without further attempts is stopped: 7 s of pauses, or a minute if it has recorded steps. */
+/** A run without further attempts is stopped after this many loads: 7 s of pauses, or a minute if it has records. */
 const loadsOfNewRunMax = 4
 const loadsOfBegunRunMax = 10
 

@@ -6,7 +6,7 @@ import { attempt, messageOf } from '../../../../base/thrown.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 
 const charactersMax = 300
-/** As the replayer words it. The message of a parent contains that of its child. */
+/** The subject of the replayer's messages. The message of a parent contains that of its child. */
 const runSubject = /The run "(?:[^"]|"(?! ))*" (failed(?:: | (?=at )))?/g
 
 /** @param value - the encoded error of the run. */

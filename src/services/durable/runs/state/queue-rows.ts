@@ -88,7 +88,7 @@ export function jobKeyOf(key: string, run: IndexedRun): string | undefined {
   return `${prefix}${sortableNumber(state.kind === 'waiting' ? (state.wakeAtMs ?? Infinity) : state.atMs)}/${key}`
 }
 
-/** The value of that row. */
+/** The value of a run's index row in its queue. */
 export function jobRowOf(
   { state, functionName }: IndexedRun & { readonly functionName: string },
   isAgain: boolean,
@@ -100,7 +100,7 @@ export function isWrittenAgain(value: Uint8Array): boolean {
   return value[0] === writtenAgain
 }
 
-/** Empty if the row does not tell. */
+/** The name of the job's function, or an empty text if the row does not have it. */
 export function functionNameIn(value: Uint8Array): string {
   return isWrittenAgain(value) ? '' : (fromUtf8(value) ?? '')
 }
@@ -150,7 +150,7 @@ export function isUnpackedFrom(segmentKey: string, jobKey: string): boolean {
   return own.prefix === first.prefix && own.order >= first.order && own.order < first.order + jobCountAt(segmentKey)
 }
 
-/** For a run that is ready. */
+/** Whether a run that is ready belongs to the batch. */
 export function isInBatch({ keys, segments = [] }: Batch, key: string, run: IndexedRun): boolean {
   return keys.includes(key) || segments.some((segment) => isUnpackedFrom(segment, jobKeyOf(key, run) ?? ''))
 }

@@ -100,7 +100,7 @@ export type StoredState =
       readonly messages: readonly string[] | undefined
       /** How many children it awaits. */
       readonly children: number
-      /** Set if the run waits because it could not be executed. */
+      /** The problem, if the run waits because it could not be executed. */
       readonly trouble?: string
       /** It fits none of the code that may have it. */
       readonly isMisfit?: true
@@ -108,7 +108,7 @@ export type StoredState =
   | { readonly kind: 'stopped'; readonly atMs: number; readonly message: string; readonly isMisfit?: true }
   | EndedState
 
-/** What a `start` decides. */
+/** The fields of a run that its start decides. */
 export interface RunSpec {
   /** The module's identifier (`versions.ts`). */
   readonly module: string
@@ -124,7 +124,7 @@ export interface RunSpec {
   /** Tells this start from others with the same key. A run whose key was drawn needs none. */
   readonly startId?: string | undefined
   readonly job?: JobPlacement | undefined
-  /** Infinity while the run is in the backlog of a schedule. */
+  /** The delay is Infinity while the run is in the backlog of a schedule. */
   readonly delayMs?: number
   readonly retries?: Retries
   readonly tags?: readonly string[]
@@ -162,7 +162,7 @@ export interface RunRow extends RunSpec {
   readonly memberLosses?: number | undefined
   /** How often its module has failed to load in a row, and when last. */
   readonly loadFailures?: { readonly count: number; readonly atMs: number } | undefined
-  /** When the run, cancelled or past its deadline, was first found unable to clean up. */
+  /** The time since which the run, cancelled or past its deadline, has been unable to clean up. */
   readonly obstructedAtMs?: number | undefined
   /** The end of the journal when an execution last ended without a report (`journalEndOf`). */
   readonly cutOffAt?: string | undefined
@@ -172,13 +172,13 @@ export interface RunRow extends RunSpec {
   readonly failures?:
     | { readonly count: number; readonly error: Uint8Array | undefined; readonly latest?: readonly FailedAttempt[] }
     | undefined
-  /** Written before the first body begins, which has no record until it has ended. */
+  /** The owner sets this before the first body begins, which has no record until it has ended. */
   readonly hasSteps?: true | undefined
   /** It has events, a log or progress (`output-rows.ts`). */
   readonly hasOutput?: true
   /** The call that `step.continueAs` has put in the place of the one in `RunSpec`. */
   readonly continuation?: Continuation
-  /** What its function left unfinished when it returned, as a sentence. */
+  /** The steps that its function left unfinished when it returned, as a sentence. */
   readonly unfinished?: string | undefined
   /** Takes the place of `job` while the run cleans up, for which it does not wait in its queue. */
   readonly formerJob?: JobPlacement | undefined
@@ -188,7 +188,7 @@ export interface RunRow extends RunSpec {
   readonly unreadStarts?: string
   /** Its retention is over and its journal is gone, so it cannot be retried. */
   readonly isBeingRemoved?: true
-  /** Set for a segment. */
+  /** The jobs, if the row is a segment. */
   readonly jobs?: SegmentJobs
 }
 
@@ -196,7 +196,7 @@ export interface RunRow extends RunSpec {
 export interface FailedAttempt {
   readonly attempt: number
   readonly atMs: number
-  /** When the next was due. */
+  /** The time at which the next attempt was due. */
   readonly untilMs: number
   readonly failure: string
 }
@@ -214,7 +214,7 @@ export interface StoredRun {
   readonly key: string
   readonly row: RunRow
   readonly revision: Revision
-  /** Set for a job in a segment, whose revision it has. Unpack that to change the job. */
+  /** The key of the job's segment, whose revision it has. Unpack the segment to change the job. */
   readonly segment?: string | undefined
 }
 
@@ -339,12 +339,12 @@ export function indexKeyOf(key: string, { state, module, retentionMs, job }: Run
   return timedKey(endedPrefix, state.kind === 'stopped' ? Number.POSITIVE_INFINITY : state.atMs + retentionMs, key)
 }
 
-/** A run with records needs this row only if no other index offers it by its deadline: in a queue, or set aside. */
+/** A run with records needs this row only if it is stopped or in a queue. Any other is ready, or wakes by its deadline. */
 export function deadlineKeyOf(key: string, row: RunRow): string | undefined {
   const { deadlineAtMs, state, job } = row
   if (deadlineAtMs === undefined || state.kind === 'running' || hasEnded(state)) return undefined
-  const isSetAside = state.kind === 'stopped' || (state.kind === 'waiting' && state.isMisfit && !state.wakeAtMs)
-  return isSetAside || job !== undefined || isUntouched(row) ? timedKey(deadlinePrefix, deadlineAtMs, key) : undefined
+  const isNeeded = state.kind === 'stopped' || job !== undefined || isUntouched(row)
+  return isNeeded ? timedKey(deadlinePrefix, deadlineAtMs, key) : undefined
 }
 
 export function misfitKeyOf(key: string, { state }: Pick<RunRow, 'state'>): string | undefined {
@@ -356,7 +356,7 @@ export function statePrefixOf(state: RunState, functionName?: string): string {
   return functionName === undefined ? prefix : scoped(prefix, functionName.slice(0, indexedNameLengthMax))
 }
 
-/** Only for runs whose state no other index tells, so that a start and a step write nothing for it. */
+/** A run has this row only if no other index tells its state, so that a start and a step write nothing for it. */
 export function stateKeyOf(key: string, { state, functionName, job }: RunRow): string | undefined {
   if (state.kind === 'ready' || state.kind === 'running') return undefined
   if (state.kind === 'waiting' && (state.wakeAtMs ?? job) !== undefined) return undefined
@@ -468,7 +468,7 @@ export function pointerOf(row: Row): string | undefined {
   return typeof content === 'string' && isSegmentKey(content) ? content : undefined
 }
 
-/** Not for a pointer: see `runBehind`. */
+/** Decodes a row that is not a pointer. `runBehind` also follows pointers. */
 export function runOf(entry: Pick<RunEntry, 'key' | 'value' | 'revision' | 'segment'>): StoredRun {
   const key = entry.key.slice(runPrefix.length)
   const mustHaveJobs = isSegmentKey(key)
@@ -545,7 +545,7 @@ export function flawOf(read: () => unknown): CardumenError | undefined {
   }
 }
 
-/** Also finds a job in a segment. */
+/** Reads a run, or a job in a segment. */
 export async function readRun(engine: Engine, key: string): Promise<StoredRun | undefined> {
   // The segment comes first: once it is gone, its jobs have their own rows.
   const segment = segmentOfDrawnKey(key)

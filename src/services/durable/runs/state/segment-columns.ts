@@ -6,7 +6,7 @@ import { concatBytes } from '../../../../base/bytes.ts'
 /** Each column has an item for each job. */
 export interface SegmentJobs {
   readonly inputs: readonly Uint8Array[]
-  /** Left out if they were drawn for the segment. */
+  /** The keys of the jobs are left out if they were drawn for the segment. */
   readonly keys?: readonly string[]
   readonly startIds?: readonly (string | undefined)[]
   readonly traceContexts?: readonly (TraceContext | undefined)[]

@@ -30,15 +30,15 @@ import type { SegmentJobs } from './segment-columns.ts'
 
 /** Fewer jobs would save less than it costs to unpack them. */
 export const segmentJobsMin = 8
-/** For the inputs of a segment, and again for its results. */
+/** A segment has this many bytes of inputs at most, and as many of results. */
 export const segmentBytesMax = 65_536
 
 const empty = new Uint8Array(0)
 const plainFields: ReadonlySet<string> = new Set([...packedFields, 'startId', 'traceContext', 'delayMs', 'retries'])
-/** By segment. Callers that cancel all jobs of one share a transaction. */
+/** The unpackings under way, by segment. Callers that cancel all jobs of one share a transaction. */
 const unpackings = new WeakMap<Engine, Map<string, Promise<TransactionResult | undefined>>>()
 
-/** What may differ between the jobs of a segment. */
+/** The fields that may differ between the jobs of a segment. */
 export interface SegmentJob extends Pick<RunRow, 'startId' | 'traceContext'> {
   readonly key: string
   readonly input: Uint8Array
