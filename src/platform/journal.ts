@@ -241,7 +241,7 @@ export interface ExecutionEvents {
   /** An unclaimed run has reached its first step. */
   onClaimNeeded?(): void
   /** The run stands still for this reason; undefined when it no longer does. */
-  onTrouble?(trouble: string | undefined): void
+  onProblem?(problem: string | undefined): void
   /** The last event. */
   onEnd(end: ExecutionEnd): void
 }

@@ -12,7 +12,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'deployments-misfit-stays',
     breaks: 'A run that did not fit stays stopped when fitting code is deployed.',
-    file: 'src/services/durable/runs/code/misfits.ts',
+    file: 'src/services/durable/runs/code/incompatible-runs.ts',
     find: '(await runners.routeOf(run.row)).mayFit',
     replace: 'false',
   },

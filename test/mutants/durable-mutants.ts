@@ -105,7 +105,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-bell-ignored',
     breaks: 'A run is suspended although a message has just come.',
     file: 'src/services/durable/runs/owner/run-record.ts',
-    find: "needsQuiet ? [{ kind: 'absent', key: this.#bellKey }] : []",
+    find: "needsFreshInbox ? [{ kind: 'absent', key: this.#notificationKey }] : []",
     replace: '[]',
   },
   {

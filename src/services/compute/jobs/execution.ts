@@ -52,7 +52,7 @@ export interface PoolRun {
   /** Whether it could begin again on another thread without cutting off a `once` step. */
   readonly isRepeatable: boolean
   /** Says why the run stands still, until its thread is next heard from. */
-  reportTrouble(trouble: string): void
+  reportProblem(problem: string): void
 }
 
 /** Hands the run to a thread, which answers through `onMessage` and `onReply` in later turns. */
@@ -72,7 +72,7 @@ export class JobExecution implements Execution, PoolRun {
   #held: ToReplayer[] | undefined = []
   /** The `once` steps that have begun in this execution and have no outcome yet. */
   #onceSteps: Set<string> | undefined
-  #trouble: string | undefined
+  #problem: string | undefined
   #isCancelled = false
   #isEnded = false
 
@@ -100,10 +100,10 @@ export class JobExecution implements Execution, PoolRun {
     return (this.#onceSteps?.size ?? 0) === 0
   }
 
-  reportTrouble(trouble: string | undefined): void {
-    if (this.#isEnded || trouble === this.#trouble) return
-    this.#trouble = trouble
-    this.#events.onTrouble?.(trouble)
+  reportProblem(problem: string | undefined): void {
+    if (this.#isEnded || problem === this.#problem) return
+    this.#problem = problem
+    this.#events.onProblem?.(problem)
   }
 
   recorded(): void {
@@ -151,7 +151,7 @@ export class JobExecution implements Execution, PoolRun {
   }
 
   onMessage(message: FromReplayer): void {
-    this.reportTrouble(undefined)
+    this.reportProblem(undefined)
     switch (message.kind) {
       case 'begun': {
         const held = this.#held
@@ -168,7 +168,7 @@ export class JobExecution implements Execution, PoolRun {
       case 'once':
         return this.#job.onOnceStep?.()
       case 'trouble':
-        return this.#events.onTrouble?.(message.trouble)
+        return this.#events.onProblem?.(message.trouble)
       case 'timing':
         return this.#after(message.id, message.timeoutMs, () =>
           this.#expect(message.id, overtimeMs, () => this.#timedOut(message)),

@@ -140,8 +140,8 @@ export class JobPool {
       const request = jobRequestOf(run, cancel, lane === 'shared' || lane === 'spread')
       const job = this.#add(request, lane, onAnswer, undefined, onRunMessage, execution, warm)
       if (this.#queueAlone.has(job)) {
-        const trouble = lane === 'alone' ? waitsToRunAlone : waitsForReservedThread
-        this.#clock.soon(() => this.#queueAlone.has(job) && execution.reportTrouble(trouble))
+        const problem = lane === 'alone' ? waitsToRunAlone : waitsForReservedThread
+        this.#clock.soon(() => this.#queueAlone.has(job) && execution.reportProblem(problem))
       }
       const tell = (message: ToReplayer): void => {
         if (job.thread?.has(job) === true) job.thread.worker.tell?.(job.id, encodeMessage(message))
@@ -483,7 +483,7 @@ export class JobPool {
     if (waiting.length > 0) thread.isRetired = true
     if (waiting.length > 0 && culprit?.run !== undefined) {
       this.#suspects.onHarm(culprit.run.request)
-      culprit.run.reportTrouble('The run has blocked its thread for seconds. It computes, or is in an endless loop.')
+      culprit.run.reportProblem('The run has blocked its thread for seconds. It computes, or is in an endless loop.')
     }
     for (const job of waiting) if (thread.takeBack(job)) this.#dispatch(job)
     const cause = culprit === undefined ? 'code that could not be identified' : nameOf(culprit)
@@ -495,7 +495,7 @@ export class JobPool {
       if (job.run === undefined) this.#suspects.onCallLost(job.request)
       job.onReply('failed', encodeFailure({ code: 'worker-exited', executed: 'unknown', message }))
     }
-    for (const job of waiting) if (thread.has(job)) job.run?.reportTrouble(`The run's thread is blocked by ${cause}.`)
+    for (const job of waiting) if (thread.has(job)) job.run?.reportProblem(`The run's thread is blocked by ${cause}.`)
     if (thread.jobs().every(({ isAbandoned }) => isAbandoned)) thread.end()
     this.#giveQueued()
   }

@@ -12,7 +12,7 @@ import { awaitedChildren, reportToParent, withdrawalFromParent } from './state/c
 import type { WriteGuard } from '../../../store/request.ts'
 import { queuePrefixOf } from './state/queue-rows.ts'
 import {
-  bellPrefixOf,
+  notificationPrefixOf,
   cancelItem,
   existingRun,
   hasEnded,
@@ -26,7 +26,7 @@ import { unpackedRun } from './state/segments.ts'
 import { enter } from './state/transitions.ts'
 
 const batchesReadMax = 1_000
-const bellsMax = 64
+const notificationsMax = 64
 const trialMsMax = 10_000
 const trialPollMs = 50
 
@@ -61,11 +61,11 @@ async function endAtOnce(
   const state = enter.ended('abort', clock.wallMs(), { kind: 'cancelled', value })
   const report = await reportToParent({ engine, contents }, run.key, run.row, state)
   const { conditions, then } = together(updateOf(run, { state }), report)
-  // A bell makes its member check the run and abort it. That member can no longer clear the bell, so this one does.
-  const keys = (await executorsOf(engine, run)).map((member) => bellPrefixOf(member) + run.key)
+  // A notification makes its member check the run and abort it. That member can no longer delete it, so this one does.
+  const keys = (await executorsOf(engine, run)).map((member) => notificationPrefixOf(member) + run.key)
   const lease = ownership && { lease: ownership.leaseId }
-  const rings = keys.map((key) => ({ kind: 'put', key, value: new Uint8Array(0), ...lease }) as const)
-  const { succeeded, revision } = await progress.transact({ conditions, then: [...then, ...rings] })
+  const notifications = keys.map((key) => ({ kind: 'put', key, value: new Uint8Array(0), ...lease }) as const)
+  const { succeeded, revision } = await progress.transact({ conditions, then: [...then, ...notifications] })
   for (const key of succeeded ? keys : []) {
     const isOwn = { kind: 'revision', key, equals: revision } as const
     if (ownership === undefined) await engine.transact({ conditions: [isOwn], then: [{ kind: 'delete', key }] })
@@ -80,7 +80,7 @@ async function executorsOf(engine: Engine, { row: { state, job } }: StoredRun): 
   const prefix = queuePrefixOf(job.queue, 'batch')
   const { entries } = await engine.list(prefix, { entriesMax: batchesReadMax })
   const runners = new Set(entries.map(({ key }) => key.slice(prefix.length).split('/', 1)[0] as Address))
-  return [...runners].slice(0, bellsMax)
+  return [...runners].slice(0, notificationsMax)
 }
 
 /** The run, once the code that has just been deployed has tried it. A retry that came in between would find nothing to do. */

@@ -56,14 +56,14 @@ export function routeAmong<Each extends Candidate>(
 }
 
 /** The name under which a run notes code that it does not fit. A work's version omits its helpers, so it names the member. */
-export function misfitOf(module: string, version: string, member: Address): string {
+export function incompatibilityOf(module: string, version: string, member: Address): string {
   return workNameOf(module) === undefined ? version : `${version} ${member}`
 }
 
 /** Members that state the same release have the same code, so one of them stands for all. */
-export function hasTried(module: string, misfits: readonly string[], { version, release, runner }: Candidate): boolean {
-  if (release !== undefined) return misfits.some((each) => each.split(' ')[0] === version)
-  return misfits.includes(misfitOf(module, version, runner.address))
+export function hasTried(module: string, tried: readonly string[], { version, release, runner }: Candidate): boolean {
+  if (release !== undefined) return tried.some((each) => each.split(' ')[0] === version)
+  return tried.includes(incompatibilityOf(module, version, runner.address))
 }
 
 export function preferring<Each>(all: readonly Each[], isPreferred: (each: Each) => boolean): readonly Each[] {

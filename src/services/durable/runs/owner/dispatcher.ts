@@ -18,7 +18,7 @@ import { seniorAmong, shareOf } from '../code/duties.ts'
 import { repairIndexRows, restoreSetAside } from '../state/index-repair.ts'
 import { runsPerOfferMax } from '../state/interface.ts'
 import { retryInBackground, pause } from '../../../../store/retry.ts'
-import { resumeMisfits } from '../code/misfits.ts'
+import { resumeIncompatibleRuns } from '../code/incompatible-runs.ts'
 import { removeExpiredRuns } from '../state/retention.ts'
 import {
   deadlinePrefix,
@@ -85,7 +85,7 @@ export class Dispatcher {
     const member = this.#member
     const stopper = signalSource()
     const { signal } = stopper
-    const onCodeChanged = resumeMisfits(member, this.#runners, signal)
+    const onCodeChanged = resumeIncompatibleRuns(member, this.#runners, signal)
     void removeExpiredRuns(member, signal, async () => {
       if ((await restoreSetAside(member.engine)) && !signal.aborted) this.onRunnersChanged()
       await this.#onSweep()

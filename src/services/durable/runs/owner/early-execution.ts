@@ -32,8 +32,8 @@ export class EarlyExecution implements ExecutionEvents {
     else this.#owner.onClaimNeeded?.()
   }
 
-  onTrouble(trouble: string | undefined): void {
-    this.#owner?.onTrouble?.(trouble)
+  onProblem(problem: string | undefined): void {
+    this.#owner?.onProblem?.(problem)
   }
 
   onEntries(entries: readonly Entry[]): void {

@@ -19,7 +19,7 @@ import { contentBytesMax, inlineBytesMax } from '../../../contents/interface.ts'
 import { firstHead, withItems } from '../state/output-rows.ts'
 import { type Batch, jobKeyOf, runOfJobKey } from '../state/queue-rows.ts'
 import { type RunChange, together, updateOf } from '../state/changes.ts'
-import { afterExecution, commitBytesMax, type Parting } from '../state/decisions.ts'
+import { afterExecution, commitBytesMax, type ReleaseFields } from '../state/decisions.ts'
 import { EarlyExecution } from './early-execution.ts'
 import type { Code, OfferedCode } from '../code/code.ts'
 import type { RunContext } from './run-record.ts'
@@ -82,8 +82,8 @@ export class JobBatch {
   /** The code of the jobs. Undefined until they begin. */
   #code: OfferedCode | undefined
   #beganMs = 0
-  /** The keys whose bells rang before their jobs had begun, or had rows of their own. */
-  readonly #rung = new Set<string>()
+  /** The keys of the jobs that were notified before they had begun, or had rows of their own. */
+  readonly #notified = new Set<string>()
 
   constructor(context: RunContext, table: RunTable, turn: Turn) {
     this.#turn = turn
@@ -129,13 +129,13 @@ export class JobBatch {
   }
 
   /** The job may have been cancelled. Its claim fails if it was, and that aborts it. */
-  ring(key: string): void {
+  notifyInboxChanged(key: string): void {
     const code = this.#code
-    if (code === undefined) return void this.#rung.add(key)
+    if (code === undefined) return void this.#notified.add(key)
     for (const run of this.#unclaimed.keys()) if (run.key === key) this.#claim(run, code)
     for (const open of this.#segments)
       if (open.keys.includes(key)) {
-        this.#rung.add(key)
+        this.#notified.add(key)
         if (!open.isClosing) this.#unpack(open, code)
       }
   }
@@ -173,7 +173,12 @@ export class JobBatch {
   #begin(run: StoredRun, code: OfferedCode): void {
     if (!this.#admits(run)) return
     const { key, row } = run
-    if (!(row.input instanceof Uint8Array) || this.#needsOwner(row) || code.kind === 'absent' || this.#rung.has(key))
+    if (
+      !(row.input instanceof Uint8Array) ||
+      this.#needsOwner(row) ||
+      code.kind === 'absent' ||
+      this.#notified.has(key)
+    )
       return this.#claim(run, code)
     const early = this.#start(key, row, row.input, row.traceContext, code, (end) => this.#onEvent(run, code, end))
     if (early !== undefined) this.#unclaimed.set(run, early)
@@ -221,7 +226,7 @@ export class JobBatch {
     for (const [index, key] of open.keys.entries()) {
       const onEvent = (end?: ExecutionEnd): void => this.#onSegmentEvent(open, index, code, end)
       const early =
-        this.#rung.has(key) || !this.#table.hasRoomFor(row.job?.queue)
+        this.#notified.has(key) || !this.#table.hasRoomFor(row.job?.queue)
           ? undefined
           : this.#start(key, row, row.jobs.inputs[index] as Uint8Array, row.jobs.traceContexts?.[index], code, onEvent)
       if (early === undefined) return this.#unpack(open, code)
@@ -285,7 +290,7 @@ export class JobBatch {
     this.#unclaimed.set(run, early)
     this.#table.countUnclaimed(run.row.job?.queue, 1)
     early.redirect((end) => this.#onEvent(run, code, end))
-    if (this.#rung.has(run.key) && this.#unclaimed.has(run)) this.#claim(run, code)
+    if (this.#notified.has(run.key) && this.#unclaimed.has(run)) this.#claim(run, code)
   }
 
   #removeSegment(open: SegmentExecution): void {
@@ -447,7 +452,7 @@ class SegmentExecution {
   }
 
   /** The segment ends like one job with an empty result, and has the real results in a column. */
-  outcome(version: string, atMs: number): Parting {
+  outcome(version: string, atMs: number): ReleaseFields {
     const { row } = this.segment
     const { fields } = afterExecution(row, { kind: 'done', entries: [], value: new Uint8Array(0) }, false, atMs)
     return { ...fields, versions: [version], jobs: { ...row.jobs, results: this.#results } }

@@ -54,8 +54,8 @@ export class JobBatches {
     })
   }
 
-  ring(key: string): void {
-    for (const part of this.#parts) part.ring(key)
+  notifyInboxChanged(key: string): void {
+    for (const part of this.#parts) part.notifyInboxChanged(key)
   }
 
   /** Resolves once every batch that has arrived so far has ended. */

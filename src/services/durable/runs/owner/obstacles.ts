@@ -11,8 +11,8 @@ import type { JobFailure } from '../../../../platform/workers.ts'
 import type { Code, OfferedCode } from '../code/code.ts'
 import { pinProblemOf } from '../code/pins.ts'
 import { versionText } from '../code/release-order.ts'
-import { hasTried, misfitOf } from '../code/routing.ts'
-import { afterLoadFailure, afterObstacle, afterThreadLoss, type Parting } from '../state/decisions.ts'
+import { hasTried, incompatibilityOf } from '../code/routing.ts'
+import { afterLoadFailure, afterObstacle, afterThreadLoss, type ReleaseFields } from '../state/decisions.ts'
 import { enter } from '../state/transitions.ts'
 import type { RunRecord } from './run-record.ts'
 
@@ -47,7 +47,7 @@ export async function onLost(record: RunRecord, failure: JobFailure, used: Code)
     await setAside(record, afterThreadLoss(record.row, message, record.nowMs, record.context.member.random))
   else if (code === 'module-failed') await onLoadFailed(record, failure, used)
   // The callers of a work are deployed apart from its servers, and may come first.
-  else if (code === 'function-unknown') await onMisfit(record, message, used, used.kind === 'work')
+  else if (code === 'function-unknown') await onIncompatible(record, message, used, used.kind === 'work')
   else await stop(record, message)
 }
 
@@ -60,14 +60,17 @@ async function onLoadFailed(record: RunRecord, failure: JobFailure, code: Code):
       return await record.release()
   }
   const fields = afterLoadFailure(row, failure, record.cancelReason !== undefined, record.nowMs)
-  await setAside(record, fields.state.kind === 'stopped' ? { ...fields, misfits: misfitsWith(record, code) } : fields)
+  await setAside(
+    record,
+    fields.state.kind === 'stopped' ? { ...fields, misfits: incompatibilitiesWith(record, code) } : fields,
+  )
 }
 
 /** Passes the run on to other live code. Without any, it waits if this is a rollback, and is stopped otherwise. */
-export async function onMisfit(record: RunRecord, message: string, code: Code, isWaiting = false): Promise<void> {
+export async function onIncompatible(record: RunRecord, message: string, code: Code, isWaiting = false): Promise<void> {
   const { runners, order, retry } = record.context
   const { module, deadlineAtMs, pin } = record.row
-  const misfits = misfitsWith(record, code)
+  const misfits = incompatibilitiesWith(record, code)
   if ((await retry(() => runners.routeOf({ ...record.row, misfits }))).mayFit) return await record.release({ misfits })
   const known = await retry(() => order.of(module))
   // Files that have just been saved have no place in the order yet, and are not older than any.
@@ -87,11 +90,11 @@ export async function onMisfit(record: RunRecord, message: string, code: Code, i
 }
 
 /** The live code that the run does not fit, including this member's. It names each member, as earlier releases expect. */
-function misfitsWith({ context: { member, runners }, row }: RunRecord, { version }: Code): readonly string[] {
+function incompatibilitiesWith({ context: { member, runners }, row }: RunRecord, { version }: Code): readonly string[] {
   const { module, misfits = [] } = row
-  const own = misfitOf(module, version, member.address)
+  const own = incompatibilityOf(module, version, member.address)
   const tried = runners.candidatesOf(module).filter((each) => hasTried(module, [...misfits, own], each))
-  return [...new Set([...tried.map((each) => misfitOf(module, each.version, each.runner.address)), own])]
+  return [...new Set([...tried.map((each) => incompatibilityOf(module, each.version, each.runner.address)), own])]
 }
 
 /** @param graceMs - how long a run that is cancelled or past its deadline waits for the problem to pass. */
@@ -104,9 +107,9 @@ export function stop(record: RunRecord, message: string): Promise<void> {
   return setAside(record, { state: enter.stopped(record.nowMs, message) })
 }
 
-async function setAside(record: RunRecord, parting: Parting): Promise<void> {
-  const [reason, { state }] = [record.cancelReason, parting]
+async function setAside(record: RunRecord, release: ReleaseFields): Promise<void> {
+  const [reason, { state }] = [record.cancelReason, release]
   if (reason !== undefined && state.kind === 'stopped')
     await record.settle(outcomeOfCancellation(record.key, reason, `It could not clean up. ${state.message}`))
-  else if (!(await record.write([], parting))) await record.release()
+  else if (!(await record.write([], release))) await record.release()
 }

@@ -14,7 +14,7 @@ import { awaitsAny, lossesMax, memberLossesOf } from '../state/decisions.ts'
 import { unreadOf } from '../state/messages.ts'
 import { type EndedState, hasEnded, isUntouched, type StoredRun } from '../state/rows.ts'
 import type { EarlyExecution } from './early-execution.ts'
-import { bundleOrSetAside, onLost, onMisfit, postpone, stop } from './obstacles.ts'
+import { bundleOrSetAside, onLost, onIncompatible, postpone, stop } from './obstacles.ts'
 import { Relay } from './relay.ts'
 import { type RunContext, RunRecord } from './run-record.ts'
 import { Trial } from './trial.ts'
@@ -64,8 +64,8 @@ export class OwnedRun {
   }
 
   /** Call this when the inbox may have changed. A spurious call costs one write, which also checks the fence. */
-  ring(): void {
-    this.#record.isRung = true
+  notifyInboxChanged(): void {
+    this.#record.isInboxStale = true
     this.#record.wake?.()
   }
 
@@ -116,7 +116,7 @@ export class OwnedRun {
     if (end?.kind === 'again' && end.needsPin === true) return await this.#pin(code)
     this.#isUntouched = false
     // The ownership is lost or in doubt. This write fails unless the run is still this member's.
-    if (end === undefined) await record.answerBell()
+    if (end === undefined) await record.refreshInbox()
     else await this.#onEnd(end, code, executionId)
   }
 
@@ -186,7 +186,7 @@ export class OwnedRun {
     const { module } = record.row
     const kept = code.kind === 'work' ? noChange : await record.context.offer.bundles.keep(module, code)
     if (kept === 'changed') return
-    if ('obstacle' in kept) await onMisfit(record, unpinnableProblemOf(module, kept.obstacle), code)
+    if ('obstacle' in kept) await onIncompatible(record, unpinnableProblemOf(module, kept.obstacle), code)
     else await record.update({ pin: { version: code.version, release: code.release } }, kept)
   }
 
@@ -209,12 +209,12 @@ export class OwnedRun {
         await record.continueAs(end, code)
         this.#isUntouched = true
         // A function that continues at once, again and again, would never see its inbox change.
-        if (record.isRung) await record.answerBell()
+        if (record.isInboxStale) await record.refreshInbox()
         return this.#warnOfLeftovers(end.unfinished, undefined)
       case 'again':
       case 'stopped':
         await record.write(end.entries)
-        if (end.kind === 'stopped') await onMisfit(record, end.message, code)
+        if (end.kind === 'stopped') await onIncompatible(record, end.message, code)
         return
       case 'differs': {
         const file = code.kind === 'module' ? code.expected.compare(end.found, 'no')?.file : undefined
@@ -234,7 +234,7 @@ export class OwnedRun {
     } else if (await record.settle(end))
       this.#warnOfLeftovers(end.unfinished, record.inbox.size > 0 ? unreadOf(record.inbox.values()) : undefined)
     else {
-      await record.answerBell()
+      await record.refreshInbox()
       await this.#onDone({ ...end, entries: [] }, code)
     }
   }
@@ -243,7 +243,7 @@ export class OwnedRun {
   async #onFailed(end: Outcome): Promise<void> {
     const record = this.#record
     if (await record.settle(end)) return
-    await record.answerBell()
+    await record.refreshInbox()
     if (!record.isCancelAsked) await this.#onFailed({ ...end, entries: [] })
   }
 
@@ -253,7 +253,7 @@ export class OwnedRun {
     if ((record.isCancelAsked && !this.#knewOfCancel) || awaitsAny(end, record.inbox.values()))
       await record.write(end.entries)
     else if (!(await record.settle(end))) {
-      await record.answerBell()
+      await record.refreshInbox()
       await this.#suspend({ ...end, entries: [] })
     }
   }

@@ -26,7 +26,7 @@ export class Relay implements ExecutionEvents {
     this.#record.wake?.()
   }
 
-  onTrouble(problem: string | undefined): void {
+  onProblem(problem: string | undefined): void {
     this.#annotation = { trouble: problem }
     this.#record.wake?.()
   }
@@ -65,8 +65,8 @@ export class Relay implements ExecutionEvents {
           await member.ownership.whenHeld(closed)
           execution.recorded()
         } else if (this.#end !== undefined || isLost) return this.#end
-        else if (record.isRung) {
-          for (const arrival of await record.answerBell()) execution.deliver(arrival)
+        else if (record.isInboxStale) {
+          for (const arrival of await record.refreshInbox()) execution.deliver(arrival)
           if (record.isCancelAsked) execution.cancel('cancelled')
         } else if (trial?.isOver === true) await trial.pass()
         else if (this.#needsClaim) {

@@ -24,7 +24,7 @@ import { inlineBytesMax, type StoredValue } from '../../../contents/interface.ts
 import type { RunMeter } from '../../../members/run-meter.ts'
 import { OutputRecord } from './output-record.ts'
 import { asCutOff, noChange, outOfQueue, type RunChange, together, writesOf } from '../state/changes.ts'
-import { afterExecution, appended, arrivalOf, commitsOf, type Parting } from '../state/decisions.ts'
+import { afterExecution, appended, arrivalOf, commitsOf, type ReleaseFields } from '../state/decisions.ts'
 import {
   awaitedChildren,
   cancellationOfChild,
@@ -35,7 +35,7 @@ import {
 import type { Retry } from '../../../../store/retry.ts'
 import { receiptsBefore } from '../state/messages.ts'
 import {
-  bellPrefixOf,
+  notificationPrefixOf,
   hasEnded,
   holderKeyOf,
   inboxPrefixOf,
@@ -88,7 +88,7 @@ export class RunRecord {
   readonly inbox = new Map<string, Arrival>()
   isCancelAsked = false
   /** The inbox may have changed since it was read. */
-  isRung = false
+  isInboxStale = false
   /** Undefined while the run has none. */
   output: OutputRecord | undefined
   /** The code whose entries are appended. */
@@ -166,10 +166,10 @@ export class RunRecord {
     return arrivals
   }
 
-  /** Clears the bell before it reads, so an item that comes later rings again. */
-  async answerBell(): Promise<readonly Arrival[]> {
-    this.isRung = false
-    await this.#commit({ conditions: [], then: [{ kind: 'delete', key: this.#bellKey }] })
+  /** Deletes the notification before it reads, so an item that comes later notifies this member again. */
+  async refreshInbox(): Promise<readonly Arrival[]> {
+    this.isInboxStale = false
+    await this.#commit({ conditions: [], then: [{ kind: 'delete', key: this.#notificationKey }] })
     return await this.readInbox()
   }
 
@@ -179,16 +179,16 @@ export class RunRecord {
   }
 
   /**
-   * Appends entries, and with `parting` gives the run up. Returns false if it cannot wait, stop or be done because the bell
-   * has rung; the entries are appended even then.
+   * Appends entries, and with `release` gives the run up. Returns false if it cannot wait, stop or be done because its
+   * inbox has changed; the entries are appended even then.
    */
-  async write(entries: readonly Entry[], parting?: Parting): Promise<boolean> {
-    if (parting === undefined && entries.length === 0) return true
+  async write(entries: readonly Entry[], release?: ReleaseFields): Promise<boolean> {
+    if (release === undefined && entries.length === 0) return true
     const parts = commitsOf(entries)
-    // A child that has ended already rings this run's bell, which must not be in the transaction that checks it.
-    const last = parting === undefined || parts.at(-1)?.some(({ kind }) => kind === 'child') ? [] : (parts.pop() ?? [])
+    // A child that has ended already writes a notification, which must not be in the transaction that checks for one.
+    const last = release === undefined || parts.at(-1)?.some(({ kind }) => kind === 'child') ? [] : (parts.pop() ?? [])
     for (const part of parts) await this.#writePart(part)
-    if (parting === undefined || (await this.#writePart(last, parting))) return true
+    if (release === undefined || (await this.#writePart(last, release))) return true
     if (last.length > 0) await this.#writePart(last)
     return false
   }
@@ -274,32 +274,32 @@ export class RunRecord {
       await this.#commit({ conditions: [], then: keys.map((each) => ({ kind: 'delete', key: each })) })
   }
 
-  async #writePart(entries: readonly Entry[], parting?: Parting): Promise<boolean> {
+  async #writePart(entries: readonly Entry[], release?: ReleaseFields): Promise<boolean> {
     const stored: StoredEntry[] = []
     const member = this.context.member.id
     for (const entry of entries)
       stored.push(Object.assign({ member }, isStoredAsItIs(entry) ? entry : await this.#prepare(entry)))
     const output = this.output && (await this.output.shareOf(entries))
-    const isProgress = entries.length > 0 || parting?.state.kind === 'done'
+    const isProgress = entries.length > 0 || release?.state.kind === 'done'
     const code = isProgress ? this.code : undefined
     const grown = code ? appended(this.key, this.#row, stored, code.version) : { row: this.#row, writes: [] }
     let row = code !== undefined && entries.length > 0 ? withRecorder(this.#row, grown.row, code) : grown.row
-    if (parting !== undefined) row = { ...row, ...parting }
+    if (release !== undefined) row = { ...row, ...release }
     // A job that is given up in the middle of its cleanup does not wait in its queue again.
-    if (parting !== undefined && this.isCancelAsked && !hasEnded(row.state)) row = { ...row, ...outOfQueue(row) }
+    if (release !== undefined && this.isCancelAsked && !hasEnded(row.state)) row = { ...row, ...outOfQueue(row) }
     if (output !== undefined && output.writes.length > 0) row = { ...row, hasOutput: true }
     // Only a run whose key was chosen can get the message of a start.
     const mayBeginAgain = row.state.kind === 'done' && row.startId !== undefined
-    const needsQuiet = row.state.kind === 'waiting' || row.state.kind === 'stopped' || mayBeginAgain
+    const needsFreshInbox = row.state.kind === 'waiting' || row.state.kind === 'stopped' || mayBeginAgain
     const then = writesOf(this.key, this.#row, row)
     then.push(...grown.writes, ...(output?.writes ?? []))
-    const own: RunChange = { conditions: needsQuiet ? [{ kind: 'absent', key: this.#bellKey }] : [], then }
+    const own: RunChange = { conditions: needsFreshInbox ? [{ kind: 'absent', key: this.#notificationKey }] : [], then }
     const hasFamily = row.parent !== undefined || entries.some(({ kind }) => kind === 'child')
     const attempt = (): Promise<boolean> =>
       hasFamily ? this.#withFamily(own, entries, row).then((change) => this.#tryCommit(change)) : this.#tryCommit(own)
     // Any other condition that fails is about a parent or child that has changed since it was read.
     while (!(await this.context.retry(attempt)))
-      if (needsQuiet) {
+      if (needsFreshInbox) {
         await output?.storeAlone()
         return false
       }
@@ -380,8 +380,8 @@ export class RunRecord {
     return this.context.retry(() => this.context.contents.store(value, holder, this.context.closed))
   }
 
-  get #bellKey(): string {
-    return bellPrefixOf(this.context.member.address) + this.key
+  get #notificationKey(): string {
+    return notificationPrefixOf(this.context.member.address) + this.key
   }
 }
 

@@ -42,8 +42,8 @@ interface Held {
   readonly queue: string | undefined
   early: EarlyExecution | undefined
   run: OwnedRun | undefined
-  /** The bell can ring before the answer to the claim arrives. */
-  isRung: boolean
+  /** A notification can come before the answer to the claim. */
+  isInboxStale: boolean
   outcome: Promise<ToldOutcome | undefined> | undefined
 }
 
@@ -98,7 +98,7 @@ export class RunTable {
     const { member, engine, memory, runners, offer } = this.#context
     let others: readonly KnownRunner[] = []
     // If the run is here and is offered nevertheless, it may have been taken away from this member.
-    this.#entries.get(key)?.run?.ring()
+    this.#entries.get(key)?.run?.notifyInboxChanged()
     const isTaken = await this.#admit(key, false, async () => {
       const run = await readRun(engine, key)
       if (run === undefined) return undefined
@@ -148,7 +148,7 @@ export class RunTable {
     const { key, row } = run
     // The answer to the write with which this member last gave the job up may still be on its way.
     for (let held = this.#entries.get(key); held !== undefined; held = this.#entries.get(key)) {
-      held.run?.ring()
+      held.run?.notifyInboxChanged()
       await held.outcome
     }
     const isFirst = code.kind !== 'absent' && row.pin === undefined && (row.versions.length === 0 || isUntouched(row))
@@ -169,10 +169,10 @@ export class RunTable {
     return this.#entries.get(key)?.outcome
   }
 
-  ring(key: string): void {
+  notifyInboxChanged(key: string): void {
     const held = this.#entries.get(key)
-    if (held?.run !== undefined) held.run.ring()
-    else if (held !== undefined) held.isRung = true
+    if (held?.run !== undefined) held.run.notifyInboxChanged()
+    else if (held !== undefined) held.isInboxStale = true
   }
 
   /** Takes no more runs, and resolves when all are given up. */
@@ -203,7 +203,7 @@ export class RunTable {
   ): Promise<boolean> {
     if (this.#entries.has(key) || (!this.hasRoomFor(queue) && early === undefined)) return false
     if (queue !== undefined) this.#filled.add(queue, 1)
-    const held: Held = { queue, early, run: undefined, isRung: false, outcome: undefined }
+    const held: Held = { queue, early, run: undefined, isInboxStale: false, outcome: undefined }
     this.#entries.set(key, held)
     const claiming = claim().catch(ignoreCardumenError)
     held.outcome = this.#hold(key, held, claiming, isNew)
@@ -222,7 +222,7 @@ export class RunTable {
       const claimed = await claiming
       if (claimed === undefined) return undefined
       held.run = new OwnedRun(this.#context, claimed.run, claimed.wasUntouched, held.early)
-      if (held.isRung) held.run.ring()
+      if (held.isInboxStale) held.run.notifyInboxChanged()
       if (this.#isDraining) held.run.drain()
       const { startId } = claimed.run.row
       const end = await held.run.execute(claimed.code, isNew)

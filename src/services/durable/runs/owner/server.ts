@@ -14,7 +14,7 @@ import type { RunContext } from './run-record.ts'
 import { CodeOffer, type OfferOptions } from '../code/code-offer.ts'
 import type { Capability } from '../../../../kernel/capabilities/capability.ts'
 import { backgroundRetry } from '../../../../store/retry.ts'
-import { bellPrefixOf, livePrefix } from '../state/rows.ts'
+import { notificationPrefixOf, livePrefix } from '../state/rows.ts'
 import { RunTable } from './run-table.ts'
 import { RunnerMemory } from './runner-memory.ts'
 import type { Starts } from '../start/starts.ts'
@@ -38,7 +38,7 @@ export class DurableServer {
   readonly #batches: JobBatches
   readonly #dispatcher: Dispatcher
   readonly #closing = signalSource()
-  #bells: Following | undefined
+  #notifications: Following | undefined
   #isLeaving = false
 
   constructor(member: Member, options: DurableServerOptions) {
@@ -63,16 +63,16 @@ export class DurableServer {
     this.#closing.abort()
     this.#dispatcher.close()
     this.#table.close()
-    await Promise.all([this.offer.close(), this.#bells?.close(), this.#batches.close()])
+    await Promise.all([this.offer.close(), this.#notifications?.close(), this.#batches.close()])
   }
 
   async #serve(): Promise<Capability> {
     const table = this.#table
     const { member, runners } = this.#context
     await runners.start()
-    this.#bells ??= await followKeys(member, bellPrefixOf(member.address), (key) => {
-      table.ring(key)
-      this.#batches.ring(key)
+    this.#notifications ??= await followKeys(member, notificationPrefixOf(member.address), (key) => {
+      table.notifyInboxChanged(key)
+      this.#batches.notifyInboxChanged(key)
     })
     await this.#batches.start()
     const served = await member.serve(

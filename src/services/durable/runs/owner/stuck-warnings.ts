@@ -52,7 +52,10 @@ export class StuckWarnings {
     const look = async (): Promise<void> => {
       const run = await readRun(engine, key)
       if (run?.row.state.kind === 'waiting' && run.row.state.isMisfit === true && cancel !== undefined)
-        this.warnOnce(`misfit ${run.row.module}`, `The run ${JSON.stringify(key)} waits. ${run.row.state.trouble}`)
+        this.warnOnce(
+          `incompatible ${run.row.module}`,
+          `The run ${JSON.stringify(key)} waits. ${run.row.state.trouble}`,
+        )
       const holdup = run && (await holdupOf(engine, run, storedProblemOf))
       if (holdup !== undefined && holdup.stuckChild !== named && cancel !== undefined)
         this.#warn(`The run ${JSON.stringify(key)} stands still. ${holdup.problem} See: cardumen work runs --stuck`)

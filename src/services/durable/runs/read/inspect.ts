@@ -117,15 +117,15 @@ export async function outlineOf(
   problemOf: ProblemOf,
   journalProblem: string | undefined,
 ): Promise<Omit<RunDescription, 'steps'>> {
-  const [trouble, inbox, head] = await Promise.all([
-    troubleOf(engine, run, problemOf),
+  const [stuck, inbox, head] = await Promise.all([
+    problemFieldsOf(engine, run, problemOf),
     readableInbox(engine, run.key),
     run.row.hasOutput && readHead(engine, run.key).catch(unlessUnreadable),
   ])
   const isAsked = inbox.items.some(({ kind }) => kind === 'cancel')
   return {
-    ...descriptionOf(run, trouble.problem ?? journalProblem ?? inbox.problem, inbox.items),
-    ...trouble,
+    ...descriptionOf(run, stuck.problem ?? journalProblem ?? inbox.problem, inbox.items),
+    ...stuck,
     ...(head?.progress !== undefined && { progress: shown(head.progress) }),
     isCancelling: !hasEnded(run.row.state) && (isAsked || (await hasTimedOut(engine, run))),
   }
@@ -149,7 +149,7 @@ async function hasTimedOut(engine: Engine, { key, row }: StoredRun): Promise<boo
   return lastOrder?.kind === 'cancelled'
 }
 
-async function troubleOf(engine: Engine, run: StoredRun, problemOf: ProblemOf): Promise<Partial<Holdup>> {
+async function problemFieldsOf(engine: Engine, run: StoredRun, problemOf: ProblemOf): Promise<Partial<Holdup>> {
   const problem = await problemOf(run.row)
   return problem === undefined ? ((await holdupOf(engine, run, problemOf)) ?? {}) : { problem }
 }
@@ -178,7 +178,7 @@ export async function summariesOf(
       .map(async ({ entry, run }) =>
         run === undefined
           ? summaryOfUnreadable(entry)
-          : { ...summaryOf(run, undefined), ...(await troubleOf(engine, run, problemOf)) },
+          : { ...summaryOf(run, undefined), ...(await problemFieldsOf(engine, run, problemOf)) },
       ),
   )
 }

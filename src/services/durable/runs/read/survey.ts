@@ -11,7 +11,7 @@ import {
   flawOf,
   hasEnded,
   livePrefix,
-  misfitPrefix,
+  incompatiblePrefix,
   readableRunOf,
   readableRunsAt,
   readRunEntries,
@@ -36,7 +36,7 @@ const rowsReadMax = 256
 const graceMs = 10_000
 
 /** The runs of one function that have failed, or that are stuck. */
-export interface TroubledRuns {
+export interface ProblemRuns {
   /** The name is empty for runs that cannot be read. */
   readonly functionName: string
   readonly count: number
@@ -55,8 +55,8 @@ export interface RunCounts {
 }
 
 /** Leaves out a child whose parent has awaited it: that has either handled the failure, or failed too. */
-export async function failedRuns(engine: Engine): Promise<TroubledRuns[]> {
-  const found: TroubledRuns[] = []
+export async function failedRuns(engine: Engine): Promise<ProblemRuns[]> {
+  const found: ProblemRuns[] = []
   const parts = await headsOfParts(engine, statePrefixOf('failed'), indexRowsMax)
   for (const { entries, more } of parts) {
     const keys = entries.toSorted((left, right) => right.revision - left.revision).map(({ key }) => runOfIndexKey(key))
@@ -81,11 +81,13 @@ export async function failedRuns(engine: Engine): Promise<TroubledRuns[]> {
 }
 
 /** Reads only the first runs of each module and queue, since a cause that holds up one run mostly holds up those too. */
-export async function stuckRuns(engine: Engine, nowMs: number, problemOf: ProblemOf): Promise<TroubledRuns[]> {
+export async function stuckRuns(engine: Engine, nowMs: number, problemOf: ProblemOf): Promise<ProblemRuns[]> {
   const queues = (await idsWithRows(engine)).slice(0, partsMax)
   const list = (prefix: string, entriesMax: number): Promise<Listing> => engine.list(prefix, { entriesMax })
   const listings = await Promise.all([
-    ...[asidePrefix, misfitPrefix, statePrefixOf('stopped'), livePrefix].map((prefix) => list(prefix, rowsReadMax)),
+    ...[asidePrefix, incompatiblePrefix, statePrefixOf('stopped'), livePrefix].map((prefix) =>
+      list(prefix, rowsReadMax),
+    ),
     ...[readyPrefix, timerPrefix].map((prefix) => headsOfParts(engine, prefix, headRowsMax)),
     ...queues.flatMap((id) => [
       headsOfParts(engine, queuePrefixOf(id, 'ready'), 4),
@@ -95,8 +97,8 @@ export async function stuckRuns(engine: Engine, nowMs: number, problemOf: Proble
   const isCutAt = new Map<string, boolean>()
   for (const { entries, more } of listings.flat())
     for (const { key } of entries)
-      isCutAt.set(key.startsWith(misfitPrefix) ? key.slice(misfitPrefix.length) : runOfIndexKey(key), more)
-  const stuck: TroubledRuns[] = []
+      isCutAt.set(key.startsWith(incompatiblePrefix) ? key.slice(incompatiblePrefix.length) : runOfIndexKey(key), more)
+  const stuck: ProblemRuns[] = []
   for (const entry of await readRunEntries(engine, [...isCutAt.keys()])) {
     const [key, row] = [entry.key.slice(runPrefix.length), readableRunOf(entry)?.row]
     const sinceMs = row && standsSinceMs(row)
@@ -109,7 +111,7 @@ export async function stuckRuns(engine: Engine, nowMs: number, problemOf: Proble
   return Array.from(Map.groupBy(stuck, ({ functionName }) => functionName).values(), (all) => {
     const byAge = all.toSorted((left, right) => (left.sinceMs ?? nowMs) - (right.sinceMs ?? nowMs))
     return {
-      ...(byAge.at(-1) as TroubledRuns),
+      ...(byAge.at(-1) as ProblemRuns),
       count: all.reduce((sum, { count }) => sum + count, 0),
       isCut: all.some(({ isCut }) => isCut),
       sinceMs: byAge[0]?.sinceMs,

@@ -1,7 +1,7 @@
 /**
  * A start that brings a message: one transaction stores it for the run that has the key, or creates the run with it.
  *
- * The function of that run may be just about to return. So its owner ends it only while the bell is silent, and lets it
+ * The function of that run may be just about to return. So its owner ends it only while it has no notification, and lets it
  * begin again if such a message is unread. `unreadStarts` in the row keeps that from repeating without end.
  */
 import { CardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'

@@ -9,7 +9,7 @@ import { encodeRow } from '../../../../store/rows.ts'
 import { heldConditions, isSameValue } from '../../../contents/interface.ts'
 import { jobKeyOf, jobRowOf } from './queue-rows.ts'
 import {
-  bellPrefixOf,
+  notificationPrefixOf,
   cancelItem,
   deadlineKeyOf,
   encodeRun,
@@ -20,7 +20,7 @@ import {
   isUntouched,
   journalEndOf,
   livePrefixOf,
-  misfitKeyOf,
+  incompatibleKeyOf,
   pinKeyOf,
   runKeyOf,
   type RunRow,
@@ -40,7 +40,7 @@ export interface RunChange {
 
 export const noChange: RunChange = { conditions: [], then: [] }
 const empty = new Uint8Array(0)
-const secondIndexes = [deadlineKeyOf, misfitKeyOf, stateKeyOf]
+const secondIndexes = [deadlineKeyOf, incompatibleKeyOf, stateKeyOf]
 
 export function together(...changes: readonly RunChange[]): RunChange {
   const conditions: Condition[] = []
@@ -103,7 +103,7 @@ export function writesOf(key: string, before: RunRow | undefined, after: RunRow)
   const [from, to] = [before && indexKeyOf(key, before), indexKeyOf(key, after)]
   moveRow(writes, from, to, after.state.kind === 'running' && from !== to ? toUtf8(after.module) : empty)
   if (from !== to && before?.state.kind === 'running')
-    writes.push({ kind: 'delete', key: bellPrefixOf(before.state.owner) + key })
+    writes.push({ kind: 'delete', key: notificationPrefixOf(before.state.owner) + key })
   return writes
 }
 
@@ -169,7 +169,7 @@ export function deliveryOf(run: StoredRun, item: InboxItem, nowMs: number): RunC
   if (state.kind === 'running')
     return {
       conditions: [{ kind: 'present', key: livePrefixOf(state.owner) + run.key }],
-      then: [put, { kind: 'put', key: bellPrefixOf(state.owner) + run.key, value: empty }],
+      then: [put, { kind: 'put', key: notificationPrefixOf(state.owner) + run.key, value: empty }],
     }
   if (item.kind === 'cancel' && (state.kind === 'stopped' || (run.row.job !== undefined && !hasEnded(state))))
     return together({ conditions: [], then: [put] }, readyToCleanUp(run, nowMs))

@@ -59,7 +59,7 @@ const postponeMs = 2_000
 export const memberLossesUnsuspected = 3
 
 /** The fields with which an owner gives a run up. */
-export type Parting = Pick<RunRow, 'state'> & Partial<RunRow>
+export type ReleaseFields = Pick<RunRow, 'state'> & Partial<RunRow>
 
 /** Cuts entries into the parts that one transaction each can take. Returns at least one part. */
 export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
@@ -139,7 +139,7 @@ export function afterExecution(
   end: Outcome | Suspension,
   isCancelAsked: boolean,
   nowMs: number,
-): { readonly entries: readonly Entry[]; readonly fields: Parting } {
+): { readonly entries: readonly Entry[]; readonly fields: ReleaseFields } {
   const { entries } = end
   if (end.kind === 'suspended') return { entries, fields: { state: suspendedState(end, nowMs), losses: 0 } }
   const { value, unfinished } = end
@@ -170,7 +170,7 @@ function suspendedState({ wakeAtMs, messages, children }: Suspension, nowMs: num
  * What follows when a run cannot be executed for a reason that may pass. It is tried again and again. But if it is cancelled
  * or past its deadline, it is stopped after `graceMs`, and its owner then ends it without a cleanup.
  */
-export function afterObstacle(row: RunRow, problem: string, graceMs: number, nowMs: number): Parting {
+export function afterObstacle(row: RunRow, problem: string, graceMs: number, nowMs: number): ReleaseFields {
   const state = enter.waiting('release', nowMs + postponeMs, { trouble: problem })
   if (graceMs === Infinity) return { state, obstructedAtMs: undefined }
   const { obstructedAtMs = -Infinity } = row

@@ -4,7 +4,7 @@
  *     durable/run/KEY                   the run, with the end of its journal; its revision fences the owner
  *     durable/journal/"KEY"/PAGE        earlier parts of a long journal, each written once
  *     durable/inbox/"KEY"/ID            a message, a child's outcome, or a request to cancel
- *     durable/bell/ADDRESS/KEY          tells the owner that the inbox has changed; it cannot suspend the run meanwhile
+ *     durable/bell/ADDRESS/KEY          a notification that the inbox has changed; the owner cannot suspend the run meanwhile
  *
  * A run has at most one index row, which is written in the same transaction as its state:
  *
@@ -16,7 +16,7 @@
  * A queued job also has a row in its queue (`queue-rows.ts`); while it is ready or waiting, it has only that.
  *
  *     durable/deadline/TIME/KEY         a second index row, for a run that may wait beyond its deadline (`deadlines.ts`)
- *     durable/misfit/KEY                a second index row, for a run that waits for other code (`misfits.ts`)
+ *     durable/misfit/KEY                a second index row, for a run that waits for other code (`incompatible-runs.ts`)
  *     durable/state/STATE/"FUNCTION"/KEY  empty; for listing a run that has ended, is stopped, or waits without a time
  *     durable/pin/"MODULE"/"VERSION"/KEY  empty; keeps the bundle of the version that the run is pinned to (`bundle-rows.ts`)
  *     durable/tag/"TAG"/KEY             empty; one for each tag, for as long as the run exists
@@ -28,7 +28,7 @@
  * A row below `run` may also be a segment of jobs, or a pointer to one (`segments.ts`). Only these have format 2.
  *
  * Quoted parts are JSON strings, so that none is a prefix of another. Values begin with the number of their format.
- * Within a format, fields may be added but never renamed.
+ * Within a format, fields may be added but never renamed. So a problem is stored as `trouble`, and incompatible code as `misfits`.
  */
 import { CardumenError, ignoreCardumenError, isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import type { Address, Revision } from '../../../../base/identifiers.ts'
@@ -58,7 +58,7 @@ export const readyPrefix = 'durable/ready/'
 export const timerPrefix = 'durable/timer/'
 export const endedPrefix = 'durable/ended/'
 export const deadlinePrefix = 'durable/deadline/'
-export const misfitPrefix = 'durable/misfit/'
+export const incompatiblePrefix = 'durable/misfit/'
 export const statePrefix = 'durable/state/'
 export const asidePrefix = `${endedPrefix}~aside/`
 export const replacedPrefix = `${endedPrefix}~replaced.`
@@ -146,7 +146,7 @@ export interface RunRow extends RunSpec {
   readonly state: StoredState
   /** The versions of the code that has worked on the run, in order. */
   readonly versions: readonly string[]
-  /** The code that it has been found not to fit (`misfitOf`). */
+  /** The code that it has been found not to fit (`incompatibilityOf`). */
   readonly misfits?: readonly string[] | undefined
   readonly pin?: Pin | undefined
   /** The version of a pin that an operator has removed. The run is not pinned to it again. */
@@ -318,7 +318,7 @@ export function outcomeIdOf(child: string): string {
   return `child/${child}`
 }
 
-export function bellPrefixOf(owner: Address): string {
+export function notificationPrefixOf(owner: Address): string {
   return `durable/bell/${owner}/`
 }
 
@@ -347,8 +347,8 @@ export function deadlineKeyOf(key: string, row: RunRow): string | undefined {
   return isNeeded ? timedKey(deadlinePrefix, deadlineAtMs, key) : undefined
 }
 
-export function misfitKeyOf(key: string, { state }: Pick<RunRow, 'state'>): string | undefined {
-  return 'isMisfit' in state ? misfitPrefix + key : undefined
+export function incompatibleKeyOf(key: string, { state }: Pick<RunRow, 'state'>): string | undefined {
+  return 'isMisfit' in state ? incompatiblePrefix + key : undefined
 }
 
 export function statePrefixOf(state: RunState, functionName?: string): string {
@@ -383,7 +383,7 @@ export function pinKeyOf(key: string, row: RunRow): string | undefined {
 }
 
 export function indexKeysOf(key: string, row: RunRow): string[] {
-  const keys = [indexKeyOf(key, row), jobKeyOf(key, row), deadlineKeyOf(key, row), misfitKeyOf(key, row)]
+  const keys = [indexKeyOf(key, row), jobKeyOf(key, row), deadlineKeyOf(key, row), incompatibleKeyOf(key, row)]
   keys.push(stateKeyOf(key, row), pinKeyOf(key, row))
   return [...keys.filter((each) => each !== undefined), ...tagKeysOf(key, row)]
 }

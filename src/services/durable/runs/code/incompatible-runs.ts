@@ -10,7 +10,14 @@ import type { Member } from '../../../../kernel/member.ts'
 import { retryInBackground } from '../../../../store/retry.ts'
 import { updateOf } from '../state/changes.ts'
 import { repairIndexRows } from '../state/index-repair.ts'
-import { cancelItem, inboxPrefixOf, misfitKeyOf, misfitPrefix, readableRunsAt, type StoredRun } from '../state/rows.ts'
+import {
+  cancelItem,
+  inboxPrefixOf,
+  incompatibleKeyOf,
+  incompatiblePrefix,
+  readableRunsAt,
+  type StoredRun,
+} from '../state/rows.ts'
 import type { Runners } from './runners.ts'
 import { enter } from '../state/transitions.ts'
 import { chunksOf } from '../../../../base/chunks.ts'
@@ -22,20 +29,22 @@ const runsPerRead = 64
 const notedMax = 4_096
 
 /** Continues until the signal aborts. Call the result when the live code has changed; a spurious call costs a listing. */
-export function resumeMisfits({ clock, engine }: Member, runners: Runners, signal: Signal): () => void {
+export function resumeIncompatibleRuns({ clock, engine }: Member, runners: Runners, signal: Signal): () => void {
   const noted = new Set<string>()
   let mustList = false
 
   const resume = async (indexKeys: readonly string[], isListed: boolean): Promise<void> => {
-    const keys = indexKeys.map((indexKey) => indexKey.slice(misfitPrefix.length))
-    const runs = (await readableRunsAt(engine, keys)).filter(({ key, row }) => misfitKeyOf(key, row) !== undefined)
+    const keys = indexKeys.map((indexKey) => indexKey.slice(incompatiblePrefix.length))
+    const runs = (await readableRunsAt(engine, keys)).filter(
+      ({ key, row }) => incompatibleKeyOf(key, row) !== undefined,
+    )
     if (runs.length < keys.length) await repairIndexRows(engine, keys, indexKeys)
     await Promise.all(
       runs.map(async (run) => {
         // Only a listing wakes a stranded run, since a member of an earlier release would set it aside again at once.
         if (!(await runners.routeOf(run.row)).mayFit && !(isListed && (await isStranded(engine, run)))) return
         const change = updateOf(run, { state: enter.ready('resume', clock.wallMs()) })
-        if (!(await engine.transact(change)).succeeded) note(misfitPrefix + run.key)
+        if (!(await engine.transact(change)).succeeded) note(incompatiblePrefix + run.key)
       }),
     )
   }
@@ -48,7 +57,7 @@ export function resumeMisfits({ clock, engine }: Member, runners: Runners, signa
     noted.clear()
     return retryInBackground(clock, signal, async () => {
       if (indexKeys !== undefined) return await resumeAll(indexKeys, false)
-      for await (const { entries } of pagesOf(engine, misfitPrefix))
+      for await (const { entries } of pagesOf(engine, incompatiblePrefix))
         await resumeAll(
           entries.map(({ key }) => key),
           true,
@@ -64,7 +73,7 @@ export function resumeMisfits({ clock, engine }: Member, runners: Runners, signa
 
   // The member that sets a run aside may not have heard of the latest code yet.
   retryInBackground(clock, signal, () =>
-    watchFromNow(engine, misfitPrefix, signal, {
+    watchFromNow(engine, incompatiblePrefix, signal, {
       onListing: ([first]) => first && note(),
       onChange: ({ kind, key }) => (kind === 'put' ? note(key) : undefined),
     }),
