@@ -13,7 +13,8 @@ import { updateOf } from './state/changes.ts'
 import { unreadMessagesMax } from './state/messages.ts'
 import { sweepEveryMs } from './state/retention.ts'
 import type { DurableModule, RunFilter, RunHandle, RunState } from '../types.ts'
-import { existingRun } from './state/rows.ts'
+import { existingRun, type StoredRun } from './state/rows.ts'
+import { stoppingOf } from '../../../scenarios/durable/stopped-run.ts'
 
 const url = 'file:///shop.ts'
 
@@ -291,14 +292,14 @@ describe('cancel and retry', () => {
     assert.deepEqual((await engine.list('durable/bell/')).entries, [])
   })
 
-  for (const [which, key, fields] of [
-    ['that is stopped', 'k/child', { state: { kind: 'stopped', atMs: 0, message: 'Its code has changed.' } }],
-    ['whose parent cannot be executed', 'k', { functionName: 'removed' }],
+  for (const [which, key, changeOf] of [
+    ['that is stopped', 'k/child', (run: StoredRun) => stoppingOf(run, 'It does not fit.')],
+    ['whose parent cannot be executed', 'k', (run: StoredRun) => updateOf(run, { functionName: 'removed' })],
   ] as const)
     play(`a child ${which} is cancelled with its parent`, async ({ system, engine, shop, reach }) => {
       const runs = [await shop.parent.with({ key: 'k' }).start(), system.runs.get('k/child')] as const
       for (const run of runs) await reach(run, 'waiting')
-      await engine.transact(updateOf(await existingRun(engine, key), fields))
+      await engine.transact(changeOf(await existingRun(engine, key)))
       await runs[0].cancel()
       for (const run of runs) await assert.rejects(run.result({ timeoutMs: 5_000 }), { code: 'cancelled' })
     })
