@@ -227,6 +227,9 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
   | { readonly kind: 'stopped'; readonly message: string }
 )
 
+export type Outcome = Extract<ReplayEnd, { kind: 'done' | 'failed' | 'cancelled' }>
+export type Suspension = Extract<ReplayEnd, { kind: 'suspended' }>
+
 export type ExecutionEnd =
   | ReplayEnd
   /** The function did not run: the thread's code is not what `terms` expect (`ExpectedVersion.compare`). */
@@ -242,7 +245,7 @@ export interface ExecutionEvents {
   /** An unclaimed run has reached its first step. */
   onClaimNeeded?(): void
   /** The run stands still for this reason; undefined when it no longer does. */
-  onTrouble?(trouble: string | undefined): void
+  onProblem?(problem: string | undefined): void
   /** The last event. */
   onEnd(end: ExecutionEnd): void
 }

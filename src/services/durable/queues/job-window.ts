@@ -9,8 +9,9 @@
 import { firstNotBefore } from '../../../base/binary-search.ts'
 import type { Revision } from '../../../base/identifiers.ts'
 import { compareCodePoints } from '../../../base/text.ts'
-import { beyond, quotedAt, type ReadyJob } from './rows.ts'
+import { quotedAt, type ReadyJob } from './rows.ts'
 import { jobCountAt } from '../runs/state/queue-rows.ts'
+import { beyond } from '../../../kernel/engine-rows.ts'
 
 export interface WindowBounds {
   /** Not counting groups at their limit, of which there are no more than running jobs and paused groups. */
@@ -25,7 +26,7 @@ export const windowBounds: WindowBounds = { groupsMax: 1_024, jobsShared: 16_384
 const readsAtOnce = 32
 
 export interface Page {
-  /** Those of the rows that are to be handed out. */
+  /** The rows of the page that are to be handed out. */
   readonly jobs: readonly ReadyJob[]
   /** The key of the last row, if more follow. */
   readonly through: string | undefined

@@ -9,6 +9,8 @@ import { attempt } from '../../../../base/thrown.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Entry } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
+import { asRead } from '../../../../kernel/engine-rows.ts'
+import { type Pin } from '../state/rows.ts'
 
 export const releasesPrefix = 'durable/releases/'
 const releasesKeptMax = 256
@@ -30,7 +32,7 @@ export class ReleaseOrder {
     this.#member = member
   }
 
-  /** 0 for a version that has not been added, or has been forgotten. */
+  /** Resolves to 0 for a version that has not been added, or has been forgotten. */
   async rankOf(module: string, version: string): Promise<number> {
     const known = this.#ranks.get(`${version} ${module}`)
     if (known !== undefined) return known
@@ -39,7 +41,12 @@ export class ReleaseOrder {
     return rank ?? 0
   }
 
-  /** Oldest first. */
+  async isOlder(module: string, version: string, other: string): Promise<boolean> {
+    const rank = await this.rankOf(module, version)
+    return rank > 0 && rank < (await this.rankOf(module, other))
+  }
+
+  /** The known versions of the module, oldest first. */
   async of(module: string): Promise<readonly KnownVersion[]> {
     return versionsIn(await this.#member.engine.get(releasesPrefix + module))
   }
@@ -57,7 +64,7 @@ export class ReleaseOrder {
       const added = { version, release, rank: rankAmong(known, release), appearedAtMs: clock.wallMs() }
       const versions = [...known.slice(1 - releasesKeptMax), added].toSorted((left, right) => left.rank - right.rank)
       await engine.transact({
-        conditions: [entry === undefined ? { kind: 'absent', key } : { kind: 'revision', key, equals: entry.revision }],
+        conditions: [asRead(key, entry)],
         then: [{ kind: 'put', key, value: encodeRow({ versions }) }],
       })
     }
@@ -87,7 +94,7 @@ function isLower(release: string | undefined, other: string | undefined): boolea
   return at !== -1 && (own[at] ?? 0) < (others[at] as number)
 }
 
-/** Of releases such as 412, v1.10.2 and 2026-12-26.3. */
+/** The numbers in a release such as 412, v1.10.2 or 2026-12-26.3. */
 function numbersOf(release = ''): number[] | undefined {
   return /^v?\d+(?:[._-]\d+)*$/.test(release) ? release.match(/\d+/g)?.map(Number) : undefined
 }
@@ -97,13 +104,7 @@ export function versionOf(digest: string, release: string | undefined): string {
   return release === undefined ? digest : digest === '' ? release : `${release}+${digest}`
 }
 
-/** How a message names a version. */
-export function versionText({
-  version,
-  release,
-}: {
-  readonly version: string
-  readonly release?: string | undefined
-}): string {
+/** The name of a version in a message. */
+export function versionText({ version, release }: Pin): string {
   return release === undefined ? `version ${version}` : `release ${release}`
 }

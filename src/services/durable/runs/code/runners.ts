@@ -9,7 +9,7 @@ import { type Address, incarnationOf } from '../../../../base/identifiers.ts'
 import { Lazy } from '../../../../base/lazy.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import type { Capability } from '../../../../kernel/capabilities/capability.ts'
-import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import { pickUnder } from '../../../../kernel/engine-rows.ts'
 import { follow, type Following } from '../../../../kernel/follow.ts'
 import { Listeners } from '../../../../kernel/listeners.ts'
 import type { Member } from '../../../../kernel/member.ts'
@@ -36,7 +36,7 @@ export interface FirstOwner {
   outcome(key: string): Promise<ToldOutcome | undefined> | undefined
 }
 
-/** What the server of a work has chosen. */
+/** The options with which a work is served. */
 export interface WorkerLimits {
   /** The ids of the queues whose jobs it takes. */
   readonly queues?: readonly string[] | undefined
@@ -47,12 +47,12 @@ export interface RunnerRow {
   readonly capability: Capability
   /** The modules for which it does not only stand by. Empty while it is leaving. */
   readonly modules: readonly string[]
-  /** By module. Earlier releases leave it out. */
+  /** The version of each module. Earlier releases leave it out. */
   readonly code?: Readonly<Record<string, LiveCode>>
   readonly offersThreads?: boolean
   /** By module, the versions that it would execute from their bundles. */
   readonly bundles?: Readonly<Record<string, readonly string[]>> | undefined
-  /** By module. */
+  /** The limits of each work, by its module. */
   readonly limits?: Readonly<Record<string, WorkerLimits>>
   /** Counts the writes of the row. Earlier releases leave it out. */
   readonly edition?: number
@@ -72,7 +72,7 @@ export interface KnownRunner {
   readonly client: Client<(typeof Runner)['operations']>
   readonly blockedAfter: number | undefined
   readonly wasBlocked: boolean
-  /** False for an earlier release (`duties.ts`). */
+  /** Whether it takes part in the sharing of duties. A runner of an earlier release does not (`duties.ts`). */
   readonly sharesDuties: boolean
   isUnreachable(): boolean
   /** How many runs it had when it last answered a start, and when it was last sent one. */
@@ -81,10 +81,6 @@ export interface KnownRunner {
 
 export type LiveCandidate = Candidate<KnownRunner>
 type RoutedRun = Pick<RunRow, 'module' | 'job' | 'versions' | 'misfits' | 'hasSteps' | 'pages' | 'tail' | 'pin'>
-
-function takesQueue(limits: WorkerLimits | undefined, queue: string): boolean {
-  return limits?.queues?.includes(queue) ?? true
-}
 
 export function runnerKeyOf(address: Address): string {
   return runnerPrefix + address
@@ -120,17 +116,26 @@ export class Runners {
     this.#caller = 'reach' in member ? member : undefined
     this.#order = order
     this.changed = new Listeners(member.clock)
-    this.#caller?.reach.changed.add((address) => void (this.#known.has(runnerKeyOf(address)) && this.changed.tell()))
+    this.#caller?.reach.changed.add((address) => {
+      if (this.#known.has(runnerKeyOf(address))) this.changed.tell()
+    })
     this.#rotation = incarnationOf(member.address)
   }
 
   /** May be called again, also after it has failed. @throws CardumenError what the engine throws. */
   async start(): Promise<void> {
-    if (this.#caller !== undefined) return void (await this.#following.get())
+    if (this.#caller !== undefined) {
+      await this.#following.get()
+      return
+    }
     const runners = await this.read()
     this.#known.clear()
     for (const runner of runners) this.#known.set(runnerKeyOf(runner.address), runner)
     this.#onChanged()
+  }
+
+  get hasPeers(): boolean {
+    return this.all().some(({ address }) => address !== this.#member.address)
   }
 
   get canCall(): boolean {
@@ -180,9 +185,8 @@ export class Runners {
   candidatesOf(module: string, queue?: string, runners = this.all()): readonly LiveCandidate[] {
     return runners.flatMap((runner) => {
       const code = runner.code.get(module)
-      return code === undefined || (queue !== undefined && !takesQueue(runner.limits[module], queue))
-        ? []
-        : { ...code, runner }
+      const takesQueue = queue === undefined || runner.limits[module]?.queues?.includes(queue) !== false
+      return code !== undefined && takesQueue ? { ...code, runner } : []
     })
   }
 
@@ -202,7 +206,7 @@ export class Runners {
     return live.length > 0 ? live : this.#withBundles(module, version)
   }
 
-  /** Those with the newest version. Without any, pinned runs may still have bundles; the others are then set aside. */
+  /** The members with the newest version. Without any, pinned runs may still have bundles; the others are then set aside. */
   #firstOf(module: string, queue: string | undefined): readonly LiveCandidate[] {
     const candidates = this.candidatesOf(module, queue)
     return candidates.length > 0 ? newestOf(candidates) : this.#withBundles(module)
@@ -219,7 +223,7 @@ export class Runners {
     return takers
   }
 
-  /** Whether this member is one of them. */
+  /** Whether runs of the module are offered to this member. */
   takes(module: string, queue?: string): boolean {
     return this.of(module, queue).some(({ address }) => address === this.#member.address)
   }
@@ -246,12 +250,15 @@ export class Runners {
     return routeAmong(candidates, row, seenRank || Math.max(0, ...liveRanks))
   }
 
+  /** The members that should have the run; undefined if this is one of them. */
+  async othersFor(row: RoutedRun): Promise<readonly KnownRunner[] | undefined> {
+    const takers = (await this.routeOf(row)).takers.map(({ runner }) => runner)
+    return takers.some(({ address }) => address === this.#member.address) ? undefined : takers
+  }
+
   /** The runners as the engine has them now. */
-  async read(): Promise<readonly KnownRunner[]> {
-    const runners: KnownRunner[] = []
-    for await (const { entries } of pagesOf(this.#member.engine, runnerPrefix))
-      runners.push(...entries.flatMap((entry) => this.#runnerOf(entry) ?? []))
-    return runners
+  read(): Promise<readonly KnownRunner[]> {
+    return pickUnder(this.#member.engine, runnerPrefix, (entry) => this.#runnerOf(entry))
   }
 
   /**
@@ -294,17 +301,8 @@ export class Runners {
   /** A row in a later format is ignored. */
   #runnerOf(entry: Pick<Entry, 'key' | 'value'>): KnownRunner | undefined {
     try {
-      const {
-        capability,
-        modules,
-        code,
-        offersThreads = false,
-        limits = {},
-        bundles = {},
-        edition,
-        blockedAfter,
-        wasBlocked = false,
-      } = decodeRow(entry) as RunnerRow
+      const row = decodeRow(entry) as RunnerRow
+      const { capability, modules, code } = row
       const address = entry.key.slice(runnerPrefix.length) as Address
       return {
         address,
@@ -312,12 +310,12 @@ export class Runners {
         code: new Map(
           code === undefined ? modules.map((module) => [module, { version: '', rank: 0 }]) : Object.entries(code),
         ),
-        offersThreads,
-        bundles: new Map(Object.entries(bundles)),
-        limits,
-        blockedAfter,
-        wasBlocked,
-        sharesDuties: edition !== undefined,
+        offersThreads: row.offersThreads ?? false,
+        bundles: new Map(Object.entries(row.bundles ?? {})),
+        limits: row.limits ?? {},
+        blockedAfter: row.blockedAfter,
+        wasBlocked: row.wasBlocked ?? false,
+        sharesDuties: row.edition !== undefined,
         client: this.#known.get(entry.key)?.client ?? (this.#caller?.open(Runner, capability) as KnownRunner['client']),
         isUnreachable: () => this.#caller?.reach.isUnreachable(address) ?? true,
         load: { runs: 0, askedAtMs: 0 },

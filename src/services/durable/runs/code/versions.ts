@@ -18,6 +18,8 @@ import { durableFeature, modulePrefix } from '../state/interface.ts'
 import { ModuleIdentities } from './module-identities.ts'
 import { ReleaseOrder, versionOf } from './release-order.ts'
 import { unlessUnreadable } from '../state/rows.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import { namesOf, readMoves } from './module-moves.ts'
 
 const format = 1
 const idCharactersMax = 1_000
@@ -28,7 +30,7 @@ interface ModuleRow {
   /** Where the module was on `host`. */
   readonly url: string
   readonly host: string | undefined
-  /** Empty in a simulation, where modules are not files. */
+  /** The digest of its files. It is empty in a simulation, where modules are not files. */
   readonly digest: string
   readonly release?: string | undefined
   /** Its name by its package. Earlier releases leave it out. */
@@ -44,7 +46,7 @@ export interface Files {
 }
 
 export class Versions {
-  /** What the program has stated. A simulation may set it before the first import. */
+  /** The release that the program has stated. A simulation may set it before the first import. */
   release: string | undefined
   readonly order: ReleaseOrder
   readonly #engine: Engine
@@ -138,9 +140,11 @@ export class Versions {
     return url === undefined ? undefined : this.filesAt(url)
   }
 
-  /** What a thread must find at this URL. */
+  /** The files that a thread must find at this URL. */
   expectedAt(url: string): ExpectedVersion {
-    return remembered(this.#expected, url, () => new ExpectedVersion(this.#project, url))
+    const expected = this.#expected.get(url) ?? new ExpectedVersion(this.#project, url)
+    this.#expected.set(url, expected)
+    return expected
   }
 
   /** Where the module may be on this host: where it was started from, or in this member's own project. */
@@ -181,8 +185,31 @@ export class Versions {
   }
 }
 
-function remembered<Value>(known: Map<string, Value>, key: string, make: () => Value): Value {
-  const value = known.get(key) ?? make()
-  known.set(key, value)
-  return value
+/** Finds the modules of stored runs in a project that is not deployed yet. Unlike a member, it announces nothing. */
+export class ModuleFinder {
+  readonly #member: Member
+  readonly #project: Project
+  readonly #versions: Versions
+
+  constructor(member: Member, project: Project) {
+    this.#member = member
+    this.#project = project
+    this.#versions = new Versions(member, project, undefined)
+  }
+
+  async idOf(url: string): Promise<string> {
+    return await this.#versions.idOf(url, false)
+  }
+
+  async latestNameOf(module: string): Promise<string> {
+    return namesOf(await readMoves(this.#member.engine), module)[0] ?? module
+  }
+
+  /** The module's copy in this project. It is never the one of the last start, unless its identifier is that URL and it has no successor. */
+  async urlOf(module: string, candidates: readonly string[]): Promise<string | undefined> {
+    const last = await this.#versions.lastStart(module).catch(unlessUnreadable)
+    const own = this.#versions.ownFiles(module, undefined)?.url
+    if (last === undefined || last.name !== undefined || (own !== undefined && own !== module)) return own
+    return this.#project.packages.successorOf(last, candidates) ?? own
+  }
 }

@@ -1,14 +1,14 @@
 /** Which versions of each module are alive, and which unfinished runs have them or need them. */
 import { memberOf } from '../../../../base/identifiers.ts'
-import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import { entriesOf, pagesOf, pickUnder } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { bundleOf, bundlePrefix } from '../state/bundle-rows.ts'
 import { type KnownVersion, releasesPrefix, versionsIn } from '../code/release-order.ts'
-import { misfitOf } from '../code/routing.ts'
+import { hasTried } from '../code/routing.ts'
 import { hasEnded, isUntouched, readableRunOf, runPrefix, type RunRow } from '../state/rows.ts'
 import type { LiveCandidate, Runners } from '../code/runners.ts'
 
-/** Of the runs that need a version, this many are named. */
+/** A listing names this many of the runs that need a version. */
 const keysNamedMax = 100
 const runsPerReport = 100_000
 
@@ -20,7 +20,7 @@ export interface VersionInUse {
   /** The live members that have it, and those of them on which it has just failed to load. */
   readonly members: string[]
   readonly failing: string[]
-  /** New runs go to it. */
+  /** Whether new runs go to this version. */
   isCurrent: boolean
   /** Its code is stored, so its pinned runs need no member that has it. */
   hasBundle: boolean
@@ -30,15 +30,15 @@ export interface VersionInUse {
   readonly neededBy: string[]
 }
 
-/** By module, newest first. Versions without members, runs and a bundle are left out. */
+/** Lists the versions by module, newest first. Versions without members, runs and a bundle are left out. */
 export async function versionsInUse(
   engine: Engine,
   runners: Runners,
   onRunsRead: (count: number) => void,
 ): Promise<readonly VersionInUse[]> {
   const order = new Map<string, readonly KnownVersion[]>()
-  for await (const { entries } of pagesOf(engine, releasesPrefix))
-    for (const entry of entries) order.set(entry.key.slice(releasesPrefix.length), versionsIn(entry))
+  for await (const entry of entriesOf(engine, releasesPrefix))
+    order.set(entry.key.slice(releasesPrefix.length), versionsIn(entry))
   const knownOf = (module: string, version: string): KnownVersion | undefined =>
     order.get(module)?.find((each) => each.version === version)
   const found = new Map<string, VersionInUse>()
@@ -59,9 +59,8 @@ export async function versionsInUse(
       if (isFailing === true) use.failing.push(memberOf(runner.address))
       use.isCurrent ||= runners.of(module).includes(runner)
     }
-  for await (const { entries } of pagesOf(engine, bundlePrefix))
-    for (const { module, version, state } of entries.flatMap((entry) => bundleOf(entry) ?? []))
-      if (state === 'stored') useOf(module, version).hasBundle = true
+  for (const { module, version, state } of await pickUnder(engine, bundlePrefix, bundleOf))
+    if (state === 'stored') useOf(module, version).hasBundle = true
   let count = 0
   for await (const { entries } of pagesOf(engine, runPrefix)) {
     for (const { key, row } of entries.flatMap((entry) => readableRunOf(entry) ?? [])) {
@@ -83,10 +82,8 @@ export async function versionsInUse(
 }
 
 /** Whether the run has tried other code, and fits none of the other versions that are alive. */
-function needs({ module, misfits, state }: RunRow, own: string, candidates: readonly LiveCandidate[]): boolean {
+function needs({ module, misfits = [], state }: RunRow, own: string, candidates: readonly LiveCandidate[]): boolean {
   const others = candidates.filter(({ version }) => version !== own)
-  const isRefused = ({ version, runner }: LiveCandidate): boolean =>
-    misfits?.includes(misfitOf(module, version, runner.address)) === true
-  if ('isMisfit' in state) return misfits?.some((each) => each.split(' ')[0] === own) !== true
-  return others.length > 0 && others.every(isRefused)
+  if ('isMisfit' in state) return !misfits.some((each) => each.split(' ')[0] === own)
+  return others.length > 0 && others.every((each) => hasTried(module, misfits, each))
 }

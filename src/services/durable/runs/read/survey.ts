@@ -2,32 +2,32 @@
  * Finds the runs that have failed or are stuck, and counts runs by state and function. It reads the indexes up to a bound,
  * and only some of the rows that they lead to, so its cost does not grow with the number of runs.
  */
-import { chunksOf } from '../../../../base/chunks.ts'
-import { type Engine, type Entry, type Listing, operationsPerTransactionMax } from '../../../../platform/engine.ts'
+import type { Engine, Entry, Listing } from '../../../../platform/engine.ts'
 import type { RunState } from '../../types.ts'
 import { runOfIndexKey } from './candidates.ts'
-import { beyond, functionNameIn, idsWithRows, queuePrefixOf, quotedAt } from '../state/queue-rows.ts'
+import { functionNameIn, idsWithRows, queuePrefixOf, quotedAt } from '../state/queue-rows.ts'
 import {
   asidePrefix,
   flawOf,
   hasEnded,
   livePrefix,
-  misfitPrefix,
+  incompatiblePrefix,
   readableRunOf,
+  readableRunsAt,
   readRunEntries,
   readyPrefix,
   runOf,
   runPrefix,
   type RunRow,
   statePrefixOf,
-  type StoredRun,
   timerPrefix,
 } from '../state/rows.ts'
 import { jobCountOf } from '../state/segment-keys.ts'
 import { failureTextOf } from '../state/failure-text.ts'
 import type { ProblemOf } from './stuck-children.ts'
+import { partsUnder } from '../../../../kernel/engine-rows.ts'
 
-/** Of the modules, functions and queues that an index is divided into. */
+/** A survey looks at this many of the modules, functions or queues that an index is divided into. */
 const partsMax = 200
 const indexRowsMax = 1_000
 const headRowsMax = 32
@@ -36,8 +36,8 @@ const rowsReadMax = 256
 const graceMs = 10_000
 
 /** The runs of one function that have failed, or that are stuck. */
-export interface TroubledRuns {
-  /** Empty for runs that cannot be read. */
+export interface ProblemRuns {
+  /** The name is empty for runs that cannot be read. */
   readonly functionName: string
   readonly count: number
   readonly isCut: boolean
@@ -55,14 +55,14 @@ export interface RunCounts {
 }
 
 /** Leaves out a child whose parent has awaited it: that has either handled the failure, or failed too. */
-export async function failedRuns(engine: Engine): Promise<TroubledRuns[]> {
-  const found: TroubledRuns[] = []
+export async function failedRuns(engine: Engine): Promise<ProblemRuns[]> {
+  const found: ProblemRuns[] = []
   const parts = await headsOfParts(engine, statePrefixOf('failed'), indexRowsMax)
   for (const { entries, more } of parts) {
     const keys = entries.toSorted((left, right) => right.revision - left.revision).map(({ key }) => runOfIndexKey(key))
     const [children, others] = [keys.filter((key) => key.includes('/')), keys.filter((key) => !key.includes('/'))]
     const read = children.slice(0, Math.max(headRowsMax, rowsReadMax / parts.length))
-    const runs = (await runsAt(engine, [...new Set([...others.slice(0, 1), ...others.slice(-1), ...read])]))
+    const runs = (await readableRunsAt(engine, [...new Set([...others.slice(0, 1), ...others.slice(-1), ...read])]))
       .flatMap(({ key, row }) => (row.state.kind === 'failed' ? { key, ...row, state: row.state } : []))
       .filter(({ parent }) => parent?.awaits !== true)
       .sort((left, right) => right.state.atMs - left.state.atMs)
@@ -80,12 +80,14 @@ export async function failedRuns(engine: Engine): Promise<TroubledRuns[]> {
   return found
 }
 
-/** What holds up one run of a module or queue mostly holds up the first of them too, so only those are read. */
-export async function stuckRuns(engine: Engine, nowMs: number, problemOf: ProblemOf): Promise<TroubledRuns[]> {
+/** Reads only the first runs of each module and queue, since a cause that holds up one run mostly holds up those too. */
+export async function stuckRuns(engine: Engine, nowMs: number, problemOf: ProblemOf): Promise<ProblemRuns[]> {
   const queues = (await idsWithRows(engine)).slice(0, partsMax)
   const list = (prefix: string, entriesMax: number): Promise<Listing> => engine.list(prefix, { entriesMax })
   const listings = await Promise.all([
-    ...[asidePrefix, misfitPrefix, statePrefixOf('stopped'), livePrefix].map((prefix) => list(prefix, rowsReadMax)),
+    ...[asidePrefix, incompatiblePrefix, statePrefixOf('stopped'), livePrefix].map((prefix) =>
+      list(prefix, rowsReadMax),
+    ),
     ...[readyPrefix, timerPrefix].map((prefix) => headsOfParts(engine, prefix, headRowsMax)),
     ...queues.flatMap((id) => [
       headsOfParts(engine, queuePrefixOf(id, 'ready'), 4),
@@ -95,9 +97,9 @@ export async function stuckRuns(engine: Engine, nowMs: number, problemOf: Proble
   const isCutAt = new Map<string, boolean>()
   for (const { entries, more } of listings.flat())
     for (const { key } of entries)
-      isCutAt.set(key.startsWith(misfitPrefix) ? key.slice(misfitPrefix.length) : runOfIndexKey(key), more)
-  const stuck: TroubledRuns[] = []
-  for (const entry of await entriesOf(engine, [...isCutAt.keys()])) {
+      isCutAt.set(key.startsWith(incompatiblePrefix) ? key.slice(incompatiblePrefix.length) : runOfIndexKey(key), more)
+  const stuck: ProblemRuns[] = []
+  for (const entry of await readRunEntries(engine, [...isCutAt.keys()])) {
     const [key, row] = [entry.key.slice(runPrefix.length), readableRunOf(entry)?.row]
     const sinceMs = row && standsSinceMs(row)
     const isTold = row !== undefined && (row.state.kind === 'stopped' || 'trouble' in row.state)
@@ -109,7 +111,7 @@ export async function stuckRuns(engine: Engine, nowMs: number, problemOf: Proble
   return Array.from(Map.groupBy(stuck, ({ functionName }) => functionName).values(), (all) => {
     const byAge = all.toSorted((left, right) => (left.sinceMs ?? nowMs) - (right.sinceMs ?? nowMs))
     return {
-      ...(byAge.at(-1) as TroubledRuns),
+      ...(byAge.at(-1) as ProblemRuns),
       count: all.reduce((sum, { count }) => sum + count, 0),
       isCut: all.some(({ isCut }) => isCut),
       sinceMs: byAge[0]?.sinceMs,
@@ -124,7 +126,7 @@ function standsSinceMs({ state, tail, startedAtMs, loadFailures }: RunRow): numb
   return 'atMs' in state ? state.atMs : (tail.at(-1)?.atMs ?? loadFailures?.atMs ?? startedAtMs)
 }
 
-/** Of the runs that are not done or cancelled. @param entriesMax - of each index. */
+/** Counts the runs that are not done or cancelled. @param entriesMax - the rows that are read of each index. */
 export async function countRuns(engine: Engine, entriesMax: number): Promise<RunCounts> {
   const queues = await idsWithRows(engine)
   const indexes: Partial<Record<RunState, readonly string[]>> = {
@@ -144,14 +146,14 @@ export async function countRuns(engine: Engine, entriesMax: number): Promise<Run
       if (more) cutStates.add(state)
     }
     const unnamed = [...names].flatMap(([key, name]) => (name === '' ? key : [])).slice(0, indexRowsMax)
-    for (const { key, row } of await runsAt(engine, unnamed)) names.set(key, row.functionName)
+    for (const { key, row } of await readableRunsAt(engine, unnamed)) names.set(key, row.functionName)
     for (const [functionName, runs] of Map.groupBy(names, ([, name]) => name))
       counts.push({ state, functionName, count: runs.reduce((sum, [key]) => sum + jobCountOf(key), 0) })
   }
   return { counts, cutStates }
 }
 
-/** Empty if the index row does not tell. */
+/** The name of the run's function, or an empty text if the index row does not have it. */
 function functionNameAt(state: RunState, { key, value }: Entry): string {
   const prefix = statePrefixOf(state)
   if (key.startsWith(prefix)) return JSON.parse(quotedAt(key, prefix.length)) as string
@@ -161,24 +163,11 @@ function functionNameAt(state: RunState, { key, value }: Entry): string {
 /** The first rows of each part of an index whose keys continue with a quoted name. */
 export async function headsOfParts(engine: Engine, prefix: string, entriesMax: number): Promise<Listing[]> {
   const parts: Listing[] = []
-  for (let after = prefix; parts.length < partsMax; ) {
-    const [first] = (await engine.list(prefix, { after, entriesMax: 1 })).entries
-    if (first === undefined) break
-    const part = `${prefix}${quotedAt(first.key, prefix.length)}/`
+  for await (const part of partsUnder(engine, prefix, (key) => `${prefix}${quotedAt(key, prefix.length)}/`)) {
     parts.push(
       await engine.list(part, { entriesMax: parts.length < 8 ? entriesMax : Math.min(entriesMax, headRowsMax) }),
     )
-    // A damaged key may have no quoted name.
-    after = first.key.startsWith(part) ? beyond(part) : first.key
+    if (parts.length === partsMax) break
   }
   return parts
-}
-
-async function entriesOf(engine: Engine, keys: readonly string[]): Promise<Entry[]> {
-  const pages = chunksOf(keys, operationsPerTransactionMax).map((some) => readRunEntries(engine, some))
-  return (await Promise.all(pages)).flat()
-}
-
-async function runsAt(engine: Engine, keys: readonly string[]): Promise<StoredRun[]> {
-  return (await entriesOf(engine, keys)).flatMap((entry) => readableRunOf(entry) ?? [])
 }

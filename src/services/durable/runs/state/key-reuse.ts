@@ -35,6 +35,7 @@ import {
 } from './rows.ts'
 import { type Replaceable, replaceables, type StartOptions } from '../../types.ts'
 import { unpack } from './segments.ts'
+import { enter } from './transitions.ts'
 
 /** A start that replaces a run that has not begun takes this many operations, besides those for tags. */
 export const operationsPerReplacementMax = 10
@@ -140,7 +141,7 @@ export function replacementOf(run: StoredRun, spec: RunSpec, nowMs: number): Run
     conditions: [unchanged(run), ...heldConditions(spec.input, runKeyOf(key))],
     then: [
       ...writesOf(key, row, firstRow(spec)),
-      keptOutcome(run, { kind: 'cancelled', atMs: nowMs, value: encode(error) }, nowMs),
+      keptOutcome(run, enter.ended('abort', nowMs, { kind: 'cancelled', value: encode(error) }), nowMs),
       { kind: 'delete', key: inboxPrefixOf(key) + cancelItem.id },
       ...releasesOf(key, isSameValue(row.input, spec.input) ? [] : [row.input]),
     ],

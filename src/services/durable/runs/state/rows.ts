@@ -4,7 +4,7 @@
  *     durable/run/KEY                   the run, with the end of its journal; its revision fences the owner
  *     durable/journal/"KEY"/PAGE        earlier parts of a long journal, each written once
  *     durable/inbox/"KEY"/ID            a message, a child's outcome, or a request to cancel
- *     durable/bell/ADDRESS/KEY          tells the owner that the inbox has changed; it cannot suspend the run meanwhile
+ *     durable/bell/ADDRESS/KEY          a notification that the inbox has changed; the owner cannot suspend the run meanwhile
  *
  * A run has at most one index row, which is written in the same transaction as its state:
  *
@@ -16,7 +16,7 @@
  * A queued job also has a row in its queue (`queue-rows.ts`); while it is ready or waiting, it has only that.
  *
  *     durable/deadline/TIME/KEY         a second index row, for a run that may wait beyond its deadline (`deadlines.ts`)
- *     durable/misfit/KEY                a second index row, for a run that waits for other code (`misfits.ts`)
+ *     durable/misfit/KEY                a second index row, for a run that waits for other code (`incompatible-runs.ts`)
  *     durable/state/STATE/"FUNCTION"/KEY  empty; for listing a run that has ended, is stopped, or waits without a time
  *     durable/pin/"MODULE"/"VERSION"/KEY  empty; keeps the bundle of the version that the run is pinned to (`bundle-rows.ts`)
  *     durable/tag/"TAG"/KEY             empty; one for each tag, for as long as the run exists
@@ -28,11 +28,11 @@
  * A row below `run` may also be a segment of jobs, or a pointer to one (`segments.ts`). Only these have format 2.
  *
  * Quoted parts are JSON strings, so that none is a prefix of another. Values begin with the number of their format.
- * Within a format, fields may be added but never renamed.
+ * Within a format, fields may be added but never renamed. So a problem is stored as `trouble`, and incompatible code as `misfits`.
  */
 import { CardumenError, ignoreCardumenError, isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import type { Address, Revision } from '../../../../base/identifiers.ts'
-import { asRead, entriesBelow, malformed } from '../../../../kernel/engine-rows.ts'
+import { asRead, entriesAt, malformed, pickUnder } from '../../../../kernel/engine-rows.ts'
 import type { JobSettings, Retries } from '../../../../platform/job-options.ts'
 import type { Arrival, Entry as JournalEntry } from '../../../../platform/journal.ts'
 import type { Engine, Entry } from '../../../../platform/engine.ts'
@@ -58,7 +58,7 @@ export const readyPrefix = 'durable/ready/'
 export const timerPrefix = 'durable/timer/'
 export const endedPrefix = 'durable/ended/'
 export const deadlinePrefix = 'durable/deadline/'
-export const misfitPrefix = 'durable/misfit/'
+export const incompatiblePrefix = 'durable/misfit/'
 export const statePrefix = 'durable/state/'
 export const asidePrefix = `${endedPrefix}~aside/`
 export const replacedPrefix = `${endedPrefix}~replaced.`
@@ -80,6 +80,8 @@ export interface EndedState {
   readonly kind: 'done' | 'failed' | 'cancelled'
   readonly atMs: number
   readonly value: StoredValue
+  /** Steps have followed the failure, and may have undone earlier ones. */
+  readonly mayBeUndone?: true
 }
 
 export type StoredState =
@@ -98,7 +100,7 @@ export type StoredState =
       readonly messages: readonly string[] | undefined
       /** How many children it awaits. */
       readonly children: number
-      /** Set if the run waits because it could not be executed. */
+      /** The problem, if the run waits because it could not be executed. */
       readonly trouble?: string
       /** It fits none of the code that may have it. */
       readonly isMisfit?: true
@@ -106,7 +108,7 @@ export type StoredState =
   | { readonly kind: 'stopped'; readonly atMs: number; readonly message: string; readonly isMisfit?: true }
   | EndedState
 
-/** What a `start` decides. */
+/** The fields of a run that its start decides. */
 export interface RunSpec {
   /** The module's identifier (`versions.ts`). */
   readonly module: string
@@ -124,7 +126,7 @@ export interface RunSpec {
   /** Set if other runs may have had or may get its key. Its generations and offsets count from this number (`key-reuse.ts`). */
   readonly instance?: number | undefined
   readonly job?: JobPlacement | undefined
-  /** Infinity while the run is in the backlog of a schedule. */
+  /** The delay is Infinity while the run is in the backlog of a schedule. */
   readonly delayMs?: number
   readonly retries?: Retries
   readonly tags?: readonly string[]
@@ -146,7 +148,7 @@ export interface RunRow extends RunSpec {
   readonly state: StoredState
   /** The versions of the code that has worked on the run, in order. */
   readonly versions: readonly string[]
-  /** The code that it has been found not to fit (`misfitOf`). */
+  /** The code that it has been found not to fit (`incompatibilityOf`). */
   readonly misfits?: readonly string[] | undefined
   readonly pin?: Pin | undefined
   /** The version of a pin that an operator has removed. The run is not pinned to it again. */
@@ -162,11 +164,17 @@ export interface RunRow extends RunSpec {
   readonly memberLosses?: number | undefined
   /** How often its module has failed to load in a row, and when last. */
   readonly loadFailures?: { readonly count: number; readonly atMs: number } | undefined
+  /** The time since which the run, cancelled or past its deadline, has been unable to clean up. */
+  readonly obstructedAtMs?: number | undefined
+  /** The end of the journal when an execution last ended without a report (`journalEndOf`). */
+  readonly cutOffAt?: string | undefined
+  /** The serving of a work without a release that has written all records, and the end of the journal (`code.ts`). */
+  readonly recordedBy?: string | undefined
   /** Attempts that have failed and were followed by another, with the error of the last if it is small. */
   readonly failures?:
     | { readonly count: number; readonly error: Uint8Array | undefined; readonly latest?: readonly FailedAttempt[] }
     | undefined
-  /** Written before the first body begins, which has no record until it has ended. */
+  /** The owner sets this before the first body begins, which has no record until it has ended. */
   readonly hasSteps?: true | undefined
   /** It has events, a log or progress (`output-rows.ts`). */
   readonly hasOutput?: true
@@ -174,7 +182,7 @@ export interface RunRow extends RunSpec {
   readonly continuation?: Continuation | undefined
   /** A member of an earlier release has begun it, so its step keys lack the `instance`. */
   readonly hasShortKeys?: true
-  /** What its function left unfinished when it returned, as a sentence. */
+  /** The steps that its function left unfinished when it returned, as a sentence. */
   readonly unfinished?: string | undefined
   /** Takes the place of `job` while the run cleans up, for which it does not wait in its queue. */
   readonly formerJob?: JobPlacement | undefined
@@ -184,7 +192,7 @@ export interface RunRow extends RunSpec {
   readonly unreadStarts?: string
   /** Its retention is over and its journal is gone, so it cannot be retried. */
   readonly isBeingRemoved?: true
-  /** Set for a segment. */
+  /** The jobs, if the row is a segment. */
   readonly jobs?: SegmentJobs
 }
 
@@ -192,7 +200,7 @@ export interface RunRow extends RunSpec {
 export interface FailedAttempt {
   readonly attempt: number
   readonly atMs: number
-  /** When the next was due. */
+  /** The time at which the next attempt was due. */
   readonly untilMs: number
   readonly failure: string
 }
@@ -210,7 +218,7 @@ export interface StoredRun {
   readonly key: string
   readonly row: RunRow
   readonly revision: Revision
-  /** Set for a job in a segment, whose revision it has. Unpack that to change the job. */
+  /** The key of the job's segment, whose revision it has. Unpack the segment to change the job. */
   readonly segment?: string | undefined
 }
 
@@ -264,7 +272,16 @@ export function isJob({ job, delayMs, retries }: JobSettings<unknown>): boolean 
 
 /** Such a run has nothing to clean up, and calling its function might do its work. So it is ended without its code. */
 export function isUntouched(row: Pick<RunRow, 'hasSteps' | 'pages' | 'tail'>): boolean {
-  return row.hasSteps !== true && row.pages === 0 && row.tail.every(({ kind }) => kind === 'retried')
+  return row.hasSteps !== true && !hasRecords(row)
+}
+
+export function hasRecords({ pages, tail }: Pick<RunRow, 'pages' | 'tail'>): boolean {
+  return pages > 0 || tail.some(({ kind }) => kind !== 'retried')
+}
+
+/** Changes with every record. So a field that holds it also expires when a member of an earlier release appends one. */
+export function journalEndOf({ continuation, pages, tail }: RunRow): string {
+  return `${continuation?.generation ?? 0}.${pages}.${tail.filter(({ kind }) => kind !== 'retried').length}`
 }
 
 /** Tells a run from earlier and later ones with its key. */
@@ -327,7 +344,7 @@ export function outcomeIdOf(child: string): string {
   return `child/${child}`
 }
 
-export function bellPrefixOf(owner: Address): string {
+export function notificationPrefixOf(owner: Address): string {
   return `durable/bell/${owner}/`
 }
 
@@ -348,15 +365,16 @@ export function indexKeyOf(key: string, { state, module, retentionMs, job }: Run
   return timedKey(endedPrefix, state.kind === 'stopped' ? Number.POSITIVE_INFINITY : state.atMs + retentionMs, key)
 }
 
-/** A run with records that is not in a queue has no such row: it is ready, or wakes by its deadline. */
+/** A run with records needs this row only if it is stopped or in a queue. Any other is ready, or wakes by its deadline. */
 export function deadlineKeyOf(key: string, row: RunRow): string | undefined {
   const { deadlineAtMs, state, job } = row
-  if (deadlineAtMs === undefined || (state.kind !== 'ready' && state.kind !== 'waiting')) return undefined
-  return job === undefined && !isUntouched(row) ? undefined : timedKey(deadlinePrefix, deadlineAtMs, key)
+  if (deadlineAtMs === undefined || state.kind === 'running' || hasEnded(state)) return undefined
+  const isNeeded = state.kind === 'stopped' || job !== undefined || isUntouched(row)
+  return isNeeded ? timedKey(deadlinePrefix, deadlineAtMs, key) : undefined
 }
 
-export function misfitKeyOf(key: string, { state }: Pick<RunRow, 'state'>): string | undefined {
-  return 'isMisfit' in state ? misfitPrefix + key : undefined
+export function incompatibleKeyOf(key: string, { state }: Pick<RunRow, 'state'>): string | undefined {
+  return 'isMisfit' in state ? incompatiblePrefix + key : undefined
 }
 
 export function statePrefixOf(state: RunState, functionName?: string): string {
@@ -364,7 +382,7 @@ export function statePrefixOf(state: RunState, functionName?: string): string {
   return functionName === undefined ? prefix : scoped(prefix, functionName.slice(0, indexedNameLengthMax))
 }
 
-/** Only for runs whose state no other index tells, so that a start and a step write nothing for it. */
+/** A run has this row only if no other index tells its state, so that a start and a step write nothing for it. */
 export function stateKeyOf(key: string, { state, functionName, job }: RunRow): string | undefined {
   if (state.kind === 'ready' || state.kind === 'running') return undefined
   if (state.kind === 'waiting' && (state.wakeAtMs ?? job) !== undefined) return undefined
@@ -391,7 +409,7 @@ export function pinKeyOf(key: string, row: RunRow): string | undefined {
 }
 
 export function indexKeysOf(key: string, row: RunRow): string[] {
-  const keys = [indexKeyOf(key, row), jobKeyOf(key, row), deadlineKeyOf(key, row), misfitKeyOf(key, row)]
+  const keys = [indexKeyOf(key, row), jobKeyOf(key, row), deadlineKeyOf(key, row), incompatibleKeyOf(key, row)]
   keys.push(stateKeyOf(key, row), pinKeyOf(key, row))
   return [...keys.filter((each) => each !== undefined), ...tagKeysOf(key, row)]
 }
@@ -480,7 +498,7 @@ export function pointerOf(row: Row): string | undefined {
   return typeof content === 'string' && isSegmentKey(content) ? content : undefined
 }
 
-/** Not for a pointer: see `runBehind`. */
+/** Decodes a row that is not a pointer. `runBehind` also follows pointers. */
 export function runOf(entry: Pick<RunEntry, 'key' | 'value' | 'revision' | 'segment'>): StoredRun {
   const key = entry.key.slice(runPrefix.length)
   const mustHaveJobs = isSegmentKey(key)
@@ -553,14 +571,15 @@ export const unlessUnreadable = recoverWith(undefined, 'state-damaged', 'state-n
 /** The error with which `read` refuses a row, if it does. */
 export function flawOf(read: () => unknown): CardumenError | undefined {
   try {
-    return void read()
+    read()
+    return undefined
   } catch (error) {
     if (isUnreadable(error)) return error
     throw error
   }
 }
 
-/** Also finds a job in a segment. */
+/** Reads a run, or a job in a segment. */
 export async function readRun(engine: Engine, key: string): Promise<StoredRun | undefined> {
   // The segment comes first: once it is gone, its jobs have their own rows.
   const segment = segmentOfDrawnKey(key)
@@ -590,11 +609,14 @@ export async function runBehind(engine: Engine, entry: Entry): Promise<StoredRun
   return undefined
 }
 
-/** The rows that exist, of at most `operationsPerTransactionMax` runs. */
-export async function readRunEntries(engine: Engine, keys: readonly string[]): Promise<readonly Entry[]> {
-  if (engine.getMany !== undefined) return await engine.getMany(keys.map(runKeyOf))
-  const { reads } = await engine.transact({ then: keys.map((key) => ({ kind: 'get', key: runKeyOf(key) })) })
-  return reads.filter((entry) => entry !== undefined)
+/** The rows of those runs that exist. */
+export function readRunEntries(engine: Engine, keys: readonly string[]): Promise<readonly Entry[]> {
+  return entriesAt(engine, keys.map(runKeyOf))
+}
+
+/** Leaves out the runs that do not exist, cannot be read, or are in a segment. */
+export async function readableRunsAt(engine: Engine, keys: readonly string[]): Promise<StoredRun[]> {
+  return (await readRunEntries(engine, keys)).flatMap((entry) => readableRunOf(entry) ?? [])
 }
 
 /** Undefined for a row that is damaged or in a later format, which must not hold up the work on other runs. */
@@ -644,8 +666,8 @@ export function missingRow(key: string): CardumenError {
   return new CardumenError('state-damaged', `The row ${key} is missing; restore the state from a backup.`)
 }
 
-export async function readInbox(engine: Engine, key: string): Promise<readonly InboxItem[]> {
-  return (await entriesBelow(engine, inboxPrefixOf(key))).map(inboxItemOf)
+export function readInbox(engine: Engine, key: string): Promise<readonly InboxItem[]> {
+  return pickUnder(engine, inboxPrefixOf(key), inboxItemOf)
 }
 
 export async function existingRun(engine: Engine, key: string): Promise<StoredRun> {
