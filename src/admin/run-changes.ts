@@ -16,5 +16,5 @@ export function changeQuietly(
   { retry, unpin, skipUnasked, force }: ChangeOptions,
 ): Promise<boolean> {
   if (unpin) return runs.get(key).unpin()
-  return retry ? runs.get(key).retry({ skipUnasked }) : runs.get(key).cancel({ force })
+  return retry ? runs.get(key).retry({ skipUnasked, force }) : runs.get(key).cancel({ force })
 }

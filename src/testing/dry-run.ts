@@ -15,8 +15,6 @@ import type { System } from '../services/system.ts'
 import type { Target } from './memory-run.ts'
 import { TestTime } from './test-time.ts'
 
-export type Misfit = Incompatibility
-
 /** A module or a work. */
 export interface CheckedCode extends KnownClasses {
   /** @throws CardumenError `function-unknown`. */
@@ -57,7 +55,7 @@ export function codeOfExports(module: string, exports: object): CheckedCode {
 }
 
 /** Resolves to undefined if the run would continue. It never settles if the function awaits something else that does not. */
-export async function dryRun(run: SavedRun, code: CheckedCode): Promise<Misfit | undefined> {
+export async function dryRun(run: SavedRun, code: CheckedCode): Promise<Incompatibility | undefined> {
   let target: Target
   try {
     target = code.find(run.functionName)

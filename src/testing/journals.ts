@@ -9,7 +9,8 @@ import { attempt } from '../base/thrown.ts'
 import { workModuleOf, workNameOf } from '../platform/work-targets.ts'
 import type { SavedRun } from '../services/durable/runs/read/inspect.ts'
 import { isWork, workKey } from '../services/durable/work/interface.ts'
-import { type CheckedCode, codeOfExports, codeOfWork, dryRun, type Misfit, replayTimeoutMsDefault } from './dry-run.ts'
+import { type CheckedCode, codeOfExports, codeOfWork, dryRun, replayTimeoutMsDefault } from './dry-run.ts'
+import type { Incompatibility } from '../services/durable/replay/rehearsal.ts'
 import { readJournalFile, writeJournalFile } from './journal-file.ts'
 import { FamilyRun, type TestRun } from './test-run.ts'
 
@@ -79,8 +80,8 @@ export async function checkJournals(
   const findings: JournalFinding[] = []
   for (const file of files) {
     const run = readJournalFile(file)
-    const misfit = await dryRunWithin(timeoutMs, run, codeFor(run, code, file))
-    if (misfit !== undefined) findings.push({ file, key: run.key, ...misfit })
+    const finding = await dryRunWithin(timeoutMs, run, codeFor(run, code, file))
+    if (finding !== undefined) findings.push({ file, key: run.key, ...finding })
   }
   const report = { checked: files.length, findings }
   if (findings.length === 0) return report
@@ -122,8 +123,8 @@ function codeFor({ module }: SavedRun, code: object, file: string): CheckedCode 
   }
 }
 
-async function dryRunWithin(timeoutMs: number, run: SavedRun, code: CheckedCode): Promise<Misfit | undefined> {
-  const { promise, resolve } = Promise.withResolvers<Misfit>()
+async function dryRunWithin(timeoutMs: number, run: SavedRun, code: CheckedCode): Promise<Incompatibility | undefined> {
+  const { promise, resolve } = Promise.withResolvers<Incompatibility>()
   const problem = `Its replay did not end within ${timeoutMs} ms: the function awaits something that is not a step.`
   const timer = after(() => resolve({ verdict: 'fails', problem }), Math.min(timeoutMs, timerMsMax))
   try {

@@ -327,7 +327,8 @@ export class MemoryRun {
     if (child === undefined) {
       const call = { ...(this.#children.get(key) as Pick<RunStart, 'target'>), input }
       void new MemoryRun(this.#family, { key, ...call, settings, parent: type === 'call' ? this : undefined })
-    } else if (type === 'call' && child.outcome !== undefined) {
+    } else if (child.outcome?.mayBeUndone === true) child.#report(child.outcome)
+    else if (type === 'call' && child.outcome !== undefined) {
       child.journal.push({ kind: 'retried', atMs: time.nowMs })
       child.outcome = child.#cancelReason = undefined
       child.#failures = 0
@@ -387,9 +388,12 @@ export class MemoryRun {
       return this.#wakeAt(fields.state.wakeAtMs ?? nowMs)
     }
     this.outcome = end
-    const { key } = this
-    const isFailure = end.kind !== 'done'
-    this.#start.parent?.deliver({ kind: 'child', id: `child/${key}`, key, isFailure, value: end.value, atMs: nowMs })
+    this.#report(end)
+  }
+
+  #report({ kind, value }: Outcome): void {
+    const [{ key }, atMs] = [this, this.#family.time.nowMs]
+    this.#start.parent?.deliver({ kind: 'child', id: `child/${key}`, key, isFailure: kind !== 'done', value, atMs })
   }
 
   #tell(message: ToReplayer): void {

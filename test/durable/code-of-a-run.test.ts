@@ -261,3 +261,40 @@ for (const code of ['cancelled', 'timed-out'])
       assert.deepEqual([await stage.stateOf('k/child'), stage.log], ['cancelled', ['undo k/child']])
     })
   })
+
+describe('a retry', () => {
+  const charge = (stage: Stage): Promise<unknown> =>
+    step('charge', () => (stage.log.includes('up') ? 'paid' : Promise.reject(new Error('The bank is away.'))))
+
+  play('is refused after a cleanup, also with its parent, until it is forced', async (stage) => {
+    const saga = (): Promise<void> => stage.guarded(() => step('book', () => 0).then(() => charge(stage)))
+    const shop = defineWork('trips', { saga, parent: (): Promise<void> => step.call('saga', shop.saga) })
+    await stage.world.on('m1', (system) => system.serve(shop))
+    await stage.world.on('m2', async (system) => {
+      const parent = await system.open(shop).parent.with({ key: 'k' }).start()
+      const child = system.runs.get('k/saga')
+      await assert.rejects(parent.result())
+      await assert.rejects(child.result(), { hint: /may have undone/ })
+      stage.log.push('up')
+      assert.equal(await child.retry(), false)
+      await parent.retry()
+      await assert.rejects(parent.result(), /The bank is away/)
+      assert.equal(await child.retry({ force: true }), true)
+      await child.result()
+    })
+  })
+
+  play('is false if the function only throws again, and true once its code is fixed', async (stage) => {
+    let isFixed = false
+    await stage.serve('m1', () => step('book', () => 0).then(() => assert.ok(isFixed)))
+    const run = await stage.start('flow')
+    assert.equal(await run.retry(), false)
+    isFixed = true
+    assert.equal(await run.retry(), true)
+    await run.result()
+  })
+
+  play('is false for a run that only lacks a worker', async (stage) => {
+    assert.equal(await (await stage.start('flow')).retry(), false)
+  })
+})

@@ -82,7 +82,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'durable-replayed-by-name',
     breaks: 'Records are replayed in the order of asking, so branches swap their results.',
-    file: 'src/services/durable/replay/backlog.ts',
+    file: 'src/services/durable/replay/recorded-steps.ts',
     find: 'oldest.id === cancellationId || pending.has(oldest.id) ? oldest : this.#outOfOrder(pending)',
     replace:
       '[...pending.keys(), cancellationId].flatMap((id) => this.records.filter((each) => each.id === id && !each.isTaken))[0]',

@@ -7,7 +7,8 @@ import { workModuleOf } from '../../platform/work-targets.ts'
 import { examineState, type ObjectRow } from '../../services/durable/objects/inspect.ts'
 import { isPinned } from '../../services/durable/runs/read/inspect.ts'
 import { defineWork, isWork, workKey, type WorkOptions } from '../../services/durable/work/interface.ts'
-import { type CheckedCode, codeOfWork, dryRun, type Misfit } from '../../testing/dry-run.ts'
+import { type CheckedCode, codeOfWork, dryRun } from '../../testing/dry-run.ts'
+import type { Incompatibility } from '../../services/durable/replay/rehearsal.ts'
 import type { Answer, Exported, Question } from './check-process.ts'
 
 /** By the URL of a module, or the identifier of a work. */
@@ -68,7 +69,7 @@ async function provide({ name, url, exportName }: Extract<Question, { kind: 'pro
   codes.set(workModuleOf(name), codeOfWork(work))
 }
 
-async function examine(row: ObjectRow): Promise<Misfit | undefined> {
+async function examine(row: ObjectRow): Promise<Incompatibility | undefined> {
   const contents = { load: () => Promise.resolve(row.state as Uint8Array) }
   const { refusal, kept, defaulted } = await examineState(contents, services.get(row.service) as ObjectService, row)
   if (refusal !== undefined) return { verdict: 'stops', problem: refusal.message.replaceAll(row.path, 'the object') }
@@ -81,10 +82,10 @@ async function answerTo(question: Question): Promise<Answer> {
   try {
     if (question.kind === 'load') return { exported: await load(question.url) }
     if (question.kind === 'provide') return await provide(question).then(() => ({}))
-    if (question.kind === 'object') return { misfit: await examine(question.row) }
-    return { misfit: await dryRun(question.run, codes.get(question.code) as CheckedCode) }
+    if (question.kind === 'object') return { finding: await examine(question.row) }
+    return { finding: await dryRun(question.run, codes.get(question.code) as CheckedCode) }
   } catch (error) {
-    return { misfit: { verdict: 'stops', problem: messageOf(error) } }
+    return { finding: { verdict: 'stops', problem: messageOf(error) } }
   }
 }
 

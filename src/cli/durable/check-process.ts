@@ -14,7 +14,7 @@ import { inheritedArguments } from '../../os/node-arguments.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import type { ObjectRow } from '../../services/durable/objects/inspect.ts'
 import type { SavedRun } from '../../services/durable/runs/read/inspect.ts'
-import type { Misfit } from '../../testing/dry-run.ts'
+import type { Incompatibility } from '../../services/durable/replay/rehearsal.ts'
 
 export type Question =
   | { readonly kind: 'load'; readonly url: string }
@@ -36,7 +36,7 @@ export interface Exported {
 
 export interface Answer {
   readonly exported?: Exported
-  readonly misfit?: Misfit | undefined
+  readonly finding?: Incompatibility | undefined
   /** The process has not survived the question. */
   readonly isLost?: true
 }
@@ -63,7 +63,7 @@ export class CheckProcess implements AsyncDisposable {
   async ask(question: Question): Promise<Answer> {
     if (this.#child === undefined) await this.#start()
     const answer = await this.#exchange(question)
-    if (isLoad(question) && answer.misfit === undefined) this.#loaded.push(question)
+    if (isLoad(question) && answer.finding === undefined) this.#loaded.push(question)
     return answer
   }
 
@@ -88,11 +88,11 @@ export class CheckProcess implements AsyncDisposable {
       (text) => (this.#errorText = (this.#errorText + String(text)).slice(-errorCharactersKept)),
     )
     for (const question of [undefined, ...this.#loaded]) {
-      const { misfit } = await this.#exchange(question)
-      if (misfit !== undefined)
+      const { finding } = await this.#exchange(question)
+      if (finding !== undefined)
         throw new CardumenError(
           'module-failed',
-          `The code could not be loaded. ${misfit.problem}\n${this.#errorText}`.trim(),
+          `The code could not be loaded. ${finding.problem}\n${this.#errorText}`.trim(),
         )
     }
   }
@@ -103,7 +103,7 @@ export class CheckProcess implements AsyncDisposable {
     const isLoading = question === undefined || isLoad(question)
     const timeoutMs = Math.min(Math.max(this.#timeoutMs, isLoading ? loadMsMin : 0), timerMsMax)
     const { promise, resolve } = Promise.withResolvers<Answer>()
-    const lose = (problem: string): void => resolve({ misfit: { verdict: 'fails', problem }, isLost: true })
+    const lose = (problem: string): void => resolve({ finding: { verdict: 'fails', problem }, isLost: true })
     const onExit = (): void => lose('The code has ended its process.')
     // The user's code may send messages of its own, as for a process manager.
     const onMessage = (message: { answer?: Answer } | null): void =>

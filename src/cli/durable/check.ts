@@ -3,7 +3,7 @@ import process from 'node:process'
 import { usageError } from '../../admin/errors.ts'
 import { counted } from '../../admin/units.ts'
 import { oneLine } from '../../base/safe-text.ts'
-import type { Misfit } from '../../testing/dry-run.ts'
+import type { Incompatibility } from '../../services/durable/replay/rehearsal.ts'
 import { argument, defineCommand, option, repeated, timeOption } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { joinExisting } from '../shell/joined.ts'
@@ -78,7 +78,10 @@ class Report {
     skipped: 0,
     unchecked: 0,
   }
-  readonly #groups = new Map<string, Misfit & Pick<Checked, 'kind' | 'code'> & { count: number; keys: string[] }>()
+  readonly #groups = new Map<
+    string,
+    Incompatibility & Pick<Checked, 'kind' | 'code'> & { count: number; keys: string[] }
+  >()
   /** How many lack their code, by module, work or service. */
   readonly #unchecked = new Map<string, number>()
   #hasFailed = false

@@ -17,7 +17,7 @@ import {
 } from '../../services/durable/runs/read/inspect.ts'
 import { type ScheduleRow, scheduleTable } from '../../services/durable/schedules/inspect.ts'
 import type { System } from '../../services/system.ts'
-import type { Misfit } from '../../testing/dry-run.ts'
+import type { Incompatibility } from '../../services/durable/replay/rehearsal.ts'
 import type { CheckProcess, Exported, Question } from './check-process.ts'
 
 export interface Checked {
@@ -27,7 +27,7 @@ export interface Checked {
   /** The module or the work and the function, or the service. */
   readonly code: string
   /** `unchecked`: the code is not among the files. `skipped`: the user has left it out. */
-  readonly outcome: Misfit | 'fits' | 'unchecked' | 'skipped' | 'pinned'
+  readonly outcome: Incompatibility | 'fits' | 'unchecked' | 'skipped' | 'pinned'
 }
 
 type Outcome = Checked['outcome']
@@ -45,11 +45,11 @@ export class Checker {
   /** By URL. */
   readonly #files = new Map<string, Exported>()
   /** By the identifier of a module or a work: its name in the process, or why it does not load. */
-  readonly #codes = new Map<string, string | Misfit | undefined>()
+  readonly #codes = new Map<string, string | Incompatibility | undefined>()
   /** The URLs of the loaded modules that export pinned functions, by their identifiers. */
   readonly #withPins = new Map<string, string>()
   readonly #services = new Set<string>()
-  readonly #losses = new Map<string, { readonly count: number; readonly misfit: Misfit }>()
+  readonly #losses = new Map<string, { readonly count: number; readonly finding: Incompatibility }>()
   /** What is known of functions for which only their existence counts. */
   readonly #existence = new Map<string, Outcome>()
 
@@ -64,9 +64,9 @@ export class Checker {
   async addFile(file: string): Promise<void> {
     if (attempt(() => statSync(file).isFile()) !== true) throw usageError(`There is no file ${file}.`)
     const url = pathToFileURL(realpathSync(file)).href
-    const { exported, misfit } = await this.#process.ask({ kind: 'load', url })
+    const { exported, finding } = await this.#process.ask({ kind: 'load', url })
     if (exported === undefined)
-      throw new CardumenError('module-failed', misfit?.problem ?? file, {
+      throw new CardumenError('module-failed', finding?.problem ?? file, {
         hint: 'If it needs variables or a loader, give --env-file or --import.',
       })
     if (exported.functions.length + exported.works.length + exported.services.length === 0)
@@ -90,15 +90,15 @@ export class Checker {
     this.#codes.set(workModuleOf(name), await this.#provide(name, url, exportName))
   }
 
-  async #provide(name: string, url: string, exportName: string): Promise<string | Misfit> {
-    const { misfit } = await this.#process.ask({ kind: 'provide', name, url, exportName })
-    if (misfit === undefined) return workModuleOf(name)
+  async #provide(name: string, url: string, exportName: string): Promise<string | Incompatibility> {
+    const { finding } = await this.#process.ask({ kind: 'provide', name, url, exportName })
+    if (finding === undefined) return workModuleOf(name)
     const advice = 'Name a file that exports the work, made with mocks of its dependencies.'
-    return { verdict: 'unsure', problem: `The work could not be made from ${exportName}. ${advice} ${misfit.problem}` }
+    return { verdict: 'unsure', problem: `The work could not be made from ${exportName}. ${advice} ${finding.problem}` }
   }
 
   /** The work `order-mails` is taken from a class `OrderMails`. */
-  async #provideByName(name: string): Promise<string | Misfit | undefined> {
+  async #provideByName(name: string): Promise<string | Incompatibility | undefined> {
     const plain = (text: string): string => text.toLowerCase().replaceAll(/[._-]/g, '')
     for (const [url, { classes }] of this.#files) {
       const found = classes.find((each) => plain(each) === plain(name))
@@ -170,12 +170,12 @@ export class Checker {
     })
   }
 
-  async #codeOf(module: string): Promise<string | Misfit | undefined> {
+  async #codeOf(module: string): Promise<string | Incompatibility | undefined> {
     if (!this.#codes.has(module)) this.#codes.set(module, await this.#load(module))
     return this.#codes.get(module)
   }
 
-  async #load(stored: string): Promise<string | Misfit | undefined> {
+  async #load(stored: string): Promise<string | Incompatibility | undefined> {
     const module = await this.#finder.latestNameOf(stored)
     if (this.#codes.has(module)) return this.#codes.get(module)
     const name = workNameOf(module)
@@ -187,9 +187,9 @@ export class Checker {
         verdict: 'stops',
         problem: `This project has no module ${module}. If it was renamed, see "cardumen work move".`,
       }
-    const { exported, misfit } = await this.#process.ask({ kind: 'load', url })
+    const { exported, finding } = await this.#process.ask({ kind: 'load', url })
     if (exported?.hasPinned === true) this.#withPins.set(module, url)
-    return misfit ?? url
+    return finding ?? url
   }
 
   async #ask(subject: string, prepare: () => Question | Promise<Question | undefined>): Promise<Outcome> {
@@ -206,14 +206,14 @@ export class Checker {
     if (losses?.count === lossesMax)
       return {
         verdict: 'unsure',
-        problem: `It was not tried, after ${lossesMax} others with this result: ${losses.misfit.problem}`,
+        problem: `It was not tried, after ${lossesMax} others with this result: ${losses.finding.problem}`,
       }
-    const { misfit, isLost } = await this.#process.ask(question)
-    if (isLost && misfit) this.#losses.set(subject, { count: (losses?.count ?? 0) + 1, misfit })
-    return misfit ?? 'fits'
+    const { finding, isLost } = await this.#process.ask(question)
+    if (isLost && finding) this.#losses.set(subject, { count: (losses?.count ?? 0) + 1, finding })
+    return finding ?? 'fits'
   }
 }
 
-function unreadable(problem: string): Misfit {
+function unreadable(problem: string): Incompatibility {
   return { verdict: 'unsure', problem }
 }

@@ -25,6 +25,9 @@ export async function changeSome(runs: Runs, page: readonly Keyed[], options: Op
   await outputDrained()
 }
 
+const notRetried =
+  'not retried, since it is done or under way, ends in the same way again, or needs --force after its cleanup'
+
 /** One such run must not keep a command from the others. */
 export function noteIfUnreadable(error: unknown): undefined {
   if (!isCardumenError(error, 'state-damaged') && !isCardumenError(error, 'state-newer')) throw error
@@ -39,9 +42,6 @@ export async function change(runs: Runs, key: string, options: Options): Promise
   else if (unpin && isChanged) print(`${oneLine(key)}: unpinned`)
   else if (unpin) note(`${oneLine(key)}: not unpinned, since it is done or has no pin`)
   else if (isChanged) print(`${oneLine(key)}: ${retry ? 'retried' : force ? 'cancelled' : 'asked to cancel'}`)
-  else
-    note(
-      `${oneLine(key)}: ${retry ? 'not retried, since it is done or under way' : 'not cancelled, since it has ended'}`,
-    )
+  else note(`${oneLine(key)}: ${retry ? notRetried : 'not cancelled, since it has ended'}`)
   return isChanged
 }

@@ -54,7 +54,10 @@ const inputs = [
   ).conflicts('cancel'),
   option('--skip-unasked', 'with --retry: the code may leave out steps that were recorded'),
   option('--cancel', 'cancel runs, and let them clean up'),
-  option('--force', 'with --cancel: end them at once, without their code; remove those that are damaged'),
+  option(
+    '--force',
+    'with --cancel: end them at once, without their code, and remove those that are damaged; with --retry: also after a cleanup',
+  ),
   option('--unpin', 'release pinned runs, so that they continue on the newest code').conflicts([
     'retry',
     'cancel',
@@ -152,7 +155,7 @@ function checkUsage(options: Options, key: string | undefined): void {
   if (wantsOutput && key === undefined) throw usageError('--events and --logs need the key of a run.')
   if (options.follow && !wantsOutput) throw usageError('--follow needs --events or --logs.')
   if (options.step !== undefined && !options.logs) throw usageError('--step needs --logs.')
-  if (options.force && !options.cancel) throw usageError('--force needs --cancel.')
+  if (options.force && !options.cancel && !options.retry) throw usageError('--force needs --cancel or --retry.')
   if ((options.occurrence ?? options.newKey) !== undefined && options.fork === undefined)
     throw usageError('--occurrence and --new-key need --fork.')
   if (options.skipUnasked && !options.retry) throw usageError('--skip-unasked needs --retry.')

@@ -122,6 +122,8 @@ export interface CancelOptions extends RunCallOptions {
 export interface RetryOptions extends RunCallOptions {
   /** Lets the code leave out steps that were recorded so far. */
   readonly skipUnasked?: boolean | undefined
+  /** Continues although steps have followed the failure, and may have undone earlier ones. */
+  readonly force?: boolean | undefined
 }
 
 /** Refers to a run by its key. Every method fails with `run-unknown` if there is no such run. */
@@ -143,9 +145,9 @@ export interface RunHandle<Result = unknown> {
    */
   cancel(options?: CancelOptions): Promise<boolean>
   /**
-   * Continues a run that has failed, was cancelled or has a `problem`; resolves to false for any other. Like a start, it
-   * makes this host's copy of the module the current version. A deadline that has passed is dropped. Concurrent steps
-   * whose recorded errors would fail the run again at once are repeated too, unless they are marked `once`.
+   * Continues a run that has failed, was cancelled or has a `problem`. Resolves to false for any other, if a cleanup may have
+   * undone its steps, or if it only ends in the same way again. Like a start, it makes this host's copy of the module the
+   * current version. A deadline that has passed is dropped.
    */
   retry(options?: RetryOptions): Promise<boolean>
   /**

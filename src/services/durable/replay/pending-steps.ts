@@ -4,7 +4,7 @@
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
-import { idOf } from './backlog.ts'
+import { idOf } from './recorded-steps.ts'
 import { graceMs } from './cleanup.ts'
 import type { LiveSteps, Outcome, PendingStep } from './live-steps.ts'
 import { hasCertainlyLost, hasLost, isInDoubt, mayBeRaced, mayHaveLost } from './races.ts'

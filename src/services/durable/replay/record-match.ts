@@ -12,7 +12,7 @@
  * The function may have seen a wrong record by the time of a verdict. That is harmless, because verdicts come before it acts.
  */
 import type { CodeRelation, StepEntry, StepIdentity } from '../../../platform/journal.ts'
-import { type Backlog, cancellationId, idOf, type Recorded } from './backlog.ts'
+import { type RecordedSteps, cancellationId, idOf, type Recorded } from './recorded-steps.ts'
 import type { PendingStep } from './live-steps.ts'
 import type { Patches } from './patches.ts'
 import { hashOfCall, type StepLocations } from './step-locations.ts'
@@ -39,7 +39,7 @@ type Origin = Pick<Newcomer, 'anchor' | 'path'>
 export class RecordMatch {
   mismatch: Mismatch | undefined
   readonly #code: CodeRelation
-  readonly #backlog: Backlog
+  readonly #recorded: RecordedSteps
   readonly #locations: StepLocations<PendingStep>
   readonly #newcomers = new Map<string, Newcomer>()
   /** By name: the steps that were asked for in another location. That is harmless until the name is repeated. */
@@ -63,9 +63,9 @@ export class RecordMatch {
   #requestCount = 0
   #hasWholeItems = false
 
-  constructor(code: CodeRelation, backlog: Backlog, locations: StepLocations<PendingStep>) {
+  constructor(code: CodeRelation, recorded: RecordedSteps, locations: StepLocations<PendingStep>) {
     this.#code = code
-    this.#backlog = backlog
+    this.#recorded = recorded
     this.#locations = locations
   }
 
@@ -104,11 +104,12 @@ export class RecordMatch {
       const isMoved = entry !== undefined && this.#hasMoved(step, entry)
       if (isMoved) this.#moved.set(identity.name, identity)
       const moved = this.#moved.get(identity.name)
-      if (moved !== undefined && (identity.occurrence > 0 || this.#backlog.isRepeated(identity.name)))
+      if (moved !== undefined && (identity.occurrence > 0 || this.#recorded.isRepeated(identity.name)))
         this.#doubt(moved, 'the function now asks for it at another point')
-      if (entry !== undefined || !this.#backlog.isEmpty) this.#compareSiblings(step, entry, { anchor, path })
-      const first = this.#backlog.firstOf(id)?.entry as StepEntry | undefined
-      const isNew = first === undefined && this.#backlog.unasked !== undefined && this.#backlog.isNewName(identity.name)
+      if (entry !== undefined || !this.#recorded.isEmpty) this.#compareSiblings(step, entry, { anchor, path })
+      const first = this.#recorded.firstOf(id)?.entry as StepEntry | undefined
+      const isNew =
+        first === undefined && this.#recorded.unasked !== undefined && this.#recorded.isNewName(identity.name)
       if (isMoved || isNew || first?.isInserted === true) this.#newcomers.set(id, { step, isMoved, anchor, path })
     }
   }
@@ -118,24 +119,24 @@ export class RecordMatch {
    * in their old order, as if it had taken no time. A sleep or a receive does not hold up the other branches in this way.
    */
   get blocker(): PendingStep | undefined {
-    if (this.#newcomers.size === 0 || !this.#backlog.awaitsRepeatedName) return undefined
+    if (this.#newcomers.size === 0 || !this.#recorded.awaitsRepeatedName) return undefined
     let first: Newcomer | undefined
     for (const each of this.#inserted())
       if (each.anchor === this.#origin.anchor && (first === undefined || precedes(each.path, first.path))) first = each
     if (first === undefined) return undefined
     const { id, identity } = first.step
     if (identity.type === 'sleep' || identity.type === 'receive') return undefined
-    if (this.#backlog.firstOf(id) !== undefined) return first.step
-    if (this.#backlog.holdsBack(cancellationId)) return undefined
+    if (this.#recorded.firstOf(id) !== undefined) return first.step
+    if (this.#recorded.holdsBack(cancellationId)) return undefined
     const isOwed = [...this.#followersOf(first.anchor)].some(([name, count]) => this.#countOf(name) < count)
     return isOwed || this.#insertedNames.has(identity.name) ? first.step : undefined
   }
 
   /** Call this when nothing more can be replayed, before any step is executed. Returns why none may be. */
   beforeSteps(pending: Iterable<PendingStep>, patches: Patches | undefined): Mismatch | undefined {
-    const { unasked } = this.#backlog
+    const { unasked } = this.#recorded
     if (unasked !== undefined && this.#code !== 'same') {
-      const overtaker = [...this.#overtakers.values()].find(({ step }) => this.#backlog.awaitsName(step.name))
+      const overtaker = [...this.#overtakers.values()].find(({ step }) => this.#recorded.awaitsName(step.name))
       if (overtaker !== undefined) return overtaker
       if (patches?.hasUnaskedAfter(unasked.after) === true) return { step: unasked }
       const mismatch = this.#whyNeverAsked(unasked, pending)
@@ -154,7 +155,7 @@ export class RecordMatch {
    * each would get the other's record of the step that follows. The test tells which outcomes must wait for that reason.
    */
   overtakingTest(): ((step: PendingStep) => boolean) | undefined {
-    if (this.#newcomers.size === 0 || !this.#backlog.awaitsRepeatedName) return undefined
+    if (this.#newcomers.size === 0 || !this.#recorded.awaitsRepeatedName) return undefined
     const { blocker } = this
     if (blocker !== undefined) return (step) => step !== blocker
     const rankOf = ({ anchor, path }: Origin): number[] => [this.#positionOf(anchor), ...path]
@@ -178,20 +179,20 @@ export class RecordMatch {
 
   /** Undefined if the function may come to this record once its new steps have ended. */
   #whyNeverAsked(unasked: StepEntry, pending: Iterable<PendingStep>): Mismatch | undefined {
-    const backlog = this.#backlog
+    const records = this.#recorded
     const position = this.#positionOf(idOf(unasked))
     const leadsThere = ({ step, anchor }: Newcomer): boolean =>
       (step.latest ?? step.location).isInserted === true || this.#positionOf(anchor) < position
     if (this.#inserted().some(leadsThere)) return undefined
     const namesake = [...pending].find(
-      ({ id, identity }) => backlog.firstOf(id) === undefined && !backlog.isNewName(identity.name),
+      ({ id, identity }) => records.firstOf(id) === undefined && !records.isNewName(identity.name),
     )?.identity
-    if (namesake !== undefined && namesake.occurrence > 0 && backlog.latestTaken < position)
+    if (namesake !== undefined && namesake.occurrence > 0 && records.latestTaken < position)
       return { step: { ...namesake, occurrence: 0 }, doubt: 'the function now asks for more steps of this name' }
     const mayFollow =
       unasked.after === undefined
         ? // Earlier releases did not mark an inserted step, so a wait that they recorded last may be one.
-          backlog.endsWithOpenStep && !backlog.hasTakenRepeatedAfter(position)
+          records.endsWithOpenStep && !records.hasTakenRepeatedAfter(position)
         : // The run has gone on with this code already. Unless that has replaced the step, it may only have moved it.
           this.#insertedAt.size > 0 && !this.#insertedAt.has(this.#anchorOf(unasked.after))
     return mayFollow && namesake === undefined ? undefined : { step: unasked }
@@ -206,7 +207,7 @@ export class RecordMatch {
     const isNext = anchor === idOf({ ...identity, occurrence: identity.occurrence - 1 })
     if (isNext && identity.occurrence < (this.#incomplete.get(identity.name)?.count ?? 0)) return false
     // It follows several branches, of which an inserted one has now ended last.
-    return !(path.length > 0 && this.#newcomers.size === 0 && this.#backlog.hasGiven(recorded))
+    return !(path.length > 0 && this.#newcomers.size === 0 && this.#recorded.hasGiven(recorded))
   }
 
   #compareSiblings({ identity }: PendingStep, entry: StepEntry | undefined, { anchor, path }: Origin): void {
@@ -214,7 +215,7 @@ export class RecordMatch {
     const count = this.#countOf(name)
     if (entry?.after !== undefined && count > (entry.upTo ?? occurrence + 1))
       return this.#doubt(identity, 'more branches now ask for this name at once')
-    if (!this.#backlog.isRepeated(name)) return
+    if (!this.#recorded.isRepeated(name)) return
     const recordedCount = this.#followersOf(anchor).get(name) ?? 0
     const hasNoLocation = entry !== undefined && entry.after === undefined
     if (count < recordedCount) this.#incomplete.set(name, { step: identity, anchor, count: recordedCount })
@@ -230,9 +231,9 @@ export class RecordMatch {
   #followersOf(anchor: string): ReadonlyMap<string, number> {
     if (this.#followers === undefined) {
       this.#followers = new Map()
-      for (const { entry, isOptional, position } of this.#backlog.records) {
+      for (const { entry, isOptional, position } of this.#recorded.records) {
         if (entry.kind === 'cancelled' || entry.after === undefined || entry.isInserted === true) continue
-        if (position >= this.#backlog.cleanupPosition || (isOptional && entry.upTo === undefined)) continue
+        if (position >= this.#recorded.cleanupPosition || (isOptional && entry.upTo === undefined)) continue
         const after = this.#anchorOf(entry.after, false)
         const counts = this.#followers.get(after) ?? new Map<string, number>()
         counts.set(entry.name, Math.max(counts.get(entry.name) ?? 0, entry.upTo ?? entry.occurrence + 1))
@@ -257,7 +258,7 @@ export class RecordMatch {
     if (
       isWhole &&
       (this.#code === 'changed' || this.#code === 'older') &&
-      this.#backlog.firstOf(id)?.isOptional === false
+      this.#recorded.firstOf(id)?.isOptional === false
     )
       return this.#doubt(identity, 'the function now has another item in its place')
     const key = hashKeyOf(identity, hash)
@@ -268,7 +269,7 @@ export class RecordMatch {
     this.#hasWholeItems ||= isWhole
     this.#reassigned.set(hashKeyOf(identity, recorded), identity)
     this.#hashes ??= new Set(
-      this.#backlog.records.flatMap((record) =>
+      this.#recorded.records.flatMap((record) =>
         record.entry.kind === 'cancelled' ? [] : hashKeyOf(record.entry, hashOfEntry(record.entry)),
       ),
     )
@@ -278,8 +279,8 @@ export class RecordMatch {
   /** The last outcome up to this one that was not inserted, and that the code has not been allowed to leave out. */
   #anchorOf(after: string, skipsLeftOut = true): string {
     // A record follows its own anchor, so the bound matters only for a damaged journal.
-    for (let left = this.#backlog.records.length; left > 0; left--) {
-      const record = this.#backlog.firstOf(after)
+    for (let left = this.#recorded.records.length; left > 0; left--) {
+      const record = this.#recorded.firstOf(after)
       if (record === undefined || record.entry.kind === 'cancelled' || record.entry.after === undefined) break
       if (record.entry.isInserted !== true && !(skipsLeftOut && isLeftOut(record))) break
       after = record.entry.after
@@ -288,12 +289,12 @@ export class RecordMatch {
   }
 
   #positionOf(id: string): number {
-    return this.#backlog.lastOf(id)?.position ?? (id === '' ? -1 : Infinity)
+    return this.#recorded.lastOf(id)?.position ?? (id === '' ? -1 : Infinity)
   }
 
   #comparable(id: string): StepEntry | undefined {
-    const record = this.#backlog.firstOf(id)
-    return record === undefined || record.position >= this.#backlog.cleanupPosition
+    const record = this.#recorded.firstOf(id)
+    return record === undefined || record.position >= this.#recorded.cleanupPosition
       ? undefined
       : (record.entry as StepEntry)
   }

@@ -26,7 +26,7 @@ import {
 import { overtimeMs } from '../../../platform/running-job.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
 import type { System } from '../../system.ts'
-import { Backlog, cancellationId, idOf, isCoveredByRetry } from './backlog.ts'
+import { RecordedSteps, cancellationId, idOf, isCoveredByRetry } from './recorded-steps.ts'
 import { Cleanup, graceMs } from './cleanup.ts'
 import { type CallThread, type DurableFunction, FunctionCall, type Returned } from './function-call.ts'
 import { JournalWriter } from './journal-writer.ts'
@@ -70,7 +70,7 @@ export class Replayer {
   readonly step: Step
   #history: RunHistory
   #thread: ReplayThread
-  #backlog: Backlog
+  #recorded: RecordedSteps
   /** The length of the journal when this execution began. */
   #inheritedLength = 0
   readonly #writer: JournalWriter
@@ -81,8 +81,8 @@ export class Replayer {
   #match: RecordMatch | undefined
   #rehearsals: Rehearsals | undefined
   #patches: Patches | undefined
-  /** Whether the function has got an outcome that is newer than the whole backlog. */
-  #isPastBacklog = false
+  /** Whether the function has got an outcome that is newer than all records. */
+  #isPastRecords = false
   readonly #errors: StepErrors
   #output: OutputWriter | undefined
   /** What the function got last; undefined if that was replayed. */
@@ -104,7 +104,7 @@ export class Replayer {
   /** Returns the replayer that the thread has kept for the run, or a new one. */
   static of(history: RunHistory, thread: ReplayThread): Replayer {
     const kept = thread.warmRuns?.take(history.key, history.resumes)
-    const isUsable = kept !== undefined && (history.journal.length === 0 || kept.#backlog.isEmpty)
+    const isUsable = kept !== undefined && (history.journal.length === 0 || kept.#recorded.isEmpty)
     const replayer = isUsable ? kept : new Replayer(history, thread)
     replayer.#adopt(history, thread)
     return replayer
@@ -135,7 +135,7 @@ export class Replayer {
     const send = (message: FromReplayer): void => this.#send(message)
     this.#history = history
     this.#thread = thread
-    this.#backlog = new Backlog(history.journal, history.code !== 'same')
+    this.#recorded = new RecordedSteps(history.journal, history.code !== 'same')
     this.#writer = new JournalWriter(send)
     this.#errors = new StepErrors(thread)
     this.#live = new LiveSteps(history, {
@@ -156,7 +156,7 @@ export class Replayer {
       live: this.#live,
       errors: this.#errors,
       thread: () => this.#thread,
-      repeatsOf: (id) => this.#backlog.repeats.get(id),
+      repeatsOf: (id) => this.#recorded.repeats.get(id),
       patched: (name) => this.#patched(name),
       onAsked: (step) => this.#onAsked(step),
       onChange: () => this.#turnSoon(),
@@ -180,10 +180,10 @@ export class Replayer {
   #adopt(history: RunHistory, thread: ReplayThread): void {
     // Another member has written these entries, with the same code.
     if (this.#isCalled && history.journal.length > 0)
-      this.#backlog = new Backlog(history.journal, history.code !== 'same')
+      this.#recorded = new RecordedSteps(history.journal, history.code !== 'same')
     if (history.journal.length > 0) {
-      this.#isPastBacklog = false
-      this.#match = new RecordMatch(history.code, this.#backlog, this.#call.locations)
+      this.#isPastRecords = false
+      this.#match = new RecordMatch(history.code, this.#recorded, this.#call.locations)
       if (history.journal.some((entry) => entry.patches !== undefined))
         (this.#patches ??= new Patches(this.#writer)).inherit(history.journal)
     }
@@ -217,7 +217,7 @@ export class Replayer {
 
   #rehearsalsOf(target: DurableFunction): Rehearsals {
     const [history, thread] = [this.#history, this.#thread]
-    if (this.#backlog.unasked !== undefined && !this.#backlog.isStrict) this.#writer.kept = []
+    if (this.#recorded.unasked !== undefined && !this.#recorded.isStrict) this.#writer.kept = []
     const stageOf = (): Stage => ({
       history: { ...history, journal: [...history.journal, ...(this.#writer.kept ?? [])] },
       clock: thread.clock,
@@ -299,7 +299,7 @@ export class Replayer {
     const { wasCutOff, isUntouched, code } = this.#history
     const mayHaveBegun = wasCutOff === true && isUntouched !== true && code !== 'same'
     const hasPassed =
-      this.#backlog.unasked !== undefined || (!this.#isPastBacklog && (this.#backlog.reachesFurther || mayHaveBegun))
+      this.#recorded.unasked !== undefined || (!this.#isPastRecords && (this.#recorded.reachesFurther || mayHaveBegun))
     return (this.#patches ??= new Patches(this.#writer)).answer(name, this.#call.locations.after, hasPassed)
   }
 
@@ -308,7 +308,7 @@ export class Replayer {
     this.#hasOnceSteps ||= isOnce(step)
     this.#cleanup?.onAsked(step.identity)
     if (this.#patches?.openName !== undefined) this.#match?.onAskedDuringPatch(step, this.#patches.openName)
-    if (!this.#backlog.holdsBack(step.id)) this.#live.waiting.add(step)
+    if (!this.#recorded.holdsBack(step.id)) this.#live.waiting.add(step)
     this.#turnSoon()
   }
 
@@ -329,7 +329,7 @@ export class Replayer {
     if (this.#isFinished) return this.#conclude()
     if (this.#pending.size === 0) return this.#awaitFunction()
     if (this.#isUnclaimed) return this.#send({ kind: 'claim' })
-    const { unasked, isStrict } = this.#backlog
+    const { unasked, isStrict } = this.#recorded
     const mismatch =
       unasked !== undefined && (isStrict || this.#history.code === 'older')
         ? { step: unasked }
@@ -353,7 +353,7 @@ export class Replayer {
   }
 
   #rehearseOn(standIns: StandIns): void {
-    const { unasked } = this.#backlog
+    const { unasked } = this.#recorded
     const steps = standIns.onStandstill([...this.#live.waiting], unasked === undefined)
     if (this.#isEnded || unasked === undefined) return
     for (const step of steps) this.#live.skip(step)
@@ -383,7 +383,7 @@ export class Replayer {
   #replayNext(): boolean {
     for (;;) {
       const blocker = this.#match?.blocker
-      const entry = blocker === undefined ? this.#backlog.take(this.#pending) : this.#backlog.takeOf(blocker.id)
+      const entry = blocker === undefined ? this.#recorded.take(this.#pending) : this.#recorded.takeOf(blocker.id)
       if (entry === undefined) return false
       this.#position = undefined
       if (entry.kind === 'cancelled') {
@@ -395,7 +395,7 @@ export class Replayer {
         if ('cancels' in entry) step.isChildCancelled = true
         else step.latest = entry
         step.isInherited = true
-        if (!this.#backlog.holdsBack(step.id)) this.#live.waiting.add(step)
+        if (!this.#recorded.holdsBack(step.id)) this.#live.waiting.add(step)
       } else {
         this.#live.waiting.delete(step)
         this.#settle(step, entry)
@@ -415,7 +415,7 @@ export class Replayer {
       this.#live.onDelivered(step, outcome)
       this.#writer.append(outcome)
       this.#moveTo(step.identity)
-      this.#isPastBacklog = true
+      this.#isPastRecords = true
       this.#settle(step, outcome)
       return true
     }
@@ -441,7 +441,7 @@ export class Replayer {
       children: this.#awaitedChildren(),
     })
     this.#moveTo('cancelled')
-    this.#isPastBacklog = true
+    this.#isPastRecords = true
     this.#rejectPending(reason)
     return true
   }
@@ -456,7 +456,7 @@ export class Replayer {
   }
 
   #beginCleanup(names: readonly string[]): Cleanup {
-    const report = (trouble: string | undefined): void => this.#send({ kind: 'trouble', trouble })
+    const report = (problem: string | undefined): void => this.#send({ kind: 'trouble', trouble: problem })
     this.#cleanup?.close()
     this.#send({ kind: 'cancelling' })
     return (this.#cleanup = new Cleanup(names, this.#thread.clock, report, () => this.#turnSoon()))
@@ -572,11 +572,11 @@ export class Replayer {
     const { key, executionId } = this.#history
     const { length, sizeBytes } = this.#writer
     if (length <= cheapReplayEntriesMax || executionId === undefined) return false
-    if (this.#cleanup !== undefined || this.#backlog.unasked !== undefined) return false
+    if (this.#cleanup !== undefined || this.#recorded.unasked !== undefined) return false
     this.#history = { ...this.#history, journal: [], inbox: [] }
     this.#rehearsals = undefined
     this.#live.setInbox([])
-    if (this.#backlog.isEmpty && this.#backlog.repeats.size === 0) this.#backlog = new Backlog([], false)
+    if (this.#recorded.isEmpty && this.#recorded.repeats.size === 0) this.#recorded = new RecordedSteps([], false)
     if (this.#match?.isSettled === true) this.#match = undefined
     return this.#thread.warmRuns?.keep(key, { executionId, replayer: this, sizeBytes }) ?? false
   }
@@ -588,7 +588,7 @@ export class Replayer {
   }
 
   #conclude(): void {
-    const { unasked } = this.#backlog
+    const { unasked } = this.#recorded
     const mismatch = unasked === undefined ? this.#match?.beforeSteps([], undefined) : { step: unasked }
     if (mismatch !== undefined) return this.#diverge(mismatch)
     const cleanup = this.#cleanup

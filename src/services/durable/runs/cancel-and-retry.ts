@@ -1,5 +1,5 @@
 /** Cancels and retries a run from outside, whether or not it has an owner. */
-import { CardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Participant } from '../../../store/participant.ts'
@@ -16,9 +16,13 @@ import {
   cancelItem,
   existingRun,
   hasEnded,
+  hasRecords,
   inboxPrefixOf,
   isJob,
   isUntouched,
+  journalEndOf,
+  readJournal,
+  type RunRow,
   type StoredRun,
   unknownRun,
 } from './state/rows.ts'
@@ -28,6 +32,7 @@ import { enter } from './state/transitions.ts'
 const batchesReadMax = 1_000
 const notificationsMax = 64
 const trialMsMax = 10_000
+const replayMsMax = 3_000
 const trialPollMs = 50
 
 interface Parts {
@@ -84,12 +89,31 @@ async function executorsOf(engine: Engine, { row: { state, job } }: StoredRun): 
 }
 
 /** The run, once the code that has just been deployed has tried it. A retry that came in between would find nothing to do. */
-export async function afterTrial({ engine, clock }: Participant, key: string): Promise<StoredRun> {
-  for (const untilMs = clock.now() + trialMsMax; ; await sleep(clock, trialPollMs, undefined)) {
+export function afterTrial(member: Participant, key: string): Promise<StoredRun> {
+  return whileUnderWay(member, key, trialMsMax, ({ misfits }) => misfits !== undefined)
+}
+
+/** A retry that has no failed step to repeat only replays the run. Resolves to whether that has soon led to the same end. */
+export async function endsAsBefore(member: Participant, { key, row }: StoredRun): Promise<boolean> {
+  if (row.state.kind !== 'stopped') {
+    if (row.state.kind !== 'failed' || !hasRecords(row)) return false
+    const latest = await readJournal(member.engine, key, row, row.pages - Number(row.tail.length === 0))
+    if (latest.at(-1)?.kind === 'threw') return false
+  }
+  const isUnchanged = (later: RunRow): boolean => journalEndOf(later) === journalEndOf(row)
+  const later = await whileUnderWay(member, key, replayMsMax, isUnchanged).catch(recoverWith(undefined, 'run-unknown'))
+  return later?.row.state.kind === row.state.kind && isUnchanged(later.row)
+}
+
+async function whileUnderWay(
+  { engine, clock }: Participant,
+  key: string,
+  timeoutMs: number,
+  holds: (row: RunRow) => boolean,
+): Promise<StoredRun> {
+  for (const untilMs = clock.now() + timeoutMs; ; await sleep(clock, trialPollMs, undefined)) {
     const run = await existingRun(engine, key)
-    const { misfits, state } = run.row
-    if (misfits === undefined || (state.kind !== 'ready' && state.kind !== 'running') || clock.now() > untilMs)
-      return run
+    if (!['ready', 'running'].includes(run.row.state.kind) || !holds(run.row) || clock.now() > untilMs) return run
   }
 }
 

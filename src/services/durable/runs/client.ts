@@ -58,7 +58,7 @@ import {
 } from './state/rows.ts'
 import { type FirstOwner, type Runners } from './code/runners.ts'
 import { checkNewKey, type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
-import { afterTrial, cancelRun, retryRun } from './cancel-and-retry.ts'
+import { afterTrial, endsAsBefore, cancelRun, retryRun } from './cancel-and-retry.ts'
 import { describeRun, type PageReader, readerOf, storedProblemOf, summariesOf } from './read/inspect.ts'
 import type { StuckWarnings } from './owner/stuck-warnings.ts'
 import {
@@ -489,7 +489,7 @@ export class DurableClient implements Runs {
   }
 
   #retry(key: string, options: RetryOptions): Promise<boolean> {
-    warnOfUnknownOptions('retry', options, ['skipUnasked', 'signal', 'timeoutMs'])
+    warnOfUnknownOptions('retry', options, ['skipUnasked', 'force', 'signal', 'timeoutMs'])
     const { member, versions } = this.#parts
     let run: StoredRun | undefined
     return request(member, about('retry', key, options), async (progress) => {
@@ -498,9 +498,12 @@ export class DurableClient implements Runs {
       const { state, module } = run.row
       const hasFailed = state.kind === 'failed' || state.kind === 'cancelled'
       if (!hasFailed && (await this.problemOf(run.row)) === undefined) return false
-      await progress.write(() => versions.adopt(module))
+      if (hasFailed && state.mayBeUndone === true && options.force !== true) return false
+      const isAdopted = await progress.write(() => versions.adopt(module))
       await retryRun(member, this.#endings, run, options.skipUnasked === true, progress)
-      return true
+      // Only its code can help a run that lacks a worker, or is under way.
+      if (!hasFailed && (state.kind === 'running' || storedProblemOf({ state }) === undefined)) return isAdopted
+      return !(await endsAsBefore(member, run))
     })
   }
 

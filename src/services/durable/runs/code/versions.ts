@@ -115,10 +115,11 @@ export class Versions {
     await written
   }
 
-  /** Announces this host's copy of the module, if there is one. */
-  async adopt(id: string): Promise<void> {
+  /** Announces this host's copy of the module, and resolves to whether there is one. */
+  async adopt(id: string): Promise<boolean> {
     const files = workNameOf(id) === undefined ? this.ownFiles(id, await this.lastStart(id)) : undefined
     if (files !== undefined) await this.announce(id, files.url)
+    return files !== undefined
   }
 
   /** Undefined if the module does not exist. */

@@ -6,7 +6,7 @@
  */
 import { entriesAt } from '../../../../kernel/engine-rows.ts'
 import { type Engine, operationsPerTransactionMax } from '../../../../platform/engine.ts'
-import { idOf } from '../../replay/backlog.ts'
+import { idOf } from '../../replay/recorded-steps.ts'
 import {
   flawOf,
   hasEnded,

@@ -8,7 +8,7 @@ import { CardumenError } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import { outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
-import { idOf } from '../../replay/backlog.ts'
+import { idOf } from '../../replay/recorded-steps.ts'
 import type { Entry } from '../../../../platform/journal.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { encodeRow } from '../../../../store/rows.ts'
@@ -89,7 +89,8 @@ export async function startOfChild(
   }
   const { state } = child.row
   if (!link.awaits) return noChange
-  if (state.kind === 'done') return await outcomeFor(stores, parent, key, state)
+  if (state.kind === 'done' || (state.kind === 'failed' && state.mayBeUndone === true))
+    return await outcomeFor(stores, parent, key, state)
   if (hasEnded(state)) return retryOf({ ...child, row: { ...child.row, parent: link } }, atMs)
   if (child.row.parent?.awaits === true) return { conditions: [unchanged(child)], then: [] }
   // Rewriting the row fences an owner, so the child must be handed out again.

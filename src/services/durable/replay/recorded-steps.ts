@@ -37,7 +37,7 @@ export function idOf({ type, name, occurrence }: StepIdentity): string {
   return `${type} ${occurrence} ${name}`
 }
 
-export class Backlog {
+export class RecordedSteps {
   readonly isStrict: boolean
   readonly records: readonly Recorded[]
   /** The position of the first record of a cleanup that has been retried, or Infinity. */
