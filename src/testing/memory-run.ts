@@ -3,11 +3,10 @@
  * `src/services/durable/runs/owner/owned-run.ts` does with them in the engine.
  */
 import { randomBytes, randomUUID } from 'node:crypto'
-import { encode } from '../base/codec/codec.ts'
 import type { Signal } from '../base/signal.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { Cancel } from '../platform/clock.ts'
-import { cancellationOf, type ToReplayer } from '../platform/execution-messages.ts'
+import { outcomeOfCancellation, type ToReplayer } from '../platform/execution-messages.ts'
 import type { JobSettings } from '../platform/job-options.ts'
 import type { Arrival, CancelReason, Entry, ReplayEnd, StepIdentity } from '../platform/journal.ts'
 import type { EventItem, OutputItem } from '../platform/run-output.ts'
@@ -19,7 +18,7 @@ import { type BodyRequest, bodyRequest, stepKey, type StepRequest } from '../ser
 import { type StepContext, withSystem } from '../services/durable/replay/step.ts'
 import { WarmRuns } from '../services/durable/replay/warm-runs.ts'
 import {
-  afterFailure,
+  afterExecution,
   arrivalOf,
   awaitsAny,
   type Outcome,
@@ -204,10 +203,7 @@ export class MemoryRun {
 
   #execute(): void {
     const reason = this.#cancelReason
-    if (reason !== undefined && this.#isUntouched) {
-      const value = encode(cancellationOf(this.key, reason))
-      return this.#end({ kind: reason === 'cancelled' ? reason : 'failed', entries: [], value })
-    }
+    if (reason !== undefined && this.#isUntouched) return this.#end(outcomeOfCancellation(this.key, reason))
     const history = {
       key: this.key,
       input: this.#call.input,
@@ -331,7 +327,8 @@ export class MemoryRun {
     if (child === undefined) {
       const call = { ...(this.#children.get(key) as Pick<RunStart, 'target'>), input }
       void new MemoryRun(this.#family, { key, ...call, settings, parent: type === 'call' ? this : undefined })
-    } else if (type === 'call' && child.outcome !== undefined) {
+    } else if (child.outcome?.mayBeUndone === true) child.#report(child.outcome)
+    else if (type === 'call' && child.outcome !== undefined) {
       child.journal.push({ kind: 'retried', atMs: time.nowMs })
       child.outcome = child.#cancelReason = undefined
       child.#failures = 0
@@ -384,16 +381,19 @@ export class MemoryRun {
     const { nowMs } = this.#family.time
     const { retries } = this.#start.settings ?? {}
     const row = { ...(retries && { retries }), failures: { count: this.#failures, error: undefined } }
-    const next = this.#cancelReason === undefined ? afterFailure(row, end, nowMs)?.state : undefined
-    if (next?.kind === 'waiting') {
+    const { entries, fields } = afterExecution(row, end, this.#cancelReason !== undefined, nowMs)
+    this.journal.push(...entries.slice(end.entries.length))
+    if (fields.state.kind === 'waiting') {
       this.#failures++
-      if (end.entries.at(-1)?.kind === 'threw') this.journal.push({ kind: 'retried', atMs: nowMs })
-      return this.#wakeAt(next.wakeAtMs ?? nowMs)
+      return this.#wakeAt(fields.state.wakeAtMs ?? nowMs)
     }
     this.outcome = end
-    const { key } = this
-    const isFailure = end.kind !== 'done'
-    this.#start.parent?.deliver({ kind: 'child', id: `child/${key}`, key, isFailure, value: end.value, atMs: nowMs })
+    this.#report(end)
+  }
+
+  #report({ kind, value }: Outcome): void {
+    const [{ key }, atMs] = [this, this.#family.time.nowMs]
+    this.#start.parent?.deliver({ kind: 'child', id: `child/${key}`, key, isFailure: kind !== 'done', value, atMs })
   }
 
   #tell(message: ToReplayer): void {

@@ -12,8 +12,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'deployments-misfit-stays',
     breaks: 'A run that did not fit stays stopped when fitting code is deployed.',
-    file: 'src/services/durable/runs/code/misfits.ts',
-    find: '(await this.#runners.routeOf(run.row)).mayFit',
+    file: 'src/services/durable/runs/code/incompatible-runs.ts',
+    find: '(await runners.routeOf(run.row)).mayFit',
     replace: 'false',
   },
   {

@@ -20,7 +20,6 @@ import { forgetGroupStarts } from './group-rates.ts'
 import type { Rate } from './rate.ts'
 import {
   countOfJobs,
-  entriesOf,
   ownerKeyOf,
   queuesFeature,
   readBatch,
@@ -31,6 +30,7 @@ import {
 } from './rows.ts'
 import { askForTally, countRow, noJobs } from './tally.ts'
 import { originalOf } from '../../../base/view.ts'
+import { entriesOf } from '../../../kernel/engine-rows.ts'
 
 const enqueue = { rights: rights.create, operation: 'enqueue' }
 const steer = { rights: rights.modify, operation: 'steer' }
@@ -45,7 +45,7 @@ interface Parts {
   readonly member: Member
   readonly resources: Resources
   readonly runs: Runs
-  /** Those of the system's current member, which serve the queues that the program has opened on an earlier one. */
+  /** The queues of the system's current member, which also serve the handles that were opened on an earlier one. */
   latest(this: void): Queues
 }
 

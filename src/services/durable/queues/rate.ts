@@ -11,13 +11,11 @@ export type Starts = readonly (readonly [atMs: number, count: number])[]
 const slicesPerPeriod = 64
 
 export function startsLeft(starts: Starts, rate: Rate, nowMs: number): number {
-  return Math.max(
-    0,
-    recent(starts, rate, nowMs).reduce((left, [, count]) => left - count, rate.calls),
-  )
+  const used = recent(starts, rate, nowMs).reduce((sum, [, count]) => sum + count, 0)
+  return Math.max(0, rate.calls - used)
 }
 
-/** When `startsLeft` may have grown. */
+/** The next time at which `startsLeft` may have grown. */
 export function nextStartAtMs(starts: Starts, rate: Rate, nowMs: number): number {
   return (recent(starts, rate, nowMs)[0]?.[0] ?? nowMs) + rate.perMs
 }

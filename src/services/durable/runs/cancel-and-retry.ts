@@ -1,5 +1,5 @@
 /** Cancels and retries a run from outside, whether or not it has an owner. */
-import { CardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Participant } from '../../../store/participant.ts'
@@ -12,22 +12,27 @@ import { awaitedChildren, reportToParent, withdrawalFromParent } from './state/c
 import type { WriteGuard } from '../../../store/request.ts'
 import { queuePrefixOf } from './state/queue-rows.ts'
 import {
-  bellPrefixOf,
+  notificationPrefixOf,
   cancelItem,
-  type EndedState,
   existingRun,
   hasEnded,
+  hasRecords,
   inboxPrefixOf,
   isJob,
   isUntouched,
+  journalEndOf,
+  readJournal,
+  type RunRow,
   type StoredRun,
   unknownRun,
 } from './state/rows.ts'
 import { unpackedRun } from './state/segments.ts'
+import { enter } from './state/transitions.ts'
 
 const batchesReadMax = 1_000
-const bellsMax = 64
+const notificationsMax = 64
 const trialMsMax = 10_000
+const replayMsMax = 3_000
 const trialPollMs = 50
 
 interface Parts {
@@ -58,14 +63,14 @@ async function endAtOnce(
 ): Promise<void> {
   const message = `The run ${JSON.stringify(run.key)} was cancelled${isUntouched(run.row) ? '' : ' without cleaning up'}.`
   const value = encode(new CardumenError('cancelled', message, { executed: 'unknown' }))
-  const state: EndedState = { kind: 'cancelled', atMs: clock.wallMs(), value }
+  const state = enter.ended('abort', clock.wallMs(), { kind: 'cancelled', value })
   const report = await reportToParent({ engine, contents }, run.key, run.row, state)
   const { conditions, then } = together(updateOf(run, { state }), report)
-  // A bell makes its member check the run and abort it. That member can no longer clear the bell, so this one does.
-  const keys = (await executorsOf(engine, run)).map((member) => bellPrefixOf(member) + run.key)
+  // A notification makes its member check the run and abort it. That member can no longer delete it, so this one does.
+  const keys = (await executorsOf(engine, run)).map((member) => notificationPrefixOf(member) + run.key)
   const lease = ownership && { lease: ownership.leaseId }
-  const rings = keys.map((key) => ({ kind: 'put', key, value: new Uint8Array(0), ...lease }) as const)
-  const { succeeded, revision } = await progress.transact({ conditions, then: [...then, ...rings] })
+  const notifications = keys.map((key) => ({ kind: 'put', key, value: new Uint8Array(0), ...lease }) as const)
+  const { succeeded, revision } = await progress.transact({ conditions, then: [...then, ...notifications] })
   for (const key of succeeded ? keys : []) {
     const isOwn = { kind: 'revision', key, equals: revision } as const
     if (ownership === undefined) await engine.transact({ conditions: [isOwn], then: [{ kind: 'delete', key }] })
@@ -80,16 +85,35 @@ async function executorsOf(engine: Engine, { row: { state, job } }: StoredRun): 
   const prefix = queuePrefixOf(job.queue, 'batch')
   const { entries } = await engine.list(prefix, { entriesMax: batchesReadMax })
   const runners = new Set(entries.map(({ key }) => key.slice(prefix.length).split('/', 1)[0] as Address))
-  return [...runners].slice(0, bellsMax)
+  return [...runners].slice(0, notificationsMax)
 }
 
 /** The run, once the code that has just been deployed has tried it. A retry that came in between would find nothing to do. */
-export async function afterTrial({ engine, clock }: Participant, key: string): Promise<StoredRun> {
-  for (const untilMs = clock.now() + trialMsMax; ; await sleep(clock, trialPollMs, undefined)) {
+export function afterTrial(member: Participant, key: string): Promise<StoredRun> {
+  return whileUnderWay(member, key, trialMsMax, ({ misfits }) => misfits !== undefined)
+}
+
+/** A retry that has no failed step to repeat only replays the run. Resolves to whether that has soon led to the same end. */
+export async function endsAsBefore(member: Participant, { key, row }: StoredRun): Promise<boolean> {
+  if (row.state.kind !== 'stopped') {
+    if (row.state.kind !== 'failed' || !hasRecords(row)) return false
+    const latest = await readJournal(member.engine, key, row, row.pages - Number(row.tail.length === 0))
+    if (latest.at(-1)?.kind === 'threw') return false
+  }
+  const isUnchanged = (later: RunRow): boolean => journalEndOf(later) === journalEndOf(row)
+  const later = await whileUnderWay(member, key, replayMsMax, isUnchanged).catch(recoverWith(undefined, 'run-unknown'))
+  return later?.row.state.kind === row.state.kind && isUnchanged(later.row)
+}
+
+async function whileUnderWay(
+  { engine, clock }: Participant,
+  key: string,
+  timeoutMs: number,
+  holds: (row: RunRow) => boolean,
+): Promise<StoredRun> {
+  for (const untilMs = clock.now() + timeoutMs; ; await sleep(clock, trialPollMs, undefined)) {
     const run = await existingRun(engine, key)
-    const { misfits, state } = run.row
-    if (misfits === undefined || (state.kind !== 'ready' && state.kind !== 'running') || clock.now() > untilMs)
-      return run
+    if (!['ready', 'running'].includes(run.row.state.kind) || !holds(run.row) || clock.now() > untilMs) return run
   }
 }
 
@@ -116,7 +140,7 @@ export async function retryRun(
   const nowMs = clock.wallMs()
   const change =
     state.kind === 'waiting' && state.isMisfit !== true
-      ? updateOf(run, { state: { kind: 'ready', sinceMs: nowMs } })
+      ? updateOf(run, { state: enter.ready('retry', nowMs) })
       : together(retryOf(run, nowMs, skipsUnasked), withdrawalFromParent(run))
   if ((await progress.transact(change)).succeeded) return
   const later = skipsUnasked ? await afterTrial(member, run.key) : await existingRun(engine, run.key)

@@ -58,32 +58,33 @@ import {
 } from './state/rows.ts'
 import { type FirstOwner, type Runners } from './code/runners.ts'
 import { checkNewKey, type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
-import { afterTrial, cancelRun, retryRun } from './cancel-and-retry.ts'
+import { afterTrial, endsAsBefore, cancelRun, retryRun } from './cancel-and-retry.ts'
 import { describeRun, type PageReader, readerOf, storedProblemOf, summariesOf } from './read/inspect.ts'
 import type { StuckWarnings } from './owner/stuck-warnings.ts'
-import type {
-  CancelOptions,
-  DescribeOptions,
-  EventsOptions,
-  ForkOptions,
-  RetryOptions,
-  RunCallOptions,
-  RunDescription,
-  RunEvent,
-  RunFilter,
-  RunHandle,
-  Runs,
-  RunSummary,
-  SendOptions,
-  StartedRun,
-  StartMessage,
-  StartOptions,
+import {
+  type CancelOptions,
+  type DescribeOptions,
+  type EventsOptions,
+  type ForkOptions,
+  type RetryOptions,
+  type RunCallOptions,
+  type RunDescription,
+  type RunEvent,
+  type RunFilter,
+  type RunHandle,
+  type Runs,
+  runStates,
+  type RunSummary,
+  type SendOptions,
+  type StartedRun,
+  type StartMessage,
+  type StartOptions,
 } from '../types.ts'
-import { runStates } from '../types.ts'
 import { unpack } from './state/segments.ts'
 import { segmentOfDrawnKey } from './state/segment-keys.ts'
 
 export { delayedState, noChange, type RunChange, together, updateOf } from './state/changes.ts'
+export { enter } from './state/transitions.ts'
 export { afterMemberLoss } from './state/decisions.ts'
 export { repairIndexRows } from './state/index-repair.ts'
 export { seniorAmong, shareOf } from './code/duties.ts'
@@ -91,6 +92,7 @@ export {
   flawOf,
   keysOfJobs,
   readableRunOf,
+  readableRunsAt,
   readRun,
   runKeyOf,
   scoped,
@@ -98,7 +100,7 @@ export {
   unlessUnreadable,
 } from './state/rows.ts'
 export { unfinishedRun, untilFinished } from './state/unfinished.ts'
-export type { LocalWork } from './owner/owned-run.ts'
+export type { LocalWork } from './code/code.ts'
 export { versionOf } from './code/release-order.ts'
 export { EarlierMembers } from './code/earlier-members.ts'
 export { drawnKeysOf, segmentJobsMax } from './state/segment-keys.ts'
@@ -487,7 +489,7 @@ export class DurableClient implements Runs {
   }
 
   #retry(key: string, options: RetryOptions): Promise<boolean> {
-    warnOfUnknownOptions('retry', options, ['skipUnasked', 'signal', 'timeoutMs'])
+    warnOfUnknownOptions('retry', options, ['skipUnasked', 'force', 'signal', 'timeoutMs'])
     const { member, versions } = this.#parts
     let run: StoredRun | undefined
     return request(member, about('retry', key, options), async (progress) => {
@@ -496,9 +498,12 @@ export class DurableClient implements Runs {
       const { state, module } = run.row
       const hasFailed = state.kind === 'failed' || state.kind === 'cancelled'
       if (!hasFailed && (await this.problemOf(run.row)) === undefined) return false
-      await progress.write(() => versions.adopt(module))
+      if (hasFailed && state.mayBeUndone === true && options.force !== true) return false
+      const isAdopted = await progress.write(() => versions.adopt(module))
       await retryRun(member, this.#endings, run, options.skipUnasked === true, progress)
-      return true
+      // Only its code can help a run that lacks a worker, or is under way.
+      if (!hasFailed && (state.kind === 'running' || storedProblemOf({ state }) === undefined)) return isAdopted
+      return !(await endsAsBefore(member, run))
     })
   }
 

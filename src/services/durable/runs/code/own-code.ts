@@ -8,7 +8,7 @@
 import { backoffMs } from '../../../../base/backoff.ts'
 import { incarnationOf } from '../../../../base/identifiers.ts'
 import type { Member } from '../../../../kernel/member.ts'
-import type { Code, LocalWork } from '../owner/owned-run.ts'
+import type { Code, LocalWork } from './code.ts'
 import { versionOf } from './release-order.ts'
 import type { LiveCode } from './routing.ts'
 import type { Runners } from './runners.ts'
@@ -101,7 +101,7 @@ export class OwnCode {
     return await this.#ranked(module, files, versions.release)
   }
 
-  /** Without this, members that offer threads would keep the files of the last start, which are those that were rolled back. */
+  /** Announces this version again. Otherwise members that offer threads would keep the files that were rolled back. */
   async #announceAfterRollback(module: string, { files, live }: ChosenCode): Promise<void> {
     const { member, versions, runners } = this.#parts
     const programs = runners

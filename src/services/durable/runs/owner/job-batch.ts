@@ -19,10 +19,10 @@ import { contentBytesMax, inlineBytesMax } from '../../../contents/interface.ts'
 import { firstHead, inGeneration, withItems } from '../state/output-rows.ts'
 import { type Batch, jobKeyOf, runOfJobKey } from '../state/queue-rows.ts'
 import { type RunChange, together, updateOf } from '../state/changes.ts'
-import { afterFailure, commitBytesMax } from '../state/decisions.ts'
+import { afterExecution, commitBytesMax, type ReleaseFields } from '../state/decisions.ts'
 import { EarlyExecution } from './early-execution.ts'
-import type { Code, RunContext } from './owned-run.ts'
-import { retryInBackground } from '../../../../store/retry.ts'
+import type { Code, OfferedCode } from '../code/code.ts'
+import type { RunContext } from './run-record.ts'
 import {
   generationOf,
   hasEnded,
@@ -38,14 +38,13 @@ import {
 import type { RunTable } from './run-table.ts'
 import { runnerKeyOf } from '../code/runners.ts'
 import type { Slots } from './slots.ts'
-import { SegmentExecution } from './segment-execution.ts'
 import { isSegmentKey } from '../state/segment-keys.ts'
-import { unpackingOf } from '../state/segments.ts'
+import { segmentBytesMax, unpackingOf } from '../state/segments.ts'
 import { type Cancel } from '../../../../platform/clock.ts'
 
 /** A job is claimed after this long, plus 1 ms for each run on this member: a backlog must not cause more writes. */
 const unclaimedMsMin = 100
-/** One that has not begun by then gets this much longer, since its thread may still be starting. */
+/** A job that has not begun by then gets this much longer, since its thread may still be starting. */
 const threadStartMs = 1_000
 /** Jobs that this member could not take go back after this long, since they may well be handed to it again. */
 const refusalMs = 100
@@ -55,7 +54,7 @@ const slotWaitMs = 1_000
 const segmentsAwaitedMs = 10
 const nothing: readonly never[] = []
 
-/** `onSettled` learns whether it was committed. */
+/** The writes that end a job or a segment. `onSettled` learns whether they were committed. */
 type Outcome = RunChange & { readonly onSettled?: (isCommitted: boolean) => void }
 
 /** A part's place among those of its queue. */
@@ -73,7 +72,7 @@ export class JobBatch {
   readonly #unclaimed = new Map<StoredRun, EarlyExecution>()
   readonly #started: EarlyExecution[] = []
   readonly #segments = new Set<SegmentExecution>()
-  /** Claims and commits; none rejects with a CardumenError. */
+  /** The claims and commits that are under way. None rejects with a CardumenError. */
   readonly #writes: Promise<unknown>[] = []
   #outcomes = { changes: [] as Outcome[], operations: 0, sizeBytes: 0 }
   #onEmpty: (() => void) | undefined
@@ -81,11 +80,11 @@ export class JobBatch {
   #hasRefused = false
   /** Which jobs have been unclaimed for too long. */
   #overdue: 'none' | 'begun' | 'all' = 'none'
-  /** Set when the jobs begin. */
-  #code: Code | undefined
+  /** The code of the jobs. Undefined until they begin. */
+  #code: OfferedCode | undefined
   #beganMs = 0
-  /** The keys whose bells rang before their jobs had begun, or had rows of their own. */
-  readonly #rung = new Set<string>()
+  /** The keys of the jobs that were notified before they had begun, or had rows of their own. */
+  readonly #notified = new Set<string>()
 
   constructor(context: RunContext, table: RunTable, turn: Turn) {
     this.#turn = turn
@@ -98,14 +97,14 @@ export class JobBatch {
    * @throws CardumenError if this member has ended.
    */
   async execute({ module, keys, segments = [], isRated }: Batch, handedAt: Revision): Promise<void> {
-    const { member, engine, closed } = this.#context
+    const { member, engine, closed, retry, offer } = this.#context
     const all = [...keys.filter((key) => !isSegmentKey(key)), ...segments.map(runOfJobKey)]
-    const entries = await retryInBackground(member.clock, closed, () => readRunEntries(engine, all))
+    const entries = await retry(() => readRunEntries(engine, all))
     const runs = entries.filter(({ revision }) => revision < handedAt).flatMap((entry) => this.#readable(entry))
-    const code = (await this.#turn.begins) ? await this.#context.codeOf(module) : undefined
+    const code = (await this.#turn.begins) ? await offer.codeOf(module) : undefined
     await member.ownership.whenHeld(closed)
     if (code === undefined) this.#hasRefused = true
-    else if (code.slots !== undefined) {
+    else if (code.kind === 'work' && code.slots !== undefined) {
       const jobs = await Promise.all(runs.map(async (run) => (isSegment(run) ? await this.#unpacked(run) : run)))
       await this.#claimInTurn(jobs.flat(), code, code.slots, isRated === true)
     } else {
@@ -131,13 +130,13 @@ export class JobBatch {
   }
 
   /** The job may have been cancelled. Its claim fails if it was, and that aborts it. */
-  ring(key: string): void {
+  notifyInboxChanged(key: string): void {
     const code = this.#code
-    if (code === undefined) return void this.#rung.add(key)
+    if (code === undefined) return void this.#notified.add(key)
     for (const run of this.#unclaimed.keys()) if (run.key === key) this.#claim(run, code)
     for (const open of this.#segments)
       if (open.keys.includes(key)) {
-        this.#rung.add(key)
+        this.#notified.add(key)
         if (!open.isClosing) this.#unpack(open, code)
       }
   }
@@ -147,7 +146,7 @@ export class JobBatch {
   }
 
   /** Jobs that wait would begin together later, which a queue with a rate must not allow. */
-  async #claimInTurn(runs: readonly StoredRun[], code: Code, slots: Slots, isRated: boolean): Promise<void> {
+  async #claimInTurn(runs: readonly StoredRun[], code: OfferedCode, slots: Slots, isRated: boolean): Promise<void> {
     await Promise.all(
       runs.map(async (run) => {
         if (!this.#admits(run)) return
@@ -172,10 +171,15 @@ export class JobBatch {
     return isAdmitted
   }
 
-  #begin(run: StoredRun, code: Code): void {
+  #begin(run: StoredRun, code: OfferedCode): void {
     if (!this.#admits(run)) return
     const { key, row } = run
-    if (!(row.input instanceof Uint8Array) || this.#needsOwner(row) || code.kind === 'absent' || this.#rung.has(key))
+    if (
+      !(row.input instanceof Uint8Array) ||
+      this.#needsOwner(row) ||
+      code.kind === 'absent' ||
+      this.#notified.has(key)
+    )
       return this.#claim(run, code)
     const onEvent = (end?: ExecutionEnd): void => this.#onEvent(run, code, end)
     const early = this.#start(key, row, row.input, row.traceContext, generationOf(row), code, onEvent)
@@ -195,7 +199,7 @@ export class JobBatch {
       key,
       moduleUrl: code.url,
       functionName,
-      terms: code.terms,
+      terms: code.kind === 'work' ? undefined : code.terms,
       traceContext,
       deadlineAtMs,
       input,
@@ -209,14 +213,15 @@ export class JobBatch {
       attempt: failures && failures.count + 1,
       valueBytesMax: contentBytesMax,
     }
-    const early = new EarlyExecution(this.#context.execute, request, onEvent)
-    if (early.execution === undefined) return void (this.#hasRefused = true)
+    const early = new EarlyExecution(code.execute, request, onEvent)
+    this.#hasRefused ||= early.execution === undefined
+    if (early.execution === undefined) return undefined
     this.#table.countUnclaimed(job?.queue, 1)
     this.#started.push(early)
     return early
   }
 
-  #beginSegment(segment: Segment, code: Code): void {
+  #beginSegment(segment: Segment, code: OfferedCode): void {
     if (!this.#admits(segment)) return
     const { row } = segment
     const open = new SegmentExecution(segment)
@@ -225,35 +230,37 @@ export class JobBatch {
     const { traceContexts, instances } = row.jobs
     for (const [index, key] of open.keys.entries()) {
       const onEvent = (end?: ExecutionEnd): void => this.#onSegmentEvent(open, index, code, end)
-      if (this.#rung.has(key) || !this.#table.hasRoomFor(row.job?.queue)) return this.#unpack(open, code)
       const input = row.jobs.inputs[index] as Uint8Array
-      const early = this.#start(key, row, input, traceContexts?.[index], instances?.[index], code, onEvent)
+      const early =
+        this.#notified.has(key) || !this.#table.hasRoomFor(row.job?.queue)
+          ? undefined
+          : this.#start(key, row, input, traceContexts?.[index], instances?.[index], code, onEvent)
       if (early === undefined) return this.#unpack(open, code)
       open.executions.push(early)
     }
   }
 
-  #onSegmentEvent(open: SegmentExecution, index: number, code: Code, end: ExecutionEnd | undefined): void {
+  #onSegmentEvent(open: SegmentExecution, index: number, code: OfferedCode, end: ExecutionEnd | undefined): void {
     if (open.isClosing) return
     if (!open.take(index, end)) return this.#unpack(open, code)
     this.#table.countUnclaimed(open.segment.row.job?.queue, -1)
     if (!open.isDone) return
     open.isClosing = true
     const { member, meter } = this.#context
-    const atMs = member.clock.wallMs()
+    const fields = open.outcome(code.version, member.clock.wallMs())
     const onSettled = (isCommitted: boolean): void => {
       if (!isCommitted) return this.#unpack(open, code)
-      meter.onEnded(open.segment.row, { kind: 'done', atMs }, open.keys.length)
+      if (hasEnded(fields.state)) meter.onEnded(open.segment.row, fields.state, open.keys.length)
       this.#meterBusy(open.segment, open.keys.length)
       this.#removeSegment(open)
     }
-    this.#record({ ...open.outcome(code.version, atMs), onSettled }, true)
+    this.#record({ ...updateOf(open.segment, fields), onSettled }, true)
     if (this.#unclaimed.size > 0 || [...this.#segments].some(({ isDone }) => !isDone)) return
     this.#turn.end()
     this.#flush()
   }
 
-  #unpack(open: SegmentExecution, code: Code): void {
+  #unpack(open: SegmentExecution, code: OfferedCode): void {
     open.isClosing = true
     const continueSingly = (jobs: readonly StoredRun[] = []): void => {
       if (!this.#segments.has(open)) return
@@ -272,11 +279,11 @@ export class JobBatch {
 
   /** Unpacks a segment, unless another process has. Resolves to those of its jobs that nothing else has happened to. */
   async #unpacked(segment: Segment): Promise<readonly StoredRun[]> {
-    const { member, engine, closed } = this.#context
+    const { engine, retry } = this.#context
     // A process of an earlier release that unpacks the segment drops the instances.
     const placeOf = ({ key, row }: StoredRun): string => `${jobKeyOf(key, row)} ${row.instance}`
     const places = new Set(jobsOf(segment).map(placeOf))
-    const entries = await retryInBackground(member.clock, closed, async () => {
+    const entries = await retry(async () => {
       await engine.transact(unpackingOf(segment))
       return await readRunEntries(engine, keysOfJobs(segment))
     })
@@ -285,11 +292,11 @@ export class JobBatch {
       .filter((run) => places.has(placeOf(run)) && run.row.tail.length === 0 && run.row.losses === segment.row.losses)
   }
 
-  #adopt(run: StoredRun, early: EarlyExecution, code: Code): void {
+  #adopt(run: StoredRun, early: EarlyExecution, code: OfferedCode): void {
     this.#unclaimed.set(run, early)
     this.#table.countUnclaimed(run.row.job?.queue, 1)
     early.redirect((end) => this.#onEvent(run, code, end))
-    if (this.#rung.has(run.key) && this.#unclaimed.has(run)) this.#claim(run, code)
+    if (this.#notified.has(run.key) && this.#unclaimed.has(run)) this.#claim(run, code)
   }
 
   #removeSegment(open: SegmentExecution): void {
@@ -298,7 +305,7 @@ export class JobBatch {
     if (this.#isEmpty) this.#onEmpty?.()
   }
 
-  #claimOverdue(code: Code): void {
+  #claimOverdue(code: OfferedCode): void {
     if (this.#overdue === 'none') return
     const isOverdue = ({ execution }: EarlyExecution): boolean =>
       this.#overdue === 'all' || execution?.hasBegun === true
@@ -308,12 +315,13 @@ export class JobBatch {
 
   /** A job that has had an owner may have a journal, output or a request to cancel. One that was lost may need a trial. */
   #needsOwner({ versions, losses, parent, deadlineAtMs, hasOutput, pin, unpinnedFrom }: RunRow): boolean {
-    if (hasOutput === true || (pin ?? unpinnedFrom) !== undefined) return true
+    const wasEverPinned = pin !== undefined || unpinnedFrom !== undefined
+    if (hasOutput === true || wasEverPinned) return true
     const isLate = deadlineAtMs !== undefined && deadlineAtMs <= this.#context.member.clock.wallMs()
     return versions.length > 0 || losses > 0 || parent?.awaits === true || isLate
   }
 
-  async #untilEmpty(code: Code): Promise<void> {
+  async #untilEmpty(code: OfferedCode): Promise<void> {
     const { clock, ownership } = this.#context.member
     const empty = new Promise<void>((resolve) => (this.#onEmpty = resolve))
     let cancel = clock.after(unclaimedMsMin + this.#table.size, () => {
@@ -341,32 +349,26 @@ export class JobBatch {
     })
   }
 
-  #onEvent(run: StoredRun, code: Code, end: ExecutionEnd | undefined): void {
+  #onEvent(run: StoredRun, code: OfferedCode, end: ExecutionEnd | undefined): void {
     if (!this.#unclaimed.has(run)) return
     const isPlain = (end?.kind === 'done' || end?.kind === 'failed') && end.entries.length === 0 && !end.unfinished
     if (!isPlain || end.value.length > inlineBytesMax) return this.#claim(run, code)
     const output = this.#unclaimed.get(run)?.output?.parts()
     if (output !== undefined && output.length > 1) return this.#claim(run, code)
-    const { kind, value } = end
-    const atMs = this.#context.member.clock.wallMs()
-    const fields =
-      kind === 'done'
-        ? { state: { kind, atMs, value }, versions: [code.version] }
-        : (afterFailure(run.row, end, atMs) ?? { state: { kind, atMs, value } })
+    const { fields } = afterExecution(run.row, end, false, this.#context.member.clock.wallMs())
     const onSettled = (isCommitted: boolean): void => {
       if (isCommitted && hasEnded(fields.state)) this.#context.meter.onEnded(run.row, fields.state)
       this.#meterBusy(run, 1)
     }
-    if (output === undefined) this.#record({ ...updateOf(run, fields), onSettled })
-    else {
-      const { writes } = withItems(run.key, inGeneration(firstHead, generationOf(run.row)), output.flat(), [])
-      const change = together(updateOf(run, { ...fields, hasOutput: true }), { conditions: [], then: writes })
-      this.#record({ ...change, onSettled })
-    }
+    const row = end.kind === 'done' ? { ...fields, versions: [code.version] } : fields
+    const { conditions, then } = updateOf(run, output === undefined ? row : { ...row, hasOutput: true })
+    const writes =
+      output && withItems(run.key, inGeneration(firstHead, generationOf(run.row)), output.flat(), []).writes
+    this.#record({ conditions, then: writes === undefined ? then : [...then, ...writes], onSettled })
     this.#remove(run)
   }
 
-  #claim(run: StoredRun, code: Code): void {
+  #claim(run: StoredRun, code: OfferedCode): void {
     const early = this.#remove(run)
     if (early !== undefined) this.#meterBusy(run, 1)
     const claiming = this.#table.takeJob(run, code, early)
@@ -408,12 +410,58 @@ export class JobBatch {
 
   /** If one job has changed, the others are committed one by one. */
   async #commit(changes: readonly Outcome[]): Promise<void> {
-    const { member, engine, closed } = this.#context
+    const { member, engine, retry } = this.#context
     const isRunner: RunChange = { conditions: [{ kind: 'present', key: runnerKeyOf(member.address) }], then: [] }
     const commit = (): Promise<TransactionResult> => engine.transact(together(isRunner, ...changes))
-    const result = await retryInBackground(member.clock, closed, commit).catch(ignoreCardumenError)
+    const result = await retry(commit).catch(ignoreCardumenError)
     if (result?.succeeded === false && changes.length > 1)
       await Promise.all(changes.map((change) => this.#commit([change])))
     else for (const { onSettled } of changes) onSettled?.(result?.succeeded === true)
+  }
+}
+
+/** The executions of the jobs of one segment, until all have returned or the segment must be unpacked. */
+class SegmentExecution {
+  readonly segment: Segment
+  readonly keys: readonly string[]
+  /** The executions, in the order of `keys`. Those that could not begin are missing at the end. */
+  readonly executions: EarlyExecution[] = []
+  /** Whether its commit or its unpacking is under way. */
+  isClosing = false
+  readonly #results: Uint8Array[]
+  #resultBytes = 0
+  #left: number
+
+  constructor(segment: Segment) {
+    this.segment = segment
+    this.keys = keysOfJobs(segment)
+    this.#left = this.keys.length
+    this.#results = [...segment.row.jobs.inputs]
+  }
+
+  get isDone(): boolean {
+    return this.#left === 0
+  }
+
+  /** The executions whose result it has not taken. */
+  get openCount(): number {
+    return this.executions.length - (this.keys.length - this.#left)
+  }
+
+  /** Returns false if the job needs a row of its own. */
+  take(index: number, end: ExecutionEnd | undefined): boolean {
+    if (end?.kind !== 'done' || end.entries.length > 0 || end.unfinished !== undefined) return false
+    this.#resultBytes += end.value.length
+    if (this.#resultBytes > segmentBytesMax || this.executions[index]?.output !== undefined) return false
+    this.#results[index] = end.value
+    this.#left--
+    return true
+  }
+
+  /** The segment ends like one job with an empty result, and has the real results in a column. */
+  outcome(version: string, atMs: number): ReleaseFields {
+    const { row } = this.segment
+    const { fields } = afterExecution(row, { kind: 'done', entries: [], value: new Uint8Array(0) }, false, atMs)
+    return { ...fields, versions: [version], jobs: { ...row.jobs, results: this.#results } }
   }
 }

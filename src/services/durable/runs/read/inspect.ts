@@ -48,9 +48,10 @@ export { candidatesOf, existingRun, readRunEntries, runPrefix }
 export { countOfRuns, type StoredRun } from '../state/rows.ts'
 export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './timeline.ts'
 export { drawnKeysOf, isSegmentKey } from '../state/segment-keys.ts'
-export { ModuleFinder } from '../code/module-finder.ts'
+export { ModuleFinder } from '../code/versions.ts'
 export { liveRuns, type SavedRun, savedRunOf } from './saved-runs.ts'
-export { afterFailure, arrivalOf, awaitsAny, type Outcome, type Suspension } from '../state/decisions.ts'
+export { afterExecution, arrivalOf, awaitsAny } from '../state/decisions.ts'
+export type { Outcome, Suspension } from '../../../../platform/journal.ts'
 export { stepsOfJournal } from './step-pages.ts'
 export { unreadOf }
 export { removeDamagedRow, type UnreadableRow, unreadableRows } from './damaged-rows.ts'
@@ -67,6 +68,7 @@ export {
 import { unpack } from '../state/segments.ts'
 import { drawnKeysOf, isSegmentKey, segmentOfDrawnKey } from '../state/segment-keys.ts'
 import { compareCodePoints } from '../../../../base/text.ts'
+import { enter } from '../state/transitions.ts'
 export { countRuns, failedRuns, headsOfParts, type RunCounts, stuckRuns } from './survey.ts'
 export { holdupBy } from './stuck-children.ts'
 export { unpinnableProblemOf } from '../code/pins.ts'
@@ -117,15 +119,15 @@ export async function outlineOf(
   problemOf: ProblemOf,
   journalProblem: string | undefined,
 ): Promise<Omit<RunDescription, 'steps'>> {
-  const [trouble, inbox, head] = await Promise.all([
-    troubleOf(engine, run, problemOf),
+  const [stuck, inbox, head] = await Promise.all([
+    problemFieldsOf(engine, run, problemOf),
     readableInbox(engine, run.key),
     run.row.hasOutput && readHead(engine, run.key).catch(unlessUnreadable),
   ])
   const isAsked = inbox.items.some(({ kind }) => kind === 'cancel')
   return {
-    ...descriptionOf(run, trouble.problem ?? journalProblem ?? inbox.problem, inbox.items),
-    ...trouble,
+    ...descriptionOf(run, stuck.problem ?? journalProblem ?? inbox.problem, inbox.items),
+    ...stuck,
     ...(head?.progress !== undefined && { progress: shown(head.progress) }),
     isCancelling: !hasEnded(run.row.state) && (isAsked || (await hasTimedOut(engine, run))),
   }
@@ -149,7 +151,7 @@ async function hasTimedOut(engine: Engine, { key, row }: StoredRun): Promise<boo
   return lastOrder?.kind === 'cancelled'
 }
 
-async function troubleOf(engine: Engine, run: StoredRun, problemOf: ProblemOf): Promise<Partial<Holdup>> {
+async function problemFieldsOf(engine: Engine, run: StoredRun, problemOf: ProblemOf): Promise<Partial<Holdup>> {
   const problem = await problemOf(run.row)
   return problem === undefined ? ((await holdupOf(engine, run, problemOf)) ?? {}) : { problem }
 }
@@ -178,7 +180,7 @@ export async function summariesOf(
       .map(async ({ entry, run }) =>
         run === undefined
           ? summaryOfUnreadable(entry)
-          : { ...summaryOf(run, undefined), ...(await troubleOf(engine, run, problemOf)) },
+          : { ...summaryOf(run, undefined), ...(await problemFieldsOf(engine, run, problemOf)) },
       ),
   )
 }
@@ -231,11 +233,11 @@ async function* pagesOfRuns(engine: Engine, filter: RunFilter): AsyncGenerator<r
   }
 }
 
-/** May be called again after it has failed. */
+/** Reads one page of a listing. It may be called again after it has failed. */
 export type PageReader = () => Promise<ListedPage>
 
 export interface ListedPage {
-  /** Not all of them match. */
+  /** The rows of the page, some of which may not match the filter. */
   readonly entries: readonly Entry[]
   readonly next: PageReader | undefined
 }
@@ -332,7 +334,7 @@ const membersPerRunMax = 4
 
 export interface IndexedRun {
   readonly summary: RunSummary
-  /** When it ended, or else started. */
+  /** The time of the run's end, or else of its start. */
   readonly atMs: number
   /** The revision since which it has existed, or has been ended. */
   readonly since: number
@@ -343,7 +345,7 @@ export interface IndexedRun {
   readonly awaiter: string | undefined
   /** The last members that were seen to work on it, in order. */
   readonly members: readonly string[]
-  /** What decides whether it is stuck; undefined once it has ended. Runs with the same `id` get the same answer. */
+  /** The fields that decide whether it is stuck, until it ends. Runs with the same `id` get the same answer. */
   readonly situation: (Pick<RunRow, 'state' | 'module' | 'job' | 'pin'> & { readonly id: string }) | undefined
 }
 
@@ -351,7 +353,7 @@ export function indexedRunOf(entry: RunEntry, before?: IndexedRun): IndexedRun {
   const run = readableRunOf(entry)
   if (run === undefined) {
     const summary = summaryOfUnreadable(entry)
-    const state = { kind: 'stopped', atMs: 0, message: summary.problem } as const
+    const state = enter.stopped(0, summary.problem)
     const situation = { state, module: '', id: entry.key }
     return {
       summary,

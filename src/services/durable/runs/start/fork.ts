@@ -9,7 +9,7 @@ import { encode } from '../../../../base/codec/codec.ts'
 import type { Operation } from '../../../../platform/engine.ts'
 import type { Entry } from '../../../../platform/journal.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
-import { recordsInForce } from '../../replay/backlog.ts'
+import { recordsInForce } from '../../replay/recorded-steps.ts'
 import { firstRow, type RunChange, startOf, unchanged, writesOf } from '../state/changes.ts'
 import { appended } from '../state/decisions.ts'
 import { type Claim, isOver, vacate, withInstance } from '../state/key-reuse.ts'
@@ -29,6 +29,7 @@ import {
   unknownRun,
 } from '../state/rows.ts'
 import type { Started, StartParts } from './starts.ts'
+import { enter } from '../state/transitions.ts'
 
 /** A page has at most 16 KiB and one inline value. */
 const pagesPerCommit = 8
@@ -126,7 +127,7 @@ async function copy(
     forkedFrom: from,
   }
   const value = encode(new CardumenError('cancelled', 'The records of this fork have not all been copied.'))
-  const state = { kind: 'cancelled', atMs: startedAtMs, value } as const
+  const state = enter.ended('reserve', startedAtMs, { kind: 'cancelled', value })
   const first = firstRow(withInstance(spec, fork))
   const unfinished: RunRow = { ...first, state, retentionMs: unfinishedCopyKeptMs, isBeingRemoved: true }
   const { succeeded, revision } = await progress.transact(startOf(key, unfinished))

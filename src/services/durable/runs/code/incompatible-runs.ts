@@ -1,0 +1,88 @@
+/**
+ * Makes runs ready again that did not fit the code, as soon as code is alive that they have not tried. The dispatcher
+ * does this, so a deployment that mends or undoes a change needs no retry.
+ */
+import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import type { Signal } from '../../../../base/signal.ts'
+import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import { watchFromNow } from '../../../../kernel/follow.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import { retryInBackground } from '../../../../store/retry.ts'
+import { updateOf } from '../state/changes.ts'
+import { repairIndexRows } from '../state/index-repair.ts'
+import {
+  cancelItem,
+  inboxPrefixOf,
+  incompatibleKeyOf,
+  incompatiblePrefix,
+  readableRunsAt,
+  type StoredRun,
+} from '../state/rows.ts'
+import type { Runners } from './runners.ts'
+import { enter } from '../state/transitions.ts'
+import { chunksOf } from '../../../../base/chunks.ts'
+import { coalesced } from '../../../../base/coalesced.ts'
+import { type Engine } from '../../../../platform/engine.ts'
+
+const runsPerRead = 64
+/** With more rows than this to look at, all are listed instead. */
+const notedMax = 4_096
+
+/** Continues until the signal aborts. Call the result when the live code has changed; a spurious call costs a listing. */
+export function resumeIncompatibleRuns({ clock, engine }: Member, runners: Runners, signal: Signal): () => void {
+  const noted = new Set<string>()
+  let mustList = false
+
+  const resume = async (indexKeys: readonly string[], isListed: boolean): Promise<void> => {
+    const keys = indexKeys.map((indexKey) => indexKey.slice(incompatiblePrefix.length))
+    const runs = (await readableRunsAt(engine, keys)).filter(
+      ({ key, row }) => incompatibleKeyOf(key, row) !== undefined,
+    )
+    if (runs.length < keys.length) await repairIndexRows(engine, keys, indexKeys)
+    await Promise.all(
+      runs.map(async (run) => {
+        // Only a listing wakes a stranded run, since a member of an earlier release would set it aside again at once.
+        if (!(await runners.routeOf(run.row)).mayFit && !(isListed && (await isStranded(engine, run)))) return
+        const change = updateOf(run, { state: enter.ready('resume', clock.wallMs()) })
+        if (!(await engine.transact(change)).succeeded) note(incompatiblePrefix + run.key)
+      }),
+    )
+  }
+  const resumeAll = async (indexKeys: readonly string[], isListed: boolean): Promise<void> => {
+    for (const some of chunksOf(indexKeys, runsPerRead)) if (!signal.aborted) await resume(some, isListed)
+  }
+  const look = coalesced(() => {
+    const indexKeys = mustList ? undefined : [...noted]
+    mustList = false
+    noted.clear()
+    return retryInBackground(clock, signal, async () => {
+      if (indexKeys !== undefined) return await resumeAll(indexKeys, false)
+      for await (const { entries } of pagesOf(engine, incompatiblePrefix))
+        await resumeAll(
+          entries.map(({ key }) => key),
+          true,
+        )
+    })
+  })
+  /** Without a key, all rows are looked at. */
+  function note(indexKey?: string): void {
+    if (indexKey !== undefined && noted.size < notedMax) noted.add(indexKey)
+    else mustList = true
+    if (!signal.aborted) void look()
+  }
+
+  // The member that sets a run aside may not have heard of the latest code yet.
+  retryInBackground(clock, signal, () =>
+    watchFromNow(engine, incompatiblePrefix, signal, {
+      onListing: ([first]) => first && note(),
+      onChange: ({ kind, key }) => (kind === 'put' ? note(key) : undefined),
+    }),
+  ).catch(ignoreCardumenError)
+  return note
+}
+
+/** Whether an earlier release has set a pinned run aside without regard to its deadline or its cancellation. */
+async function isStranded(engine: Engine, { key, row: { pin, state, deadlineAtMs } }: StoredRun): Promise<boolean> {
+  if (pin === undefined || state.kind !== 'waiting' || state.wakeAtMs !== undefined) return false
+  return deadlineAtMs !== undefined || (await engine.get(inboxPrefixOf(key) + cancelItem.id)) !== undefined
+}
