@@ -64,11 +64,11 @@ class Interpreter {
   readonly #choose: (count: number) => number
   readonly #effects = new Set<string>()
   readonly #allowed = new Set<string>()
-  /** Failures that the function has caught. A further attempt keeps their records. */
+  /** Failures that the function has caught or not awaited. A further attempt may keep their records. */
   readonly #caught = new Set<Statement>()
   /** Statements that were left at an unknown point, so that any of their steps may have a record. */
   readonly #abandoned: Statement[] = []
-  #forgotten: Statement[] = []
+  readonly #forgotten: Statement[] = []
   #attempt = 1
   #hasSucceeded = false
   #isCancelled = false
@@ -84,7 +84,7 @@ class Interpreter {
     let outcome = this.#isCancelledNow() ? {} : this.#function(program)
     while (outcome.failure !== undefined && this.#hasFurtherAttempt(outcome.failure)) {
       this.#attempt++
-      this.#forgotten = []
+      for (const task of this.#forgotten.splice(0)) this.#caught.add(task)
       outcome = this.#function(program)
     }
     const ending = outcome.failure === undefined ? 'done' : 'failed'
