@@ -7,7 +7,7 @@
  */
 import type { StepIdentity } from '../../../platform/journal.ts'
 import { isOnce, type PendingStep } from './live-steps.ts'
-import { hasLost, isForgotten, mayHaveLost, type TrackedStep } from './races.ts'
+import { hasLost, mayHaveLost, type TrackedStep } from './races.ts'
 
 interface Ended {
   readonly identity: StepIdentity
@@ -53,7 +53,7 @@ export class FailedSteps {
   /** The failures that the function has never looked at, or could not. */
   get unnoticed(): StepIdentity[] {
     return this.#failures
-      .filter(({ tracked, isAfterReturn }) => (isAfterReturn || isForgotten(tracked)) && !mayHaveLost(tracked))
+      .filter(({ tracked, isAfterReturn }) => (isAfterReturn || !tracked.input.isUsed) && !mayHaveLost(tracked))
       .filter(({ isCollateral }) => !isCollateral)
       .map(({ identity }) => identity)
   }

@@ -122,12 +122,14 @@ export class FunctionCall {
       number: this.askedCount++,
       branch,
       request: this.#caller.thread().intercept?.(identity, request) ?? request,
-      tracked: this.#races.onAsked(promise, identity),
+      tracked: this.#races.onAsked(promise, identity, 'map' in request ? request.map : undefined),
       location: this.locations.locationOf(request.type === 'step' ? request.body : undefined),
       resolve,
       reject(error) {
         // The function may await the step later, or never.
+        const { isUsed = false } = step.tracked.input
         void unwatched(() => promise.catch(() => undefined))
+        step.tracked.input.isUsed = isUsed
         reject(error)
       },
       needsLength: 0,
@@ -143,8 +145,9 @@ export class FunctionCall {
     return promise
   }
 
-  settle(step: PendingStep, { kind, value }: Outcome): void {
-    this.pending.delete(step.id)
+  settle(step: PendingStep, outcome: Outcome): void {
+    const { kind, value } = outcome
+    this.pending.onDelivered(step, outcome)
     this.locations.after = step.id
     this.#races.onOutcome(step.tracked)
     // Decoded byte arrays are views, through which the function could change a record that has not been sent yet.
@@ -156,7 +159,6 @@ export class FunctionCall {
       return step.resolve(standIns === undefined ? decoded : standIns.resultOf(step, decoded))
     }
     this.failed.onFailed(step, this.askedCount, this.returned !== undefined)
-    this.pending.cancelSiblingsOf(step)
     step.reject(this.#caller.errors.revive(decoded, step.identity))
   }
 

@@ -286,7 +286,7 @@ export class LiveSteps {
   failAttempt(context: StepContext, error: Error): boolean {
     const activity = (context as BodyContext)[activityKey]
     const { step } = activity
-    if (step.request.type === 'step' && this.running.has(step) && this.#abandon(activity, error))
+    if (step.request.type === 'step' && this.#abandon(activity, error))
       this.#onAttemptFailed(step, step.request, context.attempt, error)
     return activity.hasReturned !== true
   }
@@ -380,12 +380,12 @@ export class LiveSteps {
 
   /** Like `#stop`, but the body gets its grace. */
   #abandon(activity: Activity, reason: Error): boolean {
-    if (!this.#stop(activity.step, activity, reason)) return false
+    if (this.running.get(activity.step) !== activity) return false
     this.#aborted.set(
       activity,
       this.#context.clock.after(graceMs, () => this.#forget(activity)),
     )
-    return true
+    return this.#stop(activity.step, activity, reason)
   }
 
   #forget(activity: Activity): void {

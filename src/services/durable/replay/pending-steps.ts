@@ -4,7 +4,6 @@
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
-import { idOf } from './recorded-steps.ts'
 import { graceMs } from './cleanup.ts'
 import type { LiveSteps, Outcome, PendingStep } from './live-steps.ts'
 import { hasCertainlyLost, hasLost, isInDoubt, mayBeRaced, mayHaveLost } from './races.ts'
@@ -31,9 +30,11 @@ export class PendingSteps extends Map<string, PendingStep> {
   }
 
   /** Whether a cancellation of the run has to wait. */
-  isShielded(): boolean {
+  isShielded(isCatchingUp: boolean): boolean {
     const mayBegin = this.beginTest()
-    return [...this.values()].some((step) => isShielded(step) && (mayBegin(step) || !this.#live.waiting.has(step)))
+    return [...this.values()].some(
+      (step) => isShielded(step, isCatchingUp) && (mayBegin(step) || !this.#live.waiting.has(step)),
+    )
   }
 
   /** A body that has lost a race does not begin again, unless the function has nothing else to wait for. */
@@ -67,42 +68,63 @@ export class PendingSteps extends Map<string, PendingStep> {
   /** An outcome waits for the aborted bodies of its step. A failure also waits for the steps that it would leave behind. */
   *deliverable(): Generator<[PendingStep, Outcome]> {
     const live = this.#live
-    const isLeftBehind = (other: PendingStep): boolean =>
-      this.has(other.id) && !(live.isOver(other) && live.ended.get(other)?.kind === 'failed')
+    const isLeftBehind = (other: PendingStep): boolean => {
+      const outcome = live.isOver(other) ? live.ended.get(other) : undefined
+      return (
+        this.has(other.id) && !(outcome !== undefined && (outcome.kind === 'failed' || this.#failsAll(other, outcome)))
+      )
+    }
     let blocked: Set<unknown> | undefined
     for (const [step, outcome] of live.ended) {
-      const group = outcome.kind === 'failed' ? (step.tracked.inputsOfAll ?? step.cancellation) : undefined
+      const failsAll = this.#failsAll(step, outcome)
+      const group = failsAll ? step.tracked.input.all : step.cancellation
       if (!live.isOver(step) || blocked?.has(group) === true) continue
-      if (group === undefined || !this.#siblingsOf(step).some(isLeftBehind)) yield [step, outcome]
-      else (blocked ??= new Set()).add(group)
+      const others = group && [...(step.cancellation?.together ?? []), ...(failsAll ? this.#bodiesBeside(step) : [])]
+      if (others?.some(isLeftBehind) === true) (blocked ??= new Set()).add(group)
+      else yield [step, outcome]
     }
   }
 
-  /** Those that were cancelled with it, and the other bodies of its `Promise.all`. */
-  #siblingsOf({ tracked, cancellation }: PendingStep): PendingStep[] {
-    const inputs = (tracked.inputsOfAll ?? []).flatMap(({ identity }) => this.get(idOf(identity)) ?? [])
-    return [...(cancellation?.together ?? []), ...inputs.filter(({ request }) => request.type === 'step')]
+  /** Whether this outcome rejects a `Promise.all`. A map that has failed does that with its last item. */
+  #failsAll(step: PendingStep, { kind }: Outcome): boolean {
+    const { input } = step.tracked
+    if (input.all === undefined || (kind === 'done' && input.hasFailedItem !== true)) return false
+    return (
+      !('map' in step.request) || [...this.values()].every((other) => other === step || other.tracked.input !== input)
+    )
   }
 
-  /** When a step of a `Promise.all` has failed, its other bodies get a grace to end by themselves. Returns when the next is over. */
+  #bodiesBeside({ tracked: { input } }: PendingStep): PendingStep[] {
+    return [...this.values()].filter(
+      ({ request, tracked }) => request.type === 'step' && tracked.input.all === input.all,
+    )
+  }
+
+  /** When an input of a `Promise.all` has failed, its other bodies get a grace to end by themselves. Returns when the next is over. */
   endGraces(nowMs: number): number {
-    const seen = new Set<unknown>([undefined])
+    const seen = new Set<unknown>()
     let nextMs = Infinity
-    for (const [step, { kind, atMs }] of this.#live.ended) {
-      if (kind !== 'failed' || seen.has(step.tracked.inputsOfAll)) continue
-      seen.add(step.tracked.inputsOfAll)
-      if (atMs + graceMs <= nowMs) this.cancelSiblingsOf(step)
-      else nextMs = Math.min(nextMs, atMs + graceMs)
+    for (const [step, outcome] of this.#live.ended) {
+      if (seen.has(step.tracked.input.all) || !this.#failsAll(step, outcome)) continue
+      seen.add(step.tracked.input.all)
+      if (outcome.atMs + graceMs <= nowMs) this.#cancelBodiesBeside(step)
+      else nextMs = Math.min(nextMs, outcome.atMs + graceMs)
     }
     return nextMs
   }
 
-  /** A replay also does this when it delivers the failure, since no body may begin again after what that sets off. */
-  cancelSiblingsOf(step: PendingStep): void {
-    if (step.tracked.inputsOfAll === undefined || step.cancellation !== undefined) return
+  /** In a replay, this is where a failure cancels the bodies beside it: none may begin again after what it sets off. */
+  onDelivered(step: PendingStep, outcome: Outcome): void {
+    this.delete(step.id)
+    if (this.#failsAll(step, outcome)) this.#cancelBodiesBeside(step)
+    if (outcome.kind === 'failed') step.tracked.input.hasFailedItem = true
+  }
+
+  #cancelBodiesBeside(step: PendingStep): void {
+    if (step.cancellation !== undefined) return
     const isOpen = (other: PendingStep): boolean =>
       other.cancellation === undefined && !isShielded(other) && !this.#live.ended.has(other)
-    this.cancel(this.#siblingsOf(step).filter(isOpen), `The ${labelOf(step.identity)} beside it has failed.`, false)
+    this.cancel(this.#bodiesBeside(step).filter(isOpen), `The ${labelOf(step.identity)} beside it has failed.`, false)
   }
 
   cancel(together: readonly PendingStep[], reason: string, isLoser: boolean): void {
@@ -115,9 +137,12 @@ export class PendingSteps extends Map<string, PendingStep> {
   }
 }
 
-/** A cancellation waits until such a step has ended. */
-export function isShielded({ request }: PendingStep): boolean {
-  return request.type === 'step' && !request.cancellable
+/**
+ * A cancellation waits until such a step has ended.
+ * @param isCatchingUp - the function must get past its inserted bodies, to the records that its cleanup may have to undo.
+ */
+export function isShielded({ request, location }: PendingStep, isCatchingUp = false): boolean {
+  return request.type === 'step' && (!request.cancellable || (isCatchingUp && location.isInserted === true))
 }
 
 export function messagesOf({ request }: PendingStep): string[] {

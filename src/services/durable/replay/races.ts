@@ -47,14 +47,25 @@ export interface TrackedStep {
   readonly cohort: { winner?: TrackedStep }
   /** The promise of one of its `then` calls has been an input of a race. */
   wasRaced?: boolean
-  /** The steps that are inputs of the same `Promise.all`, itself included. */
-  inputsOfAll?: TrackedStep[]
+  /** Its own, or that of its map. */
+  readonly input: AllInput
+}
+
+/** A step or a `step.map`, as one of the inputs that a `Promise.all` may have. */
+export interface AllInput {
+  /** Shared by the inputs of one `Promise.all`. */
+  all?: object
+  /** The function has done anything at all with its promise. */
+  isUsed?: boolean
+  /** A map goes on after a failure, until its other items have ended. */
+  hasFailedItem?: boolean
 }
 
 const positionsMax = 8
 const nowhere: readonly Position[] = []
 const trackedKey = Symbol('cardumen step')
-type Input = Promise<unknown> & { [trackedKey]?: TrackedStep }
+const inputKey = Symbol('cardumen input')
+type Input = Promise<unknown> & { [trackedKey]?: TrackedStep; [inputKey]?: AllInput }
 type Handlers = Parameters<Input['then']>
 
 const branches = new WeakMap<object, Branch>()
@@ -62,6 +73,7 @@ const branches = new WeakMap<object, Branch>()
 const origins = new WeakMap<object, TrackedStep>()
 /** By the `step` in the asynchronous context of a run. */
 const trackers = new WeakMap<object, RaceTracker>()
+let lastThen: { readonly input: AllInput; readonly handlers: Handlers } | undefined
 let isOwnUse = false
 let isWrapped = false
 
@@ -73,12 +85,12 @@ export class RaceTracker {
   /** The steps that this run has asked for since the last microtask. Those of one race are a list. */
   recent: (TrackedStep | TrackedStep[])[] = []
   #cohort: TrackedStep['cohort'] = {}
-  #lastThen: { readonly step: TrackedStep; readonly handlers: Handlers } | undefined
 
-  onAsked(promise: Input, identity: StepIdentity): TrackedStep {
-    const { positions } = this
-    const step = { tracker: this, promise, identity, positions, use: undefined, isAwaited: false, cohort: this.#cohort }
+  onAsked(promise: Input, identity: StepIdentity, map: AllInput | undefined): TrackedStep {
+    const [{ positions }, cohort, input] = [this, this.#cohort, map ?? {}]
+    const step = { tracker: this, promise, identity, positions, use: undefined, isAwaited: false, cohort, input }
     promise[trackedKey] = step
+    if (map === undefined) promise[inputKey] = input
     watch(promise)
     const own = sharedByCopies[stepScopeKey]?.getStore()
     if (typeof own === 'function') trackers.set(own, this)
@@ -99,20 +111,27 @@ export class RaceTracker {
             .map((position) => (isLost(position.branch) ? { ...position, kind: 'near' } : position))
   }
 
-  /** `Promise.all` calls `then` on one input after the other, each time with the same `reject` and a new `resolve`. */
-  onThen(step: TrackedStep, handlers: Handlers): void {
-    const last = this.#lastThen
-    this.#lastThen = { step, handlers }
-    if (last === undefined || last.handlers[1] !== handlers[1] || last.handlers[0] === handlers[0]) return
-    if (!handlers.every(isBuiltIn)) return
-    step.inputsOfAll = last.step.inputsOfAll ??= [last.step]
-    step.inputsOfAll.push(step)
-  }
-
   #forgetRecent(): void {
     this.recent = []
     this.#cohort = {}
   }
+}
+
+/** Like that of a step, the promise of a map may be awaited later, or never. */
+export function trackMap(promise: Input, input: AllInput): Promise<unknown> {
+  promise.catch(() => undefined)
+  promise[inputKey] = input
+  watch(promise)
+  return promise
+}
+
+/** `Promise.all` calls `then` on one input after the other, each time with the same `reject` and a new `resolve`. */
+function onThen(input: AllInput, handlers: Handlers): void {
+  const last = lastThen
+  lastThen = { input, handlers }
+  if (last === undefined) void Promise.resolve().then(() => (lastThen = undefined))
+  else if (last.handlers[1] === handlers[1] && last.handlers[0] !== handlers[0] && handlers.every(isBuiltIn))
+    input.all = last.input.all ??= {}
 }
 
 export function hasLost(step: TrackedStep): boolean {
@@ -126,11 +145,6 @@ export function mayHaveLost(step: TrackedStep): boolean {
 /** Whether only races that are over have waited for the step. This never rests on the count of hidden inputs alone. */
 export function hasCertainlyLost(step: TrackedStep): boolean {
   return (step.wasRaced === true || (!step.isAwaited && isInput(step))) && hasLost(step)
-}
-
-/** Whether the function has neither awaited the step, nor raced it, nor given it a handler. */
-export function isForgotten(step: TrackedStep): boolean {
-  return step.use === undefined && !isInput(step)
 }
 
 /** Whether an open race may wait for this loser, through a promise that the function had derived from it. */
@@ -147,7 +161,7 @@ export function isInDoubt(step: TrackedStep): boolean {
 
 /** No hidden input can wait for such a body. */
 function isForgottenBody(step: TrackedStep): boolean {
-  return step.identity.type === 'step' && isForgotten(step)
+  return step.identity.type === 'step' && step.use === undefined && !isInput(step)
 }
 
 function isInput({ positions }: TrackedStep): boolean {
@@ -167,6 +181,7 @@ function isBuiltIn(handler: unknown): boolean {
 const watched = Object.create(Promise.prototype, {
   constructor: {
     get(this: Input): PromiseConstructor {
+      if (this[inputKey] !== undefined) this[inputKey].isUsed = true
       if (isOwnUse) return Promise
       const [branch, step] = [branches.get(this), this[trackedKey]]
       if (branch !== undefined) branch.isKept = true
@@ -180,10 +195,8 @@ const watched = Object.create(Promise.prototype, {
   then: {
     value(this: Input, ...handlers: Handlers): unknown {
       const step = this[trackedKey]
-      if (step !== undefined && !isOwnUse) {
-        step.use ??= 'then'
-        if (handlers.length === 2) step.tracker.onThen(step, handlers)
-      }
+      if (step !== undefined && !isOwnUse) step.use ??= 'then'
+      if (this[inputKey] !== undefined && !isOwnUse && handlers.length === 2) onThen(this[inputKey], handlers)
       const derived = Promise.prototype.then.apply(this, handlers)
       if (step !== undefined) origins.set(derived, step)
       return derived

@@ -239,9 +239,13 @@ export function recordsInForce(journal: readonly Entry[], onSuccessDropped?: (id
 }
 
 function afterRetry(records: readonly Recorded[], retriedIds: ReadonlySet<string>, skipsUnasked: boolean): Recorded[] {
-  const lastOf = new Map(records.flatMap(({ id }, index) => (retriedIds.has(id) ? [[id, index] as const] : [])))
-  const from = [...lastOf.values()].reduce((left, right) => Math.min(left, right), Infinity)
-  for (const record of records.slice(from)) record.isOptional = record.isCleanup = true
+  const lastOf = new Map(records.map(({ id }, index) => [id, index])).set('', -1)
+  const from = [...retriedIds].reduce((first, id) => Math.min(first, lastOf.get(id) ?? Infinity), Infinity)
+  for (const record of records.slice(from)) {
+    // The function asks again for the steps that were under way at the failure.
+    const after = 'after' in record.entry ? lastOf.get(record.entry.after) : undefined
+    if ((after ?? Infinity) >= from) record.isOptional = record.isCleanup = true
+  }
   if (skipsUnasked) for (const record of records) record.isOptional = true
   return records.filter((record) => !retriedIds.has(record.id))
 }

@@ -15,6 +15,7 @@ interface Decided {
   readonly request: ScopeRequest
   readonly parent: Branch | undefined
   readonly branches: readonly Branch[]
+  readonly hasFailed: boolean
   settle(): void
 }
 
@@ -35,9 +36,9 @@ export class Scopes {
     const branches: Branch[] = []
     const results = request.branches.map(([name]): [string, unknown] => [name, undefined])
     let left = request.kind === 'all' ? results.length : 1
-    const decide = (settle: () => void): void => {
+    const decide = (hasFailed: boolean, settle: () => void): void => {
       left = -1
-      this.#decided.add({ request, parent, branches, settle })
+      this.#decided.add({ request, parent, branches, hasFailed, settle })
       this.#onDecided()
     }
     if (left === 0) resolve({})
@@ -47,10 +48,11 @@ export class Scopes {
       const onReturned = (value: unknown): void => {
         if (branch.state === 'running') branch.state = 'returned'
         results[index] = [name, value]
-        if (--left === 0) decide(() => resolve(request.kind === 'all' ? Object.fromEntries(results) : { name, value }))
+        if (--left === 0)
+          decide(false, () => resolve(request.kind === 'all' ? Object.fromEntries(results) : { name, value }))
       }
       const onThrown = (error: unknown): void => {
-        if (left > 0) decide(() => reject(error))
+        if (left > 0) decide(true, () => reject(error))
       }
       new Promise((settle) => settle(call(branch, work))).then(onReturned, onThrown)
     }
@@ -68,7 +70,7 @@ export class Scopes {
         const together = unneeded(branch, steps)
         if (together.length === 0) continue
         const reason = `step.${kind} "${name}" no longer needs this branch.`
-        pending.cancel(together, reason, kind === 'race' || branch.state === 'returned')
+        pending.cancel(together, reason, !scope.hasFailed || branch.state === 'returned')
         if (branch.state === 'running') onCancelled(together, branch.parent)
       }
       if (isBusy) continue

@@ -32,6 +32,7 @@ import {
   type TransactionStepOptions,
   type WithSource,
 } from './step.ts'
+import { type AllInput, trackMap } from './races.ts'
 import { type Mapper, mapSteps } from './step-map.ts'
 import { parseToken, type Token } from './token-text.ts'
 
@@ -50,6 +51,8 @@ export interface BodyRequest {
   /** Set if its result is a token. */
   readonly drawToken?: () => string
   readonly cancellable: boolean
+  /** Set for an item of a `step.map`. */
+  readonly map?: AllInput
   pauseMsAfter(attempt: number): number
 }
 
@@ -138,8 +141,12 @@ export function stepOver(taker: StepTaker): Step {
         }))
     return { call: child('call'), start: child('start') }
   }
-  const map: Step['map'] = (name, items, body, options) =>
-    mapSteps(mapperOf(name, step, taker), name, items, taker.mapBodyOf(name) ?? body, options ?? {}) as Promise<never>
+  const map: Step['map'] = (name, items, body, options) => {
+    const input: AllInput = {}
+    const item: Mapper['step'] = (each, ...rest) => ask(each, () => ({ ...bodyRequest(each, ...rest), map: input }))
+    const results = mapSteps(mapperOf(name, item, taker), name, items, taker.mapBodyOf(name) ?? body, options ?? {})
+    return trackMap(results, input) as Promise<never>
+  }
   const createToken: Step['createToken'] = (name, options) => ask(name, () => tokenRequest(name, options ?? {}, taker))
   const waitForToken: Step['waitForToken'] = (name, token, schema, options) =>
     ask(name, () => tokenWaitRequest(name, token, schema, options ?? {}))
@@ -247,7 +254,7 @@ function transactionRequest(
   return bodyRequest(name, attempt, others)
 }
 
-function mapperOf(name: string, step: Step, taker: StepTaker): Mapper {
+function mapperOf(name: string, step: Mapper['step'], taker: StepTaker): Mapper {
   return {
     askedCount: taker.askedCount(),
     invalid: refusalOf(name),
