@@ -53,7 +53,7 @@ export class FailedSteps {
   /** The failures that the function has never looked at, or could not. */
   get unnoticed(): StepIdentity[] {
     return this.#failures
-      .filter(({ tracked, isAfterReturn }) => (isAfterReturn || !tracked.input.isUsed) && !mayHaveLost(tracked))
+      .filter(({ tracked, isAfterReturn }) => !tracked.input.isUsed || (isAfterReturn && !mayHaveLost(tracked)))
       .filter(({ isCollateral }) => !isCollateral)
       .map(({ identity }) => identity)
   }

@@ -135,11 +135,11 @@ function onThen(input: AllInput, handlers: Handlers): void {
 }
 
 export function hasLost(step: TrackedStep): boolean {
-  return step.positions.some(({ branch, kind }) => kind !== 'near' && isLost(branch)) && !isForgottenBody(step)
+  return step.positions.some(({ branch, kind }) => kind !== 'near' && isLost(branch)) && !isForgottenWork(step)
 }
 
 export function mayHaveLost(step: TrackedStep): boolean {
-  return step.positions.some(({ branch }) => isLost(branch)) && !isForgottenBody(step)
+  return step.positions.some(({ branch }) => isLost(branch)) && !isForgottenWork(step)
 }
 
 /** Whether only races that are over have waited for the step. This never rests on the count of hidden inputs alone. */
@@ -159,9 +159,9 @@ export function isInDoubt(step: TrackedStep): boolean {
   return use === 'then' && cohort.winner !== undefined && cohort.winner.identity.name !== identity.name
 }
 
-/** No hidden input can wait for such a body. */
-function isForgottenBody(step: TrackedStep): boolean {
-  return step.identity.type === 'step' && step.use === undefined && !isInput(step)
+/** No hidden input can wait for a body or a child that nothing has used. */
+function isForgottenWork(step: TrackedStep): boolean {
+  return step.identity.type !== 'sleep' && step.identity.type !== 'receive' && step.use === undefined && !isInput(step)
 }
 
 function isInput({ positions }: TrackedStep): boolean {
