@@ -109,7 +109,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Log of a run', 'src/platform/run-output.ts', 'logBytesMax'],
   ['Characters in the name of a step', 'src/services/durable/replay/step-requests.ts', 'nameLengthMax'],
   ['Arguments of a schedule', 'src/services/durable/schedules/client.ts', 'argsBytesMax'],
-  ['Waiting runs of a schedule without a report', 'src/services/durable/schedules/condition.ts', 'unreportedRunsMax'],
+  ['Waiting runs of a schedule without a report', 'src/services/durable/schedules/inspect.ts', 'unreportedRunsMax'],
   ['Items of `step.map` at once', 'src/services/durable/replay/step-map.ts', 'concurrencyMax'],
   ['Tags of a run', 'src/platform/job-options.ts', 'tagsMax'],
   ['Body that `tokenHandler` takes', 'src/http/token-handler.ts', 'bodyBytesMaxDefault'],

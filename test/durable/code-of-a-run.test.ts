@@ -8,7 +8,7 @@ import { defineWork, pinned, type RunHandle, type StartOptions, step, type Syste
 import { simulate, type World } from 'cardumen/simulate'
 import { z } from 'zod'
 import type { ExecutionRequest } from '../../src/platform/journal.ts'
-import { WorkExecutor } from '../../src/services/durable/work/executor.ts'
+import { WorkExecutor } from '../../src/services/durable/work/server.ts'
 import { enter, updateOf } from '../../src/services/durable/runs/client.ts'
 import { existingRun } from '../../src/services/durable/runs/state/rows.ts'
 

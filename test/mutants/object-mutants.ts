@@ -105,7 +105,7 @@ const ofObjects: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'objects-replica-not-updated',
     breaks: 'A replica ignores the changes of other members.',
-    file: 'src/services/durable/objects/replica.ts',
+    file: 'src/services/durable/objects/replicas.ts',
     find: 'if (change.key === this.#key)',
     replace: 'if (false)',
   },
@@ -116,7 +116,7 @@ const ofTransactions: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'transactions-unconditional',
     breaks: 'A transaction commits although it has lost its objects.',
     file: 'src/services/durable/objects/object-record.ts',
-    find: 'conditions: [this.#parts.owned.fence, this.#unchanged()], then: []',
+    find: 'conditions: [this.#parts.owned.fence, asRead(this.#key, this.#stored)], then: []',
     replace: 'conditions: [], then: []',
   },
   {

@@ -54,7 +54,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'schedule-queue-lets-overlap',
     breaks: 'A queue that runs one job at a time does not keep sleeping runs apart.',
-    file: 'src/services/durable/schedules/condition.ts',
+    file: 'src/services/durable/schedules/inspect.ts',
     find: 'queue?.concurrency === 1 ||',
     replace: '',
   },

@@ -40,7 +40,7 @@ export class CallNumbers {
   }
 }
 
-/** Without a result, that is in a row of its own. */
+/** The result is null if it is in a row of its own. */
 type Answer = readonly [slot: number, sequence: number, result: Uint8Array | null]
 
 export type StoredCaller = readonly [

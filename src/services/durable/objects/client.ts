@@ -30,7 +30,14 @@ import {
 import type { Resource } from '../../naming/resources/interface.ts'
 import { CallNumbers } from './call-numbers.ts'
 import { type ObjectOwners, ownerContractOf, refOf } from './interface.ts'
-import { checkCallOptions, checkHasState, type ObjectOperation, operationsOf, resultOf } from './operations.ts'
+import {
+  type Call,
+  checkCallOptions,
+  checkHasState,
+  type ObjectOperation,
+  operationsOf,
+  resultOf,
+} from './operations.ts'
 import { copyOf, Replicas } from './replicas.ts'
 import { removeObject } from './rows.ts'
 import { type OwnerParts, serveObjects } from './server.ts'
@@ -47,7 +54,6 @@ const releaseMsMax = 1_000
 const creation: ResourceUse = { rights: 0, operation: 'create' }
 const noOptions: ObjectCallOptions = {}
 
-type Call = (argument: unknown, options?: ObjectCallOptions) => Promise<unknown>
 type Parts = Omit<OwnerParts, 'service' | 'handlers' | 'waitingCalls'>
 
 export class Objects {
@@ -56,7 +62,7 @@ export class Objects {
   readonly #numbers: CallNumbers
   readonly #waitingCalls = new WaitingCalls()
   readonly #owners = new Map<string, ObjectOwners>()
-  /** By the name of each replicated service that this member serves. */
+  /** The replicas of each replicated service that this member serves, by its name. */
   readonly #replicas = new Map<string, Replicas>()
 
   constructor(parts: Parts) {
@@ -70,12 +76,10 @@ export class Objects {
   }
 
   ownersOf(service: string): ObjectOwners {
-    let owners = this.#owners.get(service)
-    if (owners === undefined)
-      this.#owners.set(
-        service,
-        (owners = new Owners(this.#parts.member, ownerContractOf(service), sortPrefix + service)),
-      )
+    const known = this.#owners.get(service)
+    if (known !== undefined) return known
+    const owners = new Owners(this.#parts.member, ownerContractOf(service), sortPrefix + service)
+    this.#owners.set(service, owners)
     return owners
   }
 
@@ -160,15 +164,8 @@ export class Objects {
     if (resource === undefined) [resource, options] = await this.#lookUp(target, operation, given)
     const { id, object, newPath } = refOf(owners, resource)
     const number = operation.reads || given.key !== undefined ? undefined : this.#numbers.take(id)
-    const request = [
-      id,
-      object,
-      operation.operation,
-      input,
-      operation.reads ? null : (given.key ?? number ?? null),
-      resource.rights,
-      newPath,
-    ] as const
+    const once = operation.reads ? null : (given.key ?? number ?? null)
+    const request = [id, object, operation.operation, input, once, resource.rights, newPath] as const
     try {
       const result = await owners.ask(id, subject, options, (owner, each) => owner.call(request, each))
       return resultOf(operation, result)
@@ -178,9 +175,7 @@ export class Objects {
     }
   }
 
-  /**
-   * A member that is cut off from the engine stops reading from memory, because its look-up of the resource expires.
-   */
+  /** A member that is cut off from the engine stops reading from memory, because its look-up of the resource expires. */
   #readerOf({ name }: Service, target: ResourceTarget, operation: ObjectOperation, askOwner: Call): Call {
     const read = (resource: Resource, argument: unknown, options: CallOptions): unknown => {
       const replicas = this.#replicas.get(name)

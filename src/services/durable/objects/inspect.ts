@@ -2,7 +2,7 @@
 import { CardumenError, ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { memberOf } from '../../../base/identifiers.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
-import { pagesOf } from '../../../kernel/engine-rows.ts'
+import { entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { type CallOptions, defineService, type Service } from '../../../kernel/service.ts'
 import type { Engine, Entry } from '../../../platform/engine.ts'
@@ -23,7 +23,7 @@ const answerMsMax = 3_000
 /** A call that has run this long, or an alarm that is this late, is reported as a problem. */
 const longCallMs = 1_000
 const lateAlarmMs = 5_000
-/** Of each service. Their rows include their states. */
+/** How many objects of each service are read. Their rows include their states. */
 const alarmedObjectsMax = 16
 
 interface Parts {
@@ -38,7 +38,7 @@ type ListedObject = Pick<ObjectRow, 'path' | 'service' | 'version' | 'state' | '
   readonly flaw?: string
 }
 
-/** Has the activity only if its owner has answered. */
+/** A summary has the activity only if the object's owner has answered. */
 export interface ObjectSummary extends Partial<ObjectActivity> {
   readonly path: string
   readonly service: string
@@ -63,8 +63,8 @@ export async function* listObjects(
 
 /** The rows that can be read, in the order of the ids. */
 export async function* readableObjects(engine: Engine): AsyncGenerator<ObjectRow> {
-  for await (const { entries } of pagesOf(engine, objectPrefix))
-    for (const entry of entries) if (flawOf(() => objectOf(entry)) === undefined) yield objectOf(entry)
+  for await (const entry of entriesOf(engine, objectPrefix))
+    if (flawOf(() => objectOf(entry)) === undefined) yield objectOf(entry)
 }
 
 /** The objects of each service whose alarms are next. An alarm that is overdue or being retried is usually among them. */
@@ -74,7 +74,7 @@ export async function objectsWithNextAlarms(engine: Engine): Promise<ListedObjec
   return rows.flatMap((entry) => (entry === undefined ? [] : listedObjectOf(entry)))
 }
 
-/** For a listing. Undefined if the object has no state yet. */
+/** One object as a listing shows it. Undefined if it has no state yet. */
 export async function summaryOfObject(parts: Parts, id: string): Promise<ObjectSummary | undefined> {
   const entry = await parts.member.engine.get(objectKeyOf(id))
   return entry && (await summaryOf(parts, listedObjectOf(entry)))
@@ -110,10 +110,8 @@ export async function skipCalls(parts: Parts, target: ResourceTarget): Promise<r
 export async function serviceOf(parts: Parts, target: ResourceTarget, options: CallOptions): Promise<Service> {
   const { id, service } = await existing(parts, target)
   const owners = parts.objects.ownersOf(service)
-  return defineService(
-    service,
-    await owners.ask(id, service, options, (owner, each) => owner.operations(undefined, each)),
-  )
+  const operations = await owners.ask(id, service, options, (owner, each) => owner.operations(undefined, each))
+  return defineService(service, operations)
 }
 
 async function existing(

@@ -62,7 +62,7 @@ const ref = objectOf({
 })
 
 const ObjectOwner = defineService('object-owner', {
-  /** A list, because this is the hot path. */
+  /** The request is a list, because this is the hot path. */
   call: { input: checked('a call of an object', isRequest), output: encoded },
   /** Gives a transaction the object to itself, under a new token. False if it would have to wait for another one. */
   hold: { input: objectOf({ ref, token, mayWait: truth() }), output: truth() },
@@ -91,7 +91,7 @@ const ObjectOwner = defineService('object-owner', {
   },
   /** Returns the operations of the calls that it has skipped. */
   skip: { input: name, output: listOf(name, Infinity) },
-  /** For callers that do not have the service's definition. */
+  /** Describes the operations to callers that do not have the service's definition. */
   operations: { output: recordOf(objectOf({ reads: truth(), right: wholeNumber() }), operationsPerServiceMax) },
 })
 

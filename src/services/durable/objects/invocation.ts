@@ -4,25 +4,39 @@ import { decode } from '../../../base/codec/codec.ts'
 import { checked, type Refusal, refused } from '../../../base/schema-check.ts'
 import { type Signal, signalSource, type SignalSource } from '../../../base/signal.ts'
 import { asError, headlineOf, isThenable } from '../../../base/thrown.ts'
+import { viewOf } from '../../../base/view.ts'
 import type { Member } from '../../../kernel/member.ts'
-import type { ObjectService, OperationDefinition } from '../../../kernel/service.ts'
+import {
+  clientOf,
+  hasState,
+  type ObjectService,
+  type OperationDefinition,
+  type Service,
+} from '../../../kernel/service.ts'
+import type { Contents } from '../../contents/client.ts'
+import type { Resources, ResourceTarget } from '../../naming/resources/client.ts'
+import type { System } from '../../system.ts'
 import type { PlannedStart, Starts } from '../runs/client.ts'
+import { type Call, operationsOf } from './operations.ts'
 import type { Alarms } from './rows.ts'
 import { copyOfState, encodeBounded, encodeState, frozenState } from './state.ts'
 import { encodeKeeping } from './stored-state.ts'
-import type { ChangeContext, ObjectCallOptions } from './types.ts'
-import type { System } from '../../system.ts'
-import { handlerSystem, type OwnObject } from './handler-system.ts'
+import type { ChangeContext, ObjectCallOptions, ObjectTransaction } from './types.ts'
 
 const startsPerCallMax = 50
-/** Shared, because a stack trace for each test of a guard would be costly. */
+/** The error is shared, because a stack trace for each test of a guard would be costly. */
 export const guardIsFalse = new CardumenError('try-again', 'The guard of the operation does not hold.')
 
-export interface HandlerParts extends OwnObject {
+export interface HandlerParts {
   readonly member: Member
+  readonly system: System
+  readonly resources: Resources
+  readonly contents: Contents
   readonly starts: Starts
   readonly service: ObjectService
   readonly handlers: Readonly<Record<string, (input: never, context: never) => unknown>>
+  readonly id: string
+  readonly path: string
 }
 
 /** An object at one moment. */
@@ -49,7 +63,7 @@ export function withoutAlarm(alarms: Alarms, operation: string): Alarms {
   return Object.fromEntries(Object.entries(alarms).filter(([name]) => name !== operation))
 }
 
-/** Is also the handler's context. Its functions are getters, so a call pays only for those that it uses. */
+/** An invocation is also the handler's context. Its functions are getters, so a call pays only for those that it uses. */
 export class Invocation implements ChangeContext<unknown> {
   state: unknown
   readonly path: string
@@ -209,4 +223,35 @@ export class Invocation implements ChangeContext<unknown> {
     const why = this.#isOver ? 'after its handler had ended' : 'although it is declared with "reads"'
     throw new CardumenError('not-durable', `${this.#subject} called ${name} ${why}.`)
   }
+}
+
+/** The system as a handler gets it. A call of the handler's own object would wait for the handler, so it is refused. */
+function handlerSystem(own: HandlerParts, isRunning: () => boolean): System {
+  const { system, resources } = own
+  const guarded = (service: Service, target: ResourceTarget, client: object): object => {
+    if (!hasState(service) || service.name !== own.service.name) return client
+    const calls = operationsOf(service).map((use) => {
+      const call: Call = async (input, options) => {
+        const { signal, timeoutMs } = options ?? {}
+        const { id } =
+          resources.cached(target, 'object', use) ??
+          (await resources.open(target, 'object', use, { signal, timeoutMs }))
+        if (id !== own.id || !isRunning())
+          return await (client as Record<string, Call>)[use.operation]?.(input, options)
+        const message = `A handler of ${own.path} called ${use.refusal.subject} on its own object.`
+        const hint = 'Use the state in its context, or setAlarm to call an operation afterwards.'
+        throw new CardumenError('deadlock', message, { executed: 'no', hint })
+      }
+      return [use.operation, call] as const
+    })
+    return clientOf(service, calls)
+  }
+  const guardedOpen = <Opener extends Pick<ObjectTransaction, 'open'>>(opener: Opener): Opener['open'] =>
+    ((...args: [Service, ResourceTarget]) =>
+      guarded(args[0], args[1], Reflect.apply(opener.open, opener, args) as object)) as Opener['open']
+  return viewOf(() => system, {
+    open: guardedOpen(system),
+    transaction: (work, options) =>
+      system.transaction(typeof work === 'function' ? (each) => work({ open: guardedOpen(each) }) : work, options),
+  })
 }

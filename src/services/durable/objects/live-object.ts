@@ -75,7 +75,7 @@ export class LiveObject {
   readonly #record: ObjectRecord
   #tasks: Task[] = []
   readonly #guarded = new Set<Task>()
-  /** Asynchronous handlers and transactions only. */
+  /** The asynchronous handlers and the transactions that are under way. */
   readonly #running = new Set<Running>()
   /** Calls with a key that have not been answered. A repetition waits for the first, and then finds its row. */
   readonly #keyed = new Map<string, Promise<unknown>>()

@@ -4,13 +4,14 @@
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, ignoreCardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { chunksOf } from '../../../base/chunks.ts'
 import { crc32 } from '../../../base/crc32.ts'
 import type { Revision } from '../../../base/identifiers.ts'
+import { asRead } from '../../../kernel/engine-rows.ts'
 import type { Owned } from '../../../kernel/ownership.ts'
 import { type Condition, type Entry, type Operation, operationsPerTransactionMax } from '../../../platform/engine.ts'
 import type { Span } from '../../../platform/tracer.ts'
 import { decodeRow, encodeRow, type Row } from '../../../store/rows.ts'
-import type { Contents } from '../../contents/client.ts'
 import { heldConditions, holdKey, inlineBytesMax, type StoredValue } from '../../contents/interface.ts'
 import { type Destination, type PlannedStart, type RunChange, together } from '../runs/client.ts'
 import { answerNameOf, type CallNumber, LatestAnswers } from './call-numbers.ts'
@@ -40,7 +41,6 @@ const fileBytesPerUpkeep = 256 * 1_048_576
 const empty = new Uint8Array(0)
 
 export interface RecordParts extends HandlerParts {
-  readonly contents: Contents
   readonly owned: Owned
 }
 
@@ -50,7 +50,7 @@ export interface RecordedCall {
   /** A change has the caller's key, or else a number. */
   readonly key?: string | undefined
   readonly number?: CallNumber | undefined
-  /** Is active while the handler runs. */
+  /** The span that is active while the handler runs. */
   readonly span?: Span | undefined
 }
 
@@ -84,7 +84,7 @@ export class ObjectRecord {
   #open: Batch | undefined
   #sent: Batch | undefined
   #failure: CardumenError | undefined
-  /** Kept for one commit, so that not every start waits for the engine while it blocks the object. */
+  /** Destinations are kept for one commit, so that not every start waits for the engine while it blocks the object. */
   #destinations: { readonly plan: PlannedStart; readonly destination: Destination }[] = []
   #files = 0
   #fileBytes = 0
@@ -164,7 +164,7 @@ export class ObjectRecord {
 
   /** The writes that lead to `after`, for another member to commit. Nothing may be pending; `settle` must follow. */
   async changeTo(after: Snapshot, plans: readonly PlannedStart[]): Promise<RunChange> {
-    const writes: Writes = { conditions: [this.#parts.owned.fence, this.#unchanged()], then: [] }
+    const writes: Writes = { conditions: [this.#parts.owned.fence, asRead(this.#key, this.#stored)], then: [] }
     if (after !== this.committed) await this.#addRow(writes, after)
     return together(writes, await this.#startsOf(plans))
   }
@@ -175,7 +175,7 @@ export class ObjectRecord {
     const value = encodeRow(this.#stored?.row ?? {})
     try {
       const { succeeded, revision, reads } = await this.#parts.owned.commit({
-        conditions: [this.#unchanged()],
+        conditions: [asRead(key, this.#stored)],
         then: [{ kind: 'put', key, value }],
         otherwise: [{ kind: 'get', key }],
       })
@@ -289,7 +289,7 @@ export class ObjectRecord {
   async #commit({ conditions, then }: Writes): Promise<void> {
     const after = this.latest
     const { row, value, obsolete } = await this.#addRow({ conditions, then }, after)
-    conditions.push(this.#unchanged())
+    conditions.push(asRead(this.#key, this.#stored))
     const result = await this.#parts.owned.commit({ conditions, then, otherwise: [{ kind: 'get', key: this.#key }] })
     const [found] = result.reads
     const wasCommittedBefore = result.wasInDoubt && found !== undefined && equalBytes(found.value, value)
@@ -346,21 +346,14 @@ export class ObjectRecord {
   async #removeAnswers(names: readonly string[], isSweepDue: boolean): Promise<void> {
     const { engine, clock } = this.#parts.member
     const prefix = answerPrefixOf(this.#parts.id)
-    for (const keys = names.map((name) => prefix + name); keys.length > 0; )
-      await engine.transact({ then: deletionsOf(...keys.splice(0, operationsPerTransactionMax)) })
+    for (const chunk of chunksOf(names, operationsPerTransactionMax))
+      await engine.transact({ then: deletionsOf(...chunk.map((name) => prefix + name)) })
     const oldestMs = clock.wallMs() - keyRetentionMsOf(this.#parts)
     if (isSweepDue) await removeRows(engine, prefix, (entry) => (decodeRow(entry) as AnswerRow).atMs < oldestMs)
   }
-
-  #unchanged(): Condition {
-    const key = this.#key
-    return this.#stored === undefined
-      ? { kind: 'absent', key }
-      : { kind: 'revision', key, equals: this.#stored.revision }
-  }
 }
 
-export interface CallRows extends RunChange {
+interface CallRows extends RunChange {
   readonly hasAnswer: boolean
 }
 

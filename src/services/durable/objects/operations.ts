@@ -12,6 +12,8 @@ import type { ObjectCallOptions } from './types.ts'
 
 const callOptions = ['key', 'signal', 'timeoutMs', 'priority']
 
+export type Call = (argument: unknown, options?: ObjectCallOptions) => Promise<unknown>
+
 export interface ObjectOperation extends ResourceUse {
   readonly reads: boolean
   readonly output: OperationDefinition['output']
@@ -36,7 +38,7 @@ export function operationsOf(service: Service): ObjectOperation[] {
   }))
 }
 
-/** A promise if the schema is asynchronous. @throws CardumenError `output-refused`. */
+/** Returns a promise if the schema is asynchronous. @throws CardumenError `output-refused`. */
 export function resultOf({ output, refusal }: ObjectOperation, bytes: Uint8Array): unknown {
   return checked(output, decode(bytes), refusal, (value) => value)
 }

@@ -2,20 +2,26 @@
  * Answers the reads of a replicated service on a member that serves it, and so has its handlers. A read behaves as at
  * the owner: the schemas check it, and the caller shares no value with the handler.
  */
-import { withLastError } from '../../../base/cardumen-error.ts'
+import { equalBytes } from '../../../base/bytes.ts'
+import { ignoreCardumenError, withLastError } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { checked } from '../../../base/schema-check.ts'
+import { signalSource } from '../../../base/signal.ts'
 import { errorOfFailure } from '../../../kernel/calls/call-failure.ts'
 import { defaultTimeoutMs } from '../../../kernel/calls/calls.ts'
+import { watchAfter } from '../../../kernel/follow.ts'
 import type { CallOptions } from '../../../kernel/service.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
 import type { Cancel } from '../../../platform/clock.ts'
+import { decodeRow } from '../../../store/rows.ts'
 import { activeMaxDefault, idleMsDefault } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
-import { guardIsFalse, Invocation, type Snapshot } from './invocation.ts'
+import { guardIsFalse, type HandlerParts, Invocation, type Snapshot } from './invocation.ts'
 import { timeLimitMsDefault } from './live-object.ts'
-import type { ObjectOperation } from './operations.ts'
-import { Replica, type ReplicaParts } from './replica.ts'
+import type { Call, ObjectOperation } from './operations.ts'
+import { objectKeyOf, type ObjectRow } from './rows.ts'
+import { versionOf } from './state.ts'
+import { openState } from './stored-state.ts'
 import type { ObjectServeOptions } from './types.ts'
 
 /** A loop that only awaits reads would otherwise keep the event loop from ever delivering a change. */
@@ -23,22 +29,22 @@ const readsPerTurnMax = 4_096
 const sweepMsMin = 1_000
 const sweepMsMax = 86_400_000
 
-export interface ReplicaRead {
+interface ReplicaRead {
   readonly operation: ObjectOperation
   readonly argument: unknown
   readonly options: CallOptions
-  /** For a read that the replica cannot answer, such as one that must wait for its guard. */
-  askOwner(this: void, argument: unknown, options: CallOptions): Promise<unknown>
+  /** Takes a read that the replica cannot answer, such as one that must wait for its guard. */
+  readonly askOwner: Call
 }
 
 export class Replicas {
-  readonly #parts: Omit<ReplicaParts, 'id' | 'path'>
+  readonly #parts: Omit<HandlerParts, 'id' | 'path'>
   readonly #options: ObjectServeOptions
   readonly #replicas = new Map<string, Replica>()
   #reads = 0
   #cancelSweep: Cancel | undefined
 
-  constructor(parts: Omit<ReplicaParts, 'id' | 'path'>, options: ObjectServeOptions) {
+  constructor(parts: Omit<HandlerParts, 'id' | 'path'>, options: ObjectServeOptions) {
     this.#parts = parts
     this.#options = options
   }
@@ -54,7 +60,7 @@ export class Replicas {
     return this.#loadAndRun(replica, read)
   }
 
-  /** Without an id, all replicas. */
+  /** Without an id, it invalidates all replicas. */
   invalidate(id?: string): void {
     if (id !== undefined) this.#replicas.get(id)?.invalidate()
     else for (const replica of this.#replicas.values()) replica.invalidate()
@@ -140,6 +146,102 @@ export class Replicas {
       replica.wasRead = false
     }
     if (this.#replicas.size > 0) this.#sweepLater()
+  }
+}
+
+/** One value of the row. It is decoded only if a read needs it. */
+interface Version {
+  readonly value: Uint8Array | undefined
+  opening?: Promise<Snapshot | undefined>
+  snapshot?: Snapshot | undefined
+}
+
+/**
+ * This member's copy of one replicated object. It follows the object's row in the engine, so it sees only committed
+ * states, in the order of their commits, and does not depend on the owner.
+ */
+class Replica {
+  readonly parts: HandlerParts
+  wasRead = true
+  readonly #key: string
+  readonly #closing = signalSource()
+  #version: Version = { value: undefined }
+  #revision = -1
+  #isWatching = false
+  #isCaughtUp = false
+  #catchingUp: Promise<void> | undefined
+
+  constructor(parts: HandlerParts) {
+    this.parts = parts
+    this.#key = objectKeyOf(parts.id)
+  }
+
+  /** Undefined if `load` is needed. */
+  get snapshot(): Snapshot | undefined {
+    return this.#isCaughtUp ? this.#version.snapshot : undefined
+  }
+
+  /** Undefined if the owner must answer: it creates and migrates the state, and reports what is wrong with it. */
+  async load(): Promise<Snapshot | undefined> {
+    try {
+      await (this.#catchingUp ??= this.#catchUp())
+      const version = this.#version
+      return (version.snapshot = await (version.opening ??= this.#open(version)))
+    } catch (error) {
+      delete this.#version.opening
+      this.invalidate()
+      return ignoreCardumenError(error)
+    }
+  }
+
+  /** Later reads see everything that has been committed by now. */
+  invalidate(): void {
+    this.#isCaughtUp = false
+    this.#catchingUp = undefined
+  }
+
+  close(): void {
+    this.#closing.abort()
+  }
+
+  #catchUp(): Promise<void> {
+    const catchingUp = this.parts.member.engine.list(this.#key, { entriesMax: 1 }).then((listing) => {
+      this.#advance(listing.revision, listing.entries.find(({ key }) => key === this.#key)?.value)
+      if (this.#catchingUp === catchingUp) this.#isCaughtUp = true
+      if (!this.#isWatching) this.#watch().catch(ignoreCardumenError)
+    })
+    return catchingUp
+  }
+
+  /** After a failure, the next read lists the row and watches again. */
+  async #watch(): Promise<void> {
+    this.#isWatching = true
+    try {
+      await watchAfter(this.parts.member.engine, this.#key, this.#revision, this.#closing.signal, (change, at) => {
+        if (change.key === this.#key) this.#advance(at, change.kind === 'put' ? change.value : undefined)
+      })
+    } finally {
+      this.#isWatching = false
+      this.invalidate()
+    }
+  }
+
+  /** The watch may be behind a listing, or ahead of it. */
+  #advance(at: number, value: Uint8Array | undefined): void {
+    if (at <= this.#revision) return
+    this.#revision = at
+    const before = this.#version.value
+    if (value === undefined || before === undefined || !equalBytes(value, before)) this.#version = { value }
+  }
+
+  async #open({ value }: Version): Promise<Snapshot | undefined> {
+    const { contents, service } = this.parts
+    const row = value && (decodeRow({ key: this.#key, value }) as ObjectRow)
+    if (row?.version !== versionOf(service)) return undefined
+    const state = await contents.load(row.state)
+    // A default that this program's schema adds may differ on each member until an owner has stored it.
+    const isComplete = equalBytes(state, (await openState(service, row, state)).state)
+    return isComplete ? { state, alarms: row.alarms } : undefined
   }
 }
 

@@ -7,8 +7,9 @@
  *     object/data/ID/state/NAME           empty; holds the file of a large state
  *     object/alarm/"SERVICE"/TIME/ID      empty; the object's next alarm
  */
+import { chunksOf } from '../../../base/chunks.ts'
 import type { Revision } from '../../../base/identifiers.ts'
-import { pagesOf } from '../../../kernel/engine-rows.ts'
+import { asRead, pagesOf } from '../../../kernel/engine-rows.ts'
 import { type Engine, type Entry, type Operation, operationsPerTransactionMax } from '../../../platform/engine.ts'
 import { timedKey } from '../../../store/due-index.ts'
 import { decodeRow } from '../../../store/rows.ts'
@@ -18,7 +19,7 @@ import type { StoredCaller } from './call-numbers.ts'
 
 export const alarmPrefix = 'object/alarm/'
 export const objectPrefix = 'object/row/'
-/** Each has a condition, and by default etcd takes fewer of those than of writes. */
+/** Each removal has a condition, and by default etcd takes fewer of those than of writes. */
 const removalsAtOnce = operationsPerTransactionMax / 2
 
 export interface Alarm {
@@ -28,7 +29,7 @@ export interface Alarm {
   readonly problem?: string
 }
 
-/** By the name of the operation. */
+/** An object's alarms, by the name of the operation. */
 export type Alarms = Readonly<Record<string, Alarm>>
 
 export interface ObjectRow {
@@ -98,23 +99,18 @@ export async function readObject(engine: Engine, id: string): Promise<StoredObje
 export async function removeObject(engine: Engine, id: string): Promise<void> {
   const key = objectKeyOf(id)
   for (let row = await readObject(engine, id); row !== undefined; row = await readObject(engine, id))
-    await engine.transact({
-      conditions: [{ kind: 'revision', key, equals: row.revision }],
-      then: deletionsOf(key, alarmKeyOf(id, row)),
-    })
+    await engine.transact({ conditions: [asRead(key, row)], then: deletionsOf(key, alarmKeyOf(id, row)) })
   await removeRows(engine, dataPrefixOf(id), () => true)
 }
 
 /** Leaves rows alone that are written meanwhile. */
 export async function removeRows(engine: Engine, prefix: string, isDue: (entry: Entry) => boolean): Promise<void> {
   for await (const { entries } of pagesOf(engine, prefix))
-    for (const due = entries.filter(isDue); due.length > 0; ) {
-      const rows = due.splice(0, removalsAtOnce)
+    for (const rows of chunksOf(entries.filter(isDue), removalsAtOnce))
       await engine.transact({
-        conditions: rows.map(({ key, revision }) => ({ kind: 'revision', key, equals: revision })),
+        conditions: rows.map((row) => asRead(row.key, row)),
         then: deletionsOf(...rows.map(({ key }) => key)),
       })
-    }
 }
 
 export function deletionsOf(...keys: readonly (string | undefined)[]): Operation[] {

@@ -18,14 +18,14 @@ import { guardIsFalse } from './invocation.ts'
 import { type Hold, LiveObject, type LiveObjectParts } from './live-object.ts'
 import { firstRowOf } from './object-record.ts'
 import { type ObjectOperation, operationsOf } from './operations.ts'
-import { RefusedObjects } from './refused-objects.ts'
 import { alarmPrefixOf, readObject } from './rows.ts'
 import { versionOf } from './state.ts'
 import { checkReadable } from './stored-state.ts'
 import type { ObjectServeOptions, ServedObjects } from './types.ts'
 
 /** An owner that takes longer continues to open the object, but does not hold up other alarms. */
-const answerMsMax = 1_000
+const alarmAnswerMsMax = 1_000
+const passOnAnswerMsMax = 5_000
 /** How long to leave objects alone that could not be opened, unless the owners change. */
 const brokenMs = 60_000
 
@@ -39,10 +39,12 @@ export async function serveObjects(
 ): Promise<{ readonly served: ServedObjects; readonly closing: Signal }> {
   const { service, member } = parts
   checkServeOptions(parts, options)
-  const refused = new RefusedObjects(owners, versionOf(service))
+  const version = versionOf(service)
+  /** The refusals of the objects that this member is offering to others, by their ids. */
+  const passing = new Map<string, CardumenError>()
   const active = new OwnedResources<OwnerOperations, ObjectRef, LiveObject>(owners, {
     ...options,
-    version: versionOf(service),
+    version,
     create: async ({ id, object, newPath: path }) => {
       if (object === undefined || path === undefined) return undefined
       const row = await firstRowOf({ member, service, id, path })
@@ -62,43 +64,49 @@ export async function serveObjects(
     },
     open: async (ref, owned, onEnded) =>
       await LiveObject.open({ ...parts, id: ref.id, path: await pathOf(member.engine, ref), owned, onEnded }),
-    onRefused: (ref, error) => refused.passOn(ref, error),
+    // While two releases serve, an object that one of them cannot open goes to a member that can.
+    onRefused: async (ref, error) => {
+      if (ref.isPassedOn === true || !isCardumenError(error)) throw error
+      let isServed = false
+      if (error.code === 'state-newer') isServed = await owners.hasVersionAbove(version)
+      else if (error.code === 'state-refused') {
+        passing.set(ref.id, error)
+        isServed = await wakeElsewhere(owners, version, ref).finally(() => passing.delete(ref.id))
+      }
+      // After `lease-lost`, the caller looks for the owner again.
+      throw isServed ? new CardumenError('lease-lost', error.message) : error
+    },
   })
   const holds = new Holds(member, active.closing)
   const operations = new Map(operationsOf(service).map((each) => [each.operation, each]))
-  const spanOf = (operation: string, context: CallContext): Span | undefined =>
-    member.tracer &&
-    serverSpan(
-      member.tracer,
-      context,
-      rpcSpan('server', service.name, operations.has(operation) ? operation : '_OTHER'),
-    )
+  const traced = <Result>(operation: string, context: CallContext, work: (span?: Span) => Result): Result => {
+    if (member.tracer === undefined) return work()
+    const start = rpcSpan('server', service.name, operations.has(operation) ? operation : '_OTHER')
+    const span = serverSpan(member.tracer, context, start)
+    return within(span, () => work(span))
+  }
   const served = await active.serve({
     call: ([id, object, operation, input, once, rights, newPath], context) => {
       checkAllowed(operations.get(operation), rights, once === null)
       const key = typeof once === 'string' ? once : undefined
       const number = typeof once === 'string' || once === null ? undefined : once
-      const span = spanOf(operation, context)
-      const call = { operation, input, key, number, context, span }
-      const ref = { id, object, newPath }
-      if (span === undefined) return active.use(ref, (live) => live.call(call))
-      return within(span, () => active.use(ref, (live) => live.call(call)))
+      return traced(operation, context, (span) =>
+        active.use({ id, object, newPath }, (live) => live.call({ operation, input, key, number, context, span })),
+      )
     },
     hold: ({ ref, token, mayWait }, context) => active.use(ref, (live) => holds.take(live, token, mayWait, context)),
-    callHeld: async ({ token, rights, ...call }, context) => {
-      checkAllowed(operations.get(call.operation), rights, false)
-      const span = spanOf(call.operation, context)
-      const run = (): Promise<Uint8Array | undefined> =>
-        holds
-          .get(token)
-          .call({ ...call, span })
-          .catch(unlessGuarded)
-      return await (span === undefined ? run() : within(span, run))
+    callHeld: async ({ token, rights, operation, input }, context) => {
+      checkAllowed(operations.get(operation), rights, false)
+      return await traced(operation, context, (span) =>
+        holds.get(token).call({ operation, input, span }).catch(unlessGuarded),
+      )
     },
     prepare: (token) => holds.get(token).change(),
     endHold: (token) => holds.end(token),
     wake: (ref) => {
-      refused.checkMayWake(ref)
+      // Two members that offer each other the same object would otherwise wait for each other.
+      const refusal = ref.isPassedOn === true ? passing.get(ref.id) : undefined
+      if (refusal !== undefined) throw refusal
       return active.find(ref.id) === undefined && active.use(ref, () => true)
     },
     release: (id) => active.release(id),
@@ -114,6 +122,21 @@ export async function serveObjects(
     served: { close: (given) => served.close(given), [Symbol.asyncDispose]: () => served.close() },
     closing: active.closing,
   }
+}
+
+/** Asks one member at a time, because each holds the claim while it tries. */
+async function wakeElsewhere(owners: ObjectOwners, ownVersion: number, ref: ObjectRef): Promise<boolean> {
+  const { member } = owners
+  for (const { address, version, isOverloaded, isUnreachable = false, client } of owners.offers()) {
+    const takesObjects = version >= ownVersion && !isOverloaded && !isUnreachable && !member.isSilent(address)
+    if (address === member.address || !takesObjects) continue
+    const isTaken = await client.wake({ ...ref, isPassedOn: true }, { timeoutMs: passOnAnswerMsMax }).then(
+      () => true,
+      (error: unknown) => isCardumenError(error, 'lease-lost'),
+    )
+    if (isTaken) return true
+  }
+  return false
 }
 
 function unlessGuarded(error: unknown): undefined {
@@ -137,7 +160,7 @@ function checkAllowed(operation: ObjectOperation | undefined, held: number, isSe
     )
 }
 
-/** Read under the claim, so that a late call cannot bring a destroyed object back. */
+/** The path is read under the claim, so that a late call cannot bring a destroyed object back. */
 async function pathOf(engine: Engine, { id, object }: ObjectRef): Promise<string> {
   const row = await (object === undefined ? readObject(engine, id) : readResource(engine, object))
   if (row === undefined) throw new CardumenError('object-unknown', 'The object was destroyed.')
@@ -242,7 +265,7 @@ function wakeOnAlarms(owners: ObjectOwners, service: string, closing: Signal): v
   const wake = async (id: string): Promise<boolean> => {
     if (broken.has(id)) return false
     try {
-      return await owners.ask(id, 'An alarm', { timeoutMs: answerMsMax }, (owner, options) =>
+      return await owners.ask(id, 'An alarm', { timeoutMs: alarmAnswerMsMax }, (owner, options) =>
         owner.wake({ id }, options),
       )
     } catch (error) {

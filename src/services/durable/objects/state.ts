@@ -4,7 +4,7 @@ import { decode, encode } from '../../../base/codec/codec.ts'
 import { checked } from '../../../base/schema-check.ts'
 import type { ObjectService } from '../../../kernel/service.ts'
 
-/** Also of a result. Each change decodes and encodes the whole state on the main thread. */
+/** The limit applies to a result too. Each change decodes and encodes the whole state on the main thread. */
 const stateBytesMax = 16 * 1_048_576
 /** The services whose schema has no default of its own. Finding that out costs an error with its stack. */
 const withFieldDefaults = new WeakSet<ObjectService>()

@@ -22,9 +22,9 @@ import { checkHasState, type ObjectOperation, operationsOf, resultOf } from './o
 import type { TransactionClient } from './types.ts'
 import type { AttemptQueue } from './waiting-calls.ts'
 
-/** Each takes two of the engine's conditions. This many also fit etcd's default limit. */
+/** Each object takes two of the engine's conditions. This many also fit etcd's default limit. */
 const objectsPerTransactionMax = 50
-/** Shared, because a stack trace for each transaction would be costly. */
+/** The error is shared, because a stack trace for each transaction would be costly. */
 const over = new CardumenError('closed', 'The transaction has ended; await each of its calls inside its function.')
 
 export interface AttemptParts {
@@ -32,7 +32,7 @@ export interface AttemptParts {
   readonly resources: Resources
   readonly queue: AttemptQueue
   ownersOf(service: string): ObjectOwners
-  /** Unique in the system. */
+  /** Each token is unique in the system. */
   drawToken(): string
 }
 

@@ -1,6 +1,13 @@
 /**
  * `system.transaction`: repeats a function until one attempt commits. The calling member commits the writes of all
  * owners as one transaction of the engine, so there is no coordinator whose death could leave an object undecided.
+ *
+ * That commit also writes the rows that show that it has happened:
+ *
+ *     object/transaction/key/KEY            the result of a transaction with a key
+ *     object/transaction/until/TIME/TOKEN   one commit and its key, if any; both rows are removed after TIME
+ *
+ * The second row settles a commit whose answer was lost; the objects' own rows may have changed again by then.
  */
 import { backoffMs } from '../../../base/backoff.ts'
 import { CardumenError, ignoreCardumenError, invalidOption, withLastError } from '../../../base/cardumen-error.ts'
@@ -33,7 +40,7 @@ const retryDelayMsMax = 250
 const subject = 'system.transaction'
 const keyPrefix = 'object/transaction/key/'
 const untilPrefix = 'object/transaction/until/'
-/** Below etcd's default limit for a request, so that what works on one machine works on several. */
+/** This is below etcd's default limit for a request, so that what works on one machine works on several. */
 const transactionBytesMax = 1_048_576
 const sweepEveryMs = 60_000
 
@@ -55,12 +62,11 @@ interface Progress<Result> {
 
 export class Transactions {
   readonly #parts: TransactionParts & AttemptParts
-  readonly #records: TransactionRecords
   #tokens = 0
+  #sweptAtMs = -Infinity
 
   constructor(parts: TransactionParts) {
     this.#parts = { ...parts, queue: new AttemptQueue(), drawToken: () => `${parts.member.address}/${this.#tokens++}` }
-    this.#records = new TransactionRecords(parts.member, parts.contents)
   }
 
   async run<Result>(work: Progress<Result>['work'], options: TransactionOptions = {}): Promise<Result> {
@@ -119,26 +125,69 @@ export class Transactions {
     let change = await attempt.prepare()
     if (key !== undefined) {
       const bytes = encodeBounded(result, 'The result of the transaction', 'no')
-      change = together(change, await this.#records.changeOf(key, bytes, signal))
+      change = together(change, await this.#resultChange(keyPrefix + key, bytes, signal))
     }
     // Each owner has confirmed its hold after the last call, so there was a moment when all were held.
     if (change.then.length === 0) return result
     throwIfAborted(signal)
-    const retentionsMs = [...attempt.used.values()].map(({ service }) => service.objects.keyRetentionMs ?? 0)
-    const commit = {
-      token: this.#parts.drawToken(),
-      key,
-      retentionMs: Math.max(keyRetentionMsDefault, ...retentionsMs),
-    }
     progress.isCommitting = true
-    if (await this.#records.commit(change, commit, signal)) return result
+    if (await this.#commit(change, progress)) return result
     progress.isCommitting = false
     throw (attempt.failure = new CardumenError('try-again', 'An object moved or changed before the commit.'))
   }
 
   async #earlierResult({ key, signal }: Progress<unknown>): Promise<Uint8Array | undefined> {
     throwIfAborted(signal)
-    return key === undefined ? undefined : await this.#records.resultOf(key, signal)
+    if (key === undefined) return undefined
+    const { member, contents } = this.#parts
+    return await retryInBackground(member.clock, signal, async () => {
+      const entry = await member.engine.get(keyPrefix + key)
+      return entry && (await contents.load((decodeRow(entry) as { result: StoredValue }).result, signal))
+    })
+  }
+
+  /** The change that stores a result in the row with this key, unless that has one. */
+  async #resultChange(key: string, bytes: Uint8Array, signal: Signal): Promise<RunChange> {
+    const { member, contents } = this.#parts
+    const result = await retryInBackground(member.clock, signal, () => contents.store(bytes, key, signal))
+    return {
+      conditions: [{ kind: 'absent', key }, ...heldConditions(result, key)],
+      then: [{ kind: 'put', key, value: encodeRow({ result }) }],
+    }
+  }
+
+  /** False if a condition does not hold. @throws CardumenError `transaction-too-large`; see `Ownership.transact`. */
+  async #commit(change: RunChange, { attempt, key, signal }: Progress<unknown>): Promise<boolean> {
+    const { ownership, engine, clock } = this.#parts.member
+    const retentionsMs = [...attempt.used.values()].map(({ service }) => service.objects.keyRetentionMs ?? 0)
+    const untilMs = clock.wallMs() + Math.max(keyRetentionMsDefault, ...retentionsMs)
+    const mark = timedKey(untilPrefix, untilMs, this.#parts.drawToken()) as string
+    const whole = together(change, { conditions: [], then: [{ kind: 'put', key: mark, value: encodeRow({ key }) }] })
+    checkFits(whole)
+    const { succeeded, reads } = await ownership.transact({ ...whole, otherwise: [{ kind: 'get', key: mark }] }, signal)
+    if (!succeeded && reads[0] === undefined) return false
+    if (key === undefined) engine.delete(mark).catch(ignoreCardumenError)
+    if (clock.now() - this.#sweptAtMs >= sweepEveryMs) this.#sweep().catch(ignoreCardumenError)
+    return true
+  }
+
+  async #sweep(): Promise<void> {
+    const { engine, clock } = this.#parts.member
+    this.#sweptAtMs = clock.now()
+    for await (const { entries } of pagesOf(engine, untilPrefix)) {
+      const due = entries.filter(({ key }) => parseTimedKey(untilPrefix, key).atMs < clock.wallMs())
+      await Promise.all(due.map((mark) => this.#remove(mark)))
+      if (due.length < entries.length) return
+    }
+  }
+
+  /** If another member has removed the mark, the key may be in use again. */
+  async #remove(mark: Entry): Promise<void> {
+    const { key } = decodeRow(mark) as { key?: string }
+    await this.#parts.member.engine.transact({
+      conditions: [{ kind: 'present', key: mark.key }],
+      then: deletionsOf(mark.key, key && keyPrefix + key),
+    })
   }
 }
 
@@ -166,80 +215,6 @@ function givenUp(
       `It was waiting for ${awaited.resource.path}: that is busy, or no member serves ${awaited.service.name}.`,
   ]
   return new CardumenError('timed-out', sentences.filter(Boolean).join(' '), { executed })
-}
-
-export interface Commit {
-  readonly token: string
-  readonly key: string | undefined
-  readonly retentionMs: number
-}
-
-/**
- * Commits a transaction together with the rows that show that it was committed.
- *
- *     object/transaction/key/KEY            the result of a transaction with a key
- *     object/transaction/until/TIME/TOKEN   one commit and its key, if any; both rows are removed after TIME
- *
- * The second row settles a commit whose answer was lost; the objects' own rows may have changed again by then.
- */
-class TransactionRecords {
-  readonly #member: Member
-  readonly #contents: Contents
-  #sweptAtMs = -Infinity
-
-  constructor(member: Member, contents: Contents) {
-    this.#member = member
-    this.#contents = contents
-  }
-
-  resultOf(key: string, signal: Signal): Promise<Uint8Array | undefined> {
-    return retryInBackground(this.#member.clock, signal, async () => {
-      const entry = await this.#member.engine.get(keyPrefix + key)
-      return entry && (await this.#contents.load((decodeRow(entry) as { result: StoredValue }).result, signal))
-    })
-  }
-
-  /** The change that stores a result, unless the key has one. */
-  async changeOf(callersKey: string, bytes: Uint8Array, signal: Signal): Promise<RunChange> {
-    const key = keyPrefix + callersKey
-    const result = await retryInBackground(this.#member.clock, signal, () => this.#contents.store(bytes, key, signal))
-    return {
-      conditions: [{ kind: 'absent', key }, ...heldConditions(result, key)],
-      then: [{ kind: 'put', key, value: encodeRow({ result }) }],
-    }
-  }
-
-  /** False if a condition does not hold. @throws CardumenError `transaction-too-large`; see `Ownership.transact`. */
-  async commit(change: RunChange, { token, key, retentionMs }: Commit, signal: Signal): Promise<boolean> {
-    const { ownership, engine, clock } = this.#member
-    const mark = timedKey(untilPrefix, clock.wallMs() + retentionMs, token) as string
-    const whole = together(change, { conditions: [], then: [{ kind: 'put', key: mark, value: encodeRow({ key }) }] })
-    checkFits(whole)
-    const { succeeded, reads } = await ownership.transact({ ...whole, otherwise: [{ kind: 'get', key: mark }] }, signal)
-    if (!succeeded && reads[0] === undefined) return false
-    if (key === undefined) engine.delete(mark).catch(ignoreCardumenError)
-    if (clock.now() - this.#sweptAtMs >= sweepEveryMs) this.#sweep().catch(ignoreCardumenError)
-    return true
-  }
-
-  async #sweep(): Promise<void> {
-    const { engine, clock } = this.#member
-    this.#sweptAtMs = clock.now()
-    for await (const { entries } of pagesOf(engine, untilPrefix)) {
-      const due = entries.filter(({ key }) => parseTimedKey(untilPrefix, key).atMs < clock.wallMs())
-      await Promise.all(due.map((mark) => this.#remove(mark)))
-      if (due.length < entries.length) return
-    }
-  }
-
-  /** If another member has removed the mark, the key may be in use again. */
-  async #remove(mark: Entry): Promise<void> {
-    const { key } = decodeRow(mark) as Pick<Commit, 'key'>
-    await this.#member.engine.transact({
-      conditions: [{ kind: 'present', key: mark.key }],
-      then: deletionsOf(mark.key, key && keyPrefix + key),
-    })
-  }
 }
 
 function checkFits(change: RunChange): void {

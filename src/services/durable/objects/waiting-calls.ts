@@ -7,7 +7,7 @@ import type { Address } from '../../../base/identifiers.ts'
 import type { Signal } from '../../../base/signal.ts'
 
 const waitingCallsMax = 768
-/** Each waits for one object at a time. */
+/** Each attempt waits for one object at a time. */
 export const attemptsAtOnceMax = 128
 /** With this code, the caller sends the call again after a pause. */
 export const tooManyWait = new CardumenError(

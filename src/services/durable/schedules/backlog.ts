@@ -8,8 +8,8 @@
  * have an endless delay until they are the first. The rows do not depend on those of the schedule, so its runs stay
  * apart after it was changed or removed.
  */
-import { isCardumenError } from '../../../base/cardumen-error.ts'
-import { type Signal, type SignalSource, signalSource } from '../../../base/signal.ts'
+import { recoverWith } from '../../../base/cardumen-error.ts'
+import { type Signal, type SignalSource, signalSource, whenAborted } from '../../../base/signal.ts'
 import { sortableNumber } from '../../../base/sortable-number.ts'
 import { follow } from '../../../kernel/follow.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -84,8 +84,9 @@ export async function admit(
   { id, overlap, lastRun }: { readonly id: string; readonly overlap: Overlap; readonly lastRun: string | undefined },
   runs: readonly NewRun[],
 ): Promise<{ readonly change: RunChange; readonly taken: number }> {
+  // An earlier schedule of this path may have had the instant, before the clock was set back.
   const start = ({ key, template, startId }: NewRun): Promise<RunChange> =>
-    durable.starts.changeFor(template, { key, startId }).catch(unlessTaken)
+    durable.starts.changeFor(template, { key, startId }).catch(recoverWith(noChange, 'run-exists'))
   if (overlap === 'allow' || runs.length === 0)
     return { change: together(...(await Promise.all(runs.map(start)))), taken: runs.length }
   const backlog = await readBacklog(engine, id)
@@ -155,8 +156,7 @@ export async function advanceBacklogs(parts: Parts, signal: Signal): Promise<voi
         onChange: (change, revision) => (change.kind === 'put' ? begin({ ...change, revision }) : stop(change.key)),
       }),
   )
-  if (signal.aborted) await following?.close()
-  else signal.addEventListener('abort', () => void following?.close())
+  whenAborted(signal, () => void following?.close())
 }
 
 /** Takes the first run one step further. Resolves to false when the backlog has changed, which begins a new turn. */
@@ -201,10 +201,4 @@ function runKeyIn(id: string, number: number): string {
 async function runAt(engine: Engine, id: string, number: number): Promise<BacklogRun | undefined> {
   const entry = await engine.get(runKeyIn(id, number))
   return entry && (decodeRow(entry) as BacklogRun)
-}
-
-/** An earlier schedule of this path may have had the instant, before the clock was set back. */
-function unlessTaken(error: unknown): RunChange {
-  if (isCardumenError(error, 'run-exists')) return noChange
-  throw error
 }

@@ -4,11 +4,25 @@ import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import type { MissedInstants } from './interface.ts'
 import { ambiguityOf, plainPattern, withoutWrapping } from './pattern.ts'
-import { zoneAmbiguityOf } from './zone.ts'
 
 const patternCharactersMax = 1_000
 /** Keeps a transaction within the limits of every engine. */
 export const runsAtOnce = 8
+
+/** Each of these zones stands for one place, and follows its daylight saving time. */
+const clearAbbreviations = new Set('UTC UCT GMT CET MET EET WET HST JST PRC ROC ROK'.split(' '))
+
+const places: readonly (readonly [abbreviation: RegExp, zones: string])[] = [
+  [/^BST$/, '"Europe/London" or "Asia/Dhaka"'],
+  [/^IST$/, '"Asia/Kolkata", "Europe/Dublin" or "Asia/Jerusalem"'],
+  [/^A[SD]T$/, '"America/Halifax", "America/Puerto_Rico" or "Asia/Riyadh"'],
+  [/^E[SD]?T$/, '"America/New_York"'],
+  [/^C[SD]?T$/, '"America/Chicago" or "Asia/Shanghai"'],
+  [/^M[SD]?T$/, '"America/Denver" or "America/Phoenix"'],
+  [/^P[SD]?T$/, '"America/Los_Angeles" or "Asia/Manila"'],
+  [/^CEST$/, '"Europe/Berlin"'],
+  [/^AE[SD]?T$/, '"Australia/Sydney" or "Australia/Brisbane"'],
+]
 
 /** A simulation passes this in, because loading a module takes real time. */
 export type CronClass = typeof Cron
@@ -28,6 +42,19 @@ export function ambiguityIn(timing: Timing): string | undefined {
   const [ofPattern, ofZone] = [ambiguityOf(pattern), zoneAmbiguityOf(timeZone)]
   if (ofPattern !== undefined) return `The pattern ${JSON.stringify(pattern)} is ambiguous: ${ofPattern}`
   return ofZone && `The time zone ${JSON.stringify(timeZone)} is ambiguous: ${ofZone}`
+}
+
+/** Why `Intl` may take the name for another zone than was meant, and what to write instead. Undefined if it is clear or unknown. */
+function zoneAmbiguityOf(timeZone: string): string | undefined {
+  const name = timeZone.toUpperCase()
+  const [, sign, hours = '', minutes = '00'] = /^(?:ETC\/)?(?:GMT|UTC)([+-])(\d\d?)(?::?(\d\d))?$/.exec(name) ?? []
+  if (sign !== undefined && Number(hours + minutes) > 0) {
+    const offset = `${hours.padStart(2, '0')}:${minutes}`
+    return `in the zone database and in POSIX, its sign is the opposite of the usual one. Write "+${offset}" for a zone ahead of UTC, "-${offset}" for one behind it, or the name of a place.`
+  }
+  const zones = places.find(([abbreviation]) => abbreviation.test(name))?.[1]
+  if (zones === undefined && (!/^[A-Z]{3}$/.test(name) || clearAbbreviations.has(name))) return undefined
+  return `an abbreviation can stand for several places, or for only half of the year. Write the name of a place, such as ${zones ?? '"Europe/Madrid"'}.`
 }
 
 function checkTexts({ pattern, timeZone }: Timing): void {
@@ -53,7 +80,7 @@ export async function calendarOf(timing: Timing, loaded?: CronClass): Promise<Ca
   }
 }
 
-/** Such as 2027-03-28T01:00:00Z. */
+/** Writes an instant like 2027-03-28T01:00:00Z. */
 export function instantText(atMs: number): string {
   return dateOf(atMs).toISOString().replace('.000', '')
 }
@@ -85,16 +112,8 @@ function dateOf(ms: number) {
   return new Date(ms)
 }
 
-export interface Firing {
-  /** The instants that get a run now, in order. */
-  readonly instants: readonly number[]
-  /** The first instant that is not decided yet. It may be due already. */
-  readonly nextAtMs: number
-}
-
 /**
- * Which instants of a schedule get a run, as plain functions.
- *
+ * Returns the instants that get a run now, in order, and the first that is not decided yet, which may be due already.
  * An instant counts as missed if it is at least `missedAfterMs` old.
  */
 export function firingOf(
@@ -102,7 +121,7 @@ export function firingOf(
   { nextAtMs, missed }: { readonly nextAtMs: number; readonly missed: MissedInstants },
   nowMs: number,
   missedAfterMs: number,
-): Firing {
+): { readonly instants: readonly number[]; readonly nextAtMs: number } {
   const missedUntilMs = nowMs - missedAfterMs
   let atMs = nextAtMs
   if (atMs <= missedUntilMs && missed !== 'all')

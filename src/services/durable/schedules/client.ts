@@ -1,8 +1,8 @@
 /** Declares and steers schedules. It works on the engine alone, so no other member has to be alive. */
-import { CardumenError, ignoreCardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, ignoreCardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
 import { checkOneOf, checkOptionNames } from '../../../base/options.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
-import { pagesOf } from '../../../kernel/engine-rows.ts'
+import { entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../platform/engine.ts'
@@ -12,8 +12,7 @@ import { checkTarget, type Resources, type ResourceTarget } from '../../naming/r
 import type { Resource } from '../../naming/resources/interface.ts'
 import { admit } from './backlog.ts'
 import { ambiguityIn, type Calendar, calendarOf, type CronClass } from './calendar.ts'
-import { conditionOf, overlapOf } from './condition.ts'
-import { scheduleTable } from './inspect.ts'
+import { conditionOf, overlapOf, scheduleTable } from './inspect.ts'
 import {
   missedChoices,
   overlapChoices,
@@ -40,6 +39,7 @@ const optionNames = ['timeZone', 'missed', 'overlap', 'args', 'signal', 'timeout
 const argsBytesMax = 32_768
 const nameCharactersMax = 100
 const upcomingCount = 3
+const unlessGone = recoverWith(undefined, 'object-unknown')
 /** What a listing shows in place of a row that cannot be read. */
 const unreadable = {
   ...{ pattern: '', timeZone: '', inWords: '', module: '', functionName: '', runPrefix: '' },
@@ -56,7 +56,6 @@ export interface ScheduleParts {
   readonly warn: ((text: string) => void) | undefined
 }
 
-type IdentifiedRow = ScheduleRow & { readonly id: string }
 type Edit = (row: ScheduleRow | undefined) => ScheduleRow | undefined | Promise<ScheduleRow>
 
 export class ScheduleClient implements Schedules {
@@ -87,11 +86,11 @@ export class ScheduleClient implements Schedules {
     const pattern = plainPattern(written)
     if (calendar(member.clock.wallMs()) === Number.POSITIVE_INFINITY)
       throw new CardumenError('option-invalid', `The pattern "${written}" never fires; check its day and month.`)
-    await this.#request(target, 'declare', options, async (resource, progress) => {
+    await this.#request(target, 'declare', options, async (resource, guard) => {
       // Each run gets a trace of its own, rather than the one that declared the schedule.
-      const template = await durable.starts.templateOf({ ...plan, signal: progress.signal, traceContext: undefined })
+      const template = await durable.starts.templateOf({ ...plan, signal: guard.signal, traceContext: undefined })
       await removeIfDamaged(member.engine, resource.id)
-      await this.#edit(resource.id, progress, (row) => {
+      await this.#edit(resource.id, guard, (row) => {
         const keepsTime = row && (row.nextAtMs === undefined || (row.pattern === pattern && row.timeZone === timeZone))
         const times = { nextAtMs: keepsTime ? row.nextAtMs : this.#nextFromNow(calendar, row), lastAtMs: row?.lastAtMs }
         const declared = {
@@ -113,14 +112,12 @@ export class ScheduleClient implements Schedules {
     const editing =
       (operation: keyof Schedule, edit: Edit) =>
       (options: RunCallOptions = {}) =>
-        this.#request(target, operation, options, ({ id }, progress) => this.#edit(id, progress, edit))
+        this.#request(target, operation, options, ({ id }, guard) => this.#edit(id, guard, edit))
     return {
       pause: editing('pause', (row) => ({ ...existing(row), nextAtMs: undefined })),
       resume: editing('resume', (row) => this.#resumed(existing(row))),
       remove: (options = {}) =>
-        this.#request(target, 'remove', options, ({ id }, progress) => this.onDestroyed(id, progress)).catch(
-          unlessGone,
-        ),
+        this.#request(target, 'remove', options, ({ id }, guard) => this.onDestroyed(id, guard)).catch(unlessGone),
       runNow: (options = {}) => this.#runNow(target, options),
       describe: (options = {}) =>
         this.#request(target, 'describe', options, async ({ id }) =>
@@ -131,15 +128,16 @@ export class ScheduleClient implements Schedules {
 
   /** All schedules of the system, whatever this process's rights are, for the command line. */
   async *list(): AsyncGenerator<ScheduleDescription> {
-    for await (const rows of this.#pages()) yield* await Promise.all(rows.map((row) => this.describe(row)))
+    for await (const { entries } of pagesOf(this.#parts.member.engine, schedulePrefix))
+      yield* await Promise.all(entries.map((entry) => this.describe(scheduleTable.read(entry))))
   }
 
   /** A queue must not be destroyed under a schedule, whose runs would lose their limits. @throws CardumenError `queue-in-use`. */
   async checkUnused(queueId: string): Promise<void> {
-    for await (const rows of this.#pages()) {
-      const path = rows.find((row) => isReadable(row) && row.template.job?.queue === queueId)?.path
-      if (path !== undefined)
-        throw new CardumenError('queue-in-use', `The schedule ${path} puts its runs into the queue.`, {
+    for await (const entry of entriesOf(this.#parts.member.engine, schedulePrefix)) {
+      const row = scheduleTable.read(entry)
+      if (isReadable(row) && row.template.job?.queue === queueId)
+        throw new CardumenError('queue-in-use', `The schedule ${row.path} puts its runs into the queue.`, {
           hint: 'Declare the schedule without this queue, or remove it with "cardumen work schedules PATH --remove".',
         })
     }
@@ -148,11 +146,6 @@ export class ScheduleClient implements Schedules {
   async onDestroyed(id: string, writer: Pick<Engine, 'transact'> = this.#parts.member.engine): Promise<void> {
     await removeIfDamaged(this.#parts.member.engine, id)
     await this.#edit(id, writer, () => undefined)
-  }
-
-  async *#pages(): AsyncGenerator<readonly IdentifiedRow[]> {
-    for await (const { entries } of pagesOf(this.#parts.member.engine, schedulePrefix))
-      yield entries.map((entry) => scheduleTable.read(entry))
   }
 
   /** A program may repeat the declaration that an earlier release has stored, or it could no longer start. */
@@ -166,7 +159,7 @@ export class ScheduleClient implements Schedules {
     if (ambiguity === undefined) return
     const { member, resources, warn } = this.#parts
     const row = await request(member, { subject: 'declare schedule', signal, timeoutMs }, async () => {
-      const resource = await resources.existing(target, ['schedule']).catch(unlessUnnamed)
+      const resource = await resources.existing(target, ['schedule']).catch(recoverWith(undefined, 'name-unknown'))
       return resource && (await readSchedule(member.engine, resource.id)).row
     })
     if (row?.pattern !== pattern || row.timeZone !== timeZone) throw new CardumenError('option-invalid', ambiguity)
@@ -184,21 +177,21 @@ export class ScheduleClient implements Schedules {
 
   #runNow(target: ResourceTarget, options: RunCallOptions): Promise<RunHandle> {
     const { member, durable } = this.#parts
-    // Drawn once, so that a repeated attempt finds the run of an earlier one.
+    // The key is drawn once, so that a repeated attempt finds the run of an earlier one.
     const [suffix, atMs] = [`now-${durable.starts.drawKey()}`, member.clock.wallMs()]
-    return this.#request(target, 'runNow', options, async ({ id }, progress) => {
+    return this.#request(target, 'runNow', options, async ({ id }, guard) => {
       const row = existing((await readSchedule(member.engine, id)).row)
       const key = row.runPrefix + suffix
       const overlap = await overlapOf(member, row)
       const policy = { id, overlap: overlap === 'skip' ? 'queue' : overlap, lastRun: lastRunOf(row) } as const
       for (;;) {
         const { change } = await admit(this.#parts, policy, [{ key, template: templateAt(row, atMs), startId: suffix }])
-        if ((await progress.transact(change)).succeeded) return durable.get(key)
+        if ((await guard.transact(change)).succeeded) return durable.get(key)
       }
     })
   }
 
-  async describe(row: IdentifiedRow): Promise<ScheduleDescription> {
+  async describe(row: ScheduleRow & { readonly id: string }): Promise<ScheduleDescription> {
     if (!isReadable(row)) return { ...unreadable, path: row.path }
     const { member, durable } = this.#parts
     const { path, pattern, timeZone, missed, runPrefix, nextAtMs, lastAtMs, skipped } = row
@@ -250,7 +243,7 @@ export class ScheduleClient implements Schedules {
     target: ResourceTarget,
     operation: keyof Schedule | 'declare',
     options: RunCallOptions,
-    attempt: (resource: Resource, progress: WriteGuard) => Promise<Answer>,
+    attempt: (resource: Resource, guard: WriteGuard) => Promise<Answer>,
   ): Promise<Answer> {
     if (operation !== 'declare') warnOfRequestOptions(`schedule.${operation}`, options)
     const { signal, timeoutMs } = options
@@ -258,10 +251,10 @@ export class ScheduleClient implements Schedules {
     const isPath = typeof target === 'string'
     const use = { rights: operation === 'describe' ? rights.read : rights.modify, operation }
     const subject = `${operation} ${isPath ? target : 'schedule'}`
-    return request(member, { subject, signal, timeoutMs }, async (progress) => {
+    return request(member, { subject, signal, timeoutMs }, async (guard) => {
       // Only a declaration creates a name.
       if (isPath && operation !== 'declare') await resources.existing(target, ['schedule'])
-      return await attempt(await resources.open(target, 'schedule', use, { signal: progress.signal }), progress)
+      return await attempt(await resources.open(target, 'schedule', use, { signal: guard.signal }), guard)
     })
   }
 }
@@ -279,13 +272,4 @@ function isReadable({ template }: Partial<ScheduleRow>): boolean {
 function existing(row: ScheduleRow | undefined): ScheduleRow {
   if (row !== undefined) return row
   throw new CardumenError('object-unknown', 'The schedule was removed; declare it again with system.schedule.')
-}
-
-function unlessUnnamed(error: unknown): undefined {
-  if (!isCardumenError(error, 'name-unknown')) throw error
-  return undefined
-}
-
-function unlessGone(error: unknown): void {
-  if (!isCardumenError(error, 'object-unknown')) throw error
 }

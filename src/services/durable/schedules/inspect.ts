@@ -1,9 +1,111 @@
-/** What tools may read of schedules. */
+/** Schedules for tools: what applies to their runs, how many of those wait, and what an operator should know. */
+import { isCardumenError } from '../../../base/cardumen-error.ts'
+import { entriesOf } from '../../../kernel/engine-rows.ts'
+import type { Member } from '../../../kernel/member.ts'
+import type { Engine } from '../../../platform/engine.ts'
 import { tableById } from '../../../store/rows.ts'
-import { schedulePrefix, type ScheduleRow } from './rows.ts'
+import { readQueue, readyRunsOf, type StoredQueue } from '../queues/inspect.ts'
+import { readRun, unfinishedRun, unlessUnreadable } from '../runs/client.ts'
+import { storedProblemOf } from '../runs/read/inspect.ts'
+import { readBacklog, unfinishedAt } from './backlog.ts'
+import { ambiguityIn, instantText } from './calendar.ts'
+import type { Overlap } from './interface.ts'
+import { lastRunOf, readSchedule, replacementOf, schedulePrefix, type ScheduleRow } from './rows.ts'
 
-export { conditionOf } from './condition.ts'
-export { moveSchedules } from './move.ts'
 export { readSchedule, type ScheduleRow } from './rows.ts'
 
 export const scheduleTable = tableById<ScheduleRow>(schedulePrefix)
+/** A longer backlog is a problem. */
+const unreportedRunsMax = 2
+/** Clocks of different hosts may disagree by this much without a report. */
+const clockSkewMsMax = 60_000
+
+export interface ScheduleCondition {
+  readonly overlap: Overlap
+  readonly backlog: number
+  readonly currentRun: string | undefined
+  /** Sentences for people, by their cause. */
+  readonly problems: ReadonlyMap<string, string>
+}
+
+/** Without the option, a queue that runs one of the schedule's jobs at a time keeps them apart while they wait, too. */
+export async function overlapOf({ engine }: Member, row: ScheduleRow): Promise<Overlap> {
+  const { job } = row.template
+  return row.overlap ?? overlapIn(job && (await readQueue(engine, job.queue)), row)
+}
+
+/** A row that cannot be read is one of the problems. */
+export async function conditionOf(member: Member, id: string, row: ScheduleRow): Promise<ScheduleCondition> {
+  try {
+    return await readCondition(member, id, row)
+  } catch (error) {
+    if (!isCardumenError(error, 'state-damaged') && !isCardumenError(error, 'state-newer')) throw error
+    const problems = new Map([['rows', error.message]])
+    return { overlap: row.overlap ?? 'allow', backlog: 0, currentRun: undefined, problems }
+  }
+}
+
+async function readCondition({ engine, clock }: Member, id: string, row: ScheduleRow): Promise<ScheduleCondition> {
+  const { template, runPrefix, nextAtMs, lastAtMs = 0, trouble: problem } = row
+  const { job, module } = template
+  const [queue, held] = await Promise.all([job && readQueue(engine, job.queue), readBacklog(engine, id)])
+  const overlap = row.overlap ?? overlapIn(queue, row)
+  const current = await unfinishedAt(engine, held, held.first)
+  let backlog = Math.max(0, held.end - held.first - 1)
+  const lastRun = lastRunOf(row)
+  if (job !== undefined && overlap === 'allow' && lastRun !== undefined && (await unfinishedRun(engine, lastRun)))
+    backlog += (await readyRunsOf(engine, module, job)).filter((key) => key.startsWith(runPrefix)).length
+
+  const problems = new Map<string, string>()
+  if (problem !== undefined && problem.atMs === nextAtMs)
+    problems.set('start', `Its run for ${instantText(problem.atMs)} cannot be started: ${problem.message}`)
+  if (nextAtMs !== undefined && lastAtMs > clock.wallMs() + clockSkewMsMax)
+    problems.set(
+      'clock',
+      `It has had a run for ${instantText(lastAtMs)}, which by this clock is still to come. It waits until then, unless it is removed and declared again.`,
+    )
+  if (job !== undefined && queue === undefined)
+    problems.set(
+      'queue',
+      'Its queue was destroyed, so its runs have no limits. Declare the queue and the schedule again.',
+    )
+  if (queue?.isPaused === true) problems.set('paused', `Its runs wait, because the queue ${queue.path} is paused.`)
+  const obstacle = current && storedProblemOf(current.row)
+  const last = lastRun === undefined ? undefined : await readRun(engine, lastRun).catch(unlessUnreadable)
+  if (obstacle !== undefined) problems.set('run', `Its run ${current?.key} cannot continue: ${obstacle}`)
+  else if (last !== undefined && 'isMisfit' in last.row.state)
+    problems.set('run', `Its last run ${last.key} cannot continue: ${storedProblemOf(last.row)}`)
+  if (backlog > unreportedRunsMax) {
+    const cause = current === undefined ? `in the queue ${queue?.path ?? 'of its function'}` : `for ${current.key}`
+    const advice =
+      held.first < held.replacedBefore
+        ? 'That run was cancelled and has not ended; cancelling it with force ends it.'
+        : "If runs take longer than the time between two instants, fire less often or set overlap: 'skip'."
+    problems.set('backlog', `It has a backlog of ${backlog} runs that wait ${cause}. ${advice}`)
+  }
+  const ambiguity = ambiguityIn({ pattern: row.writtenPattern ?? row.pattern, timeZone: row.timeZone })
+  if (ambiguity !== undefined) problems.set('ambiguity', `${ambiguity} Until then, it fires as it always has.`)
+  return { overlap, backlog, currentRun: current?.key, problems }
+}
+
+function overlapIn(queue: StoredQueue | undefined, { template: { job } }: ScheduleRow): Overlap {
+  return queue?.concurrency === 1 || (queue?.perGroup === 1 && job?.group !== '') ? 'queue' : 'allow'
+}
+
+/**
+ * Renames the module of schedules, after it has moved (`runs/code/module-moves.ts`), and resolves to their paths.
+ * Without `to`, it only finds them. Each keeps its next instant.
+ */
+export async function moveSchedules(engine: Engine, from: string, to: string | undefined): Promise<string[]> {
+  const paths = new Set<string>()
+  for await (const { key } of entriesOf(engine, schedulePrefix))
+    for (;;) {
+      const stored = await readSchedule(engine, key.slice(schedulePrefix.length)).catch(unlessUnreadable)
+      if (stored?.row?.template?.module !== from) break
+      const { row } = stored
+      paths.add(row.path)
+      if (to === undefined) break
+      await engine.transact(replacementOf(stored, { ...row, template: { ...row.template, module: to } }))
+    }
+  return [...paths]
+}

@@ -12,7 +12,7 @@ export interface Field {
   readonly unit: string
   readonly min: number
   readonly max: number
-  /** Of the values from `min` on. */
+  /** The names of the values from `min` on. */
   readonly names?: readonly string[]
 }
 

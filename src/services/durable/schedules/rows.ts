@@ -8,6 +8,7 @@
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
+import { asRead } from '../../../kernel/engine-rows.ts'
 import type { Condition, Engine, Operation } from '../../../platform/engine.ts'
 import { timedKey } from '../../../store/due-index.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
@@ -20,7 +21,7 @@ export const schedulePrefix = 'schedule/row/'
 export interface ScheduleRow {
   readonly path: string
   readonly runPrefix: string
-  /** In spellings that every release reads. `writtenPattern` is the declared one, if that differs. */
+  /** The pattern, in spellings that every release reads. `writtenPattern` is the declared one, if that differs. */
   readonly pattern: string
   readonly writtenPattern?: string | undefined
   readonly timeZone: string
@@ -33,7 +34,7 @@ export interface ScheduleRow {
   readonly lastAtMs: number | undefined
   /** The instants that `overlap: 'skip'` has left without a run. */
   readonly skipped?: { readonly count: number; readonly lastAtMs: number } | undefined
-  /** Why an instant could not get its run. It applies only while that instant is the next. */
+  /** The problem that kept an instant from getting its run. It applies only while that instant is the next. */
   readonly trouble?: { readonly atMs: number; readonly message: string } | undefined
 }
 
@@ -50,8 +51,7 @@ export function duePrefixOf(module: string): string {
 export async function readSchedule(engine: Engine, id: string): Promise<StoredSchedule> {
   const key = schedulePrefix + id
   const entry = await engine.get(key)
-  if (entry === undefined) return { id, row: undefined, unchanged: { kind: 'absent', key } }
-  return { id, row: decodeRow(entry) as ScheduleRow, unchanged: { kind: 'revision', key, equals: entry.revision } }
+  return { id, row: entry && (decodeRow(entry) as ScheduleRow), unchanged: asRead(key, entry) }
 }
 
 /** Lets a damaged schedule be removed, or declared again. Its index row is left to `removeStaleIndexRow`. */
@@ -59,10 +59,7 @@ export async function removeIfDamaged(engine: Engine, id: string): Promise<void>
   const key = schedulePrefix + id
   const entry = await engine.get(key)
   if (entry === undefined || flawOf(() => decodeRow(entry))?.code !== 'state-damaged') return
-  await engine.transact({
-    conditions: [{ kind: 'revision', key, equals: entry.revision }],
-    then: [{ kind: 'delete', key }],
-  })
+  await engine.transact({ conditions: [asRead(key, entry)], then: [{ kind: 'delete', key }] })
 }
 
 /** Resolves to whether the index row belonged to an earlier row of the schedule, and has been removed. */

@@ -13,7 +13,7 @@ import { type KnownRunner, shareOf, together } from '../runs/client.ts'
 import { admit, advanceBacklogs } from './backlog.ts'
 import { calendarOf, firingOf } from './calendar.ts'
 import type { ScheduleParts } from './client.ts'
-import { conditionOf, overlapOf } from './condition.ts'
+import { conditionOf, overlapOf } from './inspect.ts'
 import { schedulesFeature } from './interface.ts'
 import {
   duePrefixOf,
@@ -120,8 +120,8 @@ export class ScheduleServer {
       return await this.#startDue(stored, row, atMs).catch(async (error: unknown) => {
         if (!isCardumenError(error) || error.code === 'closed' || error.code.startsWith('engine-')) throw error
         // The reason goes into the row, where `describe` finds it on any member.
-        const trouble = { atMs, message: error.message }
-        await this.#parts.member.engine.transact(replacementOf(stored, { ...row, trouble }))
+        const problem = { atMs, message: error.message }
+        await this.#parts.member.engine.transact(replacementOf(stored, { ...row, trouble: problem }))
         return false
       })
     } finally {

@@ -100,26 +100,19 @@ export function defineWork<Functions extends object>(
     const call = (...args: unknown[]): unknown => {
       if (functions !== undefined)
         return Reflect.apply(Reflect.get(functions, functionName) as Callable, functions, args)
-      throw new CardumenError(
-        'function-unknown',
-        `The work ${name} is only named here, so ${functionName} cannot be called.`,
-        {
-          hint: 'Start it with system.open(work), or pass it to step.call.',
-        },
-      )
+      const message = `The work ${name} is only named here, so ${functionName} cannot be called.`
+      const hint = 'Start it with system.open(work), or pass it to step.call.'
+      throw new CardumenError('function-unknown', message, { hint })
     }
     if (functions !== undefined && isPinned(Reflect.get(functions, functionName))) pinned(call)
     return Object.assign(call, {
       [workTargetKey]: { module: workModuleOf(name), functionName, ...own } satisfies WorkTarget,
     })
   }
-  if (functions === undefined)
-    return Object.create(
-      functionsByName(`work ${name}`, (each) => (lifecycleHooks.has(each) ? undefined : tagged(each))),
-      {
-        [workKey]: { value: definition },
-      },
-    ) as Work<Functions>
+  if (functions === undefined) {
+    const byName = functionsByName(`work ${name}`, (each) => (lifecycleHooks.has(each) ? undefined : tagged(each)))
+    return Object.create(byName, { [workKey]: { value: definition } }) as Work<Functions>
+  }
   const names = typeof functions === 'object' && functions !== null ? functionNamesOf(functions) : []
   if (names.length === 0 || names.includes('then'))
     throw invalidOption(
@@ -144,7 +137,7 @@ export function isWork(value: object): value is Work {
   return (value as Partial<Work> | undefined)?.[workKey] !== undefined
 }
 
-/** Its own functions and the methods of its class. No getter is called. */
+/** Names the object's own functions and the methods of its class. No getter is called. */
 export function functionNamesOf(functions: object): string[] {
   const names = new Set<string>()
   // The last prototype is that of all objects, which in a test runner's context is not this module's `Object.prototype`.

@@ -1,21 +1,38 @@
 /** Serves a work: checks the options, and offers its executor to the member's runner until it is closed. */
+import { sha256 } from '@noble/hashes/sha2.js'
+import { bytesToHex } from '@noble/hashes/utils.js'
 import { invalidOption } from '../../../base/cardumen-error.ts'
-import { checkOptionNames } from '../../../base/options.ts'
+import { functionUnknown } from '../../../base/module-errors.ts'
+import { checkCount, checkOptionNames } from '../../../base/options.ts'
+import { toUtf8 } from '../../../base/text.ts'
 import { type CloseOptions, closeTimeoutMsDefault } from '../../../kernel/closing-time.ts'
 import type { Member } from '../../../kernel/member.ts'
-import { executionsMax } from '../../../platform/workers.ts'
+import { settlesWithin } from '../../../kernel/sleep.ts'
+import type { Execution, ExecutionEvents, ExecutionRequest } from '../../../platform/journal.ts'
+import { RunningJob } from '../../../platform/running-job.ts'
+import { runSpan } from '../../../platform/tracer.ts'
+import { workModuleOf } from '../../../platform/work-targets.ts'
+import { executionsMax, type JobReply } from '../../../platform/workers.ts'
+import { JobExecution, type RunJob } from '../../compute/client.ts'
+import { endExecution } from '../replay/execution-span.ts'
+import { executionOf, type ThreadExecution } from '../replay/first-call.ts'
+import type { Replayer } from '../replay/replayer.ts'
+import { sharedByCopies, stepTracerKey, withSystem } from '../replay/step.ts'
+import { WarmRuns } from '../replay/warm-runs.ts'
 import { type LocalWork, Slots, versionOf } from '../runs/client.ts'
-import { type RunAsJob, WorkExecutor } from './executor.ts'
-import { type ServedWork, type ServeWorkOptions, type Work, workKey } from './interface.ts'
+import { nameInWork, type ServedWork, type ServeWorkOptions, type Work, workKey } from './interface.ts'
 import type { System } from '../../system.ts'
+
+const digestCharacters = 16
 
 export interface WorkParts {
   readonly member: Member
   readonly system: System
   readonly runner: { add(work: LocalWork): Promise<void>; remove(work: LocalWork): void }
-  readonly runAsJob: RunAsJob
+  /** Calls `work` as this job, outside of the request or step that happens to be under way. */
+  readonly runAsJob: (job: RunningJob, work: () => void) => void
   readonly release: string | undefined
-  /** Stays the same when the system joins again. */
+  /** Identifies this serving. It stays the same when the system joins again. */
   readonly serving: string
   queueIdOf(this: void, path: string): Promise<string>
 }
@@ -26,12 +43,11 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
   checkOptionNames(`The server of work ${name}`, options, ['queues', 'concurrency'])
   const { queues, concurrency } = options
   if (functions === undefined) throw invalidOption(`The work ${name}`, 'only named here', 'defined with its functions')
-  if (concurrency !== undefined && !(Number.isInteger(concurrency) && concurrency >= 1 && concurrency <= executionsMax))
-    throw invalidOption('concurrency', concurrency, `a whole number from 1 to ${executionsMax}`)
+  if (concurrency !== undefined) checkCount('concurrency', concurrency, 1, executionsMax)
   if (queues !== undefined && !(Array.isArray(queues) && queues.every((path) => typeof path === 'string')))
     throw invalidOption('queues', queues, 'a list of paths, such as ["/queues/mails"]')
   const ids = queues && (await Promise.all(queues.map((path: string) => parts.queueIdOf(path))))
-  const executor = new WorkExecutor(member, work, parts.runAsJob, parts.system)
+  const executor = new WorkExecutor(parts, work)
   const local: LocalWork = {
     kind: 'work',
     serving: parts.serving,
@@ -48,4 +64,130 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
   }
   await runner.add(local)
   return { close, [Symbol.asyncDispose]: () => close() }
+}
+
+interface Job {
+  readonly run: ExecutionRequest
+  readonly execution: JobExecution
+  readonly running: RunningJob
+  replayer: ThreadExecution | undefined
+}
+
+/**
+ * Executes the runs of one work on this thread. It takes the part of the job pool and of a job's thread, so the owner
+ * of a run and its replayer are the same as for a module.
+ */
+export class WorkExecutor {
+  readonly module: string
+  /** A hash of the functions' own text. What they call may have changed although this has not. */
+  readonly digest: string
+  readonly #parts: WorkParts
+  readonly #work: Work & Readonly<Record<string, unknown>>
+  readonly #warmRuns = new WarmRuns<Replayer>()
+  readonly #jobs = new Set<Job>()
+  readonly #unbegun = new Set<Job>()
+  #onIdle: (() => void) | undefined
+  #isClosed = false
+
+  constructor(parts: WorkParts, work: Work) {
+    const { name, functions = {} } = work[workKey]
+    const text = Object.keys(work).map((each) => `${each} ${String(Reflect.get(functions, each))}`)
+    this.module = workModuleOf(name)
+    this.digest = bytesToHex(sha256(toUtf8(text.join('\n').replaceAll('\r\n', '\n')))).slice(0, digestCharacters)
+    this.#parts = parts
+    this.#work = work as Work & Readonly<Record<string, unknown>>
+    if (parts.member.tracer !== undefined) sharedByCopies[stepTracerKey] ??= parts.member.tracer
+  }
+
+  execute(run: ExecutionRequest, events: ExecutionEvents): Execution | undefined {
+    if (this.#isClosed) return undefined
+    return new JobExecution(run, events, this.#parts.member.clock, (execution, cancel) =>
+      this.#submit({
+        run: cancel === run.cancel ? run : { ...run, cancel },
+        execution,
+        running: new RunningJob(),
+        replayer: undefined,
+      }),
+    )
+  }
+
+  /** Resolves when every execution has ended. Those that outlast the time are aborted, and their runs are ready again. */
+  async close(timeoutMs: number): Promise<void> {
+    this.#isClosed = true
+    if (this.#jobs.size === 0) return
+    const before = this.#onIdle
+    const idle = new Promise<void>((resolve) => (this.#onIdle = resolve)).then(before)
+    for (const { execution } of this.#jobs) execution.drain()
+    await settlesWithin(this.#parts.member.clock, timeoutMs, idle)
+    for (const job of this.#jobs) {
+      this.#abandon(job)
+      job.execution.onReply([1, { code: 'closed', executed: 'unknown', message: 'The work is no longer served here.' }])
+    }
+  }
+
+  #submit(job: Job): RunJob {
+    this.#jobs.add(job)
+    if (this.#unbegun.add(job).size === 1) this.#parts.member.clock.soon(() => this.#beginAll())
+    return {
+      tell: (message) => job.replayer?.onMessage(message),
+      abandon: () => this.#abandon(job),
+      withdraw: () => this.#unbegun.has(job) && this.#remove(job),
+      // This thread is not stuck if it runs timers.
+      onStuck: () => undefined,
+    }
+  }
+
+  #beginAll(): void {
+    // A function that begins here may start other runs, which wait for the next turn.
+    for (const job of Array.from(this.#unbegun)) if (this.#unbegun.delete(job)) this.#begin(job)
+    if (this.#unbegun.size > 0) this.#parts.member.clock.soon(() => this.#beginAll())
+  }
+
+  #begin(job: Job): void {
+    const { member, system, runAsJob } = this.#parts
+    const { clock, tracer, crypto } = member
+    const { key, functionName: name, traceContext } = job.run
+    const target = Object.hasOwn(this.#work, name) ? this.#work[name] : undefined
+    if (typeof target !== 'function') {
+      const { code, message } = functionUnknown(this.module, name)
+      return this.#answer(job, [1, { code, executed: 'no', message }])
+    }
+    const span = tracer?.startUnder(traceContext, runSpan('consumer', this.module, name, key))
+    const replayer = executionOf(job.run, {
+      clock,
+      system,
+      warmRuns: this.#warmRuns,
+      crypto,
+      traceContext: span?.context,
+      exportNameOf: (value) => nameInWork(this.#work, value),
+      exportNamed: (className) => this.#work[workKey].errors?.[className],
+      send: (message) => job.execution.onMessage(message),
+      abortJob: () => job.running.cancel(),
+      onEnd: (end) => {
+        if (span !== undefined) endExecution(span, end)
+        this.#answer(job, [0, end])
+      },
+    })
+    job.replayer = replayer
+    job.running.run = replayer
+    const start = (): void => withSystem(system, () => replayer.start(target as () => unknown))
+    runAsJob(job.running, span === undefined ? start : () => span.run(start))
+  }
+
+  #answer(job: Job, reply: JobReply): void {
+    if (this.#remove(job)) job.execution.onReply(reply)
+  }
+
+  #abandon(job: Job): void {
+    if (!this.#remove(job)) return
+    job.running.cancel()
+    job.replayer?.close()
+  }
+
+  #remove(job: Job): boolean {
+    this.#unbegun.delete(job)
+    if (!this.#jobs.delete(job)) return false
+    if (this.#jobs.size === 0) this.#onIdle?.()
+    return true
+  }
 }
