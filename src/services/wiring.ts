@@ -219,7 +219,7 @@ export class Wiring {
     const runners = (this.runners = new Runners(member, versions.order))
     // A simulation has no project, and counts a warning as a failure.
     const warn = machine.project && ((text: string) => machine.warn(text))
-    const warnings = warn && new StuckWarnings({ member, runners }, warn)
+    const warnings = warn && new StuckWarnings(member, runners, warn)
     const durable = { contents: this.contents, versions, runners, warnings }
     this.runs = new DurableClient({
       member,

@@ -30,7 +30,7 @@ import {
 } from './rows.ts'
 import { askForTally, countRow, noJobs } from './tally.ts'
 import { originalOf } from '../../../base/view.ts'
-import { entriesOf } from '../../../kernel/engine-rows.ts'
+import { entriesBelow, pagesOf } from '../../../kernel/engine-rows.ts'
 
 const enqueue = { rights: rights.create, operation: 'enqueue' }
 const steer = { rights: rights.modify, operation: 'steer' }
@@ -39,7 +39,7 @@ const lookUpMsDefault = 30_000
 const entriesPerPage = 2_000
 const retriesAtOnce = 128
 
-type ListedQueue = Pick<Resource, 'id' | 'path'>
+export type ListedQueue = Pick<Resource, 'id' | 'path'>
 
 interface Parts {
   readonly member: Member
@@ -100,9 +100,8 @@ export class Queues {
 
   /** For the command line: every queue, also one whose name was removed. */
   async all(): Promise<readonly Queue[]> {
-    const queues: ListedQueue[] = []
-    for await (const entry of entriesOf(this.#parts.member.engine, registryPrefix))
-      queues.push({ id: entry.key.slice(registryPrefix.length), path: pathOf(entry) })
+    const entries = await entriesBelow(this.#parts.member.engine, registryPrefix)
+    const queues = entries.map((entry) => ({ id: entry.key.slice(registryPrefix.length), path: pathOf(entry) }))
     return queues.toSorted((left, right) => (left.path < right.path ? -1 : 1)).map((queue) => this.listed(queue))
   }
 
@@ -184,19 +183,15 @@ export class Queues {
 type Finder = (use: ResourceUse, options: RunCallOptions) => Promise<ListedQueue>
 
 class QueueClient implements Queue {
-  readonly #currentParts: () => Parts
+  readonly #parts: () => Parts
   readonly #find: Finder
 
-  constructor(currentParts: () => Parts, find: Finder) {
-    this.#currentParts = currentParts
+  constructor(parts: () => Parts, find: Finder) {
+    this.#parts = parts
     this.#find = (use, options) => {
       warnOfRequestOptions('A method of a queue', options)
       return find(use, options)
     }
-  }
-
-  get #parts(): Parts {
-    return this.#currentParts()
   }
 
   pause(options: RunCallOptions = {}): Promise<void> {
@@ -208,7 +203,7 @@ class QueueClient implements Queue {
   }
 
   async describe(options: RunCallOptions = {}): Promise<QueueDescription> {
-    const { member } = this.#parts
+    const { member } = this.#parts()
     const { engine } = member
     const queue = await this.#find(observe, options)
     const counts = noJobs()
@@ -241,7 +236,7 @@ class QueueClient implements Queue {
       beganAt ??= page.revision
       for (const entry of page.entries) {
         const { key, atMs } = parseTimedKey(prefix, entry.key)
-        if (entry.revision <= beganAt) yield Object.assign(this.#parts.runs.get(key), { failedAtMs: atMs })
+        if (entry.revision <= beganAt) yield Object.assign(this.#parts().runs.get(key), { failedAtMs: atMs })
       }
     }
   }
@@ -260,17 +255,14 @@ class QueueClient implements Queue {
     const queue = await this.#find(steer, options)
     const key = settingKeyOf(queue.id, 'paused')
     const write: Operation = isPaused ? { kind: 'put', key, value: new Uint8Array(0) } : { kind: 'delete', key }
-    await ask(this.#parts.member, queue, options, (progress) => progress.transact({ then: [write] }))
+    await ask(this.#parts().member, queue, options, (progress) => progress.transact({ then: [write] }))
   }
 
-  async *#pages(queue: ListedQueue, prefix: string, options: RunCallOptions): AsyncGenerator<Listing> {
-    const { member } = this.#parts
-    for (let after: string | undefined = prefix; after !== undefined; ) {
-      const range: { after: string; entriesMax: number } = { after, entriesMax: entriesPerPage }
-      const page = await ask(member, queue, options, () => member.engine.list(prefix, range))
-      yield page
-      after = page.more ? page.entries.at(-1)?.key : undefined
-    }
+  #pages(queue: ListedQueue, prefix: string, options: RunCallOptions): AsyncGenerator<Listing> {
+    const { member } = this.#parts()
+    const list: Engine['list'] = (_, range) =>
+      ask(member, queue, options, () => member.engine.list(prefix, { ...range, entriesMax: entriesPerPage }))
+    return pagesOf({ list }, prefix, prefix)
   }
 }
 

@@ -7,10 +7,9 @@ import { settlesWithin } from '../../../kernel/sleep.ts'
 import type { Engine, Entry, Listing } from '../../../platform/engine.ts'
 import { decodeRow, type RowTable, tableById } from '../../../store/rows.ts'
 import type { QueueLevel } from '../../members/metrics/inspect.ts'
-import type { Resource } from '../../naming/resources/interface.ts'
 import { type JobPlacement, queuePrefixOf, quotedAt, readyPrefixOf } from '../runs/state/queue-rows.ts'
 import type { QueueCounts, QueueOptions } from '../types.ts'
-import { describeQueue } from './client.ts'
+import { describeQueue, type ListedQueue } from './client.ts'
 import {
   countOfJobs,
   ownerKeyOf,
@@ -31,6 +30,7 @@ const queuesSampledMax = 200
 /** A queue with more rows is counted by its owner. */
 const levelRowsMax = 500
 
+type Reader = Pick<Member, 'engine' | 'clock'>
 export type StoredQueue = QueueOptions & { readonly path: string; readonly isPaused: boolean }
 
 /** Undefined if the queue was destroyed. */
@@ -52,41 +52,26 @@ export async function readyRunsOf(
   return (await Promise.all(entries.map(({ key }) => runsOfJobKey(engine, key)))).flat()
 }
 
-export async function surveyQueue(
-  { engine, clock }: Pick<Member, 'engine' | 'clock'>,
-  queue: Pick<Resource, 'id' | 'path'>,
-  entriesMax: number,
-) {
+export async function surveyQueue({ engine, clock }: Reader, queue: ListedQueue, entriesMax: number) {
   const list = (part: keyof QueueCounts | 'batch') => engine.list(queuePrefixOf(queue.id, part), { entriesMax })
-  const [ready, running, waiting, failed, marks] = await Promise.all([
-    list('ready'),
-    list('running'),
-    list('waiting'),
-    list('failed'),
-    list('batch'),
-  ])
-  const listings = { ready, running, waiting, failed }
+  const [listings, marks] = await Promise.all([Promise.all(states.map(list)), list('batch')])
+  const ready = listings[states.indexOf('ready')] as Listing
   const batches = await Promise.all(marks.entries.map(({ key }) => readBatch(engine, key)))
   const handedOut = new Set(batches.flat().map(({ key }) => key))
   const sinceMs = [...ready.entries, ...(await laterHeadsOf(engine, queue.id, ready))]
     .filter(({ key }) => !handedOut.has(key))
     .reduce((oldestMs, { key }) => Math.min(oldestMs, readySinceMs(key)), Infinity)
-  const counts = Object.fromEntries(states.map((state) => [state, countOfJobs(listings[state].entries)]))
   return {
-    ...(await describeQueue(engine, queue, counts as Record<keyof QueueCounts, number>, countOfJobs(batches.flat()))),
+    ...(await describeQueue(engine, queue, countsOf(listings), countOfJobs(batches.flat()))),
     id: queue.id,
-    /** Their counts are lower bounds; with `ready`, so is the oldest wait. */
-    cutStates: states.filter((state) => listings[state].more),
+    /** The counts of these states are lower bounds; with `ready`, so is the oldest wait. */
+    cutStates: states.filter((_, index) => listings[index]?.more === true),
     oldestWaitMs: sinceMs === Infinity ? undefined : Math.max(0, clock.wallMs() - sinceMs),
   }
 }
 
 /** Whether a job is handed out, runs or ends in this time. Returns as soon as a change shows that. */
-export async function startsJobWithin(
-  member: Pick<Member, 'engine' | 'clock'>,
-  queue: Pick<Resource, 'id' | 'path'>,
-  ms: number,
-): Promise<boolean> {
+export async function startsJobWithin(member: Reader, queue: ListedQueue, ms: number): Promise<boolean> {
   const prefixes = [queuePrefixOf(queue.id, 'running'), queuePrefixOf(queue.id, 'batch')]
   const watching = signalSource()
   const untilChanged = async (): Promise<boolean> => {
@@ -116,7 +101,7 @@ async function laterHeadsOf(engine: Engine, id: string, { entries, more }: Listi
 
 /** The queues that the history covers. */
 export async function sampledQueues(engine: Engine): Promise<{
-  readonly queues: readonly Pick<Resource, 'id' | 'path'>[]
+  readonly queues: readonly ListedQueue[]
   readonly hasMore: boolean
 }> {
   const { entries, more } = await engine.list(registryPrefix, { entriesMax: queuesSampledMax })
@@ -140,9 +125,14 @@ async function countJobs(member: Member, id: string): Promise<QueueCounts> {
     member.engine.list(queuePrefixOf(id, state), { entriesMax: levelRowsMax })
   const all = await list()
   const listings = all.more ? await Promise.all(unfinishedStates.map(list)) : [all]
+  const tally = listings.some(({ more }) => more) ? await askForTally(member, id, undefined) : undefined
+  return tally ?? countsOf(listings)
+}
+
+function countsOf(listings: readonly Listing[]): QueueCounts {
   const counts = noJobs()
   for (const { entries } of listings) for (const { key } of entries) countRow(counts, key)
-  return listings.some(({ more }) => more) ? ((await askForTally(member, id, undefined)) ?? counts) : counts
+  return counts
 }
 
 export const queueTable = tableById(registryPrefix)

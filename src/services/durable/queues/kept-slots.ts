@@ -10,42 +10,30 @@ import { type ReadyJob, runOfJobKey } from './rows.ts'
 import { Counters } from '../../../base/counters.ts'
 
 export class KeptSlots {
-  /** By the keys of their index rows, in the order of arrival. */
+  /** The ready jobs by the keys of their index rows, in the order of arrival. */
   readonly ready = new Map<string, ReadyJob>()
   readonly slotsOfGroup = new Counters()
-  /** By the key of the job that keeps the slot, its group with quotes. */
-  readonly #groups = new Map<string, string>()
-
-  get size(): number {
-    return this.#groups.size
-  }
-
-  runs(): readonly string[] {
-    return [...this.#groups.keys()]
-  }
-
-  has(run: string): boolean {
-    return this.#groups.has(run)
-  }
+  /** By the key of the job that keeps the slot, its group with quotes. Change it only by `add` and `remove`. */
+  readonly groups = new Map<string, string>()
 
   /** Whether the job of an index row keeps a slot, or descends from one that does. */
   covers(jobKey: string): boolean {
-    if (this.size === 0) return false
+    if (this.groups.size === 0) return false
     const run = runOfJobKey(jobKey)
     for (let end = run.length; end > 0; end = run.lastIndexOf('/', end - 1))
-      if (this.#groups.has(run.slice(0, end))) return true
+      if (this.groups.has(run.slice(0, end))) return true
     return false
   }
 
   add(run: string, group: string): void {
-    this.#groups.set(run, group)
+    this.groups.set(run, group)
     this.slotsOfGroup.add(group, 1)
   }
 
   /** Returns the group of the slot, if the job kept one. */
   remove(run: string): string | undefined {
-    const group = this.#groups.get(run)
-    this.#groups.delete(run)
+    const group = this.groups.get(run)
+    this.groups.delete(run)
     if (group !== undefined) this.slotsOfGroup.add(group, -1)
     return group
   }

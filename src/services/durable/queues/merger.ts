@@ -4,7 +4,8 @@
  *
  * The owner calls it between its plans, and only while no batch exists: no runner can be executing a job that is merged.
  */
-import type { Condition, Engine } from '../../../platform/engine.ts'
+import type { Member } from '../../../kernel/member.ts'
+import type { Owned } from '../../../kernel/ownership.ts'
 import { type EarlierMembers, mergingOf } from '../runs/client.ts'
 import { queuePrefixOf, runOfJobKey } from '../runs/state/queue-rows.ts'
 import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
@@ -17,9 +18,9 @@ const jobsMax = 65_536
 const rowsPerStep = 1_000
 
 export interface MergerParts {
-  readonly engine: Engine
+  readonly member: Member
   readonly id: string
-  readonly fence: Condition
+  readonly owned: Owned
   readonly earlierMembers: EarlierMembers
   drawKey(this: void): string
 }
@@ -58,14 +59,15 @@ export class Merger {
   }
 
   async #merge(after: string | undefined): Promise<number> {
-    const { engine, id, fence, earlierMembers, drawKey } = this.#parts
+    const { member, id, owned, earlierMembers, drawKey } = this.#parts
+    const { engine } = member
     const prefix = queuePrefixOf(id, 'ready')
     const { entries, more } = await engine.list(prefix, { after: after ?? prefix, entriesMax: rowsPerStep })
     if (entries.length === 0 || (await earlierMembers.isAnyLive())) return 0
     this.#rowsLeft += entries.length
     const keys = entries.map(({ key }) => runOfJobKey(key))
     const writes = (await mergingOf(engine, keys, drawKey)).map(async ({ conditions, then }) => {
-      const { succeeded, revision } = await engine.transact({ conditions: [fence, ...conditions], then })
+      const { succeeded, revision } = await engine.transact({ conditions: [owned.fence, ...conditions], then })
       if (succeeded) this.#rowsLeft -= conditions.length - 1
       return succeeded ? revision : 0
     })

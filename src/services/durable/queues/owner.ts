@@ -12,7 +12,6 @@ import type { Signal } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { attempt } from '../../../base/thrown.ts'
 import type { Member } from '../../../kernel/member.ts'
-import type { Owned } from '../../../kernel/ownership.ts'
 import { sleep, timerMsMax } from '../../../kernel/sleep.ts'
 import { type Operation, type WatchBatch } from '../../../platform/engine.ts'
 import { DueIndex } from '../../../store/due-index.ts'
@@ -21,7 +20,6 @@ import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import {
   afterMemberLoss,
   delayedState,
-  type EarlierMembers,
   enter,
   type KnownRunner,
   readBlocked,
@@ -37,7 +35,7 @@ import { type Batch, endOfBatch, jobCountAt, jobKeyOf, queuePrefixOf, runnerJobs
 import type { QueueOptions } from '../types.ts'
 import type { Read } from './job-window.ts'
 import { forgetGroupStarts, GroupRates } from './group-rates.ts'
-import { type BatchEvents, QueueState, ungrouped } from './queue-state.ts'
+import { QueueState, ungrouped } from './queue-state.ts'
 import { nextStartAtMs, onOtherClock, type Starts, startsLeft, withoutStart, withStarts } from './rate.ts'
 import {
   parseBatchMark,
@@ -51,7 +49,7 @@ import {
   settingKeyOf,
   unpackRows,
 } from './rows.ts'
-import { Merger } from './merger.ts'
+import { Merger, type MergerParts } from './merger.ts'
 import { Paces } from './paces.ts'
 import { Tally } from './tally.ts'
 import { entriesOf, partsUnder } from '../../../kernel/engine-rows.ts'
@@ -97,13 +95,8 @@ interface Taker {
   held: number
 }
 
-export interface OwnerParts {
-  readonly member: Member
+interface OwnerParts extends MergerParts {
   readonly runners: Runners
-  readonly id: string
-  readonly owned: Owned
-  readonly earlierMembers: EarlierMembers
-  drawKey(this: void): string
   /** Must be aborted when `ownQueue` has ended. */
   readonly signal: Signal
 }
@@ -139,6 +132,8 @@ class Owner {
   readonly #parts: OwnerParts
   readonly #state: QueueState
   readonly #backlog: WatchBatch[] = []
+  /** The index keys of the jobs that runners have given back. */
+  readonly #refused: string[] = []
   readonly #restsUntilMs = new Map<Address, number>()
   /** The runs that keep a slot, and whose own rows are watched for their end. */
   readonly #awaited = new Set<string>()
@@ -169,7 +164,7 @@ class Owner {
     // Otherwise all queues would give their first jobs to the same runner.
     this.#rotation = crc32(toUtf8(parts.id))
     this.#groupRates = new GroupRates(parts.member, parts.id)
-    this.#merger = new Merger({ ...parts, engine: parts.member.engine, fence: parts.owned.fence })
+    this.#merger = new Merger(parts)
   }
 
   async run(): Promise<void> {
@@ -209,7 +204,7 @@ class Owner {
     while (!this.#parts.signal.aborted) {
       this.#hasNews = false
       this.#applyBacklog()
-      const refused = this.#state.refusedJobs.splice(0)
+      const refused = this.#refused.splice(0)
       if (refused.length > 0) await repairJobRows(this.#parts.member.engine, refused)
       if (this.#state.leftKept.length > 0) await this.#releaseFinished()
       if (this.#state.released.length > 0) await this.#deleteReleased()
@@ -245,27 +240,27 @@ class Owner {
 
   #applyBacklog(): void {
     const nowMs = this.#parts.member.clock.now()
-    const events: BatchEvents = {
-      onGivenBack: (job) => this.#refund(job),
-      onThrough: (mark, claimed) => {
-        const { batch, atMs = 0 } = this.#handedOut.get(mark) ?? {}
-        const names = new Set(batch?.jobs.map(({ functionName = '' }) => functionName))
-        this.#paces.onBatchEnded(names, batch?.jobCount ?? 0, claimed, nowMs - atMs)
-        this.#handedOut.delete(mark)
-      },
-    }
-    for (const batch of this.#backlog.splice(0))
-      for (const mark of this.#state.onChanges(batch, events)) {
-        this.#restsUntilMs.set(parseBatchMark(mark).runner, nowMs + restMs)
-        this.#handedOut.delete(mark)
+    const onBatchEnded = (mark: string, left: readonly ReadyJob[], claimed: number): void => {
+      const { batch, atMs = 0 } = this.#handedOut.get(mark) ?? {}
+      this.#handedOut.delete(mark)
+      for (const job of left) {
+        this.#refused.push(job.key)
+        this.#refund(job)
       }
+      if (left.length > 0) this.#restsUntilMs.set(parseBatchMark(mark).runner, nowMs + restMs)
+      else if (batch !== undefined) {
+        const names = new Set(batch.jobs.map(({ functionName = '' }) => functionName))
+        this.#paces.onBatchEnded(names, batch.jobCount, claimed, nowMs - atMs)
+      }
+    }
+    for (const batch of this.#backlog.splice(0)) this.#state.onChanges(batch, onBatchEnded)
     this.#merger.onAdded(this.#state.singlesAdded, nowMs)
     this.#state.singlesAdded = 0
     this.#backlogChanges = 0
     this.#wakeWatch?.()
   }
 
-  /** Otherwise a busy worker would use up the rates with jobs that it cannot take. */
+  /** Takes back the start of a job that came back. Otherwise a busy worker would use up the rates with jobs that it cannot take. */
   #refund(job: ReadyJob): void {
     const handOut = this.#refundable.get(job)
     if (handOut === undefined) return
@@ -319,7 +314,7 @@ class Owner {
       if (work?.kind === 'unpack') segments = segmentsAmong(work.rows).slice(0, takers.length)
       if (work === undefined || work.kind === 'unpack') break
       if (work.kind === 'reads') {
-        await this.#read(work.reads)
+        await Promise.all(work.reads.map(this.#read))
         continue
       }
       if (ratePerGroup !== undefined && state.groupOf(work.job) !== ungrouped) {
@@ -365,7 +360,7 @@ class Owner {
     this.#hasNews = true
   }
 
-  /** Goes on until the queue has no rate for its groups, and their rows are gone. */
+  /** The sweep goes on until the queue has no rate for its groups, and their rows are gone. */
   async #sweepGroupStarts(): Promise<void> {
     const { member, id, signal } = this.#parts
     this.#isSweeping = true
@@ -378,14 +373,9 @@ class Owner {
     this.#isSweeping = false
   }
 
-  async #read(reads: readonly Read[]): Promise<void> {
-    const { engine } = this.#parts.member
-    await Promise.all(
-      reads.map(async (read) => {
-        const { prefix, after, entriesMax } = read
-        this.#state.onListing(read, await engine.list(prefix, { after, entriesMax }))
-      }),
-    )
+  readonly #read = async (read: Read): Promise<void> => {
+    const { prefix, after, entriesMax } = read
+    this.#state.onListing(read, await this.#parts.member.engine.list(prefix, { after, entriesMax }))
   }
 
   /** The runners that can be given jobs. Another one is first after each hand-out. */
@@ -550,7 +540,7 @@ class Owner {
     }
   }
 
-  /** Comes before the next hand-out, so that a new owner never finds more kept slots than the limits allow. */
+  /** This comes before the next hand-out, so that a new owner never finds more kept slots than the limits allow. */
   async #deleteReleased(): Promise<void> {
     const { member, owned } = this.#parts
     for (const { released } = this.#state; released.length > 0; ) {

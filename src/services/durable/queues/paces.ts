@@ -9,7 +9,7 @@ const turnMs = 100
 const turnJobsMax = 1_024
 const functionsMax = 256
 
-export interface Pace {
+interface Pace {
   readonly jobsPerTurn: number
   /** Most jobs of its latest batch were claimed: they had steps, or took long. */
   readonly isSlow: boolean

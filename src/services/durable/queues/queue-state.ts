@@ -32,11 +32,8 @@ export type NextWork =
   /** The next job is in a segment that cannot start as a whole. It is the first of these rows of its group. */
   | { readonly kind: 'unpack'; readonly rows: readonly ReadyJob[] }
 
-export interface BatchEvents {
-  onGivenBack?(job: ReadyJob): void
-  /** The batch has ended with no job left. `claimed` counts its jobs that became running runs. */
-  onThrough?(mark: string, claimed: number): void
-}
+/** `left` has the jobs that the runner has given back, and `claimed` counts those that became running runs. */
+type OnBatchEnded = (mark: string, left: readonly ReadyJob[], claimed: number) => void
 
 interface Slot {
   readonly group: string
@@ -49,30 +46,29 @@ export class QueueState {
   limits: QueueOptions = {}
   /** By the key of a batch's mark, the jobs that are still in it, by their keys. */
   readonly batches = new Map<string, Map<string, ReadyJob>>()
-  /** The index keys of the jobs that runners have given back. The owner empties this. */
-  readonly refusedJobs: string[] = []
   /** The runs that keep a slot and have left the queue. They have ended, or clean up outside it. The owner empties this. */
   readonly leftKept: string[] = []
   /** The rows of the kept slots that have been given up, for the owner to delete. */
   readonly released: string[] = []
   /** Counts the ready jobs that have got a row of their own. The owner resets this. */
   singlesAdded = 0
+  /** The revision of the latest changes. */
+  revision: Revision
   readonly #id: string
   readonly #readyPrefix: string
   readonly #runningPrefix: string
   readonly #bounds: WindowBounds
-  /** By priority, then in round-robin order. */
+  /** The windows by priority, then in round-robin order. */
   readonly #sources: Source[] = []
-  /** By the key of a job's index row. */
+  /** The occupied slots, by the key of a job's index row. */
   readonly #slots = new Map<string, Slot>()
   readonly #slotsOfGroup = new Counters()
   readonly #kept = new KeptSlots()
   /** The groups that have used up their rate, and until when. */
   readonly #spentUntilMs = new Map<string, number>()
-  /** By the key of a batch's mark. */
+  /** By the key of a batch's mark, how many of its jobs were claimed. */
   readonly #claimed = new Map<string, number>()
   #occupied = 0
-  #revision: Revision
   #isPaused = false
 
   /** @param at - `onChanges` gets all changes after this revision. */
@@ -80,7 +76,7 @@ export class QueueState {
     this.#id = id
     this.#readyPrefix = queuePrefixOf(id, 'ready')
     this.#runningPrefix = queuePrefixOf(id, 'running')
-    this.#revision = at
+    this.revision = at
     this.#bounds = bounds
   }
 
@@ -88,17 +84,12 @@ export class QueueState {
     return this.#sources.reduce((sum, { window }) => sum + window.size, 0)
   }
 
-  get revision(): Revision {
-    return this.#revision
-  }
-
   hasBacklogOf(count: number): boolean {
     return this.#sources.some(({ window }) => window.hasAtLeast(count))
   }
 
-  /** Returns the marks of the batches that have ended with jobs left in them. */
-  onChanges({ revision, changes }: WatchBatch, events: BatchEvents = {}): readonly string[] {
-    this.#revision = revision
+  onChanges({ revision, changes }: WatchBatch, onBatchEnded?: OnBatchEnded): void {
+    this.revision = revision
     this.#countClaims(changes)
     const ended: string[] = []
     // These come last, so that a group whose segment is unpacked keeps its turn.
@@ -109,26 +100,19 @@ export class QueueState {
       else if (!segments.includes(change)) this.onChange(change)
     }
     for (const change of segments) this.onChange(change)
-    const givenBack = ended.filter((mark) => this.batches.get(mark)?.size !== 0)
-    for (const job of givenBack.flatMap((mark) => [...(this.batches.get(mark)?.values() ?? [])])) {
-      this.refusedJobs.push(job.key)
-      events.onGivenBack?.(job)
-    }
-    for (const mark of ended) {
-      if (!givenBack.includes(mark)) events.onThrough?.(mark, this.#claimed.get(mark) ?? 0)
-      this.endBatch(mark)
-    }
-    if (this.#kept.size === 0) return givenBack
+    for (const mark of ended)
+      onBatchEnded?.(mark, [...(this.batches.get(mark)?.values() ?? [])], this.#claimed.get(mark) ?? 0)
+    for (const mark of ended) this.endBatch(mark)
+    if (this.#kept.groups.size === 0) return
     if (this.limits.keepSlot === true) this.leftKept.push(...this.#leftIn(changes))
-    else this.release(this.#kept.runs())
-    return givenBack
+    else this.release([...this.#kept.groups.keys()])
   }
 
   #holdIfUnpacked(key: string, segments: readonly Change[]): void {
     if (segments.length === 0 || !key.startsWith(this.#readyPrefix)) return
     const source = segments.find((each) => this.#slots.has(each.key) && isUnpackedFrom(each.key, key))
     const mark = source && this.#slots.get(source.key)?.mark
-    if (mark !== undefined && jobCountAt(key) === 1) this.hold(mark, [{ key, revision: this.#revision }])
+    if (mark !== undefined && jobCountAt(key) === 1) this.hold(mark, [{ key, revision: this.revision }])
   }
 
   #countClaims(changes: readonly Change[]): void {
@@ -147,7 +131,7 @@ export class QueueState {
     const isPut = change.kind === 'put'
     if (key.startsWith(this.#readyPrefix)) {
       const batch = this.batches.get(this.#slots.get(key)?.mark ?? '')
-      const job = isPut ? readyJobOf(change, this.#revision) : undefined
+      const job = isPut ? readyJobOf(change, this.revision) : undefined
       if (job !== undefined && jobCountAt(key) === 1) this.singlesAdded++
       if (job !== undefined && batch !== undefined) batch.set(key, job)
       else if (job !== undefined) this.addReady(job)
@@ -169,7 +153,7 @@ export class QueueState {
     read.onPage({
       jobs: known.map((entry) => readyJobOf(entry, entry.revision)),
       through: more ? entries.at(-1)?.key : undefined,
-      revision: this.#revision,
+      revision: this.revision,
     })
   }
 
@@ -194,11 +178,11 @@ export class QueueState {
     if (this.#isPaused || this.#occupied >= (this.limits.concurrency ?? Infinity)) return undefined
     for (const job of this.#kept.ready.values()) {
       const module = JSON.parse(quotedAt(job.key, this.#readyPrefix.length)) as string
-      if (!canRun(module) || this.#runsAtLimit(this.windowOf(job.key).groupOf(job.key))) continue
+      if (!canRun(module) || this.#runsAtLimit(this.groupOf(job))) continue
       this.#kept.ready.delete(job.key)
       return { kind: 'job', module, job }
     }
-    if (this.#kept.size >= (this.limits.concurrency ?? Infinity)) return undefined
+    if (this.#kept.groups.size >= (this.limits.concurrency ?? Infinity)) return undefined
     const sources = this.#sources.filter(({ module }) => canRun(module))
     let first: readonly [Source, Line] | undefined
     for (const source of sources) {
@@ -226,7 +210,7 @@ export class QueueState {
     this.batches.set(mark, batch)
     for (const job of jobs) {
       batch.set(job.key, job)
-      this.#occupy(job.key, this.windowOf(job.key).groupOf(job.key), mark)
+      this.#occupy(job.key, this.groupOf(job), mark)
     }
   }
 
@@ -256,7 +240,7 @@ export class QueueState {
     return this.windowOf(key).groupOf(key)
   }
 
-  /** Its remaining jobs go back to their positions. */
+  /** The batch's remaining jobs go back to their positions. */
   endBatch(mark: string): void {
     for (const job of this.batches.get(mark)?.values() ?? []) {
       this.#free(job.key)
@@ -316,7 +300,7 @@ export class QueueState {
   }
 
   #isKnownToWait({ key, revision }: ReadyJob): boolean {
-    return revision <= this.#revision && !this.#slots.has(key)
+    return revision <= this.revision && !this.#slots.has(key)
   }
 
   /** Also takes back a job from `next`. */
@@ -332,7 +316,7 @@ export class QueueState {
     const runsWith = (kind: Change['kind']): Set<string> =>
       new Set(ofJobs.filter((change) => change.kind === kind).map(({ key }) => runOfJobKey(key)))
     const continuing = runsWith('put')
-    return [...runsWith('delete')].filter((run) => this.#kept.has(run) && !continuing.has(run))
+    return [...runsWith('delete')].filter((run) => this.#kept.groups.has(run) && !continuing.has(run))
   }
 
   #putLast(source: Source): void {

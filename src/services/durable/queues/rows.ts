@@ -11,7 +11,7 @@
  */
 import type { Address, Revision } from '../../../base/identifiers.ts'
 import { sortableDigits } from '../../../base/sortable-number.ts'
-import { entriesAt, entriesOf, pickUnder } from '../../../kernel/engine-rows.ts'
+import { entriesAt, entriesBelow, entriesOf } from '../../../kernel/engine-rows.ts'
 import type { Engine, Entry, Listing } from '../../../platform/engine.ts'
 import {
   batchKeyOf,
@@ -38,7 +38,7 @@ import {
   unpack,
 } from '../runs/client.ts'
 
-export { idsWithRows, quotedAt, runOfJobKey } from '../runs/state/queue-rows.ts'
+export { quotedAt, runOfJobKey } from '../runs/state/queue-rows.ts'
 
 /** Members look for queues once this is marked as in use (`inUseMark`). */
 export const queuesFeature = 'queues'
@@ -100,10 +100,8 @@ async function unpackedRowsOf(engine: Engine, segment: string): Promise<Entry[]>
   return entries.filter(({ key }) => jobCountAt(key) === 1 && isUnpackedFrom(segment, key))
 }
 
-export function countOfJobs(rows: Iterable<Pick<Entry, 'key'>>): number {
-  let count = 0
-  for (const { key } of rows) count += jobCountAt(key)
-  return count
+export function countOfJobs(rows: readonly Pick<Entry, 'key'>[]): number {
+  return rows.reduce((sum, { key }) => sum + jobCountAt(key), 0)
 }
 
 /** The keys of the runs that an index row stands for. Its segment may have been unpacked since the row was read. */
@@ -116,9 +114,7 @@ export async function runsOfJobKey(engine: Engine, jobKey: string): Promise<read
   if (segment !== undefined) return keysOfJobs(segment)
   // Waiting jobs have no positions, so these are all that are due in the same millisecond.
   const isReady = jobKey.split('/', 3)[2] === 'ready'
-  const rows = await (isReady
-    ? unpackedRowsOf(engine, jobKey)
-    : pickUnder(engine, jobKey.slice(0, -key.length), (row) => row))
+  const rows = await (isReady ? unpackedRowsOf(engine, jobKey) : entriesBelow(engine, jobKey.slice(0, -key.length)))
   return rows.flatMap((row) => (jobCountAt(row.key) === 1 ? runOfJobKey(row.key) : []))
 }
 

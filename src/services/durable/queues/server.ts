@@ -1,6 +1,6 @@
 /**
- * Owns this member's share of the queues (`../runs/code/duties.ts`). Members may disagree for a moment on whose a queue
- * is, so it also claims each. Nothing here reads or watches until the system has a queue.
+ * Owns this member's share of the queues (`../runs/code/duties.ts`). Members may disagree for a moment on who should
+ * own a queue, so it also claims each. Nothing here reads or watches until the system has a queue.
  */
 import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { linkedSignal, type Signal, type SignalSource, signalSource } from '../../../base/signal.ts'
@@ -12,17 +12,10 @@ import type { Engine } from '../../../platform/engine.ts'
 import { offerDuty, type Duty } from '../../../store/duty.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import { EarlierMembers, type Runners, seniorAmong, shareOf } from '../runs/client.ts'
-import { queuePrefixOf } from '../runs/state/queue-rows.ts'
-import { type OwnerParts, ownQueue } from './owner.ts'
-import {
-  idsWithRows,
-  ownerKeyOf,
-  queuesFeature,
-  registryPrefix,
-  repairJobRows,
-  segmentsAmong,
-  unpackRows,
-} from './rows.ts'
+import { idsWithRows, queuePrefixOf } from '../runs/state/queue-rows.ts'
+import type { MergerParts } from './merger.ts'
+import { ownQueue } from './owner.ts'
+import { ownerKeyOf, queuesFeature, registryPrefix, repairJobRows, segmentsAmong, unpackRows } from './rows.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import { chunksOf } from '../../../base/chunks.ts'
 
@@ -43,7 +36,7 @@ interface OwnQueue {
 export class QueueServer {
   readonly #member: Member
   readonly #runners: Runners
-  readonly #merging: Pick<OwnerParts, 'drawKey' | 'earlierMembers'>
+  readonly #merging: Pick<MergerParts, 'drawKey' | 'earlierMembers'>
   readonly #closing = signalSource()
   /** By id, the queues that this member owns or waits for. */
   readonly #own = new Map<string, OwnQueue>()

@@ -24,6 +24,7 @@ const answerWaitMs = 1_000
 const rescanMs = 600_000
 
 type Counts = Record<keyof QueueCounts, number>
+type Parts = { readonly member: Member; readonly id: string; readonly signal: Signal }
 
 interface Answer {
   /** The revision of the latest question. */
@@ -79,19 +80,15 @@ export async function askForTally(
 
 /** The owner's side. It must be given every batch of a watch of the queue's rows. */
 export class Tally {
-  readonly #member: Member
-  readonly #id: string
+  readonly #parts: Parts
   readonly #countKey: string
-  readonly #signal: Signal
   #grownRows = 0
   #askedAt: number | undefined
   #scan: Scan | undefined
 
-  constructor({ member, id, signal }: { readonly member: Member; readonly id: string; readonly signal: Signal }) {
-    this.#member = member
-    this.#id = id
-    this.#countKey = settingKeyOf(id, 'count')
-    this.#signal = signal
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#countKey = settingKeyOf(parts.id, 'count')
   }
 
   onChanges(batch: WatchBatch): void {
@@ -109,7 +106,7 @@ export class Tally {
   }
 
   #beginScan(): void {
-    const beganAtMs = this.#member.clock.now()
+    const beganAtMs = this.#parts.member.clock.now()
     this.#scan = { beganAtMs, counts: noJobs(), ahead: [], through: '', held: [] }
     this.#grownRows = 0
     this.#read(this.#scan).catch((error: unknown) => {
@@ -119,8 +116,9 @@ export class Tally {
   }
 
   async #read(scan: Scan): Promise<void> {
-    for await (const { entries, revision, more } of pagesOf(this.#member.engine, queuePrefixOf(this.#id))) {
-      if (this.#signal.aborted) return
+    const { member, id, signal } = this.#parts
+    for await (const { entries, revision, more } of pagesOf(member.engine, queuePrefixOf(id))) {
+      if (signal.aborted) return
       for (const { key } of entries) countRow(scan.counts, key)
       scan.ahead.push({ revision, through: more ? entries.at(-1)?.key : undefined })
       for (const batch of scan.held?.splice(0) ?? []) apply(scan, batch)
@@ -131,7 +129,7 @@ export class Tally {
 
   #answer({ counts, beganAtMs }: Scan): void {
     if (this.#askedAt === undefined) return
-    const { engine, clock } = this.#member
+    const { engine, clock } = this.#parts.member
     const key = this.#countKey
     const value = encodeRow({ askedAt: this.#askedAt, counts } satisfies Answer)
     this.#askedAt = undefined

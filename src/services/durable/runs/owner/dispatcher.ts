@@ -10,7 +10,6 @@ import type { Address } from '../../../../base/identifiers.ts'
 import { signalSource, type SignalSource } from '../../../../base/signal.ts'
 import { fromUtf8 } from '../../../../base/text.ts'
 import { partsUnder } from '../../../../kernel/engine-rows.ts'
-import type { Member } from '../../../../kernel/member.ts'
 import { settlesWithin } from '../../../../kernel/sleep.ts'
 import { DueIndex } from '../../../../store/due-index.ts'
 import { enforceDeadline } from '../state/deadlines.ts'
@@ -29,40 +28,31 @@ import {
   scoped,
   timerPrefix,
 } from '../state/rows.ts'
-import { type KnownRunner, runnerKeyOf, type Runners } from '../code/runners.ts'
+import { type KnownRunner, runnerKeyOf } from '../code/runners.ts'
 import { keepStateIndex } from '../state/state-index.ts'
+import type { RunContext } from './run-record.ts'
 import { coalesced } from '../../../../base/coalesced.ts'
 
 /** A runner that takes longer to answer gets no further offers until it has. */
 const answerMsMax = 500
 
-interface Upkeep {
-  readonly stopper: SignalSource
-  onCodeChanged(): void
-}
-
 export class Dispatcher {
-  readonly #member: Member
-  readonly #runners: Runners
-  readonly #onSweep: () => Promise<void>
+  readonly #context: RunContext
   /** This member's share of the modules, each with the function that stops following its indexes. */
   readonly #followed = new Map<string, () => void>()
   readonly #late = new Set<Address>()
   /** Set while this member is the senior. */
-  #upkeep: Upkeep | undefined
+  #upkeep: { readonly stopper: SignalSource; onCodeChanged(): void } | undefined
   #rotation = 0
 
-  /** @param onSweep - called on the senior at the intervals at which ended runs are removed. */
-  constructor(member: Member, runners: Runners, onSweep: () => Promise<void>) {
-    this.#member = member
-    this.#runners = runners
-    this.#onSweep = onSweep
+  constructor(context: RunContext) {
+    this.#context = context
   }
 
   /** Call this at the beginning too: a lease may have ended while no member lived. */
   onRunnersChanged(): void {
-    const { address } = this.#member
-    const all = this.#runners.all()
+    const { address } = this.#context.member
+    const all = this.#context.runners.all()
     const modules = new Set<string>()
     for (const module of new Set(all.flatMap((runner) => [...runner.modules, ...runner.bundles.keys()]))) {
       const hosts = all.filter((each) => each.sharesDuties && (each.modules.has(module) || each.bundles.has(module)))
@@ -71,8 +61,8 @@ export class Dispatcher {
     for (const [module, stop] of this.#followed) if (!modules.has(module)) stop()
     for (const module of modules) if (!this.#followed.has(module)) this.#follow(module)
     if (seniorAmong(all) !== address) return this.#endUpkeep()
-    this.#upkeep ??= this.#beginUpkeep()
-    this.#upkeep.onCodeChanged()
+    if (this.#upkeep === undefined) this.#beginUpkeep()
+    this.#upkeep?.onCodeChanged()
     void this.#searchOrphans()
   }
 
@@ -81,19 +71,19 @@ export class Dispatcher {
     for (const stop of this.#followed.values()) stop()
   }
 
-  #beginUpkeep(): Upkeep {
-    const member = this.#member
+  #beginUpkeep(): void {
+    const { member, runners } = this.#context
     const stopper = signalSource()
     const { signal } = stopper
-    const onCodeChanged = resumeIncompatibleRuns(member, this.#runners, signal)
+    const onCodeChanged = resumeIncompatibleRuns(member, runners, signal)
     void removeExpiredRuns(member, signal, async () => {
       if ((await restoreSetAside(member.engine)) && !signal.aborted) this.onRunnersChanged()
-      await this.#onSweep()
+      await this.#context.offer.bundles.collect()
     })
     keepStateIndex(member, signal)
     const offer = (keys: readonly string[]): Promise<number> => this.#enforceDeadlines(keys)
     new DueIndex(member, { prefix: deadlinePrefix, isTimed: true, signal, offer, onRefused: this.#repair }).start()
-    return { stopper, onCodeChanged }
+    this.#upkeep = { stopper, onCodeChanged }
   }
 
   #endUpkeep(): void {
@@ -108,26 +98,26 @@ export class Dispatcher {
       stopper.abort()
     })
     for (const prefix of [readyPrefix, timerPrefix])
-      new DueIndex(this.#member, {
+      new DueIndex(this.#context.member, {
         prefix: scoped(prefix, module),
         isTimed: prefix === timerPrefix,
         signal: stopper.signal,
-        offer: (keys) => this.#spread(keys, this.#runners.of(module)),
+        offer: (keys) => this.#spread(keys, this.#context.runners.of(module)),
         onRefused: this.#repair,
       }).start()
   }
 
   readonly #repair = (keys: readonly string[], indexKeys: readonly string[]): Promise<number> =>
-    repairIndexRows(this.#member.engine, keys, indexKeys)
+    repairIndexRows(this.#context.engine, keys, indexKeys)
 
   async #enforceDeadlines(keys: readonly string[]): Promise<number> {
-    const { engine, clock } = this.#member
+    const { engine, clock } = this.#context.member
     const runs = await readableRunsAt(engine, keys)
     return (await Promise.all(runs.map((run) => enforceDeadline(engine, run, clock.wallMs())))).filter(Boolean).length
   }
 
   readonly #searchOrphans = coalesced(async () => {
-    const { clock } = this.#member
+    const { clock } = this.#context.member
     const signal = this.#upkeep?.stopper.signal
     for (let rounds = 0; signal?.aborted === false; ) {
       const { found, taken } = await retryInBackground(clock, signal, () => this.#offerOrphans())
@@ -138,20 +128,20 @@ export class Dispatcher {
 
   /** Offers a page of the runs of each owner that is gone. */
   async #offerOrphans(): Promise<{ readonly found: number; readonly taken: number }> {
-    const { engine } = this.#member
+    const { engine, runners } = this.#context
     const counts = { found: 0, taken: 0 }
     const ownerOf = (key: string): Address => key.slice(livePrefix.length).split('/', 1)[0] as Address
     for await (const prefix of partsUnder(engine, livePrefix, (key) => livePrefixOf(ownerOf(key)))) {
       const owner = ownerOf(prefix)
-      if (this.#runners.all().some(({ address }) => address === owner)) continue
+      if (runners.all().some(({ address }) => address === owner)) continue
       if ((await engine.get(runnerKeyOf(owner))) !== undefined) continue
       const { entries } = await engine.list(prefix, { entriesMax: runsPerOfferMax })
       counts.found += entries.length
       for (const [module, rows] of Map.groupBy(entries, ({ value }) => fromUtf8(value) ?? '')) {
         const keys = rows.map(({ key }) => key.slice(prefix.length))
-        const able = this.#runners.of(module)
+        const able = runners.of(module)
         // A runner without the code makes them ready.
-        const taken = await this.#spread(keys, able.length > 0 ? able : this.#runners.all())
+        const taken = await this.#spread(keys, able.length > 0 ? able : runners.all())
         const indexKeys = rows.map(({ key }) => key)
         counts.taken += taken || (await this.#repair(keys, indexKeys))
       }
@@ -172,7 +162,7 @@ export class Dispatcher {
 
   async #offer({ address, client }: KnownRunner, keys: readonly string[]): Promise<number> {
     const answer = client.take(keys).catch(ignoreCardumenError)
-    if (await settlesWithin(this.#member.clock, answerMsMax, answer)) return (await answer) ?? 0
+    if (await settlesWithin(this.#context.member.clock, answerMsMax, answer)) return (await answer) ?? 0
     this.#late.add(address)
     void answer.finally(() => this.#late.delete(address))
     return 0

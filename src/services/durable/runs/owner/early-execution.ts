@@ -13,7 +13,7 @@ import { PendingOutput } from './pending-output.ts'
 export class EarlyExecution implements ExecutionEvents {
   /** Undefined if the member had no room. */
   readonly execution: Execution | undefined
-  /** Undefined if there is none. */
+  /** Undefined if the function has sent no output. */
   output: PendingOutput | undefined
   #end: ExecutionEnd | undefined
   #owner: ExecutionEvents | undefined

@@ -14,7 +14,7 @@ import type { Revision } from '../../../../base/identifiers.ts'
 import { signalSource } from '../../../../base/signal.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import type { ExecutionEnd } from '../../../../platform/journal.ts'
-import { type Entry, operationsPerTransactionMax, type TransactionResult } from '../../../../platform/engine.ts'
+import { operationsPerTransactionMax, type TransactionResult } from '../../../../platform/engine.ts'
 import { contentBytesMax, inlineBytesMax } from '../../../contents/interface.ts'
 import { firstHead, inGeneration, withItems } from '../state/output-rows.ts'
 import { type Batch, jobKeyOf, runOfJobKey } from '../state/queue-rows.ts'
@@ -78,7 +78,7 @@ export class JobBatch {
   #onEmpty: (() => void) | undefined
   #cancelFlush: Cancel | undefined
   #hasRefused = false
-  /** Which jobs have been unclaimed for too long. */
+  /** The jobs that have been unclaimed for too long. */
   #overdue: 'none' | 'begun' | 'all' = 'none'
   /** The code of the jobs. Undefined until they begin. */
   #code: OfferedCode | undefined
@@ -100,7 +100,9 @@ export class JobBatch {
     const { member, engine, closed, retry, offer } = this.#context
     const all = [...keys.filter((key) => !isSegmentKey(key)), ...segments.map(runOfJobKey)]
     const entries = await retry(() => readRunEntries(engine, all))
-    const runs = entries.filter(({ revision }) => revision < handedAt).flatMap((entry) => this.#readable(entry))
+    const handed = entries.filter(({ revision }) => revision < handedAt)
+    const runs = handed.flatMap((entry) => readableRunOf(entry) ?? [])
+    this.#hasRefused ||= runs.length < handed.length
     const code = (await this.#turn.begins) ? await offer.codeOf(module) : undefined
     await member.ownership.whenHeld(closed)
     if (code === undefined) this.#hasRefused = true
@@ -158,12 +160,6 @@ export class JobBatch {
     )
   }
 
-  #readable(entry: Entry): StoredRun[] {
-    const run = readableRunOf(entry)
-    this.#hasRefused ||= run === undefined
-    return run === undefined ? [] : [run]
-  }
-
   #admits({ row: { state, module, job } }: StoredRun): boolean {
     const isAdmitted =
       state.kind === 'ready' && this.#table.hasRoomFor(job?.queue) && this.#context.runners.takes(module, job?.queue)
@@ -174,13 +170,8 @@ export class JobBatch {
   #begin(run: StoredRun, code: OfferedCode): void {
     if (!this.#admits(run)) return
     const { key, row } = run
-    if (
-      !(row.input instanceof Uint8Array) ||
-      this.#needsOwner(row) ||
-      code.kind === 'absent' ||
-      this.#notified.has(key)
-    )
-      return this.#claim(run, code)
+    const mustBeClaimed = this.#needsOwner(row) || this.#notified.has(key)
+    if (mustBeClaimed || code.kind === 'absent' || !(row.input instanceof Uint8Array)) return this.#claim(run, code)
     const onEvent = (end?: ExecutionEnd): void => this.#onEvent(run, code, end)
     const early = this.#start(key, row, row.input, row.traceContext, generationOf(row), code, onEvent)
     if (early !== undefined) this.#unclaimed.set(run, early)

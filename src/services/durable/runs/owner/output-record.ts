@@ -4,12 +4,14 @@
  * Items wait for a moment, so that many share a commit. If entries of the journal are written sooner, the items go
  * before or with them: a step's events are durable no later than its outcome, and a short step's cost no commit.
  */
-import { pagesOf } from '../../../../kernel/engine-rows.ts'
-import type { Cancel, Clock } from '../../../../platform/clock.ts'
+import { entriesOf } from '../../../../kernel/engine-rows.ts'
+import type { Cancel } from '../../../../platform/clock.ts'
 import type { Engine, Operation } from '../../../../platform/engine.ts'
 import type { Entry } from '../../../../platform/journal.ts'
 import { type EarlierEvents, eventsBytesMax, logBytesMax, type OutputItem } from '../../../../platform/run-output.ts'
 import { recoverWith } from '../../../../base/cardumen-error.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import type { Retry } from '../../../../store/retry.ts'
 import { generationOf, type RunRow } from '../state/rows.ts'
 import { PendingOutput } from './pending-output.ts'
 import {
@@ -36,21 +38,17 @@ const deletionsAtOnce = 100
 /** Items share a transaction with at most this many entries, since more may need all its operations. */
 const entriesBesideItemsMax = 8
 
-export interface OutputOwner {
-  readonly engine: Engine
-  readonly clock: Clock
+/** The parts of the run's record that its output needs. */
+interface OutputOwner {
+  readonly context: { readonly member: Member; readonly engine: Engine; readonly retry: Retry }
   readonly key: string
-  row(): RunRow
-  /** Repeats a read while the engine is away. */
-  read<Result>(work: () => Promise<Result>): Promise<Result>
-  /** Commits under the fence, and sets `hasOutput`. */
-  commit(writes: readonly Operation[]): Promise<void>
-  /** Called when `isDue` has become true. */
-  onDue(): void
+  readonly row: RunRow
+  readonly wake: (() => void) | undefined
+  commitOutput(writes: readonly Operation[]): Promise<void>
 }
 
 /** Writes that must be committed with some entries. */
-export interface OutputShare {
+interface OutputShare {
   readonly writes: readonly Operation[]
   onCommitted(): void
   /** Call this if their transaction was refused. */
@@ -71,7 +69,7 @@ export class OutputRecord {
   }
 
   add(item: OutputItem): void {
-    const { clock } = this.#owner
+    const { clock } = this.#owner.context.member
     ;(this.#pending ??= new PendingOutput()).add(item)
     const { holdMs, everyMs } = item.kind === 'event' || item.kind === 'drop' ? eventPace : otherPace
     const nowMs = clock.now()
@@ -80,13 +78,13 @@ export class OutputRecord {
     this.#timer?.cancel()
     const cancel = clock.after(Math.ceil(dueMs - nowMs), () => {
       this.isDue = true
-      this.#owner.onDue()
+      this.#owner.wake?.()
     })
     this.#timer = { dueMs, cancel }
   }
 
   async flush(): Promise<void> {
-    if (this.#timer !== undefined) this.#flushedAtMs = this.#owner.clock.now()
+    if (this.#timer !== undefined) this.#flushedAtMs = this.#owner.context.member.clock.now()
     for (const part of this.#takeParts()) await this.#store(part)
   }
 
@@ -125,42 +123,41 @@ export class OutputRecord {
 
   async #store(items: readonly OutputItem[]): Promise<void> {
     const { head, writes } = withItems(this.#owner.key, await this.#trimmedHead(), items, [])
-    await this.#owner.commit(writes)
+    await this.#owner.commitOutput(writes)
     this.#head = head
   }
 
   async #currentHead(): Promise<Head> {
-    const row = this.#owner.row()
-    this.#head ??= row.hasOutput === true ? await this.#owner.read(() => this.#readHead()) : firstHead
+    const { row, context } = this.#owner
+    this.#head ??= row.hasOutput === true ? await context.retry(() => this.#readHead()) : firstHead
     return inGeneration(this.#head, generationOf(row))
   }
 
   /** A damaged head must not stop the run, so it is made again from the rows. */
   async #readHead(): Promise<Head> {
-    const head = await readHead(this.#owner.engine, this.#owner.key).catch(recoverWith(undefined, 'state-damaged'))
+    const { context, key } = this.#owner
+    const head = await readHead(context.engine, key).catch(recoverWith(undefined, 'state-damaged'))
     if (head !== undefined) return head
     const [events, log] = [await this.#measure('events'), await this.#measure('log')]
-    const generation = generationOf(this.#owner.row())
+    const generation = generationOf(this.#owner.row)
     return { ...firstHead, events, log, generation, open: events.last > 0 ? 'all' : [] }
   }
 
   async #measure(stream: Stream): Promise<Extent> {
     let extent = firstHead[stream]
-    for await (const { entries } of pagesOf(this.#owner.engine, streamPrefixOf(this.#owner.key, stream)))
-      for (const entry of entries)
-        extent = { last: lastOffsetOf(entry), keptBytes: extent.keptBytes + entry.value.length }
+    for await (const entry of entriesOf(this.#owner.context.engine, streamPrefixOf(this.#owner.key, stream)))
+      extent = { last: lastOffsetOf(entry), keptBytes: extent.keptBytes + entry.value.length }
     return extent
   }
 
   /** Removes the oldest lines, and the oldest events of earlier generations, from streams that are too large. */
   async #trimmedHead(): Promise<Head> {
-    const { engine, key } = this.#owner
+    const { engine, retry } = this.#owner.context
+    const { key } = this.#owner
     let head = await this.#currentHead()
     for (const stream of streams)
       for (let hasMore = head[stream].keptBytes > keptBytesMax[stream] * trimRatio; hasMore; ) {
-        const { entries } = await this.#owner.read(() =>
-          engine.list(streamPrefixOf(key, stream), { entriesMax: deletionsAtOnce }),
-        )
+        const { entries } = await retry(() => engine.list(streamPrefixOf(key, stream), { entriesMax: deletionsAtOnce }))
         const deletions: Operation[] = []
         let { keptBytes } = head[stream]
         for (const entry of entries) {
@@ -171,7 +168,7 @@ export class OutputRecord {
         }
         if (deletions.length === 0) break
         head = { ...head, [stream]: { ...head[stream], keptBytes } }
-        await this.#owner.commit([...deletions, putHead(key, head)])
+        await this.#owner.commitOutput([...deletions, putHead(key, head)])
         this.#head = head
         hasMore = deletions.length === deletionsAtOnce
       }

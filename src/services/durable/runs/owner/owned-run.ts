@@ -228,8 +228,9 @@ export class OwnedRun {
     const record = this.#record
     const unreadStarts = record.isCancelAsked ? undefined : unreadStartsOf(record.inbox, end.entries)
     if (unreadStarts !== undefined && unreadStarts !== record.row.unreadStarts) {
-      const call = { functionName: record.row.functionName, value: await record.firstInput() }
-      await record.continueAs({ ...end, ...call, kind: 'continued' }, code, { unreadStarts })
+      const { functionName, input } = record.row
+      const value = await record.context.retry(() => record.context.contents.load(input))
+      await record.continueAs({ ...end, kind: 'continued', functionName, value }, code, { unreadStarts })
       this.#isUntouched = true
     } else if (await record.settle(end))
       this.#warnOfLeftovers(end.unfinished, record.inbox.size > 0 ? unreadOf(record.inbox.values()) : undefined)

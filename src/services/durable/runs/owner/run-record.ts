@@ -55,7 +55,7 @@ import { runnerKeyOf, type Runners } from '../code/runners.ts'
 import type { Starts } from '../start/starts.ts'
 import { usedTokenKeys } from '../state/tokens.ts'
 import { chunksOf } from '../../../../base/chunks.ts'
-import { enter } from '../state/transitions.ts'
+import { type Details, enter } from '../state/transitions.ts'
 import { type Code, withRecorder } from '../code/code.ts'
 import { type CodeOffer } from '../code/code-offer.ts'
 import { type ReleaseOrder } from '../code/release-order.ts'
@@ -92,7 +92,7 @@ export class RunRecord {
   isCancelAsked = false
   /** The inbox may have changed since it was read. */
   isInboxStale = false
-  /** Undefined while the run has none. */
+  /** Undefined while the run has no output. */
   output: OutputRecord | undefined
   /** The code whose entries are appended. */
   code: Code | undefined
@@ -105,7 +105,7 @@ export class RunRecord {
     this.context = context
     this.key = key
     this.#row = row
-    if (row.hasOutput === true) this.output = this.#openOutput()
+    if (row.hasOutput === true) this.output = new OutputRecord(this)
   }
 
   get row(): RunRow {
@@ -146,12 +146,13 @@ export class RunRecord {
 
   /** Unlike the other methods, this may be called at any time. */
   addOutput(item: OutputItem): void {
-    ;(this.output ??= this.#openOutput()).add(item)
+    ;(this.output ??= new OutputRecord(this)).add(item)
   }
 
-  /** The arguments of the run's start. */
-  firstInput(): Promise<Uint8Array> {
-    return this.context.retry(() => this.context.contents.load(this.#row.input))
+  /** Commits writes of the output by themselves, and sets `hasOutput`. */
+  async commitOutput(then: RunChange['then']): Promise<void> {
+    if (this.#row.hasOutput === true) await this.#commit({ conditions: [], then })
+    else await this.update({ hasOutput: true }, { conditions: [], then })
   }
 
   /** Returns the items that are new. */
@@ -216,10 +217,7 @@ export class RunRecord {
   }
 
   /** Changes what the state says while this member keeps the run. */
-  async annotate(details: {
-    readonly trouble?: string | undefined
-    readonly isOnTrial?: true | undefined
-  }): Promise<void> {
+  async annotate(details: Omit<Details<'running'>, 'owner'>): Promise<void> {
     const { state } = this.#row
     if (state.kind === 'running')
       await this.update({ state: enter.running('claim', state.owner, { ...state, ...details }) })
@@ -315,22 +313,6 @@ export class RunRecord {
     }
     if (hasEnded(row.state)) meter.onEnded(row, row.state)
     return true
-  }
-
-  #openOutput(): OutputRecord {
-    return new OutputRecord({
-      engine: this.context.engine,
-      clock: this.context.member.clock,
-      key: this.key,
-      row: () => this.#row,
-      read: this.context.retry,
-      commit: async (then) => {
-        const change = { conditions: [], then }
-        if (this.#row.hasOutput === true) await this.#commit(change)
-        else await this.update({ hasOutput: true }, change)
-      },
-      onDue: () => this.wake?.(),
-    })
   }
 
   /** Does what must be durable before the entry is, and returns its stored form. */

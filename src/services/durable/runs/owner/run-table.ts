@@ -236,7 +236,7 @@ export class RunTable {
       if (sinceMs !== undefined) meter.onBusy(held.queue, member.clock.now() - sinceMs)
       this.#limited.get(key)?.release(key)
       this.#limited.delete(key)
-      // The map's former tables still refer to the held, and would keep all of the run until V8's next full collection.
+      // The map's former tables still refer to the entry, and would keep all of the run until V8's next full collection.
       held.run = held.early = held.outcome = undefined
     }
   }

@@ -1,13 +1,10 @@
 /** What a runner remembers from one execution to the next. It only saves work: a runner that forgets it is still right. */
 import { BoundedMap } from '../../../../base/bounded-map.ts'
+import type { OfferedCode } from '../code/code.ts'
 import type { RunRow } from '../state/rows.ts'
 
 const functionsMax = 1_024
 const warmRunsMax = 4_096
-
-interface Version {
-  readonly version: string
-}
 
 /** The end of a run's journal at the time when a thread kept its function. */
 export interface WarmPosition {
@@ -22,16 +19,16 @@ export class RunnerMemory {
   readonly #withSteps = new BoundedMap<string, true>(functionsMax)
   readonly #positions = new BoundedMap<string, WarmPosition>(warmRunsMax)
 
-  onStepReached(row: RunRow, code: Version): void {
+  onStepReached(row: RunRow, code: OfferedCode): void {
     this.#withSteps.set(functionIdOf(row, code), true)
   }
 
   /** Sets `hasSteps` in a row that is written anyway, if the function is known to have steps. That saves a commit. */
-  withStepsFlag(row: RunRow, code: Version): RunRow {
+  withStepsFlag(row: RunRow, code: OfferedCode): RunRow {
     return row.hasSteps !== true && this.#withSteps.has(functionIdOf(row, code)) ? { ...row, hasSteps: true } : row
   }
 
-  onWarm(key: string, row: RunRow, code: Version, executionId: number): void {
+  onWarm(key: string, row: RunRow, code: OfferedCode, executionId: number): void {
     this.#positions.set(key, {
       executionId,
       pages: row.pages,
@@ -41,7 +38,7 @@ export class RunnerMemory {
   }
 
   /** Undefined unless all later entries are of the same run, and were written by this version of the code. */
-  takePosition(key: string, row: RunRow, code: Version): WarmPosition | undefined {
+  takePosition(key: string, row: RunRow, code: OfferedCode): WarmPosition | undefined {
     const position = this.#positions.get(key)
     if (position === undefined) return undefined
     this.#positions.delete(key)
@@ -51,10 +48,10 @@ export class RunnerMemory {
   }
 }
 
-function functionIdOf({ module, functionName, continuation }: RunRow, { version }: Version): string {
+function functionIdOf({ module, functionName, continuation }: RunRow, { version }: OfferedCode): string {
   return `${version} ${continuation?.functionName ?? functionName} ${module}`
 }
 
-function identityOf({ startedAtMs, continuation, versions }: RunRow, { version }: Version): string {
+function identityOf({ startedAtMs, continuation, versions }: RunRow, { version }: OfferedCode): string {
   return `${startedAtMs} ${continuation?.generation} ${version} ${versions.join()}`
 }

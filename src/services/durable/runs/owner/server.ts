@@ -54,7 +54,7 @@ export class DurableServer {
     this.#context = { ...parts, member, engine, order, offer, memory, onTrial: undefined }
     this.#table = new RunTable(this.#context)
     this.#batches = new JobBatches(this.#context, this.#table)
-    this.#dispatcher = new Dispatcher(member, options.runners, () => offer.bundles.collect())
+    this.#dispatcher = new Dispatcher(this.#context)
     options.runners.own = this.#table
   }
 

@@ -4,7 +4,7 @@ import type { Clock } from '../../../../platform/clock.ts'
 export class Slots {
   readonly #clock: Clock
   readonly #count: number
-  /** The keys of the runs. */
+  /** The keys of the runs that have a slot. */
   readonly #holders = new Set<string>()
   readonly #waiting = new Map<string, (isTaken: boolean) => void>()
 

@@ -18,13 +18,9 @@ const runsPerLookMax = 16
 /** An awaited run is looked at again for as long as the wait lasts, at intervals that double up to this. */
 const lookAgainMsMax = 60_000
 
-interface Parts {
-  readonly member: Member
-  readonly runners: Runners
-}
-
 export class StuckWarnings {
-  readonly #parts: Parts
+  readonly #member: Member
+  readonly #runners: Runners
   readonly #warn: (text: string) => void
   /** The runs and modules for the next look. */
   readonly #keys = new Set<string>()
@@ -33,8 +29,9 @@ export class StuckWarnings {
   #isLookDue = false
   #followedCount = 0
 
-  constructor(parts: Parts, warn: (text: string) => void) {
-    this.#parts = parts
+  constructor(member: Member, runners: Runners, warn: (text: string) => void) {
+    this.#member = member
+    this.#runners = runners
     this.#warn = warn
   }
 
@@ -46,7 +43,7 @@ export class StuckWarnings {
   }
 
   #followChildren(key: string): () => void {
-    const { engine, clock } = this.#parts.member
+    const { engine, clock } = this.#member
     let cancel: Cancel | undefined
     let named: string | undefined
     const look = async (): Promise<void> => {
@@ -93,11 +90,11 @@ export class StuckWarnings {
   #lookLater(): void {
     if (this.#isLookDue) return
     this.#isLookDue = true
-    this.#parts.member.clock.after(graceMs, () => void this.#look().catch(ignoreCardumenError), { background: true })
+    this.#member.clock.after(graceMs, () => void this.#look().catch(ignoreCardumenError), { background: true })
   }
 
   async #look(): Promise<void> {
-    const { member, runners } = this.#parts
+    const [member, runners] = [this.#member, this.#runners]
     const [keys, modules] = [[...this.#keys], [...this.#modules]]
     this.#keys.clear()
     this.#modules.clear()
@@ -115,7 +112,7 @@ export class StuckWarnings {
   }
 
   async #hasRuns(module: string): Promise<boolean> {
-    const { engine } = this.#parts.member
+    const { engine } = this.#member
     for (const prefix of [readyPrefix, timerPrefix])
       if ((await engine.list(scoped(prefix, module), { entriesMax: 1 })).entries.length > 0) return true
     // While there is no runner at all, the runs of a dead member stay in its index.
@@ -128,7 +125,7 @@ export class StuckWarnings {
       workNameOf(module) === undefined
         ? 'Import the module with system.import, or start "cardumen up" in a project that has it.'
         : 'Serve it in some process, with system.serve.'
-    if (this.#parts.member.endError === undefined)
+    if (this.#member.endError === undefined)
       this.warnOnce(
         module,
         `Runs of ${module} wait, because no live member can take them. ${advice} If it was renamed, use "cardumen work move".`,

@@ -6,7 +6,7 @@
  *     durable/bundle-part/"MODULE"/"VERSION"/N    the compressed archive
  *     durable/bundle-use/"MODULE"/"VERSION"/      empty; written with each new pin, which fails a removal that has missed it
  */
-import { concatBytes } from '@noble/hashes/utils.js'
+import { concatBytes } from '../../../../base/bytes.ts'
 import type { Address, Revision } from '../../../../base/identifiers.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
@@ -22,6 +22,7 @@ export const bundlesFeature = 'pinned-bundles'
 export const bundlePrefix = 'durable/bundle/'
 /** After compression. Each release with pinned runs takes this much of the engine at most. */
 export const storedBundleBytesMax = 16 * 1_048_576
+const usePrefix = 'durable/bundle-use/'
 const partBytesMax = 65_536
 const partsPerCommit = 4
 
@@ -51,10 +52,6 @@ export function bundleKeyOf(of: ModuleVersion): string {
   return keyIn(bundlePrefix, of)
 }
 
-function useKeyOf(of: ModuleVersion): string {
-  return keyIn('durable/bundle-use/', of)
-}
-
 function partKeysOf(row: BundleRow): string[] {
   return Array.from({ length: row.parts }, (_, index) => keyIn('durable/bundle-part/', row) + String(index))
 }
@@ -72,7 +69,8 @@ export function bundleOf(entry: Pick<Entry, 'key' | 'value' | 'revision'>): Stor
 
 /** Goes with the write of a new pin. It fails if the bundle is being removed. */
 export function useOf(bundle: StoredBundle): RunChange {
-  return { conditions: [unchanged(bundle)], then: [{ kind: 'put', key: useKeyOf(bundle), value: new Uint8Array(0) }] }
+  const key = keyIn(usePrefix, bundle)
+  return { conditions: [unchanged(bundle)], then: [{ kind: 'put', key, value: new Uint8Array(0) }] }
 }
 
 /**
@@ -105,12 +103,12 @@ export async function loadBundle(engine: Engine, row: BundleRow): Promise<Uint8A
     if (entry === undefined) throw missingRow(key)
     parts.push(entry.value)
   }
-  return concatBytes(...parts)
+  return concatBytes(parts)
 }
 
 /** Removes a bundle unless a run is pinned to it. One that is not whole is removed in any case. */
 export async function removeBundle(engine: Engine, bundle: StoredBundle): Promise<void> {
-  const [key, useKey] = [bundleKeyOf(bundle), useKeyOf(bundle)]
+  const [key, useKey] = [bundleKeyOf(bundle), keyIn(usePrefix, bundle)]
   const use = await engine.get(useKey)
   if (bundle.state === 'stored' && (await hasPins(engine, bundle))) return
   const { succeeded, revision } = await engine.transact({

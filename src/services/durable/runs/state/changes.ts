@@ -118,12 +118,7 @@ function firstHolderKeyOf(key: string, row: RunRow): string | undefined {
   return isStoredAsContinued(row) && !needsNone ? holderKeyOf(key, row.instance) : undefined
 }
 
-function moveRow(
-  writes: Operation[],
-  from: string | undefined,
-  to: string | undefined,
-  value: Uint8Array = empty,
-): void {
+function moveRow(writes: Operation[], from?: string, to?: string, value: Uint8Array = empty): void {
   if (from === to) return
   if (from !== undefined) writes.push({ kind: 'delete', key: from })
   if (to !== undefined) writes.push({ kind: 'put', key: to, value })

@@ -55,17 +55,10 @@ import { enter } from './transitions.ts'
 export async function startOfChild(
   stores: RunStores & { readonly starts: Starts; readonly closed: Signal },
   parent: StoredRun,
-  {
-    key,
-    module = parent.row.module,
-    functionName,
-    value,
-    type,
-    atMs,
-    settings,
-    traceContext = parent.row.traceContext,
-  }: Extract<Entry, { kind: 'child' }>,
+  entry: Extract<Entry, { kind: 'child' }>,
 ): Promise<RunChange> {
+  const { key, functionName, value, type, atMs, settings } = entry
+  const { module = parent.row.module, traceContext = parent.row.traceContext } = entry
   const { retentionMs, pin } = parent.row
   const input = await stores.contents.store(value, runKeyOf(key))
   const link = { key: parent.key, awaits: type === 'call', id: runIdOf(parent.row) }
@@ -107,8 +100,9 @@ function isOfEarlierParent({ parent: link, startedAtMs }: RunRow, { key, row }: 
 
 /** The change that goes with the end of a run. */
 export async function reportToParent(stores: RunStores, key: string, row: RunRow, end: EndedState): Promise<RunChange> {
-  const entry = row.parent?.awaits === true ? await stores.engine.get(runKeyOf(row.parent.key)) : undefined
-  if (entry === undefined || row.parent === undefined) return noChange
+  if (row.parent?.awaits !== true) return noChange
+  const entry = await stores.engine.get(runKeyOf(row.parent.key))
+  if (entry === undefined) return noChange
   const parent = readableRunOf(entry)
   if (parent !== undefined) return await outcomeFor(stores, parent, key, end)
   // The parent finds the outcome if it can be read again.
@@ -167,13 +161,8 @@ export async function outcomeFor(
   return deliveryOf(parent, await outcomeItemOf(stores, parent.key, key, end), end.atMs)
 }
 
-async function outcomeItemOf(
-  { contents }: RunStores,
-  parent: string,
-  key: string,
-  end: EndedState,
-): Promise<InboxItem> {
+async function outcomeItemOf(stores: RunStores, parent: string, key: string, end: EndedState): Promise<InboxItem> {
   const id = outcomeIdOf(key)
-  const value = await contents.store(await contents.load(end.value), inboxPrefixOf(parent) + id)
+  const value = await stores.contents.store(await stores.contents.load(end.value), inboxPrefixOf(parent) + id)
   return { kind: 'child', id, key, isFailure: end.kind !== 'done', value, atMs: end.atMs }
 }

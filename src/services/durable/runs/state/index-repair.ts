@@ -29,7 +29,7 @@ const empty = new Uint8Array(0)
 
 /**
  * A spurious call is harmless. Resolves to the number of rows that it took out.
- * @param keys - of the runs, in the order of `indexKeys`.
+ * @param keys - the keys of the runs, in the order of `indexKeys`.
  */
 export async function repairIndexRows(
   engine: Engine,

@@ -175,13 +175,7 @@ export function batchPrefixOf(runner: Address): string {
   return `durable/batch/${runner}/`
 }
 
-/** The key of the row that stands for a batch in its queue. */
-export function batchMarkOf(batchKey: string): string {
-  const [runner, id = '', name] = batchKey.split('/').slice(2)
-  return `${queuePrefixOf(id, 'batch')}${runner}/${name}`
-}
-
-/** The inverse of `batchMarkOf`. */
+/** @param mark - the key of the row that stands for the batch in its queue. */
 export function batchKeyOf(mark: string): string {
   const [, id, , runner, name] = mark.split('/')
   return `${batchPrefixOf(runner as Address)}${id}/${name}`
@@ -197,7 +191,8 @@ export function batchOf(row: Row): Batch | undefined {
 
 /** Ends a batch. Those of its jobs that are still ready are handed out again. */
 export function endOfBatch(batchKey: string): Operation[] {
-  return [batchKey, batchMarkOf(batchKey)].map((key) => ({ kind: 'delete', key }))
+  const [runner, id = '', name] = batchKey.split('/').slice(2)
+  return [batchKey, `${queuePrefixOf(id, 'batch')}${runner}/${name}`].map((key) => ({ kind: 'delete', key }))
 }
 
 /** The length comes first, so that the texts sort like the numbers. */

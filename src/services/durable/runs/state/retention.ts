@@ -1,5 +1,6 @@
 /** Removes ended runs when their retention is over, or sooner on request. Every write is conditional, so two members may do this at once. */
 import { ignoreCardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
+import { chunksOf } from '../../../../base/chunks.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import { compareCodePoints } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
@@ -21,8 +22,7 @@ import {
   indexKeysOf,
   isSegment,
   journalPrefixOf,
-  readableRunOf,
-  readRunEntries,
+  readableRunsAt,
   replacedPrefix,
   runKeyOf,
   type StoredRun,
@@ -87,8 +87,7 @@ async function sweepReplaced(engine: Engine, untilMs: number): Promise<void> {
 async function removeIndexed(engine: Engine, indexKeys: readonly string[]): Promise<void> {
   const due = new Set<string | undefined>(indexKeys)
   const keys = indexKeys.map((indexKey) => parseTimedKey(endedPrefix, indexKey).key)
-  const read = (await readRunEntries(engine, keys)).flatMap((entry) => readableRunOf(entry) ?? [])
-  const runs = read.filter(({ key, row }) => due.has(indexKeyOf(key, row)))
+  const runs = (await readableRunsAt(engine, keys)).filter(({ key, row }) => due.has(indexKeyOf(key, row)))
   await removeAll(engine, runs, (_, error) => ignoreCardumenError(error) ?? 0)
   if (runs.length < indexKeys.length) await repairIndexRows(engine, keys, indexKeys)
 }
@@ -140,8 +139,7 @@ async function removeAll(
   })
   const plain = runs.filter((run) => !withParts.has(run)).map((run) => ({ run, keys: ownKeysOf(run) }))
   const plainRunsAtOnce = Math.floor(operationsPerTransactionMax / Math.max(...plain.map(({ keys }) => keys.length)))
-  while (plain.length > 0) {
-    const some = plain.splice(0, plainRunsAtOnce)
+  for (const some of chunksOf(plain, plainRunsAtOnce)) {
     const conditions = some.map(({ run }) => unchanged(run))
     counts.push(
       engine.transact({ conditions, then: some.flatMap(({ keys }) => keys).map(deletionOf) }).then(

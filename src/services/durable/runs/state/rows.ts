@@ -89,7 +89,7 @@ export type StoredState =
       readonly kind: 'running'
       readonly owner: Address
       readonly trouble?: string | undefined
-      /** If the owner ends now, that counts as this run's fault (`trials.ts`). */
+      /** If the owner ends now, that counts as this run's fault (`trial.ts`). */
       readonly isOnTrial?: true | undefined
     }
   | { readonly kind: 'ready'; readonly sinceMs: number }
@@ -422,22 +422,7 @@ export function tagKeysOf(key: string, row: RunSpec | undefined): string[] {
   return row?.tags?.map((tag) => tagPrefixOf(tag) + key) ?? []
 }
 
-/** The fields that every run or job has are stored by position, which halves its row. Others keep their names. */
-type PackedRun = readonly [
-  module: string,
-  functionName: string,
-  input: StoredValue,
-  startedAtMs: number,
-  retentionMs: number,
-  state: StoredState,
-  versions: readonly string[],
-  pages: number,
-  tail: readonly StoredEntry[],
-  received: number,
-  losses: number,
-  job: readonly [queue: string, group: string, priority: JobPlacement['priority'], order: number] | undefined,
-  others: object,
-]
+type PackedRun = ReturnType<typeof packedOf>
 
 export const packedFields: ReadonlySet<string> = new Set<keyof RunRow>([
   'module',
@@ -454,32 +439,36 @@ export const packedFields: ReadonlySet<string> = new Set<keyof RunRow>([
   'job',
 ])
 
+/** The fields that every run or job has are stored by position, which halves its row. Others keep their names. */
+function packedOf(row: RunRow, others: object) {
+  const { job } = row
+  return [
+    row.module,
+    row.functionName,
+    row.input,
+    row.startedAtMs,
+    row.retentionMs,
+    row.state,
+    row.versions,
+    row.pages,
+    row.tail,
+    row.received,
+    row.losses,
+    job && ([job.queue, job.group, job.priority, job.order] as const),
+    others,
+  ] as const
+}
+
 export function encodeRun(row: RunRow): Uint8Array {
-  const { module, functionName, input, startedAtMs, retentionMs, state, versions, pages, tail, received, job } = row
-  const placement = job && ([job.queue, job.group, job.priority, job.order] as const)
   // A rest pattern would cost as much as the encoding.
   const others: Record<string, unknown> = {}
   for (const field in row) if (!packedFields.has(field)) others[field] = row[field as keyof RunRow]
   if (row.jobs !== undefined) others['jobs'] = storedJobsOf(row.jobs)
   if (isStoredAsContinued(row)) {
-    const receipts = { revision: 0, atMs: startedAtMs }
-    others['continuation'] = { generation: row.instance, functionName, input, receipts }
+    const receipts = { revision: 0, atMs: row.startedAtMs }
+    others['continuation'] = { generation: row.instance, functionName: row.functionName, input: row.input, receipts }
   }
-  const packed: PackedRun = [
-    module,
-    functionName,
-    input,
-    startedAtMs,
-    retentionMs,
-    state,
-    versions,
-    pages,
-    tail,
-    received,
-    row.losses,
-    placement,
-    others,
-  ]
+  const packed = packedOf(row, others)
   return row.jobs === undefined ? encodeRow(packed) : encode([segmentFormat, packed])
 }
 
@@ -502,9 +491,8 @@ export function pointerOf(row: Row): string | undefined {
 export function runOf(entry: Pick<RunEntry, 'key' | 'value' | 'revision' | 'segment'>): StoredRun {
   const key = entry.key.slice(runPrefix.length)
   const mustHaveJobs = isSegmentKey(key)
-  const content = (mustHaveJobs ? segmentContentOf(entry) : undefined) ?? decodeRow(entry)
-  if (!isPackedRun(content)) throw malformed(entry.key)
-  const packed = content
+  const packed = (mustHaveJobs ? segmentContentOf(entry) : undefined) ?? decodeRow(entry)
+  if (!isPackedRun(packed)) throw malformed(entry.key)
   const placement = packed[11]
   let row: RunRow = {
     module: packed[0],

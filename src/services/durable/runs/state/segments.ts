@@ -12,17 +12,16 @@ import type { Engine, Operation, TransactionResult } from '../../../../platform/
 import { type RunChange, unchanged, writesOf } from './changes.ts'
 import {
   encodePointer,
+  existingRun,
   indexKeysOf,
   jobsOf,
   packedFields,
-  readableRunOf,
+  readableRunsAt,
   readRun,
   runKeyOf,
   type RunRow,
   type StoredRun,
-  unknownRun,
 } from './rows.ts'
-import { entriesAt } from '../../../../kernel/engine-rows.ts'
 import { type JobSettings } from '../../../../platform/job-options.ts'
 import { jobKeyOf } from './queue-rows.ts'
 import { isSegmentKey, segmentJobsMax, segmentKeyOf } from './segment-keys.ts'
@@ -74,8 +73,8 @@ export function packingOf(key: string, first: RunRow, jobs: readonly SegmentJob[
  * @param keys - consecutive in the index of a queue.
  */
 export async function mergingOf(engine: Engine, keys: readonly string[], drawKey: () => string): Promise<RunChange[]> {
-  const entries = await entriesAt(engine, keys.filter((key) => !isSegmentKey(key)).map(runKeyOf))
-  const runs = new Map(entries.flatMap((entry) => readableRunOf(entry) ?? []).map((run) => [run.key, run]))
+  const singles = keys.filter((key) => !isSegmentKey(key))
+  const runs = new Map((await readableRunsAt(engine, singles)).map((run) => [run.key, run]))
   const series: PlainJob[][] = [[]]
   let sizeBytes = 0
   for (const key of keys) {
@@ -149,8 +148,7 @@ export async function unpackedRun(
   isNeeded: (run: StoredRun) => boolean = () => true,
 ): Promise<StoredRun> {
   for (;;) {
-    const run = await readRun(engine, key)
-    if (run === undefined) throw unknownRun()
+    const run = await existingRun(engine, key)
     if (run.segment === undefined || !isNeeded(run)) return run
     await unpack(engine, run.segment)
   }

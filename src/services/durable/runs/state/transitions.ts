@@ -39,7 +39,7 @@ interface Edges {
 type Transition = keyof typeof transitions
 /** The transitions that lead to a state. */
 type Into<Kind> = { [By in Transition]: Kind extends (typeof transitions)[By]['to'][number] ? By : never }[Transition]
-type Details<Kind> = Partial<Omit<Extract<StoredState, { readonly kind: Kind }>, 'kind'>>
+export type Details<Kind> = Partial<Omit<Extract<StoredState, { readonly kind: Kind }>, 'kind'>>
 
 /** The name of a transition is not stored, so it is kept beside the state. */
 const builtFor = new WeakMap<StoredState, Transition>()
