@@ -5,7 +5,7 @@ export const moveMutants: readonly Mutant[] = [
   {
     name: 'moves-late-starts-stay-behind',
     breaks: 'A run that is started under the former name gets the former code.',
-    file: 'src/services/durable/runs/code/former-names.ts',
+    file: 'src/services/durable/runs/code/own-code.ts',
     find: 'current.set(former, name)',
     replace: '',
     scenarios: ['moves'],

@@ -1,15 +1,15 @@
-/** Cancels and retries a run from outside, whether or not it has an owner. */
+/** Cancels, retries and unpins a run from outside, whether or not it has an owner. */
 import { CardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Participant } from '../../../store/participant.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { Engine } from '../../../platform/engine.ts'
-import type { Values } from '../../contents/client.ts'
 import { deliveryOf, retryOf, together, updateOf } from './state/changes.ts'
 import type { Endings } from './read/endings.ts'
 import { awaitedChildren, reportToParent, withdrawalFromParent } from './state/children.ts'
 import type { WriteGuard } from '../../../store/request.ts'
+import type { MessageParts as Parts } from './state/messages.ts'
 import { queuePrefixOf } from './state/queue-rows.ts'
 import {
   notificationPrefixOf,
@@ -21,6 +21,7 @@ import {
   isJob,
   isUntouched,
   journalEndOf,
+  pinOf,
   readJournal,
   type RunRow,
   type StoredRun,
@@ -33,44 +34,36 @@ const batchesReadMax = 1_000
 const notificationsMax = 64
 const trialMsMax = 10_000
 const replayMsMax = 3_000
-const trialPollMs = 50
-
-interface Parts {
-  readonly member: Participant
-  readonly contents: Values
-}
+const pollMs = 50
 
 /** A stopped run has no code that could clean up, so it always ends at once. */
-export async function cancelRun(parts: Parts, key: string, isForced: boolean, progress: WriteGuard): Promise<boolean> {
+export async function cancelRun(parts: Parts, key: string, isForced: boolean, guard: WriteGuard): Promise<boolean> {
   const { engine, clock } = parts.member
   for (;;) {
     const run = await unpackedRun(engine, key, ({ row }) => !hasEnded(row.state))
     const { state } = run.row
     // Children come after their parent, which would otherwise take their cancellation for a failure and go on.
     if (state.kind === 'cancelled')
-      for await (const child of awaitedChildren(engine, run)) await cancelRun(parts, child.key, isForced, progress)
+      for await (const child of awaitedChildren(engine, run)) await cancelRun(parts, child.key, isForced, guard)
     if (hasEnded(state)) return state.kind === 'cancelled'
     const hasNoCleanup = state.kind === 'stopped' || (state.kind !== 'running' && isUntouched(run.row))
-    if (isForced || hasNoCleanup) await endAtOnce(parts, run, progress)
-    else if ((await progress.transact(deliveryOf(run, cancelItem, clock.wallMs()))).succeeded) return true
+    if (isForced || hasNoCleanup) await endAtOnce(parts, run, guard)
+    else if ((await guard.transact(deliveryOf(run, cancelItem, clock.wallMs()))).succeeded) return true
   }
 }
 
-async function endAtOnce(
-  { member: { engine, clock, ownership }, contents }: Parts,
-  run: StoredRun,
-  progress: WriteGuard,
-): Promise<void> {
+async function endAtOnce({ member, contents }: Parts, run: StoredRun, guard: WriteGuard): Promise<void> {
+  const { engine, clock, ownership } = member
   const message = `The run ${JSON.stringify(run.key)} was cancelled${isUntouched(run.row) ? '' : ' without cleaning up'}.`
   const value = encode(new CardumenError('cancelled', message, { executed: 'unknown' }))
   const state = enter.ended('abort', clock.wallMs(), { kind: 'cancelled', value })
   const report = await reportToParent({ engine, contents }, run.key, run.row, state)
   const { conditions, then } = together(updateOf(run, { state }), report)
   // A notification makes its member check the run and abort it. That member can no longer delete it, so this one does.
-  const keys = (await executorsOf(engine, run)).map((member) => notificationPrefixOf(member) + run.key)
+  const keys = (await executorsOf(engine, run)).map((address) => notificationPrefixOf(address) + run.key)
   const lease = ownership && { lease: ownership.leaseId }
   const notifications = keys.map((key) => ({ kind: 'put', key, value: new Uint8Array(0), ...lease }) as const)
-  const { succeeded, revision } = await progress.transact({ conditions, then: [...then, ...notifications] })
+  const { succeeded, revision } = await guard.transact({ conditions, then: [...then, ...notifications] })
   for (const key of succeeded ? keys : []) {
     const isOwn = { kind: 'revision', key, equals: revision } as const
     if (ownership === undefined) await engine.transact({ conditions: [isOwn], then: [{ kind: 'delete', key }] })
@@ -111,7 +104,7 @@ async function whileUnderWay(
   timeoutMs: number,
   holds: (row: RunRow) => boolean,
 ): Promise<StoredRun> {
-  for (const untilMs = clock.now() + timeoutMs; ; await sleep(clock, trialPollMs, undefined)) {
+  for (const untilMs = clock.now() + timeoutMs; ; await sleep(clock, pollMs, undefined)) {
     const run = await existingRun(engine, key)
     if (!['ready', 'running'].includes(run.row.state.kind) || !holds(run.row) || clock.now() > untilMs) return run
   }
@@ -123,7 +116,7 @@ export async function retryRun(
   endings: Endings,
   run: StoredRun,
   skipsUnasked: boolean,
-  progress: WriteGuard,
+  guard: WriteGuard,
 ): Promise<void> {
   const { engine, clock } = member
   const { state, isBeingRemoved } = run.row
@@ -134,31 +127,47 @@ export async function retryRun(
   // Children that were cancelled with it come first, or it would fail with their error at once.
   if (hasEnded(state))
     for await (const child of awaitedChildren(engine, run)) {
-      const settled = await afterCleanup(engine, endings, child, progress)
-      if (settled.row.state.kind === 'cancelled') await retryRun(member, endings, settled, skipsUnasked, progress)
+      const settled = await afterCleanup(engine, endings, child, guard)
+      if (settled.row.state.kind === 'cancelled') await retryRun(member, endings, settled, skipsUnasked, guard)
     }
   const nowMs = clock.wallMs()
   const change =
     state.kind === 'waiting' && state.isMisfit !== true
       ? updateOf(run, { state: enter.ready('retry', nowMs) })
       : together(retryOf(run, nowMs, skipsUnasked), withdrawalFromParent(run))
-  if ((await progress.transact(change)).succeeded) return
+  if ((await guard.transact(change)).succeeded) return
   const later = skipsUnasked ? await afterTrial(member, run.key) : await existingRun(engine, run.key)
   if (later.row.isBeingRemoved === true) throw unknownRun()
-  if (skipsUnasked && 'isMisfit' in later.row.state) await retryRun(member, endings, later, true, progress)
+  if (skipsUnasked && 'isMisfit' in later.row.state) await retryRun(member, endings, later, true, guard)
 }
 
 /** A parent that was ended without its code has not waited for its children, so they may still be cleaning up. */
-async function afterCleanup(
-  engine: Engine,
-  endings: Endings,
-  child: StoredRun,
-  progress: WriteGuard,
-): Promise<StoredRun> {
-  const { key, row } = child
-  if (hasEnded(row.state) || (await engine.get(inboxPrefixOf(key) + cancelItem.id)) === undefined) return child
-  progress.obstacle = `The run ${JSON.stringify(key)} is still cleaning up: try again later, or cancel it with force.`
-  await endings.wait(key, progress.signal)
-  progress.obstacle = undefined
+async function afterCleanup(engine: Engine, endings: Endings, run: StoredRun, guard: WriteGuard): Promise<StoredRun> {
+  const { key, row } = run
+  if (hasEnded(row.state) || (await engine.get(inboxPrefixOf(key) + cancelItem.id)) === undefined) return run
+  guard.obstacle = `The run ${JSON.stringify(key)} is still cleaning up: try again later, or cancel it with force.`
+  await endings.wait(key, guard.signal)
+  guard.obstacle = undefined
   return await existingRun(engine, key)
+}
+
+/** Resolves to false if the run has no pin. Rewriting its row would cut off a running step, so this waits until it has no owner. */
+export async function unpinRun({ engine, clock }: Participant, key: string, guard: WriteGuard): Promise<boolean> {
+  for (;;) {
+    const run = await existingRun(engine, key)
+    const [pin, { state }] = [pinOf(run.row), run.row]
+    if (pin === undefined) return false
+    if (state.kind === 'running') {
+      guard.obstacle = `The run ${JSON.stringify(key)} is being executed: try again when it waits.`
+      await sleep(clock, pollMs, guard.signal)
+      continue
+    }
+    guard.obstacle = undefined
+    const change = updateOf(run, {
+      pin: undefined,
+      unpinnedFrom: pin.version,
+      ...('isMisfit' in state && { state: enter.ready('resume', clock.wallMs()) }),
+    })
+    if ((await guard.transact(change)).succeeded) return true
+  }
 }

@@ -21,6 +21,7 @@ import type { Cancel } from '../../../platform/clock.ts'
 import { tagCharactersMax } from '../../../platform/job-options.ts'
 import { runSpan, type Span, within } from '../../../platform/tracer.ts'
 import { workNameOf } from '../../../platform/work-targets.ts'
+import type { Participant } from '../../../store/participant.ts'
 import type { Staged, StagedWrites } from '../../../store/staged-writes.ts'
 import type { RemoteTarget } from '../../compute/client.ts'
 import { readEvents, readLog } from './read/output-reader.ts'
@@ -31,7 +32,7 @@ import { Enqueuer } from './start/enqueuer.ts'
 import { forkRun } from './start/fork.ts'
 import { withInstance } from './state/key-reuse.ts'
 import { type Message, storeMessage } from './state/messages.ts'
-import { pinProblemOf, unpinRun } from './code/pins.ts'
+import { pinProblemOf } from './code/pins.ts'
 import { startWithMessage } from './start/start-with-message.ts'
 import { completeToken } from './state/tokens.ts'
 import { startTriggered, type Trigger, triggerOf } from './start/triggers.ts'
@@ -52,14 +53,14 @@ import {
   runBehind,
   runKeyOf,
   runLaneOf,
-  type RunRow,
   stoppedRun,
   type StoredRun,
 } from './state/rows.ts'
 import { type FirstOwner, type Runners } from './code/runners.ts'
 import { checkNewKey, type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
-import { afterTrial, endsAsBefore, cancelRun, retryRun } from './cancel-and-retry.ts'
+import { afterTrial, endsAsBefore, cancelRun, retryRun, unpinRun } from './cancel-and-retry.ts'
 import { describeRun, type PageReader, readerOf, storedProblemOf, summariesOf } from './read/inspect.ts'
+import type { Situation } from './read/stuck-children.ts'
 import type { StuckWarnings } from './owner/stuck-warnings.ts'
 import {
   type CancelOptions,
@@ -110,17 +111,18 @@ export { type KnownRunner, readBlocked, runnerKeyOf, Runners } from './code/runn
 export type { Destination, PlannedStart, RunTemplate, Starts } from './start/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
 
-/** For the keys of children, and the names and keys of messages. */
+/** The limit for the keys of children, and for the names and keys of messages. */
 const nameCharactersMax = 256
 /** Half of the calls that can be in flight to one member, so that waiting for results holds up no other call. */
 const outcomeCallsMax = 512
+const listOptionNames = ['state', 'functionName', 'tag', 'prefix', 'after', 'signal', 'timeoutMs'] as const
 
 export interface DurableParts extends StartParts {
   readonly runners: Runners
   readonly warnings: StuckWarnings | undefined
   /** @throws CardumenError `transaction-refused` if the engine has no staging. */
   staged(this: void): Promise<StagedWrites>
-  /** The client of the system's current member. Left out: this one. */
+  /** The client of the system's current member. The default is this client. */
   readonly latest?: () => DurableClient
 }
 
@@ -134,7 +136,7 @@ const stagedRuns = new Lazy(() => import('./start/staged-runs.ts'))
 export class DurableClient implements Runs {
   readonly starts: Starts
   readonly #enqueuer: Enqueuer
-  readonly #parts: DurableParts
+  readonly #parts: DurableParts & { readonly starts: Starts }
   readonly #endings: Endings
   /** The last message that is being sent to each run, or trigger of each key. The next one waits for it, so that they keep their order. */
   readonly #sending = new Map<string, Promise<unknown>>()
@@ -144,8 +146,8 @@ export class DurableClient implements Runs {
   #endKeepAlive: Cancel | undefined
 
   constructor(parts: DurableParts) {
-    this.#parts = parts
     this.starts = new Starts(parts)
+    this.#parts = { ...parts, starts: this.starts }
     this.#enqueuer = new Enqueuer(parts, this.starts)
     this.#endings = new Endings(parts.member)
   }
@@ -170,16 +172,10 @@ export class DurableClient implements Runs {
     if (options.transaction !== undefined) return await this.#stageStart(plan, message, options.transaction)
     // The short cut through a member knows nothing of tags.
     const isStoredFirst = isJob(plan.settings) || plan.settings.tags !== undefined || !this.#parts.runners.canCall
-    const {
-      isNew,
-      runId,
-      firstOwner,
-      key = plan.key,
-    }: StartedOn = await (message !== undefined
-      ? this.#startWith(plan, message)
-      : isStoredFirst
-        ? this.#enqueuer.add(plan)
-        : this.#startNow(plan))
+    let started: StartedOn
+    if (message !== undefined) started = await this.#startWith(plan, message)
+    else started = await (isStoredFirst ? this.#enqueuer.add(plan) : this.#startNow(plan))
+    const { isNew, runId, firstOwner, key = plan.key } = started
     span?.set('cardumen.run.key', key)
     return startedRun(this.#handleOf(key, firstOwner, runId), isNew)
   }
@@ -188,8 +184,8 @@ export class DurableClient implements Runs {
     const { signal, timeoutMs, url, functionName } = plan
     const asked = { subject: `${trigger.kind} ${JSON.stringify(trigger.key)}`, signal, timeoutMs }
     // No key of a run begins with "/".
-    const key = await this.#inOrder(`/${url} ${functionName} ${trigger.key}`, asked, (progress) =>
-      startTriggered({ ...this.#parts, starts: this.starts }, plan, trigger, progress),
+    const key = await this.#inOrder(`/${url} ${functionName} ${trigger.key}`, asked, (guard) =>
+      startTriggered(this.#parts, plan, trigger, guard),
     )
     span?.set('cardumen.run.key', key)
     return startedRun(this.#handleOf(key, undefined), key === plan.key)
@@ -207,19 +203,14 @@ export class DurableClient implements Runs {
   }
 
   #startWith(plan: PlannedStart, message: Message): Promise<StartedOn> {
-    const { starts } = this
-    return this.#inOrder(
-      plan.key,
-      about('start', plan.key, plan),
-      async (progress) =>
-        await startWithMessage({ ...this.#parts, starts }, plan, await starts.templateOf(plan), message, progress),
-    )
+    return this.#inOrder(plan.key, about('start', plan.key, plan), async (guard) => {
+      return await startWithMessage(this.#parts, plan, await this.starts.templateOf(plan), message, guard)
+    })
   }
 
   async #stageStart(plan: PlannedStart, message: Message | undefined, transaction: unknown): Promise<StartedRun> {
     const [staged, { stageStart }] = await this.#loadStaging()
-    const parts = { ...this.#parts, starts: this.starts, staged }
-    const start = await stageStart(parts, transaction, plan, message, about('start', plan.key, plan))
+    const start = await stageStart(this.#parts, staged, transaction, plan, message, about('start', plan.key, plan))
     return startedRun(this.#handleOf(plan.key, undefined, plan.startId, start), start.isNew)
   }
 
@@ -227,22 +218,22 @@ export class DurableClient implements Runs {
     const { member, contents, runners } = this.#parts
     const { key, startId } = plan
     const startedAtMs = member.clock.wallMs()
-    return request(member, about('start', key, plan), async (progress) => {
+    return request(member, about('start', key, plan), async (guard) => {
       const [template] = await Promise.all([this.starts.templateOf(plan), runners.start()])
       for (;;) {
         const input = await contents.store(plan.input, runKeyOf(key))
         const spec = withInstance(this.starts.specOf(template, input, startedAtMs, startId), plan)
         const runner = runners.choose(spec.module)
-        if (runner !== undefined && (await progress.write(() => runner.start(key, spec)).catch(ignoreCardumenError)))
+        if (runner !== undefined && (await guard.write(() => runner.start(key, spec)).catch(ignoreCardumenError)))
           return { isNew: true, runId: startId, firstOwner: runner }
-        const { succeeded, reads } = await progress.transact({
+        const { succeeded, reads } = await guard.transact({
           ...startOf(key, firstRow(spec)),
           otherwise: [{ kind: 'get', key: runKeyOf(key) }],
         })
         const existing = reads[0] && (await runBehind(member.engine, reads[0]))
         const next = existing && (await this.starts.resolveKeyConflict(existing, spec, plan))
         if (next !== undefined && 'isNew' in next) return next
-        if (succeeded || (next !== undefined && (await progress.transact(next.change)).succeeded))
+        if (succeeded || (next !== undefined && (await guard.transact(next.change)).succeeded))
           return { isNew: true, runId: startId }
       }
     })
@@ -258,22 +249,14 @@ export class DurableClient implements Runs {
     const token = parseToken(text)
     if (token === undefined) throw tokenRefusal('callback-unknown')
     const answer = { key: this.starts.drawKey(), bytes: encodeAs('completeToken: value', value) }
-    await request(this.#parts.member, { ...options, subject: 'complete token' }, (progress) =>
-      completeToken(this.#parts, token, answer, progress),
+    await request(this.#parts.member, { ...options, subject: 'complete token' }, (guard) =>
+      completeToken(this.#parts, token, answer, guard),
     )
   }
 
   async *list(filter: RunFilter = {}): AsyncGenerator<RunSummary> {
     const { member } = this.#parts
-    warnOfUnknownOptions('runs.list', filter, [
-      'state',
-      'functionName',
-      'tag',
-      'prefix',
-      'after',
-      'signal',
-      'timeoutMs',
-    ])
+    warnOfUnknownOptions('runs.list', filter, listOptionNames)
     const { state, tag } = filter
     if (tag !== undefined) checkText('The tag', tag, tagCharactersMax)
     if (state !== undefined) checkOneOf('state', state, runStates)
@@ -289,7 +272,7 @@ export class DurableClient implements Runs {
     }
   }
 
-  /** Its calls go to the system's current member. What only this one knows of the run is of no use to a later one. */
+  /** A handle calls the system's current member. A later member cannot use `firstOwner` or `start`. */
   #handleOf(key: string, firstOwner: FirstOwner | undefined, runId?: string, start?: Staged): RunHandle {
     return {
       key,
@@ -299,23 +282,14 @@ export class DurableClient implements Runs {
           : this.#latest.#result(key, undefined, runId, options, undefined),
       send: (name, value, options = {}) => this.#latest.#send(key, name, value, options),
       cancel: (options = {}) => this.#latest.#cancel(key, options),
-      events: <Value>(options: EventsOptions = {}) => {
-        const runs = this.#latest
-        const events = readEvents(runs.#parts.member, runs.#endings, key, options)
-        return runs.#afterStaged(key, runs === this ? start : undefined, options, events) as AsyncIterable<
-          RunEvent<Value>
-        >
-      },
-      logs: (options = {}) => {
-        const runs = this.#latest
-        const lines = readLog(runs.#parts.member, runs.#endings, key, options)
-        return runs.#afterStaged(key, runs === this ? start : undefined, options, lines)
-      },
+      events: <Value>(options: EventsOptions = {}) =>
+        this.#stream(readEvents, key, start, options) as AsyncIterable<RunEvent<Value>>,
+      logs: (options = {}) => this.#stream(readLog, key, start, options),
       retry: (options = {}) => this.#latest.#retry(key, options),
       unpin: (options = {}) => {
         warnOfRequestOptions('unpin', options)
         const { member } = this.#latest.#parts
-        return request(member, about('unpin', key, options), (progress) => unpinRun(member, key, progress))
+        return request(member, about('unpin', key, options), (guard) => unpinRun(member, key, guard))
       },
       fork: (step, options = {}) => this.#latest.#fork(key, step, options),
       describe: (options = {}) => this.#latest.#describe(key, options),
@@ -329,15 +303,15 @@ export class DurableClient implements Runs {
   #cancel(key: string, options: CancelOptions): Promise<boolean> {
     warnOfUnknownOptions('cancel', options, ['force', 'signal', 'timeoutMs'])
     const parts = this.#parts
-    return request(parts.member, about('cancel', key, options), (progress) =>
-      this.#withStaged(key, () => cancelRun(parts, key, options.force === true, progress)).catch(
-        async (error: unknown) => {
-          if (options.force !== true || !isCardumenError(error, 'state-damaged')) throw error
-          if (await removeDamagedRun(parts, key, progress)) return true
-          throw error
-        },
-      ),
-    )
+    return request(parts.member, about('cancel', key, options), async (guard) => {
+      try {
+        return await this.#withStaged(key, () => cancelRun(parts, key, options.force === true, guard))
+      } catch (error) {
+        const mayRemove = options.force === true && isCardumenError(error, 'state-damaged')
+        if (mayRemove && (await removeDamagedRun(parts, key, guard))) return true
+        throw error
+      }
+    })
   }
 
   #describe(key: string, options: DescribeOptions): Promise<RunDescription> {
@@ -368,16 +342,19 @@ export class DurableClient implements Runs {
     )
   }
 
-  #afterStaged<Item>(
+  /** Reads a run's events or log through the current member, once a staged start has taken effect. */
+  #stream<Options extends EventsOptions, Item>(
+    read: (member: Participant, endings: Endings, key: string, options: Options) => AsyncIterable<Item>,
     key: string,
     start: Staged | undefined,
-    options: EventsOptions,
-    items: AsyncIterable<Item>,
+    options: Options,
   ): AsyncIterable<Item> {
-    const { member } = this.#parts
+    const runs = this.#latest
+    const { member } = runs.#parts
+    const items = read(member, runs.#endings, key, options)
     if (member.engine.staging === undefined) return items
-    const isThere = (progress: WriteGuard): Promise<unknown> =>
-      start?.settled(progress) ?? this.#withStaged(key, () => existingRun(member.engine, key))
+    const isThere = (guard: WriteGuard): Promise<unknown> =>
+      runs === this && start ? start.settled(guard) : runs.#withStaged(key, () => existingRun(member.engine, key))
     return (async function* (): AsyncGenerator<Item> {
       const timeoutMs = options.follow === false ? undefined : Infinity
       await request(member, about('read', key, { signal: options.signal, timeoutMs }), isThere)
@@ -396,11 +373,11 @@ export class DurableClient implements Runs {
     const { member, contents } = this.#parts
     const { signal, timeoutMs = Number.POSITIVE_INFINITY } = options
     const asked = { ...about('result of', key, { signal, timeoutMs }), executedIfGivenUp: 'unknown' } as const
-    const { kind, bytes } = await request(member, asked, async (progress) => {
-      if (start !== undefined) await start.settled(progress)
+    const { kind, bytes } = await request(member, asked, async (guard) => {
+      if (start !== undefined) await start.settled(guard)
       const told = await this.#askOutcome(key, firstOwner, runId)
       const onGivenUp = told === undefined ? this.#parts.warnings?.onAwaited(key) : undefined
-      const wait = (): Promise<FinalState> => this.#endings.wait(key, progress.signal, runId)
+      const wait = (): Promise<FinalState> => this.#endings.wait(key, guard.signal, runId)
       const end =
         told ??
         (await (start === undefined ? this.#withStaged(key, wait) : wait().catch(asRolledBack)).finally(onGivenUp))
@@ -433,16 +410,10 @@ export class DurableClient implements Runs {
     const message = this.#messageOf({ name, value, key: options.key })
     if (options.transaction !== undefined) {
       const [staged, { stageMessage }] = await this.#loadStaging()
-      return await stageMessage(
-        { ...this.#parts, staged },
-        options.transaction,
-        key,
-        message,
-        about('send to', key, options),
-      )
+      return await stageMessage(this.#parts, staged, options.transaction, key, message, about('send to', key, options))
     }
-    await this.#inOrder(key, about('send to', key, options), (progress) =>
-      this.#withStaged(key, () => storeMessage(this.#parts, key, message, progress)),
+    await this.#inOrder(key, about('send to', key, options), (guard) =>
+      this.#withStaged(key, () => storeMessage(this.#parts, key, message, guard)),
     )
   }
 
@@ -453,15 +424,11 @@ export class DurableClient implements Runs {
     return message
   }
 
-  async #inOrder<Answer>(
-    key: string,
-    asked: Request,
-    write: (progress: WriteGuard) => Promise<Answer>,
-  ): Promise<Answer> {
+  async #inOrder<Answer>(key: string, asked: Request, write: (guard: WriteGuard) => Promise<Answer>): Promise<Answer> {
     const earlier = this.#sending.get(key)
-    const sent = request(this.#parts.member, asked, async (progress) => {
+    const sent = request(this.#parts.member, asked, async (guard) => {
       await earlier
-      return await write(progress)
+      return await write(guard)
     })
     const sending: Promise<unknown> = Promise.allSettled([earlier, sent]).then(
       () => this.#sending.get(key) === sending && this.#sending.delete(key),
@@ -482,8 +449,8 @@ export class DurableClient implements Runs {
     checkNewKey(key)
     checkCount('occurrence', occurrence, 1)
     const fork = { key, startId, isKeyDrawn: key === startId, from: { key: source, step, occurrence: occurrence - 1 } }
-    const { isNew, runId } = await request(this.#parts.member, about('fork', source, options), (progress) =>
-      forkRun(this.#parts, fork, progress),
+    const { isNew, runId } = await request(this.#parts.member, about('fork', source, options), (guard) =>
+      forkRun(this.#parts, fork, guard),
     )
     return startedRun(this.#handleOf(key, undefined, runId), isNew)
   }
@@ -492,15 +459,15 @@ export class DurableClient implements Runs {
     warnOfUnknownOptions('retry', options, ['skipUnasked', 'force', 'signal', 'timeoutMs'])
     const { member, versions } = this.#parts
     let run: StoredRun | undefined
-    return request(member, about('retry', key, options), async (progress) => {
+    return request(member, about('retry', key, options), async (guard) => {
       // Read only once: a repeated attempt must not retry a run that has failed again since.
       run ??= await (options.skipUnasked === true ? afterTrial(member, key) : existingRun(member.engine, key))
       const { state, module } = run.row
       const hasFailed = state.kind === 'failed' || state.kind === 'cancelled'
       if (!hasFailed && (await this.problemOf(run.row)) === undefined) return false
       if (hasFailed && state.mayBeUndone === true && options.force !== true) return false
-      const isAdopted = await progress.write(() => versions.adopt(module))
-      await retryRun(member, this.#endings, run, options.skipUnasked === true, progress)
+      const isAdopted = await guard.write(() => versions.adopt(module))
+      await retryRun(member, this.#endings, run, options.skipUnasked === true, guard)
       // Only its code can help a run that lacks a worker, or is under way.
       if (!hasFailed && (state.kind === 'running' || storedProblemOf({ state }) === undefined)) return isAdopted
       return !(await endsAsBefore(member, run))
@@ -508,12 +475,7 @@ export class DurableClient implements Runs {
   }
 
   /** Why the run cannot continue; undefined if it can, or has ended. */
-  async problemOf({
-    state,
-    module,
-    job,
-    pin,
-  }: Pick<RunRow, 'state' | 'module' | 'job' | 'pin'>): Promise<string | undefined> {
+  async problemOf({ state, module, job, pin }: Situation): Promise<string | undefined> {
     const { runners } = this.#parts
     if (hasEnded(state)) return undefined
     const stored = storedProblemOf({ state })

@@ -23,7 +23,6 @@ import { runName, type Threads } from '../../../compute/interface.ts'
 import type { StuckWarnings } from '../owner/stuck-warnings.ts'
 import { durableFeature, modulePrefix } from '../state/interface.ts'
 import type { Code, LocalWork, OfferedCode } from './code.ts'
-import { FormerNames } from './former-names.ts'
 import type { Moves } from './module-moves.ts'
 import { type ChosenCode, OwnCode } from './own-code.ts'
 import { OwnRow } from './own-row.ts'
@@ -71,7 +70,6 @@ export class CodeOffer {
   readonly #modules = new Set<string>()
   #chosen: ReadonlyMap<string, ChosenCode> = new Map()
   readonly #ownCode: OwnCode
-  readonly #formerNames: FormerNames
   /** By module, the digest of the files from which this member has last started a run. */
   readonly #starting = new Map<string, string>()
   /** The modules of which this member would execute bundles. */
@@ -90,14 +88,12 @@ export class CodeOffer {
   constructor(member: Member, options: Parts) {
     this.#member = member
     this.#options = options
-    const { versions, runners } = options
     const review = (): void => void this.review()
-    this.#ownCode = new OwnCode({ member, versions, runners, reviewAfter: (delayMs) => this.#reviewAfter(delayMs) })
-    this.#formerNames = new FormerNames(member, versions, review)
+    this.#ownCode = new OwnCode({ ...options, member, review, reviewAfter: (ms) => this.#reviewAfter(ms) })
     this.bundles = new PinnedBundles({
       ...options,
       member,
-      host: versions.host,
+      host: options.versions.host,
       threads: async () => [...this.#offered][0] ?? (await options.ownThreads()),
       acceptsCode: () => [...this.#offered][0]?.acceptsCode,
       versionOf: async (module) => (await this.codeOf(module))?.version,
@@ -166,7 +162,7 @@ export class CodeOffer {
 
   /** Resolves when the other members can see that this one cannot load the module. */
   async onLoadFailed(module: string, code: Code): Promise<void> {
-    this.#ownCode.onLoadFailed(this.#formerNames.currentOf(module), code)
+    this.#ownCode.onLoadFailed(module, code)
     await this.review()
   }
 
@@ -179,7 +175,7 @@ export class CodeOffer {
   async close(): Promise<void> {
     this.#nextReview?.cancel()
     this.row.close()
-    await Promise.all([this.#moduleRows?.close(), this.#formerNames.close(), this.bundles.close()])
+    await Promise.all([this.#moduleRows?.close(), this.#ownCode.close(), this.bundles.close()])
   }
 
   /** Brings this member's row up to date, after any review that is under way. A spurious call is harmless. */
@@ -202,7 +198,7 @@ export class CodeOffer {
 
   async #publish(): Promise<void> {
     const offersThreads = this.#offered.size > 0
-    const moves = await this.#formerNames.moves()
+    const moves = await this.#ownCode.moves()
     const owned = this.#isLeaving ? new Map<string, ChosenCode>() : await this.#modulesHere(offersThreads, moves)
     const works = this.#isLeaving ? [] : [...this.#works.values()]
     const stored = await this.bundles.versions()
@@ -213,9 +209,9 @@ export class CodeOffer {
     const code = new Map([...owned].map(([module, { live }]) => [module, live]))
     for (const work of works) code.set(work.url, await this.#ownCode.workOf(work))
     this.#capability ??= await this.#options.serveRunner()
-    this.#formerNames.addTo(code, moves)
+    this.#ownCode.addFormerNames(code, moves)
     const limits = [...code.keys()].flatMap((module) => {
-      const work = works.find(({ url }) => url === this.#formerNames.currentOf(module))
+      const work = works.find(({ url }) => url === this.#ownCode.currentOf(module))
       return work === undefined ? [] : [[module, work.limits] as const]
     })
     const { probationLeftMs } = this.row
@@ -252,7 +248,7 @@ export class CodeOffer {
     for (const [url, isOwn] of this.#importedUrls)
       if (isOwn || !offersThreads) imported.set(await versions.idOf(url), url)
     const others = [...this.#modules].filter((module) => !imported.has(module))
-    if (!isConfined) await this.#formerNames.takeOver(others, [...imported.values()])
+    if (!isConfined) await this.#ownCode.takeOver(others, [...imported.values()])
     const targets = [...moves.values()].filter((module) => workNameOf(module) === undefined)
     for (const module of new Set([...this.#modules, ...targets])) {
       if (!offersThreads && !imported.has(module)) continue
@@ -270,7 +266,7 @@ export class CodeOffer {
 
   /** Undefined if this member does not have the module, or is leaving. */
   codeOf(module: string): Promise<OfferedCode | undefined> {
-    const own = this.#currentCodeOf(this.#formerNames.currentOf(module))
+    const own = this.#currentCodeOf(this.#ownCode.currentOf(module))
     if (!this.#bundled.has(module) || this.#isLeaving) return own
     return own.then((code) => code ?? { kind: 'absent', version: '' })
   }

@@ -33,23 +33,20 @@ export function resumeIncompatibleRuns({ clock, engine }: Member, runners: Runne
   const noted = new Set<string>()
   let mustList = false
 
-  const resume = async (indexKeys: readonly string[], isListed: boolean): Promise<void> => {
-    const keys = indexKeys.map((indexKey) => indexKey.slice(incompatiblePrefix.length))
-    const runs = (await readableRunsAt(engine, keys)).filter(
-      ({ key, row }) => incompatibleKeyOf(key, row) !== undefined,
-    )
-    if (runs.length < keys.length) await repairIndexRows(engine, keys, indexKeys)
-    await Promise.all(
-      runs.map(async (run) => {
-        // Only a listing wakes a stranded run, since a member of an earlier release would set it aside again at once.
-        if (!(await runners.routeOf(run.row)).mayFit && !(isListed && (await isStranded(engine, run)))) return
-        const change = updateOf(run, { state: enter.ready('resume', clock.wallMs()) })
-        if (!(await engine.transact(change)).succeeded) note(incompatiblePrefix + run.key)
-      }),
-    )
+  const resume = async (run: StoredRun, isListed: boolean): Promise<void> => {
+    // Only a listing wakes a stranded run, since a member of an earlier release would set it aside again at once.
+    if (!(await runners.routeOf(run.row)).mayFit && !(isListed && (await isStranded(engine, run)))) return
+    const change = updateOf(run, { state: enter.ready('resume', clock.wallMs()) })
+    if (!(await engine.transact(change)).succeeded) note(incompatiblePrefix + run.key)
   }
-  const resumeAll = async (indexKeys: readonly string[], isListed: boolean): Promise<void> => {
-    for (const some of chunksOf(indexKeys, runsPerRead)) if (!signal.aborted) await resume(some, isListed)
+  const resumeAll = async (all: readonly string[], isListed: boolean): Promise<void> => {
+    for (const indexKeys of chunksOf(all, runsPerRead)) {
+      if (signal.aborted) return
+      const keys = indexKeys.map((indexKey) => indexKey.slice(incompatiblePrefix.length))
+      const runs = (await readableRunsAt(engine, keys)).filter(({ key, row }) => incompatibleKeyOf(key, row))
+      if (runs.length < keys.length) await repairIndexRows(engine, keys, indexKeys)
+      await Promise.all(runs.map((run) => resume(run, isListed)))
+    }
   }
   const look = coalesced(() => {
     const indexKeys = mustList ? undefined : [...noted]
@@ -57,11 +54,10 @@ export function resumeIncompatibleRuns({ clock, engine }: Member, runners: Runne
     noted.clear()
     return retryInBackground(clock, signal, async () => {
       if (indexKeys !== undefined) return await resumeAll(indexKeys, false)
-      for await (const { entries } of pagesOf(engine, incompatiblePrefix))
-        await resumeAll(
-          entries.map(({ key }) => key),
-          true,
-        )
+      for await (const { entries } of pagesOf(engine, incompatiblePrefix)) {
+        const listed = entries.map(({ key }) => key)
+        await resumeAll(listed, true)
+      }
     })
   })
   /** Without a key, all rows are looked at. */

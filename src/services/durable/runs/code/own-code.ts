@@ -4,14 +4,18 @@
  * A program has the files that it has imported. It stands by while members that offer threads have them too, and steps in
  * if none has. A member that offers threads runs the code of other programs: the newest that it can load, among those of live
  * programs and that of the last start. Failing that, or if it is itself a deployment, it has the files of its own project.
+ *
+ * A member also takes runs under the former names of its code (`module-moves.ts`).
  */
 import { backoffMs } from '../../../../base/backoff.ts'
 import { incarnationOf } from '../../../../base/identifiers.ts'
+import { follow, type Following } from '../../../../kernel/follow.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Code, LocalWork } from './code.ts'
+import { laterNamesOf, movedPrefix, type Moves, movesFeature, readMoves, recordMove } from './module-moves.ts'
 import { versionOf } from './release-order.ts'
 import type { LiveCode } from './routing.ts'
-import type { Runners } from './runners.ts'
+import type { LiveCandidate, Runners } from './runners.ts'
 import type { Files, LastStart, Versions } from './versions.ts'
 
 /** Members that offer threads get this long to take up a program's version. */
@@ -19,6 +23,8 @@ const stepInMs = 5_000
 /** After a module has failed to load, other members are preferred for this long, and twice as long each time. */
 const failingMsMin = 10_000
 const failingMsMax = 300_000
+/** Puts every version of a later name above those of an earlier one. */
+const rankPerMove = 2 ** 24
 
 export interface ChosenCode {
   readonly live: LiveCode
@@ -31,6 +37,8 @@ interface Parts {
   readonly member: Member
   readonly versions: Versions
   readonly runners: Runners
+  /** Called when modules may have moved. */
+  review(this: void): void
   /** The answer of `moduleOf` may be different after this long. */
   reviewAfter(delayMs: number): void
 }
@@ -44,9 +52,19 @@ export class OwnCode {
   readonly #announced = new Map<string, string>()
   /** The imported modules of which another live program has a newer version. */
   readonly #superseded = new Set<string>()
+  /** By module, how many modules this member had imported when it last looked for a successor. */
+  readonly #examined = new Map<string, number>()
+  /** By former name, the module or work that this member has. */
+  #current: ReadonlyMap<string, string> = new Map()
+  #hasMoves = false
+  #movedRows: Following | undefined
 
   constructor(parts: Parts) {
     this.#parts = parts
+    parts.member.onceInUse(movesFeature, () => {
+      this.#hasMoves = true
+      parts.review()
+    })
   }
 
   async workOf({ url, version }: LocalWork): Promise<LiveCode> {
@@ -80,16 +98,57 @@ export class OwnCode {
     return { ...chosen, live }
   }
 
-  onLoadFailed(module: string, { version }: Code): void {
+  onLoadFailed(name: string, { version }: Code): void {
+    const module = this.currentOf(name)
     const nowMs = this.#parts.member.clock.now()
     const before = this.#failures.get(module)
     const count = before?.version === version && nowMs < before.untilMs + failingMsMax ? before.count : 0
+    const untilMs = nowMs + backoffMs(count, failingMsMin, failingMsMax)
     if (count === 0 || nowMs >= (before?.untilMs ?? 0))
-      this.#failures.set(module, {
-        version,
-        count: count + 1,
-        untilMs: nowMs + backoffMs(count, failingMsMin, failingMsMax),
-      })
+      this.#failures.set(module, { version, count: count + 1, untilMs })
+  }
+
+  /** The name under which this member has the code of a module that may have moved. */
+  currentOf(module: string): string {
+    return this.#current.get(module) ?? module
+  }
+
+  async moves(): Promise<Moves> {
+    if (!this.#hasMoves) return new Map()
+    const { member, review } = this.#parts
+    this.#movedRows ??= await follow(member, movedPrefix, { onListing: review, onChange: review })
+    return await readMoves(member.engine)
+  }
+
+  /** Moves each module that an earlier release has stored under another identifier than it has now. */
+  async takeOver(modules: readonly string[], importedUrls: readonly string[]): Promise<void> {
+    const { engine } = this.#parts.member
+    for (const module of modules) {
+      if (this.#examined.get(module) === importedUrls.length) continue
+      const successor = await this.#parts.versions.identities?.successorOf(module, importedUrls)
+      const moves = successor === undefined ? undefined : await readMoves(engine)
+      if (successor !== undefined && moves?.has(module) === false && !laterNamesOf(moves, successor).includes(module))
+        await recordMove(engine, module, successor)
+      this.#examined.set(module, importedUrls.length)
+    }
+  }
+
+  /** Adds the former names to the code that this member has. */
+  addFormerNames(code: Map<string, LiveCode>, moves: Moves): void {
+    const own = new Map(code)
+    const current = new Map<string, string>()
+    for (const former of moves.keys())
+      for (const [index, name] of laterNamesOf(moves, former).entries()) {
+        const live = own.get(name)
+        if (live === undefined) continue
+        code.set(former, { ...live, imported: undefined, movedTo: name, rank: live.rank + (index + 1) * rankPerMove })
+        current.set(former, name)
+      }
+    this.#current = current
+  }
+
+  async close(): Promise<void> {
+    await this.#movedRows?.close()
   }
 
   async #announce(module: string, files: Files | undefined): Promise<ChosenCode | undefined> {
@@ -103,33 +162,30 @@ export class OwnCode {
 
   /** Announces this version again. Otherwise members that offer threads would keep the files that were rolled back. */
   async #announceAfterRollback(module: string, { files, live }: ChosenCode): Promise<void> {
-    const { member, versions, runners } = this.#parts
-    const programs = runners
-      .candidatesOf(module)
-      .filter((each) => each.imported && each.runner.address !== member.address)
-    if (programs.some(({ rank }) => rank > live.rank)) this.#superseded.add(module)
+    if (this.#otherPrograms(module).some(({ rank }) => rank > live.rank)) this.#superseded.add(module)
     else if (this.#superseded.has(module)) {
-      await versions.announce(module, files.url)
+      await this.#parts.versions.announce(module, files.url)
       this.#superseded.delete(module)
     }
   }
 
+  #otherPrograms(module: string): LiveCandidate[] {
+    const { member, runners } = this.#parts
+    return runners.candidatesOf(module).filter((each) => each.imported && each.runner.address !== member.address)
+  }
+
   async #chooseFor(module: string): Promise<ChosenCode | undefined> {
-    const { member, versions, runners } = this.#parts
+    const { member, versions } = this.#parts
     const start = await versions.lastStart(module)
     const own = versions.ownFiles(module, start)
-    const programs = runners
-      .candidatesOf(module)
-      .filter((each) => each.imported && each.runner.address !== member.address)
+    const programs = this.#otherPrograms(module)
     const startRevision = start?.revision ?? 0
     const isYoungerThanStart = programs.length === 0 && incarnationOf(member.address) > startRevision
     const isDeployment = own !== undefined && isYoungerThanStart && (await this.#ranked(module, own)).live.rank === 0
     if (own !== undefined && (versions.release !== undefined || isDeployment)) return await this.#announce(module, own)
     const options: ChosenCode[] = []
-    for (const source of [
-      ...programs.map((each) => each.imported && { ...each.imported, release: each.release }),
-      start,
-    ]) {
+    const sources = programs.map(({ imported, release }) => imported && { ...imported, release })
+    for (const source of [...sources, start]) {
       const option = source && (await this.#copyOf(module, source))
       if (option !== undefined) options.push(option)
     }
@@ -145,10 +201,8 @@ export class OwnCode {
     const files = versions.copyOf(module, source) ?? (host === versions.host ? versions.filesAt(url) : undefined)
     if (files === undefined) return undefined
     const { live } = await this.#ranked(module, files, release)
-    return {
-      files,
-      live: { ...live, rank: live.rank || (await versions.order.rankOf(module, versionOf(digest, release))) },
-    }
+    const rank = live.rank || (await versions.order.rankOf(module, versionOf(digest, release)))
+    return { files, live: { ...live, rank } }
   }
 
   async #ranked(module: string, files: Files, release?: string): Promise<ChosenCode> {

@@ -30,6 +30,7 @@ import {
   useOf,
 } from '../state/bundle-rows.ts'
 import { noChange, type RunChange } from '../state/changes.ts'
+import type { Code } from './code.ts'
 import { runnerKeyOf, type Runners } from './runners.ts'
 
 /** Another member that is storing the same version gets this long. */
@@ -41,11 +42,7 @@ const obstaclesKeptMax = 256
 
 /** `changed`: the files are no longer those of the version. */
 type Refusal = { readonly obstacle: string } | 'changed'
-
-interface LocalFiles {
-  readonly url: string
-  readonly version: string
-}
+type LocalFiles = Pick<Code, 'url' | 'version'>
 
 interface Parts {
   readonly member: Member

@@ -17,7 +17,7 @@ export interface LiveCode {
   readonly imported?: { readonly url: string; readonly host: string | undefined; readonly digest: string } | undefined
   /** The member leaves the runs to those that offer threads, unless no other has this version. */
   readonly isStandby?: boolean | undefined
-  /** The code is that of this module, to which the runs have moved (`former-names.ts`). */
+  /** The code is that of this module, to which the runs have moved (`module-moves.ts`). */
   readonly movedTo?: string | undefined
   /** The module has failed to load there a short while ago. */
   readonly isFailing?: boolean | undefined
@@ -44,7 +44,7 @@ export interface Route<Each> {
   readonly mayFit: boolean
 }
 
-/** @param seenRank - that of the version which has last added to the run's journal. */
+/** @param seenRank - the rank of the version that has last added to the run's journal. */
 export function routeAmong<Each extends Candidate>(
   candidates: readonly Each[],
   { module, misfits = [] }: { readonly module: string; readonly misfits?: readonly string[] | undefined },

@@ -49,13 +49,13 @@ export class Versions {
   /** The release that the program has stated. A simulation may set it before the first import. */
   release: string | undefined
   readonly order: ReleaseOrder
+  readonly identities: ModuleIdentities | undefined
   readonly #engine: Engine
   readonly #isPinnedCode: boolean
   readonly #project: Project | undefined
   /** Reads that have not been sent yet, so that calls made together share one. */
   readonly #reads = new Map<string, Promise<LastStart | undefined>>()
   readonly #writes = new Map<string, Promise<unknown>>()
-  readonly #identities: ModuleIdentities | undefined
   readonly #expected = new BoundedMap<string, ExpectedVersion>(modulesKeptMax)
 
   /** @param isPinnedCode - the files are those of a bundle, which must not count as a new version when they start runs. */
@@ -65,7 +65,7 @@ export class Versions {
     this.order = new ReleaseOrder(member)
     this.#engine = member.engine
     this.#project = project
-    this.#identities =
+    this.identities =
       project && new ModuleIdentities(member.engine, project, (id) => this.lastStart(id).catch(unlessUnreadable))
   }
 
@@ -78,13 +78,8 @@ export class Versions {
    * @throws CardumenError what the engine throws.
    */
   idOf(url: string, mayWrite = true): string | Promise<string> {
-    if (this.#identities === undefined || workNameOf(url) !== undefined) return url
-    return mayWrite ? this.#identities.idOf(url) : this.#identities.find(url, false)
-  }
-
-  /** See `ModuleIdentities.successorOf`. */
-  async successorOf(id: string, importedUrls: readonly string[]): Promise<string | undefined> {
-    return await this.#identities?.successorOf(id, importedUrls)
+    if (this.identities === undefined || workNameOf(url) !== undefined) return url
+    return mayWrite ? this.identities.idOf(url) : this.identities.find(url, false)
   }
 
   /**
@@ -102,7 +97,7 @@ export class Versions {
     if (!this.#isPinnedCode) await this.order.add(id, versionOf(digest, release), release)
     const row = await this.lastStart(id)
     const isSame = row !== undefined && row.release === release && this.#hasDigest(url, row.digest)
-    const name = this.#identities?.nameOf(id)
+    const name = this.identities?.nameOf(id)
     if (isSame && row.name === name && (row.url === url || row.host !== host)) return
     const version = `${digest} ${url} ${id}`
     const value = encode({ format, url, host, digest: isSame ? row.digest : digest, release, name } satisfies ModuleRow)
@@ -150,9 +145,9 @@ export class Versions {
 
   /** Where the module may be on this host: where it was started from, or in this member's own project. */
   #urlsOf(id: string, row: Pick<ModuleRow, 'url' | 'host'> | undefined): readonly string[] {
-    if (this.#identities === undefined || !(id.startsWith('./') || id.startsWith(packageScheme))) return [id]
+    if (this.identities === undefined || !(id.startsWith('./') || id.startsWith(packageScheme))) return [id]
     const started = row !== undefined && row.host === this.host ? row.url : undefined
-    return [started, this.#identities.urlOf(id)].filter((url) => url !== undefined)
+    return [started, this.identities.urlOf(id)].filter((url) => url !== undefined)
   }
 
   /** Undefined if the module does not exist. */
@@ -178,7 +173,7 @@ export class Versions {
         if (entry === undefined || typeof row?.format !== 'number') return undefined
         if (row.format !== format)
           throw new CardumenError('state-newer', `The runs of ${id} were started by a newer version of cardumen.`)
-        if (typeof row.name === 'string') this.#identities?.onNamed(id, row.name)
+        if (typeof row.name === 'string') this.identities?.onNamed(id, row.name)
         return { ...row, revision: entry.revision }
       })
     this.#reads.set(id, read)

@@ -1,7 +1,7 @@
 /** Finds the rows of durable work that cannot be read, and removes those that are damaged. A row of a later format stays. */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
-import { newerRow } from '../../../../kernel/engine-rows.ts'
+import { asRead, newerRow } from '../../../../kernel/engine-rows.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import { type Engine, type Entry, operationsPerTransactionMax } from '../../../../platform/engine.ts'
 import { decodeRow } from '../../../../store/rows.ts'
@@ -34,8 +34,6 @@ interface Parts {
   readonly member: Pick<Member, 'engine' | 'clock'>
   readonly contents: Values
 }
-
-type Writer = Pick<Engine, 'transact'>
 
 export interface UnreadableRow {
   readonly row: string
@@ -72,9 +70,8 @@ export async function removeDamagedRow(parts: Parts, row: string): Promise<boole
   const { engine } = parts.member
   if (row.startsWith(runPrefix)) return await removeDamagedRun(parts, row.slice(runPrefix.length), engine)
   for (let entry = await damagedAt(engine, row); entry !== undefined; entry = await damagedAt(engine, row)) {
-    const conditions = [{ kind: 'revision', key: row, equals: entry.revision } as const]
     const change = (await mendingOf(parts, row)) ?? { conditions: [], then: [{ kind: 'delete', key: row }] }
-    if ((await engine.transact(together({ conditions, then: [] }, change))).succeeded) return true
+    if ((await engine.transact(together({ conditions: [asRead(row, entry)], then: [] }, change))).succeeded) return true
   }
   return false
 }
@@ -83,7 +80,7 @@ export async function removeDamagedRow(parts: Parts, row: string): Promise<boole
  * Removes a run whose own row is damaged, with its journal and inbox. A parent that awaits it gets `cancelled`. Resolves
  * to false if the row is not damaged.
  */
-export async function removeDamagedRun(parts: Parts, key: string, writer: Writer): Promise<boolean> {
+export async function removeDamagedRun(parts: Parts, key: string, writer: Pick<Engine, 'transact'>): Promise<boolean> {
   const { engine, clock } = parts.member
   const message = `The run ${JSON.stringify(key)} was removed, since its row was damaged.`
   const error = new CardumenError('cancelled', message, { executed: 'unknown' })

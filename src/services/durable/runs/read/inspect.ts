@@ -4,9 +4,11 @@ import { type Address, memberOf } from '../../../../base/identifiers.ts'
 import { pagesOf } from '../../../../kernel/engine-rows.ts'
 import { objectOf, optional, text } from '../../../../kernel/schemas.ts'
 import { type Engine, type Entry, keyBytesMax } from '../../../../platform/engine.ts'
+import type { Entry as JournalEntry, RunHistory } from '../../../../platform/journal.ts'
 import { continuedCountOf } from '../../../../platform/run-output.ts'
 import { type RowTable, valueOf } from '../../../../store/rows.ts'
-import { type Candidate, candidatesOf, forgetCandidates } from './candidates.ts'
+import type { Contents } from '../../../contents/client.ts'
+import { type Candidate, candidatesOf, forgetCandidates } from './indexes.ts'
 import { failureTextOf } from '../state/failure-text.ts'
 import { readHead } from '../state/output-rows.ts'
 import { repairIndexRows } from '../state/index-repair.ts'
@@ -22,11 +24,15 @@ import {
   type InboxItem,
   inboxItemOf,
   inboxPrefixOf,
+  isUntouched,
   jobsOf,
+  journalIdOf,
   journalParts,
   livePrefix,
   pointerOf,
   readableRunOf,
+  readableRunsAt,
+  readJournal,
   readRun,
   readRunEntries,
   runBehind,
@@ -41,19 +47,20 @@ import {
   unlessUnreadable,
 } from '../state/rows.ts'
 import { readSteps, shown, type StepRange } from './step-pages.ts'
-import { type Holdup, holdupOf, type ProblemOf } from './stuck-children.ts'
+import { type Holdup, holdupOf, type ProblemOf, type Situation } from './stuck-children.ts'
 import type { RunDescription, RunFilter, RunSummary } from '../../types.ts'
+import { unpack } from '../state/segments.ts'
+import { drawnKeysOf, isSegmentKey, segmentOfDrawnKey } from '../state/segment-keys.ts'
+import { compareCodePoints } from '../../../../base/text.ts'
+import { enter } from '../state/transitions.ts'
 
-export { candidatesOf, existingRun, readRunEntries, runPrefix }
-export { countOfRuns, type StoredRun } from '../state/rows.ts'
+export { candidatesOf, countOfRuns, drawnKeysOf, existingRun, isSegmentKey, readRunEntries, runPrefix, unreadOf }
+export type { StoredRun }
 export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './timeline.ts'
-export { drawnKeysOf, isSegmentKey } from '../state/segment-keys.ts'
 export { ModuleFinder } from '../code/versions.ts'
-export { liveRuns, type SavedRun, savedRunOf } from './saved-runs.ts'
 export { afterExecution, arrivalOf, awaitsAny } from '../state/decisions.ts'
 export type { Outcome, Suspension } from '../../../../platform/journal.ts'
 export { stepsOfJournal } from './step-pages.ts'
-export { unreadOf }
 export { removeDamagedRow, type UnreadableRow, unreadableRows } from './damaged-rows.ts'
 export { type VersionInUse, versionsInUse } from './release-listing.ts'
 export {
@@ -65,17 +72,14 @@ export {
   recordMove,
   runsOfModule,
 } from '../code/module-moves.ts'
-import { unpack } from '../state/segments.ts'
-import { drawnKeysOf, isSegmentKey, segmentOfDrawnKey } from '../state/segment-keys.ts'
-import { compareCodePoints } from '../../../../base/text.ts'
-import { enter } from '../state/transitions.ts'
-export { countRuns, failedRuns, headsOfParts, type RunCounts, stuckRuns } from './survey.ts'
+export { countRuns, failedRuns, headsOfParts, type RunCounts, stuckRuns } from './indexes.ts'
 export { holdupBy } from './stuck-children.ts'
 export { unpinnableProblemOf } from '../code/pins.ts'
 export { isPinned } from '../../replay/pinned.ts'
 
 const runsPerPage = 128
 const purgeAttempts = 3
+const membersPerRunMax = 4
 /**
  * How many keys a listing may take from the indexes, by the number of pages that it has scanned. A caller that wants the
  * first few of many matches is served sooner by the scan.
@@ -125,11 +129,28 @@ export async function outlineOf(
     run.row.hasOutput && readHead(engine, run.key).catch(unlessUnreadable),
   ])
   const isAsked = inbox.items.some(({ kind }) => kind === 'cancel')
+  const { input, state, versions, failures, continuation, instance, unfinished } = run.row
+  const leftovers = hasEnded(state) ? [unfinished, unreadOf(inbox.items)].filter(Boolean).join(' ') : ''
   return {
-    ...descriptionOf(run, stuck.problem ?? journalProblem ?? inbox.problem, inbox.items),
+    ...summaryOf(run, stuck.problem ?? journalProblem ?? inbox.problem ?? (leftovers || undefined)),
+    input: shown(input),
+    ...(instance !== undefined && { instance }),
+    ...(continuation !== undefined && {
+      continued: {
+        count: continuedCountOf(continuation.generation, instance),
+        functionName: continuation.functionName,
+        input: shown(continuation.input),
+      },
+    }),
+    ...(hasEnded(state) && { [state.kind === 'done' ? 'result' : 'error']: shown(state.value) }),
+    ...(!hasEnded(state) && failures?.error !== undefined && { error: shown(failures.error) }),
+    versions,
+    messages: inbox.items
+      .filter((item) => item.kind === 'message')
+      .map(({ name, value, atMs }) => ({ name, value: shown(value), sentAtMs: atMs })),
     ...stuck,
     ...(head?.progress !== undefined && { progress: shown(head.progress) }),
-    isCancelling: !hasEnded(run.row.state) && (isAsked || (await hasTimedOut(engine, run))),
+    isCancelling: !hasEnded(state) && (isAsked || (await hasTimedOut(engine, run))),
   }
 }
 
@@ -180,7 +201,7 @@ export async function summariesOf(
       .map(async ({ entry, run }) =>
         run === undefined
           ? summaryOfUnreadable(entry)
-          : { ...summaryOf(run, undefined), ...(await problemFieldsOf(engine, run, problemOf)) },
+          : { ...summaryOf(run), ...(await problemFieldsOf(engine, run, problemOf)) },
       ),
   )
 }
@@ -202,10 +223,7 @@ export async function* purgeMatching(
   isChosen: (run: RunSummary) => boolean,
 ): AsyncGenerator<number> {
   const isPurged = (run: StoredRun): boolean =>
-    hasEnded(run.row.state) &&
-    isInRange(filter, run.key) &&
-    matches(filter, run.row) &&
-    isChosen(summaryOf(run, undefined))
+    hasEnded(run.row.state) && isInRange(filter, run.key) && matches(filter, run.row) && isChosen(summaryOf(run))
   for await (const page of pagesOfRuns(engine, filter)) {
     let chosen = page.flatMap((entry) => readableRunOf(entry) ?? []).filter(isPurged)
     // Runs are removed in groups, and one that has changed holds back its group.
@@ -236,7 +254,7 @@ async function* pagesOfRuns(engine: Engine, filter: RunFilter): AsyncGenerator<r
 /** Reads one page of a listing. It may be called again after it has failed. */
 export type PageReader = () => Promise<ListedPage>
 
-export interface ListedPage {
+interface ListedPage {
   /** The rows of the page, some of which may not match the filter. */
   readonly entries: readonly Entry[]
   readonly next: PageReader | undefined
@@ -289,12 +307,8 @@ export async function pageOfRuns(engine: Engine, filter: RunFilter): Promise<Run
   // An earlier release removes a run without these rows, as does the removal of a damaged run.
   const found = new Set(runs.map(keyOfRun))
   const gone = keys.filter((key) => !found.has(key))
-  if (gone.length > 0)
-    await repairIndexRows(
-      engine,
-      gone,
-      gone.map((key) => table + key),
-    ).catch(ignoreCardumenError)
+  const indexKeys = gone.map((key) => table + key)
+  if (gone.length > 0) await repairIndexRows(engine, gone, indexKeys).catch(ignoreCardumenError)
   return { entries: runs, last }
 }
 
@@ -311,8 +325,8 @@ function entryOf({ key, row, revision, segment }: StoredRun, source: Entry): Run
 
 /** Keeps the order of keys: the jobs of a segment come in its place, or in those of their pointers. */
 async function withJobs(engine: Engine, entries: readonly Entry[]): Promise<RunEntry[]> {
-  const segments = await readRunEntries(engine, [...new Set(entries.flatMap((entry) => pointerOf(entry) ?? []))])
-  const jobs = new Map(segments.flatMap((entry) => jobsOfEntry(entry)).map((job) => [job.key, job]))
+  const segments = await readableRunsAt(engine, [...new Set(entries.flatMap((entry) => pointerOf(entry) ?? []))])
+  const jobs = new Map(segments.flatMap(jobsOf).map((job) => [job.key, job]))
   const runs: RunEntry[] = []
   for (const entry of entries) {
     const key = keyOfRun(entry)
@@ -325,54 +339,38 @@ async function withJobs(engine: Engine, entries: readonly Entry[]): Promise<RunE
   return runs
 }
 
-function jobsOfEntry(entry: Entry): StoredRun[] {
-  const segment = readableRunOf(entry)
-  return segment === undefined ? [] : jobsOf(segment)
-}
-
-const membersPerRunMax = 4
-
 export interface IndexedRun {
   readonly summary: RunSummary
   /** The time of the run's end, or else of its start. */
   readonly atMs: number
-  /** The revision since which it has existed, or has been ended. */
+  /** The revision at which the run was created, or has ended. */
   readonly since: number
   readonly segment?: string | undefined
   /** The id of its queue. */
-  readonly queue: string | undefined
+  readonly queue?: string | undefined
   /** The key of the run that has started it, if that wants its outcome. */
-  readonly awaiter: string | undefined
+  readonly awaiter?: string | undefined
   /** The last members that were seen to work on it, in order. */
   readonly members: readonly string[]
-  /** The fields that decide whether it is stuck, until it ends. Runs with the same `id` get the same answer. */
-  readonly situation: (Pick<RunRow, 'state' | 'module' | 'job' | 'pin'> & { readonly id: string }) | undefined
+  /** Undefined once the run has ended. Runs with the same `id` have the same problem, or none. */
+  readonly situation: (Situation & { readonly id: string }) | undefined
 }
 
 export function indexedRunOf(entry: RunEntry, before?: IndexedRun): IndexedRun {
   const run = readableRunOf(entry)
   if (run === undefined) {
     const summary = summaryOfUnreadable(entry)
-    const state = enter.stopped(0, summary.problem)
-    const situation = { state, module: '', id: entry.key }
-    return {
-      summary,
-      atMs: 0,
-      since: entry.createdRevision,
-      queue: undefined,
-      members: [],
-      awaiter: undefined,
-      situation,
-    }
+    const situation = { state: enter.stopped(0, summary.problem), module: '', id: entry.key }
+    return { summary, atMs: 0, since: entry.createdRevision, members: [], situation }
   }
   const { state, module, tail, job, formerJob, parent, startedAtMs, pin } = run.row
   const isEnded = hasEnded(state)
+  const owner = state.kind === 'running' ? state.owner : undefined
+  const cause = storedProblemOf(run.row) ?? owner
   const recorders = before?.members.length ? [...before.members, tail.at(-1)?.member] : tail.map(({ member }) => member)
-  const members = [...recorders, state.kind === 'running' ? memberOf(state.owner) : undefined].filter(
-    (member) => member !== undefined,
-  )
+  const members = [...recorders, owner && memberOf(owner)].filter((member) => member !== undefined)
   return {
-    summary: summaryOf(run, undefined),
+    summary: summaryOf(run),
     atMs: isEnded ? state.atMs : startedAtMs,
     since: isEnded ? entry.revision : before?.situation === undefined ? entry.createdRevision : before.since,
     segment: run.segment,
@@ -381,14 +379,8 @@ export function indexedRunOf(entry: RunEntry, before?: IndexedRun): IndexedRun {
     members: members.filter((member, at) => members.indexOf(member, at + 1) < 0).slice(-membersPerRunMax),
     situation: isEnded
       ? undefined
-      : { state, module, job, pin, id: `${state.kind} ${module} ${job?.queue} ${pin?.version} ${causeOf(state)}` },
+      : { state, module, job, pin, id: `${state.kind} ${module} ${job?.queue} ${pin?.version} ${cause}` },
   }
-}
-
-function causeOf(state: RunRow['state']): string | undefined {
-  if (state.kind === 'running') return state.trouble ?? state.owner
-  if (state.kind === 'stopped') return state.message
-  return state.kind === 'waiting' ? state.trouble : undefined
 }
 
 export function keyOfRun(row: Pick<Entry, 'key'>): string {
@@ -407,17 +399,12 @@ export const runningTable: RowTable<{ readonly key: string; readonly owner: Addr
 export async function progressOf(
   engine: Engine,
   key: string,
-): Promise<
-  { readonly owner: Address | undefined; readonly recorder: string | undefined; readonly isEnded: boolean } | undefined
-> {
+): Promise<{ owner: Address | undefined; recorder: string | undefined; isEnded: boolean } | undefined> {
   const row = (await readRun(engine, key).catch(unlessUnreadable))?.row
   if (row === undefined) return undefined
   const { state, tail } = row
-  return {
-    owner: state.kind === 'running' ? state.owner : undefined,
-    recorder: tail.at(-1)?.member,
-    isEnded: hasEnded(state),
-  }
+  const owner = state.kind === 'running' ? state.owner : undefined
+  return { owner, recorder: tail.at(-1)?.member, isEnded: hasEnded(state) }
 }
 
 const moduleRow = objectOf({ digest: text(keyBytesMax), host: optional(text(keyBytesMax)) })
@@ -431,7 +418,7 @@ export const moduleTable = {
   },
 }
 
-function summaryOf({ key, row }: StoredRun, problem: string | undefined): RunSummary {
+function summaryOf({ key, row }: StoredRun, problem?: string): RunSummary {
   const { module, functionName, state, startedAtMs, deadlineAtMs, parent, retries, failures } = row
   const job = row.job ?? row.formerJob
   return {
@@ -457,29 +444,49 @@ function summaryOf({ key, row }: StoredRun, problem: string | undefined): RunSum
   }
 }
 
-function descriptionOf(
-  run: StoredRun,
-  problem: string | undefined,
-  inbox: readonly InboxItem[],
-): Omit<RunDescription, 'steps' | 'isCancelling'> {
-  const { input, state, versions, failures, continuation, instance, unfinished } = run.row
-  const leftovers = hasEnded(state) ? [unfinished, unreadOf(inbox)].filter(Boolean).join(' ') : ''
-  return {
-    ...summaryOf(run, problem ?? (leftovers || undefined)),
-    input: shown(input),
-    ...(instance !== undefined && { instance }),
-    ...(continuation !== undefined && {
-      continued: {
-        count: continuedCountOf(continuation.generation, instance),
-        functionName: continuation.functionName,
-        input: shown(continuation.input),
-      },
-    }),
-    ...(hasEnded(state) && { [state.kind === 'done' ? 'result' : 'error']: shown(state.value) }),
-    ...(!hasEnded(state) && failures?.error !== undefined && { error: shown(failures.error) }),
-    versions,
-    messages: inbox
-      .filter((item) => item.kind === 'message')
-      .map(({ name, value, atMs }) => ({ name, value: shown(value), sentAtMs: atMs })),
+/** A run with all that a replay needs, for a tool that replays it elsewhere. */
+export interface SavedRun extends Pick<RunHistory, 'key' | 'input' | 'journal' | 'attempt'> {
+  readonly module: string
+  /** The function that the run is in, which `step.continueAs` changes. */
+  readonly functionName: string
+}
+
+/** The runs that have not ended, in the order of their rows. For a row that cannot be read, only the key of its run. */
+export async function* liveRuns(engine: Engine): AsyncGenerator<StoredRun | string> {
+  for await (const { entries } of pagesOf(engine, runPrefix))
+    for (const entry of entries) {
+      if (pointerOf(entry) !== undefined) continue
+      const run = readableRunOf(entry)
+      if (run === undefined) yield keyOfRun(entry)
+      else if (!hasEnded(run.row.state)) yield* jobsOf(run)
+    }
+}
+
+/**
+ * The input is left empty if the run has no records.
+ * @returns undefined if the run was removed, or has dropped these records, while they were read.
+ * @throws CardumenError `state-damaged`, `state-newer`, `content-missing`.
+ */
+export async function savedRunOf(
+  engine: Engine,
+  contents: Pick<Contents, 'load'>,
+  { key, row }: StoredRun,
+): Promise<SavedRun | undefined> {
+  const { functionName, input } = row.continuation ?? row
+  const head = { key, module: row.module, functionName, attempt: (row.failures?.count ?? 0) + 1 }
+  if (isUntouched(row)) return { ...head, input: new Uint8Array(0), journal: [] }
+  const isCurrent = async (): Promise<boolean> => {
+    const now = await readRun(engine, key)
+    return now !== undefined && now.row.isBeingRemoved !== true && journalIdOf(now) === journalIdOf({ row })
+  }
+  try {
+    const journal: JournalEntry[] = []
+    for (const entry of await readJournal(engine, key, row))
+      journal.push('value' in entry ? { ...entry, value: await contents.load(entry.value) } : entry)
+    const saved = { ...head, input: await contents.load(input), journal }
+    return row.pages === 0 || (await isCurrent()) ? saved : undefined
+  } catch (error) {
+    if (await isCurrent()) throw error
+    return undefined
   }
 }

@@ -14,7 +14,7 @@ import { attempt } from '../../../../base/thrown.ts'
 import { watchFromNow } from '../../../../kernel/follow.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
-import type { Entry } from '../../../../platform/engine.ts'
+import type { Engine, Entry } from '../../../../platform/engine.ts'
 import { type EventItem, isOfStep, type LineItem, shownTagOf } from '../../../../platform/run-output.ts'
 import { throwIfCancelled } from '../../../../platform/running-job.ts'
 import { request } from '../../../../store/request.ts'
@@ -53,10 +53,9 @@ export async function* readEvents(
   checkOptionNames('events', options, ['after', 'follow', 'signal'])
   const { signal, follow = true } = options
   let offset = offsetOf(options.after)
-  /** The steps of which a new reader has events. What one that resumes has is unknown. */
+  /** The steps of which a new reader has events. They are unknown for a reader that resumes. */
   const seen = offset === 0 ? new Set<string>() : undefined
-  const reader = new StreamReader<EventItem>(member, endings, key, 'events', signal)
-  for await (const page of reader.pages(offset, follow)) {
+  for await (const page of pagesOf<EventItem>(member, endings, key, 'events', { from: offset, follow, signal })) {
     const { instance = 0 } = page.row
     if (offset > instance && page.after > offset)
       throw new CardumenError(
@@ -90,8 +89,8 @@ export async function* readLog(
   const { signal, follow = false, step: wanted, colours = false } = options
   checkFlag('colours', colours)
   if (wanted !== undefined && typeof wanted !== 'string') throw invalidOption('step', wanted, 'the name of a step')
-  const reader = new StreamReader<LineItem>(member, endings, key, 'log', signal)
-  for await (const page of reader.pages(offsetOf(options.after), follow))
+  const from = offsetOf(options.after)
+  for await (const page of pagesOf<LineItem>(member, endings, key, 'log', { from, follow, signal }))
     for (const [index, { atMs, level, text, coloured, step: tag, attempt: number = 1 }] of page.items.entries()) {
       throwIfCancelled(signal)
       const step = tag && shownTagOf(tag, page.row.instance)
@@ -108,115 +107,105 @@ function offsetOf(after: EventsOptions['after']): number {
   throw invalidOption('after', after, 'an offset: a whole number, or its digits')
 }
 
-class StreamReader<Item> {
-  readonly #member: Participant
-  readonly #endings: Endings
-  readonly #key: string
-  readonly #stream: Stream
-  readonly #signal: Signal | undefined
+async function* pagesOf<Item>(
+  member: Participant,
+  endings: Endings,
+  key: string,
+  stream: Stream,
+  { from, follow, signal }: { readonly from: number; readonly follow: boolean; readonly signal: Signal | undefined },
+): AsyncGenerator<Page<Item>> {
+  checkFlag('follow', follow)
+  checkWait({ signal })
+  const asked = { subject: `${stream} of run ${JSON.stringify(key)}`, signal, timeoutMs: follow ? Infinity : undefined }
   /** The run that is being read, of all that have had the key. */
-  #run: RunRow | undefined
-  #isAwaitingEnd = false
+  let run: RunRow | undefined
   /** Makes the reader read again. A spurious call is harmless. */
-  #wake = (): void => {}
-
-  constructor(member: Participant, endings: Endings, key: string, stream: Stream, signal: Signal | undefined) {
-    this.#member = member
-    this.#endings = endings
-    this.#key = key
-    this.#stream = stream
-    this.#signal = signal
+  let wake = (): void => {}
+  let watching: Promise<void> | undefined
+  let isAwaitingEnd = false
+  using reading = linkedSignal(signal)
+  reading.signal.addEventListener('abort', () => wake())
+  /** Keeps the process alive, and leaves its errors to the read that follows. */
+  const awaitEnd = async (runId: string): Promise<void> => {
+    isAwaitingEnd = true
+    await endings
+      .wait(key, reading.signal, runId)
+      .catch(() => sleep(member.clock, retryDelayMs, reading.signal).catch(() => undefined))
+    isAwaitingEnd = false
+    wake()
   }
-
-  async *pages(from: number, follows: boolean): AsyncGenerator<Page<Item>> {
-    const signal = this.#signal
-    checkFlag('follow', follows)
-    checkWait({ signal })
-    const asked = { subject: `${this.#stream} of run ${JSON.stringify(this.#key)}`, signal }
-    const timeoutMs = follows ? Infinity : undefined
-    using reading = linkedSignal(signal)
-    reading.signal.addEventListener('abort', () => this.#wake())
-    let isWatching = false
-    for (let after = from; ; ) {
-      const woken = new Promise<void>((resolve) => (this.#wake = resolve))
-      const page = await request(this.#member, { ...asked, timeoutMs }, () => this.#read(after))
-      after = page.after + page.items.length
-      yield page
-      if (page.hasMore) continue
-      if (!follows || hasEnded(page.row.state) || page.row.state.kind === 'stopped') return
-      if (!isWatching) void this.#watchHead(reading.signal)
-      isWatching = true
-      if (!this.#isAwaitingEnd) void this.#awaitEnd(reading.signal)
-      await woken
-    }
+  for (let after = from; ; ) {
+    const woken = new Promise<void>((resolve) => (wake = resolve))
+    const page = await request(member, asked, async () => {
+      run ??= (await existingRun(member.engine, key)).row
+      return await readPage<Item>(member.engine, key, stream, run, after)
+    })
+    run = page.row
+    after = page.after + page.items.length
+    yield page
+    if (page.hasMore) continue
+    if (!follow || hasEnded(run.state) || run.state.kind === 'stopped') return
+    watching ??= watchHead(member, key, reading.signal, () => wake())
+    if (!isAwaitingEnd) void awaitEnd(runIdOf(run))
+    await woken
   }
+}
 
-  /** The run is read after the rows, so they are its own. If it has ended by then, the head is final. */
-  async #read(offset: number): Promise<Page<Item>> {
-    const { engine } = this.#member
-    const [key, stream] = [this.#key, this.#stream]
-    this.#run ??= (await existingRun(engine, key)).row
-    const [runId, base] = [runIdOf(this.#run), this.#run.instance ?? 0]
-    const after = offset === 0 ? 0 : offset - base
-    const range = { after: chunkKeyOf(key, stream, after), entriesMax: rowsPerPage }
-    const listing = await engine.list(streamPrefixOf(key, stream), range)
-    const { row } = await existingRun(engine, key)
-    const headRow = row.hasOutput === true ? await engine.get(headKeyOf(key)) : undefined
-    if (row.isBeingRemoved === true) throw unknownRun()
-    // The head goes with the run, which may have been removed since it was read.
-    const latest = row.hasOutput === true && headRow === undefined ? (await existingRun(engine, key)).row : row
-    if (runIdOf(latest) !== runId) {
-      if (after !== 0) throw new CardumenError('run-unknown', 'The run was removed, and another has taken its key.')
-      this.#run = latest
-      return { items: [], after, head: undefined, row: latest, hasMore: true }
-    }
-    const head = headRow && attempt(() => headOf(headRow))
-    const page = this.#consecutive(listing.entries, after)
-    const end = page.after + page.items.length
-    const last = head?.[stream].last ?? (row.hasOutput === true ? undefined : 0)
-    if (after < 0 || after > (last ?? Infinity)) {
-      const range = last === 0 || base === 0 ? `at most ${last}` : `from ${base + 1} to ${base + (last ?? end)}`
-      throw invalidOption('after', offset, `an offset of the run that has this key now: ${range}`)
-    }
-    const isBehind = last === undefined ? page.items.length > 0 : end < last
-    if (isBehind && page.items.length === 0 && (headRow?.revision ?? 0) <= listing.revision)
-      throw missingRow(chunkKeyOf(key, stream, last ?? 0))
-    return { items: page.items, after: base + page.after, head, row, hasMore: isBehind }
+/** The run is read after the rows, so they are its own. If it has ended by then, the head is final. */
+async function readPage<Item>(
+  engine: Engine,
+  key: string,
+  stream: Stream,
+  run: RunRow,
+  offset: number,
+): Promise<Page<Item>> {
+  const [runId, base] = [runIdOf(run), run.instance ?? 0]
+  const after = offset === 0 ? 0 : offset - base
+  const range = { after: chunkKeyOf(key, stream, after), entriesMax: rowsPerPage }
+  const listing = await engine.list(streamPrefixOf(key, stream), range)
+  const { row } = await existingRun(engine, key)
+  const headRow = row.hasOutput === true ? await engine.get(headKeyOf(key)) : undefined
+  if (row.isBeingRemoved === true) throw unknownRun()
+  // The head goes with the run, which may have been removed since it was read.
+  const latest = row.hasOutput === true && headRow === undefined ? (await existingRun(engine, key)).row : row
+  if (runIdOf(latest) !== runId) {
+    if (after !== 0) throw new CardumenError('run-unknown', 'The run was removed, and another has taken its key.')
+    return { items: [], after, head: undefined, row: latest, hasMore: true }
   }
-
-  /** Stops before a gap or a row that cannot be read, so that the caller gets all items before it. */
-  #consecutive(rows: readonly Entry[], after: number): Pick<Page<Item>, 'items' | 'after'> {
-    const page = { items: [] as Item[], after }
-    for (const row of rows) {
-      const isFirst = page.items.length === 0
-      const items = isFirst ? itemsOf<Item>(row) : attempt(() => itemsOf<Item>(row))
-      const before = lastOffsetOf(row) - (items?.length ?? 0)
-      if (isFirst) page.after = Math.max(after, before)
-      else if (before !== page.after + page.items.length) break
-      page.items.push(...(items ?? []).slice(Math.max(0, after - before)))
-    }
-    return page
+  const head = headRow && attempt(() => headOf(headRow))
+  const page = consecutive<Item>(listing.entries, after)
+  const end = page.after + page.items.length
+  const last = head?.[stream].last ?? (row.hasOutput === true ? undefined : 0)
+  if (after < 0 || after > (last ?? Infinity)) {
+    const range = last === 0 || base === 0 ? `at most ${last}` : `from ${base + 1} to ${base + (last ?? end)}`
+    throw invalidOption('after', offset, `an offset of the run that has this key now: ${range}`)
   }
+  const isBehind = last === undefined ? page.items.length > 0 : end < last
+  if (isBehind && page.items.length === 0 && (headRow?.revision ?? 0) <= listing.revision)
+    throw missingRow(chunkKeyOf(key, stream, last ?? 0))
+  return { items: page.items, after: base + page.after, head, row, hasMore: isBehind }
+}
 
-  /** The errors of this wait and the next are left to the read that follows. */
-  async #watchHead(signal: Signal): Promise<void> {
-    const member = this.#member
-    const wake = (): void => this.#wake()
-    while (!signal.aborted && member.endError === undefined) {
-      const follower = { onListing: wake, onChange: wake }
-      await watchFromNow(member.engine, headKeyOf(this.#key), signal, follower).catch(ignoreCardumenError)
-      wake()
-      await sleep(member.clock, retryDelayMs, signal, { background: true }).catch(() => undefined)
-    }
+/** Stops before a gap or a row that cannot be read, so that the caller gets all items before it. */
+function consecutive<Item>(rows: readonly Entry[], after: number): Pick<Page<Item>, 'items' | 'after'> {
+  const page = { items: [] as Item[], after }
+  for (const row of rows) {
+    const isFirst = page.items.length === 0
+    const items = isFirst ? itemsOf<Item>(row) : attempt(() => itemsOf<Item>(row))
+    const before = lastOffsetOf(row) - (items?.length ?? 0)
+    if (isFirst) page.after = Math.max(after, before)
+    else if (before !== page.after + page.items.length) break
+    page.items.push(...(items ?? []).slice(Math.max(0, after - before)))
   }
+  return page
+}
 
-  /** Keeps the process alive. */
-  async #awaitEnd(signal: Signal): Promise<void> {
-    this.#isAwaitingEnd = true
-    await this.#endings
-      .wait(this.#key, signal, this.#run && runIdOf(this.#run))
-      .catch(() => sleep(this.#member.clock, retryDelayMs, signal).catch(() => undefined))
-    this.#isAwaitingEnd = false
-    this.#wake()
+/** Leaves its errors to the read that follows. */
+async function watchHead(member: Participant, key: string, signal: Signal, wake: () => void): Promise<void> {
+  while (!signal.aborted && member.endError === undefined) {
+    const follower = { onListing: wake, onChange: wake }
+    await watchFromNow(member.engine, headKeyOf(key), signal, follower).catch(ignoreCardumenError)
+    wake()
+    await sleep(member.clock, retryDelayMs, signal, { background: true }).catch(() => undefined)
   }
 }

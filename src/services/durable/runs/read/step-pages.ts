@@ -22,6 +22,7 @@ const hiddenToken = encode('[token]')
 /** The number of the first step to return, a page of the journal, the steps before that page, and those of them not done. */
 type Cursor = readonly [first: number, page: number, count: number, ...open: string[]]
 
+export type StepRecord = Exclude<StoredEntry, { readonly kind: 'cancelled' | 'retried' | 'threw' }>
 export type StepRange = Pick<DescribeOptions, 'stepsLimit' | 'stepsAfter'>
 
 interface StepPage {
@@ -89,7 +90,7 @@ function restate(steps: Map<string, StepDescription>, order: 'cancelled' | 'retr
   for (const [id, step] of steps) if (step.state === was) steps.set(id, { ...step, state })
 }
 
-function idOf({ occurrence, name }: StepIdentity): string {
+export function idOf({ occurrence, name }: StepIdentity): string {
   return `${occurrence} ${name}`
 }
 
@@ -102,11 +103,8 @@ function cursorOf(text: string | undefined): Cursor {
   throw invalidOption('stepsAfter', text, 'the stepsCursor of an earlier description')
 }
 
-/** Its values are still as they are stored. */
-function stepAfter(
-  entry: Exclude<StoredEntry, { readonly kind: 'cancelled' | 'retried' | 'threw' }>,
-  before: StepDescription | undefined,
-): StepDescription {
+/** The step's values stay in their stored form. */
+function stepAfter(entry: StepRecord, before: StepDescription | undefined): StepDescription {
   const { kind, name, type, atMs, member } = entry
   return {
     name,

@@ -24,6 +24,8 @@ import type { RunSummary } from '../../types.ts'
 
 const pagesPerRead = 16
 
+/** The fields that decide whether a run is stuck. */
+export type Situation = Pick<RunRow, 'state' | 'module' | 'job' | 'pin'>
 /** Why a run itself cannot continue. */
 export type ProblemOf = (row: RunRow) => string | undefined | Promise<string | undefined>
 

@@ -8,12 +8,10 @@ import type { Engine } from '../../../../platform/engine.ts'
 import { continuedCountOf, stepTagOf } from '../../../../platform/run-output.ts'
 import type { StepDescription } from '../../types.ts'
 import { isUnreadable, journalIdOf, journalParts, type StoredEntry, type StoredRun } from '../state/rows.ts'
-import { shown, stepsOfJournal } from './step-pages.ts'
+import { idOf, shown, type StepRecord, stepsOfJournal } from './step-pages.ts'
 
 const recordsPerStepMax = 20
 const ordersMax = 100
-
-type StepRecord = Exclude<StoredEntry, { readonly kind: 'cancelled' | 'retried' | 'threw' }>
 
 /** A stretch of time in the life of a step. Each end is on the clock of the member that recorded it. */
 export interface Span {
@@ -146,8 +144,8 @@ export class Timeline {
       if (this.#orders.push({ kind, atMs, position }) > ordersMax) this.#orders.shift()
       return
     }
-    const { name, occurrence, member = this.#last?.member } = entry
-    const id = `${occurrence} ${name}`
+    const { name, member = this.#last?.member } = entry
+    const id = idOf(entry)
     const step = this.#steps.get(id) ?? { name, positions: [], omitted: 0, hasFailed: false, movedFrom: undefined }
     this.#steps.set(id, step)
     if (step.positions.push(position) > recordsPerStepMax) step.omitted += step.positions.splice(0, 1).length

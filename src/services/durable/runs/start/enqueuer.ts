@@ -27,10 +27,8 @@ import {
 /** By default, etcd refuses a large transaction with more than 93 conditions. */
 const conditionsMax = 90
 
-export interface Enqueued extends Started {
-  /** A drawn key is replaced if its job goes into a segment. */
-  readonly key: string
-}
+/** A drawn key is replaced if its job goes into a segment. */
+type Enqueued = Started & { readonly key: string }
 
 interface Job {
   readonly plan: PlannedStart
@@ -85,7 +83,7 @@ export class Enqueuer {
     this.#sent.set(queue, sent)
     let batches: (readonly Unit[])[] | undefined
     try {
-      await request(this.#parts.member, { subject: `enqueue ${functionName}`, signal, timeoutMs }, async (progress) => {
+      await request(this.#parts.member, { subject: `enqueue ${functionName}`, signal, timeoutMs }, async (guard) => {
         const [destination, mustSplit] = await Promise.all([
           this.#starts.destinationOf(first),
           jobs.length > units.length && this.#earlierMembers.isAnyLive(),
@@ -93,7 +91,7 @@ export class Enqueuer {
         ])
         batches ??= mustSplit ? batchesOf(jobs.map(unitOf)) : [units]
         for (let batch = batches[0]; batch !== undefined; batch = (batches = batches.slice(1))[0])
-          await this.#store(batch, destination, progress, batches.length === 1 ? onSent : undefined)
+          await this.#store(batch, destination, guard, batches.length === 1 ? onSent : undefined)
       })
       for (const { plan, key, clash, resolve, reject } of jobs)
         if (clash instanceof Error) reject(clash)
@@ -109,7 +107,7 @@ export class Enqueuer {
   async #store(
     units: readonly Unit[],
     destination: Destination,
-    progress: WriteGuard,
+    guard: WriteGuard,
     onSent: (() => void) | undefined,
   ): Promise<void> {
     const { member, contents } = this.#parts
@@ -143,7 +141,7 @@ export class Enqueuer {
       }
       if (changes.length === 0) return
       const change = together(...changes)
-      const committed = progress.transact(change)
+      const committed = guard.transact(change)
       if (mayBeOvertaken) onSent?.()
       if ((await committed).succeeded) return
       replacements.clear()

@@ -41,7 +41,7 @@ export interface Fork extends Claim {
 }
 
 /** @throws CardumenError `run-unknown`, `step-unknown`, `run-exists`. */
-export async function forkRun(parts: StartParts, fork: Fork, progress: WriteGuard): Promise<Started> {
+export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard): Promise<Started> {
   const { member, contents, versions } = parts
   const { engine, clock } = member
   const { key, startId, from } = fork
@@ -58,8 +58,8 @@ export async function forkRun(parts: StartParts, fork: Fork, progress: WriteGuar
     // A run that continues as another call writes over its pages.
     if (journalIdOf(await existingRun(engine, from.key)) !== journalIdOf(source)) continue
     const entries = recordsBefore(journal, from, clock.wallMs())
-    await progress.write(() => versions.adopt(source.row.module))
-    if (await copy(parts, fork, source.row, entries, progress)) return { isNew: true, runId: startId }
+    await guard.write(() => versions.adopt(source.row.module))
+    if (await copy(parts, fork, source.row, entries, guard)) return { isNew: true, runId: startId }
   }
 }
 
@@ -110,7 +110,7 @@ async function copy(
   fork: Fork,
   source: RunRow,
   entries: readonly StoredEntry[],
-  progress: WriteGuard,
+  guard: WriteGuard,
 ): Promise<boolean> {
   const { key, startId, from } = fork
   const { module, retentionMs, retries, tags, deadlineAtMs, versions } = source
@@ -130,7 +130,7 @@ async function copy(
   const state = enter.ended('reserve', startedAtMs, { kind: 'cancelled', value })
   const first = firstRow(withInstance(spec, fork))
   const unfinished: RunRow = { ...first, state, retentionMs: unfinishedCopyKeptMs, isBeingRemoved: true }
-  const { succeeded, revision } = await progress.transact(startOf(key, unfinished))
+  const { succeeded, revision } = await guard.transact(startOf(key, unfinished))
   if (!succeeded) return false
 
   const copies: StoredEntry[] = []
@@ -139,7 +139,7 @@ async function copy(
   const pageKeys = new Set(Array.from({ length: grown.row.pages }, (_, page) => pageKeyOf(key, page)))
   const pages = grown.writes.filter((write) => pageKeys.has(write.key))
   const change = (then: readonly Operation[]): RunChange => ({ conditions: [unchanged({ key, revision })], then })
-  while (pages.length > 0) if (!(await progress.transact(change(pages.splice(-pagesPerCommit)))).succeeded) return false
+  while (pages.length > 0) if (!(await guard.transact(change(pages.splice(-pagesPerCommit)))).succeeded) return false
   const row = { ...first, pages: grown.row.pages, tail: grown.row.tail, versions: entries.length > 0 ? versions : [] }
-  return (await progress.transact(change(writesOf(key, unfinished, row)))).succeeded
+  return (await guard.transact(change(writesOf(key, unfinished, row)))).succeeded
 }

@@ -14,7 +14,7 @@ import { noChange } from '../state/changes.ts'
 import { type Claim, isFree, isPending } from '../state/key-reuse.ts'
 import { endedRun, type Message, type MessageParts, sentPrefixOf, storeMessage } from '../state/messages.ts'
 import { underNameOf } from '../code/module-moves.ts'
-import { existingRun, hasEnded, readRun, runLaneOf } from '../state/rows.ts'
+import { existingRun, hasEnded, readRun, runLaneOf, type StoredRun } from '../state/rows.ts'
 import { startWithMessage } from './start-with-message.ts'
 import { checkSameCall, type PlannedStart, type RunTemplate, type Starts } from './starts.ts'
 
@@ -33,13 +33,14 @@ interface StagedMessage extends StagedWrite, Message {
 }
 
 export async function stageStart(
-  parts: Parts & { readonly staged: StagedWrites },
+  parts: Parts,
+  staged: StagedWrites,
   transaction: unknown,
   plan: PlannedStart,
   message: Message | undefined,
   asked: Request,
 ): Promise<Staged & { readonly isNew: boolean }> {
-  const { member, starts, staged } = parts
+  const { member, starts } = parts
   const { key, isKeyDrawn, startId, replace } = plan
   const claim = { key, isKeyDrawn, startId, replace, startedAtMs: member.clock.wallMs() }
   const lane = runLaneOf(key)
@@ -60,7 +61,8 @@ export async function stageStart(
 }
 
 export async function stageMessage(
-  { member, staged }: Pick<Parts, 'member'> & { readonly staged: StagedWrites },
+  { member }: Parts,
+  staged: StagedWrites,
   transaction: unknown,
   run: string,
   message: Message,
@@ -68,14 +70,11 @@ export async function stageMessage(
 ): Promise<void> {
   const { engine } = member
   const lane = runLaneOf(run)
+  const isOpen = (found: StoredRun | undefined): boolean => found !== undefined && !hasEnded(found.row.state)
   checkValueSize(message.bytes)
   await staged.stage(transaction, () =>
     request(member, asked, async () => {
-      const isOpen = async (): Promise<boolean> => {
-        const found = await readRun(engine, run)
-        return found !== undefined && !hasEnded(found.row.state)
-      }
-      if (!staged.isPending(lane) && !(await isOpen())) {
+      if (!staged.isPending(lane) && !isOpen(await readRun(engine, run))) {
         await staged.catchUp(lane)
         const { state } = (await existingRun(engine, run)).row
         if (hasEnded(state) && (await engine.get(sentPrefixOf(run) + message.key)) === undefined) throw endedRun(state)

@@ -28,7 +28,7 @@ export async function startWithMessage(
   claim: Claim,
   template: RunTemplate,
   given: Message,
-  progress: WriteGuard,
+  guard: WriteGuard,
 ): Promise<Started> {
   const { member, contents, starts } = parts
   const { engine, clock } = member
@@ -43,7 +43,7 @@ export async function startWithMessage(
       const delivery = await deliveryOfMessage(parts, { key, row, revision: 0 as never }, message, 0)
       // The run has no revision yet; that it is absent takes the place of that condition.
       const conditions = delivery.conditions.filter((condition) => condition.key !== runKeyOf(key))
-      if ((await progress.transact(together(startOf(key, row), { ...delivery, conditions }))).succeeded)
+      if ((await guard.transact(together(startOf(key, row), { ...delivery, conditions }))).succeeded)
         return { isNew: true, runId: startId }
       continue
     }
@@ -61,7 +61,7 @@ export async function startWithMessage(
       return new CardumenError('run-exists', text)
     }
     try {
-      await storeMessage(parts, key, message, progress, admit)
+      await storeMessage(parts, key, message, guard, admit)
       return found
     } catch (error) {
       const hasJustEnded = isCardumenError(error, 'run-ended') && !hasEnded(run.row.state)

@@ -84,6 +84,8 @@ export interface Destination {
   readonly queueId: string
 }
 
+type DraftSpec = { -readonly [Field in keyof RunSpec]: RunSpec[Field] }
+
 export interface StartParts {
   readonly member: Participant
   readonly contents: Values
@@ -262,13 +264,7 @@ export class Starts {
     startId?: string,
   ): RunSpec {
     const { module, functionName, deadlineMs, retentionMs, job, delayMs, retries, tags } = template
-    const spec: { -readonly [Field in keyof RunSpec]: RunSpec[Field] } = {
-      module,
-      functionName,
-      input,
-      startedAtMs,
-      retentionMs,
-    }
+    const spec: DraftSpec = { module, functionName, input, startedAtMs, retentionMs }
     if (startId !== undefined) spec.startId = startId
     if (deadlineMs !== Infinity) spec.deadlineAtMs = startedAtMs + deadlineMs
     if (job !== undefined)

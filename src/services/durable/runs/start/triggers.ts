@@ -42,14 +42,8 @@ export function triggerOf(options: StartOptions): Trigger | undefined {
   const kind = options.debounce === undefined ? 'throttle' : 'debounce'
   const given = options[kind]
   if (given === undefined) return undefined
-  const others = [
-    'key',
-    'delayMs',
-    'message',
-    'transaction',
-    ...(kind === 'debounce' ? (['throttle'] as const) : []),
-  ] as const
-  const unfit = others.find((option) => options[option] !== undefined)
+  const others = ['key', 'delayMs', 'message', 'transaction', 'throttle'] as const
+  const unfit = others.find((option) => option !== kind && options[option] !== undefined)
   if (unfit !== undefined)
     throw new CardumenError(
       'option-invalid',
@@ -70,7 +64,7 @@ export async function startTriggered(
   { member: { engine, clock }, contents, starts }: MessageParts & { readonly starts: Starts },
   plan: PlannedStart,
   trigger: Trigger,
-  progress: WriteGuard,
+  guard: WriteGuard,
 ): Promise<string> {
   const template = await starts.templateOf(plan)
   const modules = starts.hasMoves ? namesOf(await readMoves(engine), template.module) : [template.module]
@@ -80,13 +74,11 @@ export async function startTriggered(
   for (;;) {
     // The row stays under the name that the module had when the row was created.
     const entries = await Promise.all(rowKeys.map((key) => engine.get(key)))
-    const [entry] = entries
-      .filter((each) => each !== undefined)
-      .toSorted((left, right) => right.revision - left.revision)
+    const [entry] = entries.filter((each) => each !== undefined).sort((left, right) => right.revision - left.revision)
     const rowKey = entry?.key ?? (rowKeys[0] as string)
     const last = entry && triggerRowOf(entry)
     if (last?.start === plan.key) return last.run
-    if (progress.mayHaveWritten && (await engine.get(runKeyOf(plan.key))) !== undefined) return plan.key
+    if (guard.mayHaveWritten && (await engine.get(runKeyOf(plan.key))) !== undefined) return plan.key
     const latest = last && (await readRun(engine, last.run).catch(unlessUnreadable))
     const pending = latest !== undefined && (await isPending(engine, latest)) ? latest : undefined
     const run = pending?.key ?? plan.key
@@ -99,7 +91,7 @@ export async function startTriggered(
         : mergeInto(pending, input, dueAtMs, nowMs)
     const value = encodeRow({ run, dueAtMs, start: plan.key } satisfies TriggerRow)
     const own: RunChange = { conditions: [asRead(rowKey, entry)], then: [{ kind: 'put', key: rowKey, value }] }
-    if ((await progress.transact(together(change, own))).succeeded) return run
+    if ((await guard.transact(together(change, own))).succeeded) return run
   }
 }
 
@@ -126,10 +118,8 @@ function firstSpec(spec: RunSpec, { kind, periodMs }: Trigger, rowKey: string, d
 function mergeInto(run: StoredRun, input: RunSpec['input'], dueAtMs: number, nowMs: number): RunChange {
   const { row } = run
   const later = dueAtMs > nowMs && { delayMs: dueAtMs - row.startedAtMs, state: delayedState(row, dueAtMs) }
-  return together(updateOf(run, { input, ...later }), {
-    conditions: heldConditions(input, runKeyOf(run.key)),
-    then: [],
-  })
+  const held = { conditions: heldConditions(input, runKeyOf(run.key)), then: [] }
+  return together(updateOf(run, { input, ...later }), held)
 }
 
 /** A row that cannot be read is written again by the next trigger. */
