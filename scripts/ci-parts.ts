@@ -52,6 +52,13 @@ export const parts: Readonly<Record<string, Part>> = {
       ...['cli', 'console', 'problems', 'http', 'files/dav', 'gateway'].map((name) => `test/${name}/`),
     ],
   },
+  members: {
+    about: 'the kernel and its protocols, membership, metrics and telemetry',
+    tests: [
+      ...['base', 'protocols', 'kernel'].map((name) => `src/${name}/`),
+      ...['members/', 'kernel/calls/', 'kernel/ports/', 'network/'].map((name) => `test/${name}`),
+    ],
+  },
   scenarios: { about: 'each scenario, until every fault and expected result has occurred', tests: ['src/scenarios/'] },
   lab: {
     about: 'the simulator, the lab and the course',
