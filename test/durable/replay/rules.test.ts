@@ -1,10 +1,12 @@
 /** The rules on undoing, further attempts and rejections: see docs/guides/durable/rules.md. */
+// oxlint-disable typescript/no-misused-promises -- a finally callback may return a promise, which is awaited
 import assert from 'node:assert/strict'
 import { beforeEach, describe, it } from 'node:test'
 import { z } from 'zod'
 import { encode } from '../../../src/base/codec/codec.ts'
 import { step } from '../../../src/node/jobs/step.ts'
 import { checkCrashes } from '../../../src/testing/crashes.ts'
+import { hang } from '../../../src/testing/mocks.ts'
 import { testRun } from '../../../src/testing/test-run.ts'
 import { errorOf, resultOf } from './owned-run.ts'
 import { exportedChild, type Main, VirtualRun } from './virtual-run.ts'
@@ -64,6 +66,15 @@ describe('the rules of a run', () => {
         const { length } = run.journal
         assert.deepEqual([resultOf(await run.finish()), run.journal.length], ['undo', length])
       })
+  })
+
+  it('a deadline ends a failed Promise.all of a step that is not cancellable and one that waits for its retry', async () => {
+    const main = () =>
+      Promise.all([
+        step('shielded', hang, { cancellable: false, timeoutMs: 100 }),
+        step('retried', () => Promise.reject(new Error('away')), { attempts: 9, backoff: { initialMs: 1_000 } }),
+      ]).catch(() => wait('never'))
+    await assert.rejects(testRun(main, [], { deadlineMs: 50 }).result(), { code: 'timed-out' })
   })
 
   it('a body that has lost a race begins again only if it is awaited again', async () => {
@@ -163,6 +174,44 @@ describe('the rules of a run', () => {
       assert.deepEqual(log, ['undo b', 'undo c', 'end'])
     })
 
+    const slowLoser = (): Promise<unknown> =>
+      step.race('inner', {
+        loser: () => wait('never').finally(() => step.sleep('cleanup', 100)),
+        winner: () => step.sleep('limit', 10),
+      })
+    const deaf = async (): Promise<void> => {
+      for (;;) await wait('never').catch(() => undefined)
+    }
+    const interrupted: Record<string, () => Promise<unknown>> = {
+      'while a loser cleans up': slowLoser,
+      'although their branch ignores it': () => step.all('one', { deaf }),
+    }
+    for (const [when, scope] of Object.entries(interrupted))
+      it(`throw the cancellation of the code around them ${when}`, async () => {
+        const main = () =>
+          scope()
+            .then(() => note('ship'))
+            .finally(() => note('undo'))
+        await assert.rejects(testRun(main, [], { deadlineMs: 50 }).result(), { message: /its deadline\.$/ })
+        await testRun(() => step.race('outer', { main, late: () => step.sleep('limit', 50) })).result()
+        assert.deepEqual(log, ['undo', 'undo'])
+      })
+
+    it('let a branch clean up that awaited a cancelled step outside of it', async () => {
+      const main = (outside = wait('never')) => step.all('one', { a: () => outside.finally(() => note('undo')) })
+      await assert.rejects(testRun(main, [], { deadlineMs: 50 }).result(), { code: 'timed-out' })
+      assert.deepEqual(log, ['undo'])
+    })
+
+    it('report the failed cleanup of a branch', async () => {
+      const loser = () => wait('never').finally(() => fail('release'))
+      const main = () => step.race('first', { loser, late: () => step.sleep('limit', 50) })
+      const run = testRun(main)
+      await run.result()
+      assert.match(run.problem ?? '', /"first.loser.release", which failed/)
+      await assert.rejects(testRun(main, [], { deadlineMs: 10 }).result(), /then failed at step "first.loser.release"/)
+    })
+
     it('refuse what is not a set of named functions', async () => {
       for (const branches of [[() => 1], { a: Promise.resolve() }, {}, undefined])
         await assert.rejects(testRun(() => step.race('first', branches as never)).result(), /of step "first"/)
@@ -191,6 +240,10 @@ describe('the rules of a run', () => {
         () => step.all('both', { a: () => flaky('a'), b: later }),
         ['a', 'b'],
       ],
+      'repeats a step.race that a failure has decided': [
+        () => step.race('first', { a: () => flaky('a'), b: later }),
+        ['a'],
+      ],
       'repeats the cleanup of its first step, under a new key': [
         () => flaky('rent').finally(() => step('release', ({ key }) => log.push(key))),
         ['test/release', 'rent', 'test/release@2'],
@@ -201,6 +254,12 @@ describe('the rules of a run', () => {
         await testRun(main, [], { attempts: 2 }).result()
         assert.deepEqual(log, expected)
       })
+
+    it('is not made if a step that runs once was cancelled beside the failure', async () => {
+      const b = () => step('b', hang, { once: true })
+      const main = () => step.all('both', { a: () => step.sleep('later', 10).then(() => flaky('a')), b })
+      await assert.rejects(testRun(main, [], { attempts: 2 }).result(), /failed at step "both.a.a": away/)
+    })
 
     const unsound: Record<string, () => Promise<unknown>> = {
       'a finally block': () =>
@@ -242,6 +301,17 @@ describe('the rules of a run', () => {
 
     it('fails the run otherwise', async () => {
       await assert.rejects(testRun(main).result(), /failed at step.receive "news": A promise was rejected/)
+    })
+
+    it('fails the run, and not the process, if it is the refusal of a step', async () => {
+      for (const ask of [() => step.sleep('', 1), () => step.map('m', 1 as never, note), () => step.patched('')])
+        await assert.rejects(testRun(() => (void ask(), wait('never'))).result(), /A promise was rejected/)
+    })
+
+    it('is ignored if it is the cancellation of a forgotten scope', async () => {
+      const forget = (): Promise<boolean> => (void step.all('inner', { a: () => wait('a') }), wait('never'))
+      await assert.rejects(testRun(forget, [], { deadlineMs: 10 }).result(), { code: 'timed-out' })
+      await testRun(() => step.race('outer', { forget, late: () => step.sleep('limit', 50) })).result()
     })
   })
 

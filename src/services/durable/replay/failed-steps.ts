@@ -22,7 +22,8 @@ interface Failure extends Ended {
   readonly tracked: TrackedStep
   /** It was cancelled because a step beside it had failed. */
   readonly isCollateral: boolean
-  readonly isAfterReturn: boolean
+  /** The function had returned, or a scope has dropped the error. */
+  isDropped: boolean
   /** The function has reacted to it with another step. */
   isAnswered: boolean
 }
@@ -53,7 +54,7 @@ export class FailedSteps {
   /** The failures that the function has never looked at, or could not. */
   get unnoticed(): StepIdentity[] {
     return this.#failures
-      .filter(({ tracked, isAfterReturn }) => (isAfterReturn || isForgotten(tracked)) && !mayHaveLost(tracked))
+      .filter(({ tracked, isDropped }) => (isDropped || isForgotten(tracked)) && !mayHaveLost(tracked))
       .filter(({ isCollateral }) => !isCollateral)
       .map(({ identity }) => identity)
   }
@@ -75,7 +76,12 @@ export class FailedSteps {
     if (cancellation?.isLoser === true) return
     const isCollateral = cancellation !== undefined
     const ended = { identity, isOnce: isOnce(step), number, askedCount }
-    this.#failures.push({ ...ended, id, tracked, isCollateral, isAfterReturn, isAnswered: false })
+    this.#failures.push({ ...ended, id, tracked, isCollateral, isDropped: isAfterReturn, isAnswered: false })
+  }
+
+  onDropped(step: StepIdentity | undefined): void {
+    const failure = this.#failures.findLast(({ identity }) => identity === step)
+    if (failure !== undefined) failure.isDropped = true
   }
 
   /**
@@ -109,7 +115,8 @@ export class FailedSteps {
     const repeated = [...others, ...(own ? [own] : [])].map(({ identity }) => identity)
     if (hasEarlier && cleanup.some(({ identity }) => hasEffect(identity))) return { kind: 'unsound', repeated }
     const hasCall = [...together, own].some((step) => step?.identity.type === 'call')
-    return { kind: hasCall || own?.isOnce === true ? 'manual' : 'sound', repeated }
+    const hasOnce = own?.isOnce === true || together.some((step) => step.isOnce && step.isCollateral)
+    return { kind: hasCall || hasOnce ? 'manual' : 'sound', repeated }
   }
 }
 

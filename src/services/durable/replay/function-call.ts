@@ -14,7 +14,7 @@ import type { Branch, LiveSteps, Outcome, PendingStep } from './live-steps.ts'
 import { PendingSteps } from './pending-steps.ts'
 import { RaceTracker, unwatched, wrapRaces } from './races.ts'
 import type { StandIns } from './rehearsal.ts'
-import { mayAsk, onCancelled, Scopes } from './scopes.ts'
+import { mayAsk, Scopes } from './scopes.ts'
 import type { KnownClasses, StepErrors } from './step-errors.ts'
 import { StepLocations } from './step-locations.ts'
 import { type Call, stepOver, type StepRequest } from './step-requests.ts'
@@ -90,11 +90,15 @@ export class FunctionCall {
       run: this.#run,
       ask: (name, request) => this.#ask(prefix + name, request, branch),
       log: (...values) => caller.run.output.print('log', values.map(textOf).join(' '), undefined),
+      onRefused: () => this.#expectRejections(),
       askedCount: () => this.askedCount,
       patched: (name) => caller.patched(name),
       mapBodyOf: (name) => caller.thread().mapBodyOf?.(prefix + name),
       openScope: (request) => {
-        this.scopes ??= new Scopes(() => caller.onChange())
+        this.scopes ??= new Scopes(
+          () => caller.onChange(),
+          (error) => this.failed.onDropped(caller.errors.stepThatCaused(error)),
+        )
         return this.scopes.open(request, branch, (inner, work) => withStep(this.#stepIn(inner), work))
       },
       drawToken: (lifeMs) => {
@@ -135,8 +139,10 @@ export class FunctionCall {
       isInherited: false,
       beganAtMs: undefined,
       cancellation: undefined,
+      abortedCount: 0,
     }
     this.pending.set(id, step)
+    branch?.lineage.forEach(({ steps }) => steps.add(step))
     this.failed.onAsked(this.locations.after)
     this.locations.onAsked(step)
     this.#caller.onAsked(step)
@@ -145,6 +151,7 @@ export class FunctionCall {
 
   settle(step: PendingStep, { kind, value }: Outcome): void {
     this.pending.delete(step.id)
+    step.branch?.lineage.forEach(({ steps }) => steps.delete(step))
     this.locations.after = step.id
     this.#races.onOutcome(step.tracked)
     // Decoded byte arrays are views, through which the function could change a record that has not been sent yet.
@@ -163,9 +170,10 @@ export class FunctionCall {
   cancel(error: Error): void {
     const steps = [...this.pending.values()]
     this.pending.clear()
+    for (const { branch } of steps) branch?.lineage.forEach((each) => each.steps.clear())
     this.locations.after = cancellationId
     this.#races.onOutcome()
-    onCancelled(steps, undefined)
+    this.scopes?.onCancelled(steps, undefined, error)
     this.#expectRejections()
     for (const step of steps) step.reject(error)
   }
@@ -178,8 +186,8 @@ export class FunctionCall {
   /** What an unhandled rejection between the steps means for the run. `foreign`: no step or stand-in can have caused it. */
   judgeRejection(reason: unknown): Error | 'foreign' | 'expected' {
     if (!this.#hasCausedRejection) return 'foreign'
-    const step = this.#caller.errors.stepThatCaused(reason)
-    if (this.#caller.thread().standIns !== undefined || (step && this.pending.cancelled.has(step))) return 'expected'
+    const source = this.#caller.errors.stepThatCaused(reason) ?? (reason as object)
+    if (this.#caller.thread().standIns !== undefined || this.pending.cancelled.has(source)) return 'expected'
     const message = `A promise was rejected and not handled: ${messageOf(reason)}`
     return new CardumenError('handler-failed', message, { executed: 'yes', cause: asError(reason) })
   }

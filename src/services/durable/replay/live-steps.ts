@@ -40,13 +40,18 @@ export interface PendingStep extends Located {
   /** When its latest attempt began, until that is recorded. */
   beganAtMs: number | undefined
   cancellation: StepCancellation | undefined
+  /** How many of its bodies were aborted, and are still in their grace. */
+  abortedCount: number
   /** The journal says that its child is to be cancelled. */
   isChildCancelled?: boolean
 }
 
 /** One branch of a `step.all` or `step.race`. */
 export interface Branch {
-  readonly parent: Branch | undefined
+  /** The branch itself, and then those around it. */
+  readonly lineage: Branch[]
+  /** Its pending steps, with those of the branches inside of it. */
+  readonly steps: Set<PendingStep>
   /** Comes before the names of its steps. */
   readonly prefix: string
   state: 'running' | 'returned' | 'closed'
@@ -172,8 +177,7 @@ export class LiveSteps {
 
   /** Whether the step has an outcome, and none of its bodies is still in its grace. */
   isOver(step: PendingStep): boolean {
-    for (const activity of this.#aborted.keys()) if (activity.step === step) return false
-    return this.ended.has(step)
+    return step.abortedCount === 0 && this.ended.has(step)
   }
 
   /** The children that have not ended since they were cancelled. */
@@ -381,6 +385,7 @@ export class LiveSteps {
   /** Like `#stop`, but the body gets its grace. */
   #abandon(activity: Activity, reason: Error): boolean {
     if (!this.#stop(activity.step, activity, reason)) return false
+    activity.step.abortedCount++
     this.#aborted.set(
       activity,
       this.#context.clock.after(graceMs, () => this.#forget(activity)),
@@ -390,7 +395,9 @@ export class LiveSteps {
 
   #forget(activity: Activity): void {
     this.#aborted.get(activity)?.()
-    if (this.#aborted.delete(activity)) this.#context.onChange()
+    if (!this.#aborted.delete(activity)) return
+    activity.step.abortedCount--
+    this.#context.onChange()
   }
 
   #onAttemptFailed(step: PendingStep, request: BodyRequest, attempt: number, error: unknown): void {

@@ -10,9 +10,14 @@ import type { LiveSteps, Outcome, PendingStep } from './live-steps.ts'
 import { hasCertainlyLost, hasLost, isInDoubt, mayBeRaced, mayHaveLost } from './races.ts'
 import { labelOf } from './step-requests.ts'
 
+type Group = readonly { readonly identity: StepIdentity }[]
+
 export class PendingSteps extends Map<string, PendingStep> {
-  /** The steps that were cancelled by themselves, not with their run. */
-  readonly cancelled = new WeakSet<StepIdentity>()
+  /** The steps that were cancelled by themselves, not with their run, and the errors for that. */
+  readonly cancelled = new WeakSet<object>()
+  /** How many steps at the start of a group have ended, or been cancelled. Without these, each failure would look at all. */
+  readonly #endedCounts = new WeakMap<Group, number>()
+  readonly #cancelledCounts = new WeakMap<Group, number>()
   readonly #live: LiveSteps
 
   constructor(live: LiveSteps) {
@@ -64,24 +69,31 @@ export class PendingSteps extends Map<string, PendingStep> {
     return [...this.values()].some((step) => !hasLost(step.tracked))
   }
 
-  /** An outcome waits for the aborted bodies of its step. A failure also waits for the steps that it would leave behind. */
+  /**
+   * An outcome waits for the aborted bodies of its step. A failure also waits for the steps that it would leave behind: those
+   * that were cancelled with it, and the other bodies of its `Promise.all`.
+   */
   *deliverable(): Generator<[PendingStep, Outcome]> {
-    const live = this.#live
-    const isLeftBehind = (other: PendingStep): boolean =>
-      this.has(other.id) && !(live.isOver(other) && live.ended.get(other)?.kind === 'failed')
-    let blocked: Set<unknown> | undefined
-    for (const [step, outcome] of live.ended) {
-      const group = outcome.kind === 'failed' ? (step.tracked.inputsOfAll ?? step.cancellation) : undefined
-      if (!live.isOver(step) || blocked?.has(group) === true) continue
-      if (group === undefined || !this.#siblingsOf(step).some(isLeftBehind)) yield [step, outcome]
-      else (blocked ??= new Set()).add(group)
+    const busy = new Set<Group | undefined>()
+    for (const [step, outcome] of this.#live.ended) {
+      const [together, inputs] =
+        outcome.kind === 'failed' ? [step.cancellation?.together, step.tracked.inputsOfAll] : []
+      if (busy.has(together) || busy.has(inputs) || !this.#live.isOver(step)) continue
+      if (this.#isBusy(together)) busy.add(together)
+      else if (this.#isBusy(inputs, 'step')) busy.add(inputs)
+      else yield [step, outcome]
     }
   }
 
-  /** Those that were cancelled with it, and the other bodies of its `Promise.all`. */
-  #siblingsOf({ tracked, cancellation }: PendingStep): PendingStep[] {
-    const inputs = (tracked.inputsOfAll ?? []).flatMap(({ identity }) => this.get(idOf(identity)) ?? [])
-    return [...(cancellation?.together ?? []), ...inputs.filter(({ request }) => request.type === 'step')]
+  /** Whether a step of the group, of any type or of this one, may still take effect or deliver a result. */
+  #isBusy(group: Group | undefined, type?: 'step'): boolean {
+    if (group === undefined) return false
+    for (let index = this.#endedCounts.get(group) ?? 0; index < group.length; this.#endedCounts.set(group, ++index)) {
+      const step = this.get(idOf((group[index] as Group[number]).identity))
+      if (step === undefined || (type !== undefined && step.request.type !== type)) continue
+      if (!this.#live.isOver(step) || this.#live.ended.get(step)?.kind !== 'failed') return true
+    }
+    return false
   }
 
   /** When a step of a `Promise.all` has failed, its other bodies get a grace to end by themselves. Returns when the next is over. */
@@ -99,19 +111,25 @@ export class PendingSteps extends Map<string, PendingStep> {
 
   /** A replay also does this when it delivers the failure, since no body may begin again after what that sets off. */
   cancelSiblingsOf(step: PendingStep): void {
-    if (step.tracked.inputsOfAll === undefined || step.cancellation !== undefined) return
-    const isOpen = (other: PendingStep): boolean =>
-      other.cancellation === undefined && !isShielded(other) && !this.#live.ended.has(other)
-    this.cancel(this.#siblingsOf(step).filter(isOpen), `The ${labelOf(step.identity)} beside it has failed.`, false)
+    const group = step.tracked.inputsOfAll
+    if (group === undefined || step.cancellation !== undefined) return
+    const open = group
+      .slice(this.#cancelledCounts.get(group))
+      .flatMap(({ identity }) => (identity.type === 'step' ? (this.get(idOf(identity)) ?? []) : []))
+      .filter((other) => other.cancellation === undefined && !isShielded(other) && !this.#live.ended.has(other))
+    this.#cancelledCounts.set(group, group.length)
+    if (open.length > 0) this.cancel(open, `The ${labelOf(step.identity)} beside it has failed.`, false)
   }
 
-  cancel(together: readonly PendingStep[], reason: string, isLoser: boolean): void {
+  cancel(together: readonly PendingStep[], reason: string, isLoser: boolean): Error {
     const error = new CardumenError('cancelled', `The step was cancelled. ${reason}`, { executed: 'unknown' })
     const cancellation = { error, together, isLoser }
     for (const step of together) {
       this.cancelled.add(step.identity)
       this.#live.cancelStep(step, cancellation)
     }
+    this.cancelled.add(error)
+    return error
   }
 }
 

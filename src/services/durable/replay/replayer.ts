@@ -520,7 +520,7 @@ export class Replayer {
           `It was ended at ${labelOf(step.identity)}, because it had taken up ${labelOf(repeated)} again: throw the error on, and give the steps of a cleanup names of their own.`,
         )
       if (this.#call.returned !== undefined && mayHaveLost(step.tracked)) continue
-      if (!mayBegin(step) || (this.#isShielding && !isShielded(step))) continue
+      if (!mayBegin(step) || (this.#isShielding && !isShielded(step) && step.cancellation === undefined)) continue
       // The next owner could not run a `once` step that is recorded as begun.
       if (this.#isDraining && type === 'step' && step.latest?.kind !== 'began') continue
       live.advance(step, nowMs, isListening(step))

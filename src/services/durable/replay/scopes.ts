@@ -1,9 +1,9 @@
 /**
  * `step.all` and `step.race`. Each branch is a function with a `step` of its own, so it is known which steps are its.
  *
- * A scope is decided when a branch fails, or wins. The steps of the others are then cancelled, and the scope settles once no
- * step of any branch is pending. Both happen at the start of a turn, so a replay repeats them at the same points. The scope
- * itself has no record: a step that it cancels is recorded as failed.
+ * A scope is decided when a branch fails or wins, or when the code around it is cancelled. The steps of the other branches are
+ * then cancelled, and the scope settles once no step of any branch is pending. Both happen at the start of a turn, so a replay
+ * repeats them at the same points. The scope itself has no record: a step that it cancels is recorded as failed.
  */
 import { stemOf } from './cleanup.ts'
 import type { Branch, PendingStep } from './live-steps.ts'
@@ -11,19 +11,25 @@ import { isShielded, type PendingSteps } from './pending-steps.ts'
 import { hasLost } from './races.ts'
 import type { ScopeRequest } from './step-requests.ts'
 
-interface Decided {
+interface Scope extends Pick<PromiseWithResolvers<unknown>, 'resolve' | 'reject'> {
   readonly request: ScopeRequest
   readonly parent: Branch | undefined
-  readonly branches: readonly Branch[]
-  settle(): void
+  readonly branches: Branch[]
+  /** Set once it is decided. */
+  outcome?: { readonly value: unknown } | { readonly error: unknown }
+  /** The cancellation of the code around it. */
+  interruption?: Error
 }
 
 export class Scopes {
-  readonly #decided = new Set<Decided>()
+  readonly #open = new Set<Scope>()
   readonly #onDecided: () => void
+  readonly #onDropped: (error: unknown) => void
 
-  constructor(onDecided: () => void) {
+  /** @param onDropped - gets what a branch throws when its scope already has an outcome. */
+  constructor(onDecided: () => void, onDropped: (error: unknown) => void) {
     this.#onDecided = onDecided
+    this.#onDropped = onDropped
   }
 
   open(
@@ -31,78 +37,102 @@ export class Scopes {
     parent: Branch | undefined,
     call: (branch: Branch, work: () => unknown) => unknown,
   ): Promise<unknown> {
+    if (request.branches.length === 0) return Promise.resolve({})
     const { promise, resolve, reject } = Promise.withResolvers<unknown>()
-    const branches: Branch[] = []
+    const scope: Scope = { request, parent, branches: [], resolve, reject }
     const results = request.branches.map(([name]): [string, unknown] => [name, undefined])
     let left = request.kind === 'all' ? results.length : 1
-    const decide = (settle: () => void): void => {
-      left = -1
-      this.#decided.add({ request, parent, branches, settle })
-      this.#onDecided()
-    }
-    if (left === 0) resolve({})
+    this.#open.add(scope)
     for (const [index, [name, work]] of request.branches.entries()) {
-      const branch: Branch = { parent, prefix: `${parent?.prefix ?? ''}${request.name}.${name}.`, state: 'running' }
-      branches.push(branch)
+      const prefix = `${parent?.prefix ?? ''}${request.name}.${name}.`
+      const branch: Branch = { lineage: [], steps: new Set(), prefix, state: 'running' }
+      branch.lineage.push(branch, ...lineageOf(parent))
+      scope.branches.push(branch)
       const onReturned = (value: unknown): void => {
         if (branch.state === 'running') branch.state = 'returned'
         results[index] = [name, value]
-        if (--left === 0) decide(() => resolve(request.kind === 'all' ? Object.fromEntries(results) : { name, value }))
+        if (--left > 0) return
+        scope.outcome ??= { value: request.kind === 'all' ? Object.fromEntries(results) : { name, value } }
       }
       const onThrown = (error: unknown): void => {
-        if (left > 0) decide(() => reject(error))
+        // As in a `finally` block, the failure of a cleanup takes the place of the cancellation.
+        if (scope.outcome !== undefined && scope.interruption === undefined) this.#onDropped(error)
+        else if (scope.outcome === undefined || error !== scope.interruption) scope.outcome = { error }
       }
-      new Promise((settle) => settle(call(branch, work))).then(onReturned, onThrown)
+      void new Promise((settle) => settle(call(branch, work))).then(onReturned, onThrown).then(this.#onDecided)
     }
     return promise
   }
 
+  /** These steps of a branch, or of the whole run, are cancelled. Its scopes throw that even if they have a winner. */
+  onCancelled(steps: readonly PendingStep[], cancelled: Branch | undefined, error: Error): void {
+    for (const step of steps)
+      for (const branch of lineageOf(step.branch))
+        if (isWithin(branch, cancelled)) (branch.cancelled ??= new Set()).add(stemOf(step.identity.name))
+    for (const scope of this.#open) {
+      if (!isWithin(scope.parent, cancelled)) continue
+      scope.interruption = error
+      scope.outcome = { error }
+      for (const branch of scope.branches) branch.cancelled ??= new Set()
+    }
+  }
+
   /** Cancels the steps that no decided scope needs. Returns true if a scope has settled, which is all that a turn may do. */
   advance(pending: PendingSteps): boolean {
-    for (const scope of this.#decided) {
-      const { kind, name } = scope.request
-      let isBusy = false
-      for (const branch of scope.branches) {
-        const steps = [...pending.values()].filter((step) => isWithin(step.branch, branch))
-        isBusy ||= steps.length > 0 || [...this.#decided].some(({ parent }) => isWithin(parent, branch))
-        const together = unneeded(branch, steps)
-        if (together.length === 0) continue
-        const reason = `step.${kind} "${name}" no longer needs this branch.`
-        pending.cancel(together, reason, kind === 'race' || branch.state === 'returned')
-        if (branch.state === 'running') onCancelled(together, branch.parent)
-      }
-      if (isBusy) continue
-      for (const branch of scope.branches) branch.state = 'closed'
-      this.#decided.delete(scope)
-      scope.settle()
+    for (const scope of this.#open) {
+      const { request, branches, outcome } = scope
+      if (outcome === undefined) continue
+      for (const branch of branches) this.#cancel(branch, request, 'value' in outcome, pending)
+      if (branches.some(({ steps }) => steps.size > 0) || this.#hasDecidedInside(scope)) continue
+      for (const branch of branches) branch.state = 'closed'
+      this.#open.delete(scope)
+      if ('error' in outcome) scope.reject(outcome.error)
+      else scope.resolve(outcome.value)
       return true
     }
     return false
   }
+
+  #hasDecidedInside({ branches }: Scope): boolean {
+    const own = new Set(branches)
+    return [...this.#open].some(({ outcome, parent }) => outcome && lineageOf(parent).some((each) => own.has(each)))
+  }
+
+  /** A branch that has returned is left like a function that has. Any other is cancelled once, like a run. */
+  #cancel(branch: Branch, request: ScopeRequest, isWon: boolean, pending: PendingSteps): void {
+    const hasReturned = branch.state === 'returned'
+    if (branch.steps.size === 0 || (branch.cancelled !== undefined && !hasReturned)) return
+    const steps = [...branch.steps]
+    if (!hasReturned && steps.some(delaysCancellation)) return
+    const together = steps.filter((step) => step.cancellation === undefined && (!hasReturned || isLeftOver(step)))
+    if (hasReturned && together.length === 0) return
+    const reason = `step.${request.kind} "${request.name}" no longer needs this branch.`
+    const error = pending.cancel(together, reason, hasReturned || isWon)
+    if (!hasReturned) this.onCancelled(steps, branch, error)
+  }
 }
 
-/** A branch that has returned is left like a function that has. Any other is cancelled once, like a run. */
-function unneeded({ state, cancelled }: Branch, steps: readonly PendingStep[]): readonly PendingStep[] {
-  const open = steps.filter(({ cancellation }) => cancellation === undefined)
-  if (state === 'returned')
-    return open.filter(({ request: { type }, tracked }) => type === 'sleep' || type === 'receive' || hasLost(tracked))
-  const mustWait = open.some((step) => step.request.type === 'start' || (isShielded(step) && !hasLost(step.tracked)))
-  return cancelled !== undefined || mustWait ? [] : open
+function isLeftOver({ request: { type }, tracked }: PendingStep): boolean {
+  return type === 'sleep' || type === 'receive' || hasLost(tracked)
 }
 
-/** These steps throw a cancellation, in all of their branches that are inside of `outer`. */
-export function onCancelled(steps: readonly PendingStep[], outer: Branch | undefined): void {
-  for (const step of steps)
-    for (let { branch } = step; branch !== undefined && branch !== outer; branch = branch.parent)
-      (branch.cancelled ??= new Set()).add(stemOf(step.identity.name))
+function delaysCancellation(step: PendingStep): boolean {
+  return step.request.type === 'start' || (isShielded(step) && !hasLost(step.tracked))
 }
 
 /** A branch is left where it is if its scope has settled, or if it ignores its cancellation and asks for that step again. */
 export function mayAsk(branch: Branch | undefined, name: string): boolean {
-  if (branch === undefined) return true
-  return branch.state !== 'closed' && branch.cancelled?.has(stemOf(name)) !== true && mayAsk(branch.parent, name)
+  return (
+    branch === undefined ||
+    branch.lineage.every(({ state, cancelled }) => state !== 'closed' && cancelled?.has(stemOf(name)) !== true)
+  )
 }
 
-function isWithin(inner: Branch | undefined, outer: Branch): boolean {
-  return inner !== undefined && (inner === outer || isWithin(inner.parent, outer))
+/** Without `outer`, that is the whole run. */
+function isWithin(inner: Branch | undefined, outer: Branch | undefined): boolean {
+  return outer === undefined || lineageOf(inner).includes(outer)
+}
+
+function lineageOf(branch: Branch | undefined): readonly Branch[] {
+  return branch?.lineage ?? []
 }

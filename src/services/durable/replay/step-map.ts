@@ -26,7 +26,8 @@ export function itemStepName(name: string, index: number): string {
   return `${name}.${index}`
 }
 
-export async function mapSteps<Item>(
+/** @throws CardumenError at once, if an argument is not valid. */
+export function mapSteps<Item>(
   mapper: Mapper,
   name: string,
   source: Iterable<Item>,
@@ -61,9 +62,10 @@ export async function mapSteps<Item>(
       }
     }
   }
-  await Promise.all(Array.from({ length: Math.min(concurrency, items.length) }, work))
-  if (errors.length === 0) return results
-  throw errors[0]
+  return Promise.all(Array.from({ length: Math.min(concurrency, items.length) }, work)).then(() => {
+    if (errors.length === 0) return results
+    throw errors[0]
+  })
 }
 
 function tooMany(name: string, itemsMax: number): CardumenError {

@@ -93,6 +93,8 @@ export interface StepTaker {
   readonly run: CurrentRun
   ask(name: string, request: StepRequest): Promise<unknown>
   log(this: void, ...values: readonly unknown[]): void
+  /** A call of `step` is about to reject, because it is not valid. */
+  onRefused(): void
   continueAs(call: Call): void
   askedCount(): number
   patched(name: string): boolean
@@ -106,14 +108,17 @@ export interface StepTaker {
 }
 
 export function stepOver(taker: StepTaker): Step {
-  const ask = (name: string, request: () => StepRequest): Promise<never> => {
+  const attempt = (name: string, begin: () => Promise<unknown>): Promise<never> => {
     try {
       checkName(name)
-      return taker.ask(name, request()) as Promise<never>
+      return begin() as Promise<never>
     } catch (error) {
+      taker.onRefused()
       return Promise.reject(error as Error)
     }
   }
+  const ask = (name: string, request: () => StepRequest): Promise<never> =>
+    attempt(name, () => taker.ask(name, request()))
   const step: Step = (name, body, options) => ask(name, () => bodyRequest(name, body, options ?? {}))
   step.run = taker.run
   const transaction: Step['transaction'] = (name, database, body, options) =>
@@ -124,7 +129,10 @@ export function stepOver(taker: StepTaker): Step {
   const receiveAny: Step['receiveAny'] = (name, schemas, options) =>
     ask(name, () => receiveRequest(name, schemasByName(name, schemas), true, options ?? {}))
   const continueAs: Step['continueAs'] = (target, ...args) =>
-    new Promise(() => taker.continueAs(callOf('step.continueAs', target, args, taker)))
+    attempt('continueAs', () => {
+      taker.continueAs(callOf('step.continueAs', target, args, taker))
+      return new Promise(() => undefined)
+    })
   const call: Step['call'] = (name, target, ...args) => ask(name, () => childRequest('call', name, target, args, taker))
   const start: Step['start'] = (name, target, ...args) =>
     ask(name, () => childRequest('start', name, target, args, taker))
@@ -139,19 +147,18 @@ export function stepOver(taker: StepTaker): Step {
     return { call: child('call'), start: child('start') }
   }
   const map: Step['map'] = (name, items, body, options) =>
-    mapSteps(mapperOf(name, step, taker), name, items, taker.mapBodyOf(name) ?? body, options ?? {}) as Promise<never>
+    attempt(name, () =>
+      mapSteps(mapperOf(name, step, taker), name, items, taker.mapBodyOf(name) ?? body, options ?? {}),
+    )
   const createToken: Step['createToken'] = (name, options) => ask(name, () => tokenRequest(name, options ?? {}, taker))
   const waitForToken: Step['waitForToken'] = (name, token, schema, options) =>
     ask(name, () => tokenWaitRequest(name, token, schema, options ?? {}))
-  const patched: Step['patched'] = (name) =>
-    new Promise((resolve) => {
-      checkName(name)
-      resolve(taker.patched(name))
-    })
+  const patched: Step['patched'] = (name) => attempt(name, () => Promise.resolve(taker.patched(name)))
+  // These are async, so that their promises are rejected in the asynchronous context of the run, which can claim that.
   const all: Step['all'] = async (name, branches) =>
-    (await taker.openScope(scopeRequest('all', name, branches))) as never
+    await attempt(name, () => taker.openScope(scopeRequest('all', name, branches)))
   const race: Step['race'] = async (name, branches) =>
-    (await taker.openScope(scopeRequest('race', name, branches))) as never
+    await attempt(name, () => taker.openScope(scopeRequest('race', name, branches)))
   // V8 takes a function literal that is assigned to a property for long-lived, and would keep each execution with it.
   step.log = taker.log
   step.patched = patched
@@ -252,7 +259,7 @@ function mapperOf(name: string, step: Step, taker: StepTaker): Mapper {
     askedCount: taker.askedCount(),
     invalid: refusalOf(name),
     check(lastName, options) {
-      for (const each of [name, lastName]) checkName(each)
+      checkName(lastName)
       bodyRequest(name, () => undefined, options)
     },
     step,
@@ -260,7 +267,6 @@ function mapperOf(name: string, step: Step, taker: StepTaker): Mapper {
 }
 
 function scopeRequest(kind: ScopeRequest['kind'], name: string, given: unknown): ScopeRequest {
-  checkName(name)
   const isPlain = typeof given === 'object' && given !== null && !(Symbol.iterator in given) && !('then' in given)
   const branches = isPlain ? Object.entries(given) : []
   if (!isPlain || (kind === 'race' && branches.length === 0))
