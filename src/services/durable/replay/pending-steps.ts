@@ -7,11 +7,17 @@ import type { StepIdentity } from '../../../platform/journal.ts'
 import { graceMs } from './cleanup.ts'
 import type { LiveSteps, Outcome, PendingStep } from './live-steps.ts'
 import { hasCertainlyLost, hasLost, isInDoubt, mayBeRaced, mayHaveLost } from './races.ts'
+import { idOf } from './recorded-steps.ts'
 import { labelOf } from './step-requests.ts'
 
+type Group = readonly { readonly identity: StepIdentity }[]
+
 export class PendingSteps extends Map<string, PendingStep> {
-  /** The steps that were cancelled by themselves, not with their run. */
-  readonly cancelled = new WeakSet<StepIdentity>()
+  /** The steps that were cancelled by themselves, not with their run, and the errors for that. */
+  readonly cancelled = new WeakSet<object>()
+  /** How many steps at the start of a group have ended, or been cancelled. Without these, each failure would look at all. */
+  readonly #endedCounts = new WeakMap<Group, number>()
+  readonly #cancelledCounts = new WeakMap<Group, number>()
   readonly #live: LiveSteps
 
   constructor(live: LiveSteps) {
@@ -65,39 +71,37 @@ export class PendingSteps extends Map<string, PendingStep> {
     return [...this.values()].some((step) => !hasLost(step.tracked))
   }
 
-  /** An outcome waits for the aborted bodies of its step. A failure also waits for the steps that it would leave behind. */
+  /**
+   * An outcome waits for the aborted bodies of its step. A failure also waits for the steps that it would leave behind: those
+   * that were cancelled with it, and the other bodies of its `Promise.all`.
+   */
   *deliverable(): Generator<[PendingStep, Outcome]> {
-    const live = this.#live
-    const isLeftBehind = (other: PendingStep): boolean => {
-      const outcome = live.isOver(other) ? live.ended.get(other) : undefined
-      return (
-        this.has(other.id) && !(outcome !== undefined && (outcome.kind === 'failed' || this.#failsAll(other, outcome)))
-      )
-    }
-    let blocked: Set<unknown> | undefined
-    for (const [step, outcome] of live.ended) {
-      const failsAll = this.#failsAll(step, outcome)
-      const group = failsAll ? step.tracked.input.all : step.cancellation
-      if (!live.isOver(step) || blocked?.has(group) === true) continue
-      const others = group && [...(step.cancellation?.together ?? []), ...(failsAll ? this.#bodiesBeside(step) : [])]
-      if (others?.some(isLeftBehind) === true) (blocked ??= new Set()).add(group)
+    const busy = new Set<Group | undefined>()
+    for (const [step, outcome] of this.#live.ended) {
+      const together = step.cancellation?.together
+      const inputs = this.#failsAll(step, outcome) ? step.tracked.input.all : undefined
+      if (busy.has(together) || busy.has(inputs) || !this.#live.isOver(step)) continue
+      if (this.#isBusy(together)) busy.add(together)
+      else if (this.#isBusy(inputs, 'step')) busy.add(inputs)
       else yield [step, outcome]
     }
   }
 
-  /** Whether this outcome rejects a `Promise.all`. A map that has failed does that with its last item. */
-  #failsAll(step: PendingStep, { kind }: Outcome): boolean {
-    const { input } = step.tracked
-    if (input.all === undefined || (kind === 'done' && input.hasFailedItem !== true)) return false
-    return (
-      !('map' in step.request) || [...this.values()].every((other) => other === step || other.tracked.input !== input)
-    )
+  /** Whether a step of the group, of any type or of this one, may still take effect or deliver a result. */
+  #isBusy(group: Group | undefined, type?: 'step'): boolean {
+    if (group === undefined) return false
+    for (let index = this.#endedCounts.get(group) ?? 0; index < group.length; this.#endedCounts.set(group, ++index)) {
+      const step = this.get(idOf((group[index] as Group[number]).identity))
+      if (step === undefined || (type !== undefined && step.request.type !== type)) continue
+      const outcome = this.#live.isOver(step) ? this.#live.ended.get(step) : undefined
+      if (outcome === undefined || (outcome.kind === 'done' && !this.#failsAll(step, outcome))) return true
+    }
+    return false
   }
 
-  #bodiesBeside({ tracked: { input } }: PendingStep): PendingStep[] {
-    return [...this.values()].filter(
-      ({ request, tracked }) => request.type === 'step' && tracked.input.all === input.all,
-    )
+  /** Whether this outcome rejects a `Promise.all`. A map that has failed does that with its last item. */
+  #failsAll({ tracked: { input } }: PendingStep, { kind }: Outcome): boolean {
+    return input.all !== undefined && input.pending.size === 1 && (kind === 'failed' || input.hasFailedItem === true)
   }
 
   /** When an input of a `Promise.all` has failed, its other bodies get a grace to end by themselves. Returns when the next is over. */
@@ -115,25 +119,34 @@ export class PendingSteps extends Map<string, PendingStep> {
 
   /** In a replay, this is where a failure cancels the bodies beside it: none may begin again after what it sets off. */
   onDelivered(step: PendingStep, outcome: Outcome): void {
+    const { input } = step.tracked
     this.delete(step.id)
     if (this.#failsAll(step, outcome)) this.#cancelBodiesBeside(step)
-    if (outcome.kind === 'failed') step.tracked.input.hasFailedItem = true
+    if (outcome.kind === 'failed') input.hasFailedItem = true
+    input.pending.delete(step.tracked)
+    step.branch?.lineage.forEach(({ steps }) => steps.delete(step))
   }
 
   #cancelBodiesBeside(step: PendingStep): void {
-    if (step.cancellation !== undefined) return
-    const isOpen = (other: PendingStep): boolean =>
-      other.cancellation === undefined && !isShielded(other) && !this.#live.ended.has(other)
-    this.cancel(this.#bodiesBeside(step).filter(isOpen), `The ${labelOf(step.identity)} beside it has failed.`, false)
+    const group = step.tracked.input.all
+    if (group === undefined || step.cancellation !== undefined) return
+    const open = group
+      .slice(this.#cancelledCounts.get(group))
+      .flatMap(({ identity }) => (identity.type === 'step' ? (this.get(idOf(identity)) ?? []) : []))
+      .filter((other) => other.cancellation === undefined && !isShielded(other) && !this.#live.ended.has(other))
+    this.#cancelledCounts.set(group, group.length)
+    if (open.length > 0) this.cancel(open, `The ${labelOf(step.identity)} beside it has failed.`, false)
   }
 
-  cancel(together: readonly PendingStep[], reason: string, isLoser: boolean): void {
+  cancel(together: readonly PendingStep[], reason: string, isLoser: boolean): Error {
     const error = new CardumenError('cancelled', `The step was cancelled. ${reason}`, { executed: 'unknown' })
     const cancellation = { error, together, isLoser }
     for (const step of together) {
       this.cancelled.add(step.identity)
       this.#live.cancelStep(step, cancellation)
     }
+    this.cancelled.add(error)
+    return error
   }
 }
 

@@ -53,8 +53,10 @@ export interface TrackedStep {
 
 /** A step or a `step.map`, as one of the inputs that a `Promise.all` may have. */
 export interface AllInput {
-  /** Shared by the inputs of one `Promise.all`. */
-  all?: object
+  /** Its steps whose outcome the function has not got yet. */
+  readonly pending: Set<TrackedStep>
+  /** The steps of all inputs of its `Promise.all`. */
+  all?: TrackedStep[]
   /** The function has done anything at all with its promise. */
   isUsed?: boolean
   /** A map goes on after a failure, until its other items have ended. */
@@ -87,10 +89,12 @@ export class RaceTracker {
   #cohort: TrackedStep['cohort'] = {}
 
   onAsked(promise: Input, identity: StepIdentity, map: AllInput | undefined): TrackedStep {
-    const [{ positions }, cohort, input] = [this, this.#cohort, map ?? {}]
+    const [{ positions }, cohort, input] = [this, this.#cohort, map ?? newInput()]
     const step = { tracker: this, promise, identity, positions, use: undefined, isAwaited: false, cohort, input }
     promise[trackedKey] = step
     if (map === undefined) promise[inputKey] = input
+    input.pending.add(step)
+    input.all?.push(step)
     watch(promise)
     const own = sharedByCopies[stepScopeKey]?.getStore()
     if (typeof own === 'function') trackers.set(own, this)
@@ -117,6 +121,10 @@ export class RaceTracker {
   }
 }
 
+export function newInput(): AllInput {
+  return { pending: new Set() }
+}
+
 /** Like that of a step, the promise of a map may be awaited later, or never. */
 export function trackMap(promise: Input, input: AllInput): Promise<unknown> {
   promise.catch(() => undefined)
@@ -130,8 +138,10 @@ function onThen(input: AllInput, handlers: Handlers): void {
   const last = lastThen
   lastThen = { input, handlers }
   if (last === undefined) void Promise.resolve().then(() => (lastThen = undefined))
-  else if (last.handlers[1] === handlers[1] && last.handlers[0] !== handlers[0] && handlers.every(isBuiltIn))
-    input.all = last.input.all ??= {}
+  else if (last.handlers[1] === handlers[1] && last.handlers[0] !== handlers[0] && handlers.every(isBuiltIn)) {
+    input.all = last.input.all ??= [...last.input.pending]
+    input.all.push(...input.pending)
+  }
 }
 
 export function hasLost(step: TrackedStep): boolean {
