@@ -247,16 +247,23 @@ function wrap(name: 'race' | 'any'): void {
   const original = Reflect.get(Promise, name) as (this: unknown, inputs: unknown) => Promise<unknown>
   const wrappers = {
     [name](this: unknown, inputs: unknown): Promise<unknown> {
-      const own = sharedByCopies[stepScopeKey]?.getStore()
-      if (typeof own !== 'function' || !isIterable(inputs)) return original.call(this, inputs)
+      const scope = sharedByCopies[stepScopeKey]
+      const own = scope?.getStore()
+      const isOutside = scope !== undefined && typeof own !== 'function'
+      if (isOutside || !isIterable(inputs)) return original.call(this, inputs)
       const promises: Input[] = []
       const race = unwatched(() => original.call(this, collecting(inputs, promises)))
-      const tracker = trackers.get(own)
+      // The scenarios of the simulator get their `step` as an argument, so they have no scope.
+      const tracker = typeof own === 'function' ? trackers.get(own) : promises.find(isStep)?.[trackedKey]?.tracker
       if (tracker !== undefined) enter(tracker, promises, race)
       return race
     },
   }
   Reflect.set(Promise, name, wrappers[name])
+}
+
+function isStep(input: Input): boolean {
+  return trackedKey in input
 }
 
 function isIterable(value: unknown): value is Iterable<unknown> {
@@ -273,7 +280,7 @@ function* collecting(inputs: Iterable<unknown>, promises: Input[]): Iterable<unk
 
 function enter(tracker: RaceTracker, inputs: readonly Input[], race: Promise<unknown>): void {
   const known = new Set(inputs.flatMap((input) => input[trackedKey] ?? []))
-  const hidden = inputs.filter((input) => !(trackedKey in input) && !branches.has(input))
+  const hidden = inputs.filter((input) => !isStep(input) && !branches.has(input))
   const { fresh, inside, near, isBlind } = takeRecent(tracker, known, hidden.length)
   for (const origin of hidden.flatMap((input) => origins.get(input) ?? [])) origin.wasRaced = true
   for (const step of known) {
