@@ -113,6 +113,7 @@ export class VirtualWorker implements JobWorker {
   readonly #warmRuns = new WarmRuns<Replayer>()
   #outgoing: (() => void)[] = []
   #current: ThreadJob | undefined
+  #rehearsalStep: Step | undefined
   /** The number of reasons why the thread cannot receive messages at the moment. */
   #computing = 0
   #blocker: Blocker | undefined
@@ -135,7 +136,7 @@ export class VirtualWorker implements JobWorker {
         return (progress) => job?.report(progress)
       },
       durableStep: () => {
-        const step = this.#current?.replayer?.step
+        const step = this.#rehearsalStep ?? this.#current?.replayer?.step
         if (step !== undefined) return step
         throw new CardumenError(
           'not-durable',
@@ -372,6 +373,11 @@ export class VirtualWorker implements JobWorker {
       send: (message) => {
         const bytes = encodeMessage(message)
         this.#send(() => this.#events.onRunMessage?.(job.id, bytes))
+      },
+      rehearse: (step, call) => {
+        this.#rehearsalStep = step
+        withSystem(this.#system, call)
+        this.#rehearsalStep = undefined
       },
       abortJob: () => job.running.cancel(),
       onEnd: (end) => this.#finish(job, okAnswer(end)),

@@ -60,6 +60,8 @@ export interface ReplayThread extends CallThread {
   readonly dateMs?: () => number
   /** An urgent message must leave now, because a body that may never return follows. */
   send(message: FromReplayer, isUrgent: boolean): void
+  /** Makes the second call of the function, if a thread has to know its `step`. */
+  rehearse?(step: Step, call: () => void): void
   /** Aborts what `jobSignal` returns. */
   abortJob(): void
   /** @param replayer - set if the execution had one. */
@@ -113,7 +115,7 @@ export class Replayer {
   /** Calls the function under a replayer that executes and reports nothing. */
   static rehearsing(
     history: RunHistory,
-    thread: Pick<ReplayThread, 'clock' | 'system' | 'exportNameOf' | 'exportNamed'>,
+    thread: Pick<ReplayThread, 'clock' | 'system' | 'exportNameOf' | 'exportNamed' | 'rehearse'>,
     standIns: StandIns,
     target: DurableFunction,
   ): Replayer {
@@ -127,7 +129,8 @@ export class Replayer {
       abortJob: () => undefined,
       onEnd: (end) => standIns.onEnd(end),
     })
-    replayer.start(target)
+    if (thread.rehearse === undefined) replayer.start(target)
+    else thread.rehearse(replayer.step, () => replayer.start(target))
     return replayer
   }
 
