@@ -10,7 +10,7 @@ const seedsByScenario: Readonly<Record<string, number>> = {
   calls: 50,
   controls: 12,
   directory: 12,
-  durable: 30,
+  durable: 45,
   files: 20,
   leaders: 8,
   locate: 20,
