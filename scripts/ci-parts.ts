@@ -70,10 +70,16 @@ export const parts: Readonly<Record<string, Part>> = {
   },
   threads: { about: 'threads and processes, with their matrices', tests: ['src/threads/', 'test/threads/'] },
   faults: {
-    about: 'the table of faults, bad neighbours, and hostile peers',
+    about: 'the table of faults, failing engines, a kill at every write, bad neighbours, and hostile peers',
     tests: [
       faultTable,
-      ...['hosts/bed', 'durable/neighbours', 'kernel/floods/', 'kernel/links/', 'fuzz/'].map((name) => `test/${name}`),
+      'src/services/durable/runs/code/duties',
+      ...['postgres-faults', 'postgres-login', 'postgres-timeouts', 'etcd-cluster', 'etcd-opening', 'failing-disk'].map(
+        (name) => `test/engines/${name}`,
+      ),
+      ...['hosts/bed', 'durable/neighbours', 'durable/kill-points', 'kernel/floods/', 'kernel/links/', 'fuzz/'].map(
+        (name) => `test/${name}`,
+      ),
     ],
   },
   hosts: {
@@ -81,6 +87,10 @@ export const parts: Readonly<Record<string, Part>> = {
     tests: ['hosts/', 'files/copies-on-hosts', 'coordination/groups-on-hosts', 'compute/keeper-hosts'].map(
       (name) => `test/${name}`,
     ),
+  },
+  compute: {
+    about: 'jobs, programs, kept services and large values in real processes',
+    tests: ['test/compute/', 'test/contents/'],
   },
   campaigns: { about: 'random faults in real processes, on each engine', tests: ['test/campaign/'] },
   applications: {

@@ -62,7 +62,7 @@ const longest = [
   'test/documents/snippets.test.ts',
   'test/threads/processes/matrix.test.ts',
   ...(process.argv.includes('--thorough')
-    ? ['test/durable/lost-owner.test.ts', 'test/mutants/gate-seeds.test.ts']
+    ? ['test/durable/kill-points.test.ts', 'test/mutants/gate-seeds.test.ts']
     : []),
 ]
 

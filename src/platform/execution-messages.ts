@@ -70,8 +70,8 @@ export function jobRequestOf(run: ExecutionRequest, cancel: CancelReason | undef
   const { moduleUrl, functionName, terms, traceContext, journal, inbox } = run
   const flags =
     bit(1, run.code !== 'same') |
-    bit(2, run.isUnclaimed) |
-    bit(4, run.isUntouched) |
+    bit(2, run.untouched === 'unclaimed') |
+    bit(4, run.untouched !== undefined) |
     bit(8, run.isAwaited) |
     bit(16, isShared) |
     bit(32, run.mayPin) |
@@ -108,8 +108,7 @@ export function historyOf(args: readonly unknown[]): RunHistory {
     key: args[0],
     input: args[1],
     code: (flags & 1) === 0 ? 'same' : (flags & 64) > 0 ? 'older' : (flags & 128) > 0 ? 'unknown' : 'changed',
-    isUnclaimed: (flags & 2) > 0,
-    isUntouched: (flags & 4) > 0,
+    untouched: (flags & 2) > 0 ? 'unclaimed' : (flags & 4) > 0 ? 'claimed' : undefined,
     isAwaited: (flags & 8) > 0,
     isThreadShared: (flags & 16) > 0,
     mayPin: (flags & 32) > 0,

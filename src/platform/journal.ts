@@ -148,12 +148,13 @@ export interface RunHistory {
   readonly wasCutOff?: boolean | undefined
   /** Set if the run is to be cancelled, whether or not the journal says so yet. */
   readonly cancel?: CancelReason | undefined
-  /** The engine does not say yet that this member runs steps of it. No step begins before `Execution.claimed`. */
-  readonly isUnclaimed?: boolean | undefined
+  /**
+   * Set if no earlier execution can have begun a step, so that a cancellation leaves nothing to clean up. `unclaimed`: the
+   * engine does not say yet that this member runs steps of it, and none begins before `Execution.claimed`.
+   */
+  readonly untouched?: 'unclaimed' | 'claimed' | undefined
   /** An unclaimed run gets it with `Execution.claimed`. */
   readonly origin?: RunOrigin | undefined
-  /** No earlier execution can have begun a step, so a cancellation leaves nothing to clean up. */
-  readonly isUntouched?: boolean | undefined
   /** If the function is pinned, the run needs a pin before it goes on. */
   readonly mayPin?: boolean | undefined
   /** A parent awaits it, and may undo its work when it has ended. */

@@ -12,7 +12,12 @@ it('etcd takes messages of starts, tokens, forks, triggers, tags and the rates o
     new URL('./fixtures/controlled.ts', import.meta.url),
   )
   const run = await controlled.with({ key: 'old', message: { name: 'hello', value: 'hi' } }).start()
-  assert.deepEqual(await run.result(), ['hi', 30, 'attempt 1', 'old/hook'])
+  assert.deepEqual(await run.result(), [
+    'hi',
+    30,
+    'attempt 1',
+    `old/@${((await run.describe()).instance ?? 0) + 1}/hook`,
+  ])
   assert.deepEqual(await (await run.fork('link', { key: 'new' })).result(), ['hi', 30, 'attempt 1', 'new/hook'])
 
   const debounced = echo.with({ debounce: { key: 'k', periodMs: 0 } })

@@ -414,7 +414,7 @@ describe('with PostgreSQL', needsPostgres, () => {
         beforeEach: () => pool.query('delete from bookings where seat = 105'),
         observe: () => seats(105),
       })
-      assert.deepEqual([report.crashes, report.expected.observed], [3, [105]])
+      assert.deepEqual([report.crashes, report.expected.observed], [4, [105]])
       const unused = new pg.Pool({ host: '127.0.0.1', port: server.port, database: 'none' })
       assert.equal(await testRun(book(unused), [], { steps: { book: () => 8 } }).result(), 8)
     })

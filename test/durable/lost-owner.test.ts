@@ -43,46 +43,4 @@ for (const engine of ['SQLite', 'etcd'] as const)
       assert.deepEqual(await run.describe(), before)
       assert.deepEqual(shop.pidsOf('o/ship'), [process.pid])
     })
-
-    it('survives kill -9 inside each step, and before and after each write', {
-      ...slow,
-      timeout: 900_000,
-    }, async () => {
-      await using shop = await Shop.on(engine)
-      for (const step of ['charge', 'mail', 'ship']) assert.ok(await killAt(shop, step))
-      // The points are the same on both engines, so etcd gets a sample.
-      let point = 1
-      while (await killAt(shop, String(point))) point += engine === 'etcd' ? 5 : 1
-      assert.ok(point > 10, `there is no point ${point}`)
-    })
   })
-
-/** Kills the process that starts and executes a run, and finishes the run here. Returns false if it has no such point. */
-async function killAt(shop: Shop, point: string): Promise<boolean> {
-  const key = `order-at-${point}`
-  await using heir = await shop.join()
-  await using victim = await shop.addMember({ env: { DIE_AT: point } })
-  const run = heir.runs.get<Record<string, unknown>>(key)
-  await shop.start(victim, key, { functionName: 'everything' }).catch(async () => {
-    // A start that was not acknowledged is repeated, whether or not it was stored.
-    await heir.import<Orders>(ordersUrl).everything.with({ key }).start(shop.folder)
-  })
-  await run.send('approved', true)
-  await until(async () => victim.hasEnded || (await run.describe()).state === 'done', `the end of ${key}`)
-  const wasKilled = victim.hasEnded
-  if (wasKilled) assert.equal(await victim.ended(), null, victim.complaints)
-  const recorded = (await run.describe()).steps.filter(({ state, type }) => state === 'done' && type === 'step')
-
-  await heir.offerRun({ threads: 1 })
-  const result = await run.result(longTimeout)
-  const pidsOf = (step: string): number[] => shop.pidsOf(`${key}/${step}`)
-  for (const step of recorded) assert.equal(pidsOf(step.name).at(-1), step.result, `${key}: ${step.name} ran again`)
-  assert.ok(pidsOf('mail').length <= 1, `${key}: the mail was sent twice`)
-  assert.deepEqual(result, {
-    charge: pidsOf('charge').at(-1),
-    mail: point === 'mail' || result['mail'] === 'unknown' ? 'unknown' : pidsOf('mail')[0],
-    approved: true,
-    delivery: pidsOf('delivery/ship').at(-1),
-  })
-  return wasKilled
-}

@@ -129,11 +129,14 @@ class SchedulesRun extends SystemRun {
     const { world } = this
     const path = `/schedules/${policy}`
     await this.expectAnywhere('pause', ({ schedules }) => schedules.get(path).pause())
+    const patienceMs = 2 * catchUpMsMax + 3 * this.clockJumpsMs
+    let [untilMs, backlog] = [world.nowMs + patienceMs, Infinity]
     const isBusy = async (): Promise<boolean> => {
       const found = await world.on(this.pick(world.names), ({ schedules }) => schedules.get(path).describe())
+      // Clocks that differ may prolong the sleep of each run.
+      if (found.backlog < backlog) [untilMs, backlog] = [world.nowMs + patienceMs, found.backlog]
       return found.backlog > 0 || found.currentRun !== undefined
     }
-    const untilMs = world.nowMs + 2 * catchUpMsMax + 3 * this.clockJumpsMs
     const isStuck = async (): Promise<boolean> => (await isBusy().catch(tolerate)) ?? true
     while ((await isStuck()) && world.nowMs < untilMs) await world.sleep(2_000)
     world.expect(world.nowMs < untilMs, 'progress', `the backlog of ${path} does not end`)

@@ -82,7 +82,7 @@ export class JobExecution implements Execution, PoolRun {
     this.#clock = clock
     this.#events = events
     this.#deadlineAtMs = deadlineAtMs
-    this.#untouchedKey = request.isUntouched === true ? request.key : undefined
+    this.#untouchedKey = request.untouched === undefined ? undefined : request.key
     const leftMs = deadlineAtMs === undefined ? Infinity : deadlineAtMs - clock.wallMs()
     const cancel = request.cancel ?? (leftMs > 0 ? undefined : 'timed-out')
     this.#job = submit(this, cancel)

@@ -19,7 +19,7 @@ function execute(work: (execution: ThreadExecution) => unknown): Promise<[Replay
     send: (message) => void (message.kind === 'claim' && resolve([message, true])),
     onEnd: (end, replayer) => resolve([end, replayer !== undefined]),
   }
-  const execution = executionOf({ ...history, isUnclaimed: true, isUntouched: true }, thread as ReplayThread)
+  const execution = executionOf({ ...history, untouched: 'unclaimed' }, thread as ReplayThread)
   execution.start(() => work(execution))
   return promise
 }

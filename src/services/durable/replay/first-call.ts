@@ -25,8 +25,8 @@ const lazyStep: ProxyHandler<() => Replayer> = {
 }
 
 export function executionOf(history: RunHistory, thread: ReplayThread): ThreadExecution {
-  const { isUnclaimed, isUntouched, journal, executionId, cancel, earlierEvents } = history
-  const isNew = isUnclaimed === true && isUntouched === true && journal.length === 0
+  const { untouched, journal, executionId, cancel, earlierEvents } = history
+  const isNew = untouched === 'unclaimed' && journal.length === 0
   return isNew && (executionId ?? cancel ?? earlierEvents) === undefined
     ? new FirstCall(history, thread)
     : Replayer.of(history, thread)

@@ -193,7 +193,7 @@ export class Replayer {
     this.#history = history
     this.#thread = thread
     this.#cancelReason = history.cancel
-    this.#isUnclaimed = history.isUnclaimed === true
+    this.#isUnclaimed = history.untouched === 'unclaimed'
     this.#origin = history.origin
     this.#isEnded = false
     this.#writer.inherit(history.journal)
@@ -205,7 +205,7 @@ export class Replayer {
   /** Calls the function before it returns, unless an earlier execution has. */
   start(target: DurableFunction): void {
     if (this.#history.resumes !== undefined && !this.#isCalled) return this.#executeAgain()
-    if (this.#cancelReason !== undefined && this.#history.isUntouched === true) return this.#endCancelled()
+    if (this.#cancelReason !== undefined && this.#history.untouched !== undefined) return this.#endCancelled()
     this.#needsPin = this.#history.mayPin === true && isPinned(target)
     // A run with records is pinned only when they have been found to fit.
     if (this.#needsPin && this.#inheritedLength === 0) return this.#end({ kind: 'again', entries: [], needsPin: true })
@@ -299,8 +299,7 @@ export class Replayer {
   }
 
   #patched(name: string): boolean {
-    const { wasCutOff, isUntouched, code } = this.#history
-    const mayHaveBegun = wasCutOff === true && isUntouched !== true && code !== 'same'
+    const mayHaveBegun = this.#history.wasCutOff === true && this.#history.code !== 'same'
     const hasPassed =
       this.#recorded.unasked !== undefined || (!this.#isPastRecords && (this.#recorded.reachesFurther || mayHaveBegun))
     return (this.#patches ??= new Patches(this.#writer)).answer(name, this.#call.locations.after, hasPassed)

@@ -67,9 +67,6 @@ export type Received<Schemas extends Readonly<Record<string, StandardSchemaV1>>>
   [Name in keyof Schemas]: { readonly name: Name; readonly value: StandardSchemaV1.InferOutput<Schemas[Name]> }
 }[keyof Schemas]
 
-/** The branches of `step.all` or `step.race`: functions that take steps, by name. */
-type Branches = Readonly<Record<string, () => unknown>>
-
 /** The options of a run that another run starts. */
 export interface ChildOptions extends JobOptions {
   /** The path of the queue. If the member that executes the run may not use it, the run stops until it is retried. */
@@ -132,12 +129,12 @@ export interface Step {
    * Runs the branches at the same time, and returns their results by name. A step `book` in the branch `hotel` is named
    * `name.hotel.book`. If a branch throws, the others are cancelled, and the error is thrown when they have cleaned up.
    */
-  all<Each extends Branches>(
+  all<Each extends Readonly<Record<string, () => unknown>>>(
     name: string,
     branches: Each,
   ): Promise<{ -readonly [Name in keyof Each]: Awaited<ReturnType<Each[Name]>> }>
   /** Like `all`, but the first branch that returns or throws decides. Returns its name and its result. */
-  race<Each extends Branches>(
+  race<Each extends Readonly<Record<string, () => unknown>>>(
     name: string,
     branches: Each,
   ): Promise<

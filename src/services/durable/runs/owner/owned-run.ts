@@ -154,9 +154,8 @@ export class OwnedRun {
       attempt: row.failures && row.failures.count + 1,
       cancel: record.isCancelAsked ? 'cancelled' : undefined,
       valueBytesMax: contentBytesMax,
-      isUnclaimed: isUntouched(row),
+      untouched: isUntouched(row) ? 'unclaimed' : this.#isUntouched ? 'claimed' : undefined,
       origin: isUntouched(row) ? undefined : record.origin,
-      isUntouched: this.#isUntouched,
       mayPin: row.pin === undefined && row.unpinnedFrom !== code.version,
       isAwaited: row.parent?.awaits,
       generation: generationOf(row) || undefined,
@@ -176,7 +175,7 @@ export class OwnedRun {
     for (const arrival of request.inbox) execution.deliver(arrival)
     if (request.cancel !== undefined) execution.cancel(request.cancel)
     if (this.#isDraining) execution.drain()
-    if (request.isUnclaimed !== true) execution.claimed(this.#record.origin)
+    if (request.untouched !== 'unclaimed') execution.claimed(this.#record.origin)
     return execution
   }
 
