@@ -3,11 +3,16 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { slow } from '../support/effort.ts'
 import { slowWithEtcd } from '../engines/fixtures/etcd.ts'
+import { needsPostgres } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
 import { type Orders, ordersUrl, longTimeout, Shop } from './fixtures/shop.ts'
 
-for (const engine of ['SQLite', 'etcd'] as const)
-  describe(`a run on ${engine}`, engine === 'etcd' ? slowWithEtcd : {}, () => {
+for (const [engine, options] of [
+  ['SQLite', {}],
+  ['etcd', slowWithEtcd],
+  ['PostgreSQL', needsPostgres],
+] as const)
+  describe(`a run on ${engine}`, options, () => {
     it('stays with its owner when a member joins, and continues there at its step after kill -9', async () => {
       await using shop = await Shop.on(engine)
       const owner = await shop.addMember()
