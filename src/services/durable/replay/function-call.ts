@@ -12,7 +12,7 @@ import { cancellationId, idOf } from './recorded-steps.ts'
 import { FailedSteps } from './failed-steps.ts'
 import type { Branch, LiveSteps, Outcome, PendingStep } from './live-steps.ts'
 import { PendingSteps } from './pending-steps.ts'
-import { RaceTracker, unwatched, wrapRaces } from './races.ts'
+import { RaceTracker, trackerKey, unwatched, wrapRaces } from './races.ts'
 import type { StandIns } from './rehearsal.ts'
 import { mayAsk, Scopes } from './scopes.ts'
 import type { KnownClasses, StepErrors } from './step-errors.ts'
@@ -86,7 +86,7 @@ export class FunctionCall {
   #stepIn(branch: Branch | undefined): Step {
     const caller = this.#caller
     const prefix = branch?.prefix ?? ''
-    const step: Step & { [stepOutputKey]?: HasOutput } = stepOver({
+    const step: Step & { [stepOutputKey]?: HasOutput; [trackerKey]?: RaceTracker } = stepOver({
       run: this.#run,
       ask: (name, request) => this.#ask(prefix + name, request, branch),
       log: (...values) => caller.run.output.print('log', values.map(textOf).join(' '), undefined),
@@ -110,6 +110,7 @@ export class FunctionCall {
       encode: (value, subject) => caller.live.encode(value, () => subject, 'no'),
     })
     step[stepOutputKey] = caller.run
+    step[trackerKey] = this.#races
     return step
   }
 

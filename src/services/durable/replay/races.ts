@@ -65,6 +65,8 @@ export interface AllInput {
 
 const positionsMax = 8
 const nowhere: readonly Position[] = []
+/** On the `step` in the asynchronous context of a run. */
+export const trackerKey: unique symbol = Symbol('cardumen races')
 const trackedKey = Symbol('cardumen step')
 const inputKey = Symbol('cardumen input')
 type Input = Promise<unknown> & { [trackedKey]?: TrackedStep; [inputKey]?: AllInput }
@@ -73,8 +75,6 @@ type Handlers = Parameters<Input['then']>
 const branches = new WeakMap<object, Branch>()
 /** The step whose `then` has returned a promise. */
 const origins = new WeakMap<object, TrackedStep>()
-/** By the `step` in the asynchronous context of a run. */
-const trackers = new WeakMap<object, RaceTracker>()
 let lastThen: { readonly input: AllInput; readonly handlers: Handlers } | undefined
 let isOwnUse = false
 let isWrapped = false
@@ -96,8 +96,6 @@ export class RaceTracker {
     input.pending.add(step)
     input.all?.push(step)
     watch(promise)
-    const own = sharedByCopies[stepScopeKey]?.getStore()
-    if (typeof own === 'function') trackers.set(own, this)
     if (this.recent.push(step) === 1) void Promise.resolve().then(() => this.#forgetRecent())
     return step
   }
@@ -248,13 +246,13 @@ function wrap(name: 'race' | 'any'): void {
   const wrappers = {
     [name](this: unknown, inputs: unknown): Promise<unknown> {
       const scope = sharedByCopies[stepScopeKey]
-      const own = scope?.getStore()
+      const own = scope?.getStore() as { readonly [trackerKey]?: RaceTracker } | undefined
       const isOutside = scope !== undefined && typeof own !== 'function'
       if (isOutside || !isIterable(inputs)) return original.call(this, inputs)
       const promises: Input[] = []
       const race = unwatched(() => original.call(this, collecting(inputs, promises)))
       // The scenarios of the simulator get their `step` as an argument, so they have no scope.
-      const tracker = typeof own === 'function' ? trackers.get(own) : promises.find(isStep)?.[trackedKey]?.tracker
+      const tracker = own?.[trackerKey] ?? promises.find(isStep)?.[trackedKey]?.tracker
       if (tracker !== undefined) enter(tracker, promises, race)
       return race
     },
