@@ -8,6 +8,8 @@ const namesByFolder: Readonly<Record<string, readonly string[]>> = {
   'examples/learn-client-and-server': ['main'],
   'examples/learn-threads': ['six-programs'],
   'src/scenarios/compute': ['run'],
+  'src/services/contents': ['file-bytes'],
+  'src/services/durable/runs/read': ['listing'],
   'src/threads/data': ['threads'],
   'src/threads/deadlock': ['policies', 'report-threads', 'shared-resources'],
   'src/threads/pools': ['edited-module', 'organisations', 'pool', 'pool-parties', 'pool-process'],
@@ -26,7 +28,7 @@ const namesByFolder: Readonly<Record<string, readonly string[]>> = {
   ],
   'test/compute': ['edited-modules', 'generators', 'keeper', 'other-hosts', 'programs', 'stopped'],
   'test/conformance': ['sqlite'],
-  'test/contents': ['large-runs'],
+  'test/contents': ['large-runs', 'shared-races'],
   'test/durable': ['lost-owner', 'neighbours'],
   'test/engines': ['death', 'failing-disk', 'failures'],
   'test/files': ['uploads'],
@@ -42,8 +44,8 @@ const namesByFolder: Readonly<Record<string, readonly string[]>> = {
   'test/naming/resources': ['environment'],
   'test/package': ['apps', 'packed-tarball'],
   'test/simulator': ['bad-commands', 'bad-input'],
-  'test/threads': ['matrix', 'matrix-death'],
-  'test/threads/processes': ['matrix', 'parents'],
+  'test/threads': ['matrix', 'matrix-death', 'programs'],
+  'test/threads/processes': ['matrix', 'parents', 'sharing'],
 }
 
 export const thoroughFiles: ReadonlySet<string> = new Set(

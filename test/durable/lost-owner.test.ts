@@ -15,7 +15,8 @@ for (const [engine, options] of [
   describe(`a run on ${engine}`, options, () => {
     it('stays with its owner when a member joins, and continues there at its step after kill -9', async () => {
       await using shop = await Shop.on(engine)
-      const owner = await shop.addMember()
+      // On PostgreSQL only the end of its lease tells that a member has died.
+      const owner = await shop.addMember(engine === 'PostgreSQL' ? { leaseTtlMs: 12_000 } : {})
       shop.block('pack', owner)
       await shop.start(owner, 'o')
       await shop.untilNoted('o/pack')

@@ -192,7 +192,7 @@ it('a member that cannot join again tells each cause once', needsPostgres, async
     assert.equal(sleeper.output.match(cause)?.length, 1, sleeper.output)
 })
 
-it('a member whose engine fails for good says why, and exits with 1', async () => {
+it('a member whose engine fails for good says why, and exits with 1', slow, async () => {
   using home = temporaryFolder()
   await using sleeper = await Sleeper.start({ home: home.path })
   rmSync(`${home.path}/main`, { recursive: true, maxRetries: 5 })

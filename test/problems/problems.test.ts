@@ -12,6 +12,7 @@ import { wholeNumber } from '../../src/kernel/schemas.ts'
 import { stemOf } from '../../src/node/member-name.ts'
 import { countRuns } from '../../src/services/durable/runs/read/inspect.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
+import { slow } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
 
 const hourMs = 3_600_000
@@ -71,7 +72,7 @@ describe('the list of problems', () => {
     assert.deepEqual(await problems(), [])
   })
 
-  it('prints commands that act on the system which status was asked about', async (test) => {
+  it('prints commands that act on the system which status was asked about', slow, async (test) => {
     const { sandbox, work, problems } = await open(test)
     await assert.rejects(work.ship.with({ key: 'order' })(1))
     const { stdout } = await sandbox.run(['status', '--json', '--home', sandbox.home])
@@ -125,7 +126,7 @@ describe('the list of problems', () => {
     assert.ok(found.every(({ sinceMs, next, commands }) => sinceMs !== undefined && next !== '' && commands.length > 0))
   })
 
-  it('names a run whose key looks like an option so that the command shows it', async (test) => {
+  it('names a run whose key looks like an option so that the command shows it', slow, async (test) => {
     const { sandbox, work, problems } = await open(test)
     await assert.rejects(work.ship.with({ key: '--purge' })(7))
     const [found] = await problems()
@@ -133,7 +134,7 @@ describe('the list of problems', () => {
     assert.match((await sandbox.run(['work', 'runs', '--', '--purge'])).stdout, /the carrier refuses 7/)
   })
 
-  it('does not take a queue for idle that it has seen between two jobs', async (test) => {
+  it('does not take a queue for idle that it has seen between two jobs', slow, async (test) => {
     const { system, survey } = await open(test)
     const [started, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     const slow = defineWork('slow', { hold: () => (started.resolve(), ended.promise) })
@@ -159,7 +160,7 @@ describe('the list of problems', () => {
     }
   })
 
-  it('does not call a daemon silent whose process ends after it has left', async (test) => {
+  it('does not call a daemon silent whose process ends after it has left', slow, async (test) => {
     const { system } = await open(test)
     const records = new URL('../../src/node/daemons/daemon-records.ts', import.meta.url)
     const program = `Date.now = () => 0
@@ -178,7 +179,7 @@ describe('the list of problems', () => {
     })
   })
 
-  it('finds an old job behind many newer ones of a higher priority', async (test) => {
+  it('finds an old job behind many newer ones of a higher priority', slow, async (test) => {
     const { system, work, problems } = await open(test)
     const queue = system.queue('/queues/mails')
     await queue.pause()
@@ -217,7 +218,7 @@ describe('the list of problems', () => {
     assert.match(problems.find(({ why }) => why === 'It is away.')?.summary ?? '', /^Cannot check .*queues, runs/)
   })
 
-  it('reads no more rows beside ten times the runs, and the counts include segments', async (test) => {
+  it('reads no more rows beside ten times the runs, and the counts include segments', slow, async (test) => {
     // Without a served work, the queue has no owner that would read its rows too.
     const { system, work, survey } = await open(test, false)
     const { engine } = system.internals.member

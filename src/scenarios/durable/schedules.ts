@@ -129,12 +129,12 @@ class SchedulesRun extends SystemRun {
     const { world } = this
     const path = `/schedules/${policy}`
     await this.expectAnywhere('pause', ({ schedules }) => schedules.get(path).pause())
-    const patienceMs = 2 * catchUpMsMax + 3 * this.clockJumpsMs
-    let [untilMs, backlog] = [world.nowMs + patienceMs, Infinity]
+    const timeoutMs = 2 * catchUpMsMax + 3 * this.clockJumpsMs
+    let [untilMs, backlog] = [world.nowMs + timeoutMs, Infinity]
     const isBusy = async (): Promise<boolean> => {
       const found = await world.on(this.pick(world.names), ({ schedules }) => schedules.get(path).describe())
       // Clocks that differ may prolong the sleep of each run.
-      if (found.backlog < backlog) [untilMs, backlog] = [world.nowMs + patienceMs, found.backlog]
+      if (found.backlog < backlog) [untilMs, backlog] = [world.nowMs + timeoutMs, found.backlog]
       return found.backlog > 0 || found.currentRun !== undefined
     }
     const isStuck = async (): Promise<boolean> => (await isBusy().catch(tolerate)) ?? true

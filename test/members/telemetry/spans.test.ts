@@ -254,7 +254,7 @@ describe('spans', () => {
     await until(() => pathsOf(spansIn(file)).includes('consumer run work/mark > internal untraced'), 'its own trace')
   })
 
-  it('follow a durable run to another member after kill -9, and into its child', async () => {
+  it('follow a durable run to another member after kill -9, and into its child', slow, async () => {
     const pidFile = joinPath(sandbox.folder, 'packer')
     const packer = (): number => (existsSync(pidFile) ? Number(readFileSync(pidFile, 'utf8')) : 0)
     const traceId = await request(async () => {
