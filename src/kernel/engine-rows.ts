@@ -33,24 +33,16 @@ export async function* pagesOf(engine: Pick<Engine, 'list'>, prefix: string, sta
   }
 }
 
+/** For a prefix that may have any number of rows: only one page is in memory at a time. */
 export async function* entriesOf(engine: Pick<Engine, 'list'>, prefix: string): AsyncGenerator<Entry> {
   for await (const page of pagesOf(engine, prefix)) yield* page.entries
 }
 
-/** Reads all entries under a prefix, and keeps what `pick` makes of each, unless that is undefined. */
-export async function pickUnder<Item>(
-  engine: Pick<Engine, 'list'>,
-  prefix: string,
-  pick: (entry: Entry) => Item | undefined,
-): Promise<Item[]> {
-  const items: Item[] = []
-  for await (const { entries } of pagesOf(engine, prefix))
-    items.push(...entries.map(pick).filter((item) => item !== undefined))
-  return items
-}
-
-export function entriesBelow(engine: Pick<Engine, 'list'>, prefix: string): Promise<Entry[]> {
-  return pickUnder(engine, prefix, (entry) => entry)
+/** For a prefix whose rows fit into memory together. */
+export async function entriesBelow(engine: Pick<Engine, 'list'>, prefix: string): Promise<Entry[]> {
+  const entries: Entry[] = []
+  for await (const page of pagesOf(engine, prefix)) entries.push(...page.entries)
+  return entries
 }
 
 /** Sorts after all keys under a prefix that ends with "/". */

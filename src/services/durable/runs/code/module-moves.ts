@@ -5,7 +5,7 @@
  * everything at once, including what an old release still starts. `moveRuns` only renames the stored runs afterwards.
  */
 import { attempt } from '../../../../base/thrown.ts'
-import { entriesOf, pagesOf, pickUnder } from '../../../../kernel/engine-rows.ts'
+import { entriesBelow, entriesOf, pagesOf } from '../../../../kernel/engine-rows.ts'
 import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
@@ -104,7 +104,7 @@ export async function* runsOfModule(engine: Engine, module: string): AsyncGenera
  */
 export async function moveRuns(engine: Engine, runs: readonly StoredRun[], to: string): Promise<number> {
   if (runs.length === 0) return 0
-  const batches = await pickUnder(engine, 'durable/batch/', batchOf)
+  const batches = (await entriesBelow(engine, 'durable/batch/')).flatMap((entry) => batchOf(entry) ?? [])
   const isHandedOut = ({ key, row }: StoredRun): boolean => batches.some((batch) => isInBatch(batch, key, row))
   const move = async (first: StoredRun): Promise<boolean> => {
     for (let run: StoredRun | undefined = first; run?.row.module === first.row.module; ) {

@@ -9,7 +9,7 @@ import { type Address, incarnationOf } from '../../../../base/identifiers.ts'
 import { Lazy } from '../../../../base/lazy.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import type { Capability } from '../../../../kernel/capabilities/capability.ts'
-import { pickUnder } from '../../../../kernel/engine-rows.ts'
+import { entriesBelow } from '../../../../kernel/engine-rows.ts'
 import { follow, type Following } from '../../../../kernel/follow.ts'
 import { Listeners } from '../../../../kernel/listeners.ts'
 import type { Member } from '../../../../kernel/member.ts'
@@ -257,8 +257,8 @@ export class Runners {
   }
 
   /** The runners as the engine has them now. */
-  read(): Promise<readonly KnownRunner[]> {
-    return pickUnder(this.#member.engine, runnerPrefix, (entry) => this.#runnerOf(entry))
+  async read(): Promise<readonly KnownRunner[]> {
+    return (await entriesBelow(this.#member.engine, runnerPrefix)).flatMap((entry) => this.#runnerOf(entry) ?? [])
   }
 
   /**

@@ -1,6 +1,6 @@
 /** Which versions of each module are alive, and which unfinished runs have them or need them. */
 import { memberOf } from '../../../../base/identifiers.ts'
-import { entriesOf, pagesOf, pickUnder } from '../../../../kernel/engine-rows.ts'
+import { entriesBelow, entriesOf, pagesOf } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { bundleOf, bundlePrefix } from '../state/bundle-rows.ts'
 import { type KnownVersion, releasesPrefix, versionsIn } from '../code/release-order.ts'
@@ -59,8 +59,8 @@ export async function versionsInUse(
       if (isFailing === true) use.failing.push(memberOf(runner.address))
       use.isCurrent ||= runners.of(module).includes(runner)
     }
-  for (const { module, version, state } of await pickUnder(engine, bundlePrefix, bundleOf))
-    if (state === 'stored') useOf(module, version).hasBundle = true
+  for (const bundle of (await entriesBelow(engine, bundlePrefix)).map(bundleOf))
+    if (bundle?.state === 'stored') useOf(bundle.module, bundle.version).hasBundle = true
   let count = 0
   for await (const { entries } of pagesOf(engine, runPrefix)) {
     for (const { key, row } of entries.flatMap((entry) => readableRunOf(entry) ?? [])) {

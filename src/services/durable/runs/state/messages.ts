@@ -6,7 +6,7 @@
  */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Revision } from '../../../../base/identifiers.ts'
-import { asRead, entriesBelow, pickUnder } from '../../../../kernel/engine-rows.ts'
+import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
@@ -39,11 +39,10 @@ export function sentPrefixOf(key: string): string {
 }
 
 /** The keys of the rows by which repeated messages are recognised, as far as they are older than the revision. */
-export function receiptsBefore(engine: Engine, key: string, revision: Revision): Promise<string[]> {
+export async function receiptsBefore(engine: Engine, key: string, revision: Revision): Promise<string[]> {
   const prefix = sentPrefixOf(key)
-  return pickUnder(engine, prefix, (entry) =>
-    entry.key !== prefix && entry.revision < revision ? entry.key : undefined,
-  )
+  const entries = await entriesBelow(engine, prefix)
+  return entries.filter((entry) => entry.key !== prefix && entry.revision < revision).map((entry) => entry.key)
 }
 
 /** Says which messages a run that has ended did not take, if there are any. */

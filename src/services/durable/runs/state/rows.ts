@@ -32,7 +32,7 @@
  */
 import { CardumenError, ignoreCardumenError, isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import type { Address, Revision } from '../../../../base/identifiers.ts'
-import { asRead, entriesAt, malformed, pickUnder } from '../../../../kernel/engine-rows.ts'
+import { asRead, entriesAt, entriesBelow, malformed } from '../../../../kernel/engine-rows.ts'
 import type { JobSettings, Retries } from '../../../../platform/job-options.ts'
 import type { Arrival, Entry as JournalEntry } from '../../../../platform/journal.ts'
 import type { Engine, Entry } from '../../../../platform/engine.ts'
@@ -654,8 +654,8 @@ export function missingRow(key: string): CardumenError {
   return new CardumenError('state-damaged', `The row ${key} is missing; restore the state from a backup.`)
 }
 
-export function readInbox(engine: Engine, key: string): Promise<readonly InboxItem[]> {
-  return pickUnder(engine, inboxPrefixOf(key), inboxItemOf)
+export async function readInbox(engine: Engine, key: string): Promise<readonly InboxItem[]> {
+  return (await entriesBelow(engine, inboxPrefixOf(key))).map(inboxItemOf)
 }
 
 export async function existingRun(engine: Engine, key: string): Promise<StoredRun> {

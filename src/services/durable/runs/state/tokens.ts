@@ -5,7 +5,7 @@
  *
  * The row is among the pages of the journal and has their form, so every release removes it with its run.
  */
-import { asRead, pickUnder } from '../../../../kernel/engine-rows.ts'
+import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
 import type { Engine, Entry, Operation } from '../../../../platform/engine.ts'
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
@@ -51,8 +51,9 @@ export async function completeToken(
 }
 
 /** An endless run removes these rows when it drops its records. */
-export function usedTokenKeys(engine: Engine, key: string): Promise<string[]> {
-  return pickUnder(engine, tokenKeyOf(key, ''), (entry) => (tokenRowOf(entry).kind === 'used' ? entry.key : undefined))
+export async function usedTokenKeys(engine: Engine, key: string): Promise<string[]> {
+  const entries = await entriesBelow(engine, tokenKeyOf(key, ''))
+  return entries.filter((entry) => tokenRowOf(entry).kind === 'used').map((entry) => entry.key)
 }
 
 function tokenKeyOf(key: string, id: string): string {
