@@ -9,11 +9,13 @@ import type { Project } from '../../platform/project.ts'
 import { workModuleOf, workNameOf } from '../../platform/work-targets.ts'
 import { readableObjects } from '../../services/durable/objects/inspect.ts'
 import {
+  latestNameOf,
   liveRuns,
-  ModuleFinder,
+  readMoves,
   type SavedRun,
   savedRunOf,
   unpinnableProblemOf,
+  Versions,
 } from '../../services/durable/runs/read/inspect.ts'
 import { type ScheduleRow, scheduleTable } from '../../services/durable/schedules/inspect.ts'
 import type { System } from '../../services/system.ts'
@@ -39,7 +41,8 @@ const none = new Uint8Array(0)
 export class Checker {
   readonly #parts: System['internals']
   readonly #process: CheckProcess
-  readonly #finder: ModuleFinder
+  /** Finds modules in the project that is checked. Nothing may be announced through it. */
+  readonly #versions: Versions
   /** The names of the works, modules and services that are left out. */
   readonly #skipped: ReadonlySet<string>
   /** By URL. */
@@ -57,7 +60,7 @@ export class Checker {
     this.#skipped = new Set(skipped)
     this.#parts = system.internals
     this.#process = process
-    this.#finder = new ModuleFinder(system.internals.member, project)
+    this.#versions = new Versions(system.internals.member, project, undefined)
   }
 
   /** Limits the check to these modules and to what they export. @throws CardumenError `option-invalid`, `module-failed`. */
@@ -72,7 +75,7 @@ export class Checker {
     if (exported.functions.length + exported.works.length + exported.services.length === 0)
       throw usageError(`${file} exports no function, no work with functions and no service of objects.`)
     this.#files.set(url, exported)
-    const module = await this.#finder.idOf(url)
+    const module = await this.#versions.idOf(url, false)
     this.#codes.set(module, url)
     if (exported.hasPinned) this.#withPins.set(module, url)
     for (const work of exported.works) this.#codes.set(work, work)
@@ -176,11 +179,11 @@ export class Checker {
   }
 
   async #load(stored: string): Promise<string | Incompatibility | undefined> {
-    const module = await this.#finder.latestNameOf(stored)
+    const module = latestNameOf(await readMoves(this.#parts.member.engine), stored)
     if (this.#codes.has(module)) return this.#codes.get(module)
     const name = workNameOf(module)
     if (name !== undefined) return await this.#provideByName(name)
-    const url = await this.#finder.urlOf(module, [...this.#files.keys()])
+    const url = await this.#versions.urlInProject(module, [...this.#files.keys()])
     if (this.#files.size > 0) return url !== undefined && this.#files.has(url) ? url : undefined
     if (url === undefined)
       return {

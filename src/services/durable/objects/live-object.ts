@@ -191,11 +191,7 @@ export class LiveObject {
     earlier.catch(ignoreCardumenError)
     const answer = this.#enqueue(call, earlier)
     this.#keyed.set(key, answer)
-    try {
-      return await answer
-    } finally {
-      this.#keyed.delete(key)
-    }
+    return await answer.finally(() => this.#keyed.delete(key))
   }
 
   #enqueue(call: ObjectCall, earlier?: Promise<Uint8Array | undefined>): Promise<Uint8Array> {

@@ -13,13 +13,12 @@ import { watchAfter } from '../../../kernel/follow.ts'
 import type { CallOptions } from '../../../kernel/service.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
 import type { Cancel } from '../../../platform/clock.ts'
-import { decodeRow } from '../../../store/rows.ts'
 import { activeMaxDefault, idleMsDefault } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
 import { guardIsFalse, type HandlerParts, Invocation, type Snapshot } from './invocation.ts'
 import { timeLimitMsDefault } from './live-object.ts'
 import type { Call, ObjectOperation } from './operations.ts'
-import { objectKeyOf, type ObjectRow } from './rows.ts'
+import { objectKeyOf, objectOf } from './rows.ts'
 import { versionOf } from './state.ts'
 import { openState } from './stored-state.ts'
 import type { ObjectServeOptions } from './types.ts'
@@ -236,7 +235,7 @@ class Replica {
 
   async #open({ value }: Version): Promise<Snapshot | undefined> {
     const { contents, service } = this.parts
-    const row = value && (decodeRow({ key: this.#key, value }) as ObjectRow)
+    const row = value && objectOf({ key: this.#key, value })
     if (row?.version !== versionOf(service)) return undefined
     const state = await contents.load(row.state)
     // A default that this program's schema adds may differ on each member until an owner has stored it.

@@ -8,11 +8,10 @@
  *     object/alarm/"SERVICE"/TIME/ID      empty; the object's next alarm
  */
 import { chunksOf } from '../../../base/chunks.ts'
-import type { Revision } from '../../../base/identifiers.ts'
 import { asRead, pagesOf } from '../../../kernel/engine-rows.ts'
 import { type Engine, type Entry, type Operation, operationsPerTransactionMax } from '../../../platform/engine.ts'
 import { timedKey } from '../../../store/due-index.ts'
-import { decodeRow } from '../../../store/rows.ts'
+import { decodeRow, type Row } from '../../../store/rows.ts'
 import type { StoredValue } from '../../contents/interface.ts'
 import { scoped } from '../runs/client.ts'
 import type { StoredCaller } from './call-numbers.ts'
@@ -50,10 +49,6 @@ export interface ObjectRow {
   readonly sweptAtMs: number
 }
 
-export interface StoredObject extends ObjectRow {
-  readonly revision: Revision
-}
-
 export interface AnswerRow {
   readonly operation: string
   /** CRC-32 of the argument, to notice a key that is used for another call by mistake. */
@@ -86,11 +81,11 @@ export function alarmKeyOf(id: string, { service, alarms }: ObjectRow): string |
   return timedKey(alarmPrefixOf(service), nextAlarmOf(alarms)?.[1].atMs, id)
 }
 
-export function objectOf(entry: Pick<Entry, 'key' | 'value' | 'revision'>): StoredObject {
-  return { ...(decodeRow(entry) as ObjectRow), revision: entry.revision }
+export function objectOf(row: Row): ObjectRow {
+  return decodeRow(row) as ObjectRow
 }
 
-export async function readObject(engine: Engine, id: string): Promise<StoredObject | undefined> {
+export async function readObject(engine: Engine, id: string): Promise<ObjectRow | undefined> {
   const entry = await engine.get(objectKeyOf(id))
   return entry && objectOf(entry)
 }
@@ -98,8 +93,8 @@ export async function readObject(engine: Engine, id: string): Promise<StoredObje
 /** An owner's next commit fails, but its reads continue: take its claim away first. Can be repeated after an error. */
 export async function removeObject(engine: Engine, id: string): Promise<void> {
   const key = objectKeyOf(id)
-  for (let row = await readObject(engine, id); row !== undefined; row = await readObject(engine, id))
-    await engine.transact({ conditions: [asRead(key, row)], then: deletionsOf(key, alarmKeyOf(id, row)) })
+  for (let entry = await engine.get(key); entry !== undefined; entry = await engine.get(key))
+    await engine.transact({ conditions: [asRead(key, entry)], then: deletionsOf(key, alarmKeyOf(id, objectOf(entry))) })
   await removeRows(engine, dataPrefixOf(id), () => true)
 }
 

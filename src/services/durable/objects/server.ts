@@ -2,7 +2,7 @@
 import { CardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
 import { type Address, incarnationOf } from '../../../base/identifiers.ts'
 import { checkCount, checkOptionNames } from '../../../base/options.ts'
-import { type Signal, type SignalSource, signalSource } from '../../../base/signal.ts'
+import type { Signal } from '../../../base/signal.ts'
 import { isTemporary } from '../../../base/temporary-errors.ts'
 import { serverSpan } from '../../../kernel/calls/call-spans.ts'
 import { handlerOf } from '../../../kernel/calls/served-service.ts'
@@ -13,6 +13,7 @@ import type { Engine } from '../../../platform/engine.ts'
 import { rpcSpan, type Span, within } from '../../../platform/tracer.ts'
 import { DueIndex } from '../../../store/due-index.ts'
 import { OwnedResources, readResource, resourceIs } from '../../naming/resources/client.ts'
+import { dutySetter } from '../runs/client.ts'
 import type { ObjectOwners, ObjectRef, OwnerOperations } from './interface.ts'
 import { guardIsFalse } from './invocation.ts'
 import { type Hold, LiveObject, type LiveObjectParts } from './live-object.ts'
@@ -113,9 +114,7 @@ export async function serveObjects(
     inspect: (id) => active.find(id)?.inspect(),
     skip: (id) => active.find(id)?.skip() ?? [],
     operations: () =>
-      Object.fromEntries(
-        operationsOf(service).map(({ operation, reads, rights }) => [operation, { reads, right: rights }]),
-      ),
+      Object.fromEntries([...operations].map(([name, { reads, rights }]) => [name, { reads, right: rights }])),
   })
   wakeOnAlarms(owners, service.name, active.closing)
   return {
@@ -260,7 +259,6 @@ function holdLost(): CardumenError {
 function wakeOnAlarms(owners: ObjectOwners, service: string, closing: Signal): void {
   const { member } = owners
   const broken = new Set<string>()
-  let term: SignalSource | undefined
 
   const wake = async (id: string): Promise<boolean> => {
     if (broken.has(id)) return false
@@ -276,22 +274,15 @@ function wakeOnAlarms(owners: ObjectOwners, service: string, closing: Signal): v
     }
   }
 
+  const offer = async (ids: readonly string[]): Promise<number> =>
+    (await Promise.all(ids.map(wake))).filter(Boolean).length
+  const setIndexes = dutySetter((prefix, signal) =>
+    new DueIndex(member, { prefix, isTimed: true, skipsRefused: true, signal, offer }).start(),
+  )
   const review = (): void => {
     const hasElder = owners.offers().some(({ address }) => incarnationOf(address) < incarnationOf(member.address))
     broken.clear()
-    if (hasElder || closing.aborted) {
-      term?.abort()
-      term = undefined
-    } else if (term === undefined) {
-      term = signalSource()
-      new DueIndex(member, {
-        prefix: alarmPrefixOf(service),
-        isTimed: true,
-        skipsRefused: true,
-        signal: term.signal,
-        offer: async (ids) => (await Promise.all(ids.map(wake))).filter(Boolean).length,
-      }).start()
-    }
+    setIndexes(hasElder || closing.aborted ? [] : [alarmPrefixOf(service)])
   }
 
   const unlisten = owners.changed.add(review)

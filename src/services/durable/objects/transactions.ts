@@ -119,7 +119,7 @@ export class Transactions {
 
   async #try<Result>(progress: Progress<Result>): Promise<Result> {
     const { work, key, signal, attempt, previous } = progress
-    throwIfAborted(signal)
+    if (signal.aborted) throw signal.reason
     await attempt.begin(previous?.expected ?? [])
     const result = await work({ open: (service, target) => attempt.open(service, target) })
     let change = await attempt.prepare()
@@ -129,7 +129,7 @@ export class Transactions {
     }
     // Each owner has confirmed its hold after the last call, so there was a moment when all were held.
     if (change.then.length === 0) return result
-    throwIfAborted(signal)
+    if (signal.aborted) throw signal.reason
     progress.isCommitting = true
     if (await this.#commit(change, progress)) return result
     progress.isCommitting = false
@@ -137,7 +137,7 @@ export class Transactions {
   }
 
   async #earlierResult({ key, signal }: Progress<unknown>): Promise<Uint8Array | undefined> {
-    throwIfAborted(signal)
+    if (signal.aborted) throw signal.reason
     if (key === undefined) return undefined
     const { member, contents } = this.#parts
     return await retryInBackground(member.clock, signal, async () => {
@@ -189,10 +189,6 @@ export class Transactions {
       then: deletionsOf(mark.key, key && keyPrefix + key),
     })
   }
-}
-
-function throwIfAborted(signal: Signal): void {
-  if (signal.aborted) throw signal.reason as CardumenError
 }
 
 function givenUp(

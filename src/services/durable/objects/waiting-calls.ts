@@ -3,6 +3,7 @@
  * that ends the wait could not be sent, nor any other. The two bounds here keep some free.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import { Counters } from '../../../base/counters.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Signal } from '../../../base/signal.ts'
 
@@ -17,19 +18,17 @@ export const tooManyWait = new CardumenError(
 
 /** The owner's side, for the objects of all its services. */
 export class WaitingCalls {
-  readonly #counts = new Map<Address, number>()
+  readonly #counts = new Counters()
 
   /** If it returns true, `leave` must follow. */
   tryEnter(caller: Address): boolean {
-    const count = this.#counts.get(caller) ?? 0
-    if (count < waitingCallsMax) this.#counts.set(caller, count + 1)
-    return count < waitingCallsMax
+    if (this.#counts.of(caller) >= waitingCallsMax) return false
+    this.#counts.add(caller, 1)
+    return true
   }
 
   leave(caller: Address): void {
-    const count = this.#counts.get(caller) ?? 0
-    if (count > 1) this.#counts.set(caller, count - 1)
-    else this.#counts.delete(caller)
+    this.#counts.add(caller, -1)
   }
 }
 

@@ -88,9 +88,10 @@ export { delayedState, noChange, type RunChange, together, updateOf } from './st
 export { enter } from './state/transitions.ts'
 export { afterMemberLoss } from './state/decisions.ts'
 export { repairIndexRows } from './state/index-repair.ts'
-export { seniorAmong, shareOf } from './code/duties.ts'
+export { dutySetter, seniorAmong, shareOf } from './code/duties.ts'
 export {
   flawOf,
+  isUnreadable,
   keysOfJobs,
   readableRunOf,
   readableRunsAt,
@@ -100,7 +101,7 @@ export {
   type StoredRun,
   unlessUnreadable,
 } from './state/rows.ts'
-export { unfinishedRun, untilFinished } from './state/unfinished.ts'
+export { unfinishedRun, untilFinished } from './read/endings.ts'
 export type { LocalWork } from './code/code.ts'
 export { versionOf } from './code/release-order.ts'
 export { EarlierMembers } from './code/earlier-members.ts'

@@ -1,11 +1,10 @@
 /** Schedules for tools: what applies to their runs, how many of those wait, and what an operator should know. */
-import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { entriesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { tableById } from '../../../store/rows.ts'
 import { readQueue, readyRunsOf, type StoredQueue } from '../queues/inspect.ts'
-import { readRun, unfinishedRun, unlessUnreadable } from '../runs/client.ts'
+import { isUnreadable, readRun, unfinishedRun, unlessUnreadable } from '../runs/client.ts'
 import { storedProblemOf } from '../runs/read/inspect.ts'
 import { readBacklog, unfinishedAt } from './backlog.ts'
 import { ambiguityIn, instantText } from './calendar.ts'
@@ -39,7 +38,7 @@ export async function conditionOf(member: Member, id: string, row: ScheduleRow):
   try {
     return await readCondition(member, id, row)
   } catch (error) {
-    if (!isCardumenError(error, 'state-damaged') && !isCardumenError(error, 'state-newer')) throw error
+    if (!isUnreadable(error)) throw error
     const problems = new Map([['rows', error.message]])
     return { overlap: row.overlap ?? 'allow', backlog: 0, currentRun: undefined, problems }
   }

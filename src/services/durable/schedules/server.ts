@@ -6,10 +6,10 @@
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { ignoreCardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
-import { signalSource, type SignalSource } from '../../../base/signal.ts'
+import type { Signal } from '../../../base/signal.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { DueIndex } from '../../../store/due-index.ts'
-import { type KnownRunner, shareOf, together } from '../runs/client.ts'
+import { dutySetter, isUnreadable, type KnownRunner, shareOf, together } from '../runs/client.ts'
 import { admit, advanceBacklogs } from './backlog.ts'
 import { calendarOf, firingOf } from './calendar.ts'
 import type { ScheduleParts } from './client.ts'
@@ -36,14 +36,13 @@ const checkedSchedulesMax = 16_384
 export class ScheduleServer {
   readonly #parts: ScheduleParts
   readonly #joinedMs: number
-  /** The modules whose schedules this member fires. */
-  readonly #followed = new Map<string, SignalSource>()
+  readonly #setModules = dutySetter((module, signal) => this.#follow(module, signal))
   /** By the id of a schedule, when it was last checked, and the causes of the problems that it had then. */
   readonly #checked = new BoundedMap<string, { readonly atMs: number; readonly causes: readonly string[] }>(
     checkedSchedulesMax,
   )
-  /** Set while this member fires any schedules. It then advances all backlogs, whatever their modules. */
-  #advancing: SignalSource | undefined
+  /** A member that fires any schedules advances all backlogs, whatever their modules. */
+  readonly #setAdvancing = dutySetter((_, signal) => void advanceBacklogs(this.#parts, signal))
   #isClosed = false
 
   constructor(parts: ScheduleParts) {
@@ -64,20 +63,9 @@ export class ScheduleServer {
     const { member, runners } = this.#parts
     const isMine = (module: string): boolean =>
       !this.#isClosed && shareOf(member.address, this.#runnersOf(module))(`schedules ${module}`)
-    for (const [module, stopper] of this.#followed) {
-      if (isMine(module)) continue
-      stopper.abort()
-      this.#followed.delete(module)
-    }
-    for (const module of runners.all().find(({ address }) => address === member.address)?.modules ?? [])
-      if (!this.#followed.has(module) && isMine(module)) this.#follow(module)
-    if (this.#followed.size === 0) {
-      this.#advancing?.abort()
-      this.#advancing = undefined
-    } else if (this.#advancing === undefined) {
-      this.#advancing = signalSource()
-      void advanceBacklogs(this.#parts, this.#advancing.signal)
-    }
+    const modules = [...(runners.all().find(({ address }) => address === member.address)?.modules ?? [])].filter(isMine)
+    this.#setModules(modules)
+    this.#setAdvancing(modules.length > 0 ? ['backlogs'] : [])
   }
 
   #runnersOf(module: string): readonly KnownRunner[] {
@@ -93,21 +81,18 @@ export class ScheduleServer {
     return Math.max(member.clock.now() - this.#joinedMs, member.clock.wallMs() - Math.min(...joinedMs))
   }
 
-  #follow(module: string): void {
-    const stopper = signalSource()
-    this.#followed.set(module, stopper)
+  #follow(module: string, signal: Signal): void {
+    const { engine } = this.#parts.member
+    const countOf = async (tries: readonly Promise<boolean>[]): Promise<number> =>
+      (await Promise.all(tries.map((each) => each.catch(ignoreCardumenError)))).filter(Boolean).length
     new DueIndex(this.#parts.member, {
       prefix: duePrefixOf(module),
       isTimed: true,
       skipsRefused: true,
-      signal: stopper.signal,
+      signal,
       // A schedule that fails stays due, and is offered again.
-      offer: async (ids) =>
-        (await Promise.all(ids.map((id) => this.#fire(id).catch(ignoreCardumenError)))).filter(Boolean).length,
-      onRefused: async (ids, indexKeys) => {
-        const removals = ids.map((id, at) => removeStaleIndexRow(this.#parts.member.engine, id, indexKeys[at] ?? ''))
-        return (await Promise.all(removals.map((each) => each.catch(ignoreCardumenError)))).filter(Boolean).length
-      },
+      offer: (ids) => countOf(ids.map((id) => this.#fire(id))),
+      onRefused: (ids, indexKeys) => countOf(ids.map((id, at) => removeStaleIndexRow(engine, id, indexKeys[at] ?? ''))),
     }).start()
   }
 
@@ -178,7 +163,7 @@ async function problemsOf(
     const { row } = await readSchedule(member.engine, id)
     return { path: row?.path ?? id, problems: row ? (await conditionOf(member, id, row)).problems : new Map() }
   } catch (error) {
-    if (!isCardumenError(error, 'state-damaged') && !isCardumenError(error, 'state-newer')) throw error
+    if (!isUnreadable(error)) throw error
     return { path: id, problems: new Map([['rows', `It cannot fire: ${error.message}`]]) }
   }
 }

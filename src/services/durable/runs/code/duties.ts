@@ -4,6 +4,7 @@
  */
 import { crc32 } from '../../../../base/crc32.ts'
 import { type Address, incarnationOf } from '../../../../base/identifiers.ts'
+import { type Signal, signalSource, type SignalSource } from '../../../../base/signal.ts'
 import { toUtf8 } from '../../../../base/text.ts'
 import { scoreOf } from '../../../../store/rendezvous.ts'
 import { preferring } from './routing.ts'
@@ -38,5 +39,23 @@ export function shareOf(member: Address, runners: readonly KnownRunner[]): (duty
     const hash = crc32(toUtf8(duty))
     const own = scoreOf(hash, member)
     return able.every(({ address }) => scoreOf(hash, address) <= own)
+  }
+}
+
+/** Returns a function that takes the duties which a member has now. It begins new ones, and aborts those that are gone. */
+export function dutySetter(begin: (duty: string, signal: Signal) => void): (duties: readonly string[]) => void {
+  const stoppers = new Map<string, SignalSource>()
+  return (duties) => {
+    for (const [duty, stopper] of stoppers) {
+      if (duties.includes(duty)) continue
+      stoppers.delete(duty)
+      stopper.abort()
+    }
+    for (const duty of duties) {
+      if (stoppers.has(duty)) continue
+      const stopper = signalSource()
+      stoppers.set(duty, stopper)
+      begin(duty, stopper.signal)
+    }
   }
 }

@@ -48,7 +48,7 @@ export function laterNamesOf(moves: Moves, module: string): readonly string[] {
   return [...names].slice(1)
 }
 
-function latestNameOf(moves: Moves, module: string): string {
+export function latestNameOf(moves: Moves, module: string): string {
   return laterNamesOf(moves, module).at(-1) ?? module
 }
 

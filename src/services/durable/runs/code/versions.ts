@@ -18,8 +18,6 @@ import { durableFeature, modulePrefix } from '../state/interface.ts'
 import { ModuleIdentities } from './module-identities.ts'
 import { ReleaseOrder, versionOf } from './release-order.ts'
 import { unlessUnreadable } from '../state/rows.ts'
-import type { Member } from '../../../../kernel/member.ts'
-import { namesOf, readMoves } from './module-moves.ts'
 
 const format = 1
 const idCharactersMax = 1_000
@@ -90,7 +88,7 @@ export class Versions {
     if (id.length > idCharactersMax)
       throw invalidOption("The length of the module's URL", id.length, `at most ${idCharactersMax} for a durable run`)
     if (this.#isPinnedCode && (await this.lastStart(id)) !== undefined) return
-    const digest = this.#digestOf(url)
+    const digest = this.filesAt(url)?.digest
     if (digest === undefined)
       throw new CardumenError('module-failed', `The module ${url} does not exist or cannot be read.`)
     const { host, release } = this
@@ -119,8 +117,8 @@ export class Versions {
 
   /** Undefined if the module does not exist. */
   filesAt(url: string): Files | undefined {
-    const digest = this.#digestOf(url)
-    return digest === undefined ? undefined : { url, digest }
+    const version = this.#project?.versionOf(url)
+    return version?.files[0] === noDigest ? undefined : { url, digest: version?.loadedDigest ?? '' }
   }
 
   /** The copy in this member's project, or else what is now where the module was last started from. */
@@ -128,6 +126,17 @@ export class Versions {
     return this.#urlsOf(id, start)
       .map((url) => this.filesAt(url))
       .findLast((files) => files !== undefined)
+  }
+
+  /**
+   * The module's copy in a project that is not deployed yet. It is never the one of the last start, unless its identifier
+   * is that URL and it has no successor.
+   */
+  async urlInProject(id: string, candidates: readonly string[]): Promise<string | undefined> {
+    const last = await this.lastStart(id).catch(unlessUnreadable)
+    const own = this.ownFiles(id, undefined)?.url
+    if (last === undefined || last.name !== undefined || (own !== undefined && own !== id)) return own
+    return this.#project?.packages.successorOf(last, candidates) ?? own
   }
 
   /** A copy on this host of the files that another member has. */
@@ -150,14 +159,8 @@ export class Versions {
     return [started, this.identities.urlOf(id)].filter((url) => url !== undefined)
   }
 
-  /** Undefined if the module does not exist. */
-  #digestOf(url: string): string | undefined {
-    const version = this.#project?.versionOf(url)
-    return version?.files[0] === noDigest ? undefined : (version?.loadedDigest ?? '')
-  }
-
   #hasDigest(url: string, digest: string): boolean {
-    const own = this.#digestOf(url)
+    const own = this.filesAt(url)?.digest
     return own === digest || (own !== undefined && this.#project?.versionOf(url).hasDigest(digest) === true)
   }
 
@@ -178,34 +181,5 @@ export class Versions {
       })
     this.#reads.set(id, read)
     return read
-  }
-}
-
-/** Finds the modules of stored runs in a project that is not deployed yet. Unlike a member, it announces nothing. */
-export class ModuleFinder {
-  readonly #member: Member
-  readonly #project: Project
-  readonly #versions: Versions
-
-  constructor(member: Member, project: Project) {
-    this.#member = member
-    this.#project = project
-    this.#versions = new Versions(member, project, undefined)
-  }
-
-  async idOf(url: string): Promise<string> {
-    return await this.#versions.idOf(url, false)
-  }
-
-  async latestNameOf(module: string): Promise<string> {
-    return namesOf(await readMoves(this.#member.engine), module)[0] ?? module
-  }
-
-  /** The module's copy in this project. It is never the one of the last start, unless its identifier is that URL and it has no successor. */
-  async urlOf(module: string, candidates: readonly string[]): Promise<string | undefined> {
-    const last = await this.#versions.lastStart(module).catch(unlessUnreadable)
-    const own = this.#versions.ownFiles(module, undefined)?.url
-    if (last === undefined || last.name !== undefined || (own !== undefined && own !== module)) return own
-    return this.#project.packages.successorOf(last, candidates) ?? own
   }
 }

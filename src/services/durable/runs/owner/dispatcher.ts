@@ -7,13 +7,13 @@
  */
 import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import type { Address } from '../../../../base/identifiers.ts'
-import { signalSource, type SignalSource } from '../../../../base/signal.ts'
+import { type Signal, signalSource, type SignalSource } from '../../../../base/signal.ts'
 import { fromUtf8 } from '../../../../base/text.ts'
 import { partsUnder } from '../../../../kernel/engine-rows.ts'
 import { settlesWithin } from '../../../../kernel/sleep.ts'
 import { DueIndex } from '../../../../store/due-index.ts'
 import { enforceDeadline } from '../state/deadlines.ts'
-import { seniorAmong, shareOf } from '../code/duties.ts'
+import { dutySetter, seniorAmong, shareOf } from '../code/duties.ts'
 import { repairIndexRows, restoreSetAside } from '../state/index-repair.ts'
 import { runsPerOfferMax } from '../state/interface.ts'
 import { retryInBackground, pause } from '../../../../store/retry.ts'
@@ -38,8 +38,7 @@ const answerMsMax = 500
 
 export class Dispatcher {
   readonly #context: RunContext
-  /** This member's share of the modules, each with the function that stops following its indexes. */
-  readonly #followed = new Map<string, () => void>()
+  readonly #setModules = dutySetter((module, signal) => this.#follow(module, signal))
   readonly #late = new Set<Address>()
   /** Set while this member is the senior. */
   #upkeep: { readonly stopper: SignalSource; onCodeChanged(): void } | undefined
@@ -53,13 +52,12 @@ export class Dispatcher {
   onRunnersChanged(): void {
     const { address } = this.#context.member
     const all = this.#context.runners.all()
-    const modules = new Set<string>()
-    for (const module of new Set(all.flatMap((runner) => [...runner.modules, ...runner.bundles.keys()]))) {
+    const modules = new Set(all.flatMap((runner) => [...runner.modules, ...runner.bundles.keys()]))
+    const isMine = (module: string): boolean => {
       const hosts = all.filter((each) => each.sharesDuties && (each.modules.has(module) || each.bundles.has(module)))
-      if (shareOf(address, hosts.length > 0 ? hosts : all)(`runs ${module}`)) modules.add(module)
+      return shareOf(address, hosts.length > 0 ? hosts : all)(`runs ${module}`)
     }
-    for (const [module, stop] of this.#followed) if (!modules.has(module)) stop()
-    for (const module of modules) if (!this.#followed.has(module)) this.#follow(module)
+    this.#setModules([...modules].filter(isMine))
     if (seniorAmong(all) !== address) return this.#endUpkeep()
     if (this.#upkeep === undefined) this.#beginUpkeep()
     this.#upkeep?.onCodeChanged()
@@ -68,7 +66,7 @@ export class Dispatcher {
 
   close(): void {
     this.#endUpkeep()
-    for (const stop of this.#followed.values()) stop()
+    this.#setModules([])
   }
 
   #beginUpkeep(): void {
@@ -91,17 +89,12 @@ export class Dispatcher {
     this.#upkeep = undefined
   }
 
-  #follow(module: string): void {
-    const stopper = signalSource()
-    this.#followed.set(module, () => {
-      this.#followed.delete(module)
-      stopper.abort()
-    })
+  #follow(module: string, signal: Signal): void {
     for (const prefix of [readyPrefix, timerPrefix])
       new DueIndex(this.#context.member, {
         prefix: scoped(prefix, module),
         isTimed: prefix === timerPrefix,
-        signal: stopper.signal,
+        signal,
         offer: (keys) => this.#spread(keys, this.#context.runners.of(module)),
         onRefused: this.#repair,
       }).start()

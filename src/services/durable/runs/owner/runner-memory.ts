@@ -1,7 +1,7 @@
 /** What a runner remembers from one execution to the next. It only saves work: a runner that forgets it is still right. */
 import { BoundedMap } from '../../../../base/bounded-map.ts'
 import type { OfferedCode } from '../code/code.ts'
-import type { RunRow } from '../state/rows.ts'
+import { journalIdOf, type RunRow } from '../state/rows.ts'
 
 const functionsMax = 1_024
 const warmRunsMax = 4_096
@@ -52,6 +52,6 @@ function functionIdOf({ module, functionName, continuation }: RunRow, { version 
   return `${version} ${continuation?.functionName ?? functionName} ${module}`
 }
 
-function identityOf({ startedAtMs, continuation, versions }: RunRow, { version }: OfferedCode): string {
-  return `${startedAtMs} ${continuation?.generation} ${version} ${versions.join()}`
+function identityOf(row: RunRow, { version }: OfferedCode): string {
+  return `${journalIdOf({ row })} ${version} ${row.versions.join()}`
 }

@@ -5,13 +5,14 @@
  * runs while it runs, since every step rewrites its own row, and otherwise that row. Many runs share one watch on the
  * index of ended runs, which carries a key for every run of the system.
  */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { ignoreCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import type { Revision } from '../../../../base/identifiers.ts'
 import { type Signal, signalSource, type SignalSource } from '../../../../base/signal.ts'
 import { untilChanged, watchFromNow } from '../../../../kernel/follow.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { sleep, timerMsMax } from '../../../../kernel/sleep.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
+import type { Engine } from '../../../../platform/engine.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import { enforceDeadline } from '../state/deadlines.ts'
 import type { ReplacedRow } from '../state/retention.ts'
@@ -28,6 +29,7 @@ import {
   type StoredRun,
   type StoredState,
   unknownRun,
+  unlessUnreadable,
 } from '../state/rows.ts'
 import { drawnKeysOf, isSegmentKey } from '../state/segment-keys.ts'
 
@@ -187,5 +189,20 @@ export class Endings {
 
   #wakeAll(): void {
     for (const key of this.#awaited.keys()) this.#wake(key)
+  }
+}
+
+/** A stopped or damaged run counts as finished: it waits for an operator, and other runs must not. */
+export async function unfinishedRun(engine: Engine, key: string): Promise<StoredRun | undefined> {
+  const run = await readRun(engine, key).catch(recoverWith(undefined, 'state-damaged'))
+  return run === undefined || hasEnded(run.row.state) || run.row.state.kind === 'stopped' ? undefined : run
+}
+
+/** Also resolves when the signal aborts. Unlike a wait for a result, it does not keep the process alive. */
+export async function untilFinished(engine: Engine, key: string, signal: Signal): Promise<void> {
+  while (!signal.aborted) {
+    const run = await unfinishedRun(engine, key).catch(unlessUnreadable)
+    if (run === undefined) return
+    await untilChanged(engine, runKeyOf(run.segment ?? key), run.revision, signal)
   }
 }

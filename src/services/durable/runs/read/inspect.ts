@@ -1,7 +1,7 @@
 /** What tools may read of runs, and their purge. It needs only the engine, so it also works when that is too full to join. */
 import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../../../base/identifiers.ts'
-import { pagesOf } from '../../../../kernel/engine-rows.ts'
+import { entriesOf } from '../../../../kernel/engine-rows.ts'
 import { objectOf, optional, text } from '../../../../kernel/schemas.ts'
 import { type Engine, type Entry, keyBytesMax } from '../../../../platform/engine.ts'
 import type { Entry as JournalEntry, RunHistory } from '../../../../platform/journal.ts'
@@ -57,7 +57,7 @@ import { enter } from '../state/transitions.ts'
 export { candidatesOf, countOfRuns, drawnKeysOf, existingRun, isSegmentKey, readRunEntries, runPrefix, unreadOf }
 export type { StoredRun }
 export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './timeline.ts'
-export { ModuleFinder } from '../code/versions.ts'
+export { Versions } from '../code/versions.ts'
 export { afterExecution, arrivalOf, awaitsAny } from '../state/decisions.ts'
 export type { Outcome, Suspension } from '../../../../platform/journal.ts'
 export { stepsOfJournal } from './step-pages.ts'
@@ -67,6 +67,7 @@ export {
   forgetMove,
   knownModules,
   laterNamesOf,
+  latestNameOf,
   moveRuns,
   readMoves,
   recordMove,
@@ -179,11 +180,10 @@ async function problemFieldsOf(engine: Engine, run: StoredRun, problemOf: Proble
 
 async function readableInbox(engine: Engine, key: string): Promise<{ items: InboxItem[]; problem?: string }> {
   const inbox: { items: InboxItem[]; problem?: string } = { items: [] }
-  for await (const { entries } of pagesOf(engine, inboxPrefixOf(key)))
-    for (const entry of entries) {
-      const flaw = flawOf(() => inbox.items.push(inboxItemOf(entry)))
-      if (flaw !== undefined) inbox.problem ??= flaw.message
-    }
+  for await (const entry of entriesOf(engine, inboxPrefixOf(key))) {
+    const flaw = flawOf(() => inbox.items.push(inboxItemOf(entry)))
+    if (flaw !== undefined) inbox.problem ??= flaw.message
+  }
   return inbox
 }
 
@@ -453,13 +453,12 @@ export interface SavedRun extends Pick<RunHistory, 'key' | 'input' | 'journal' |
 
 /** The runs that have not ended, in the order of their rows. For a row that cannot be read, only the key of its run. */
 export async function* liveRuns(engine: Engine): AsyncGenerator<StoredRun | string> {
-  for await (const { entries } of pagesOf(engine, runPrefix))
-    for (const entry of entries) {
-      if (pointerOf(entry) !== undefined) continue
-      const run = readableRunOf(entry)
-      if (run === undefined) yield keyOfRun(entry)
-      else if (!hasEnded(run.row.state)) yield* jobsOf(run)
-    }
+  for await (const entry of entriesOf(engine, runPrefix)) {
+    if (pointerOf(entry) !== undefined) continue
+    const run = readableRunOf(entry)
+    if (run === undefined) yield keyOfRun(entry)
+    else if (!hasEnded(run.row.state)) yield* jobsOf(run)
+  }
 }
 
 /**

@@ -10,7 +10,7 @@ import { concatBytes } from '../../../../base/bytes.ts'
 import type { Address, Revision } from '../../../../base/identifiers.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
-import type { Condition, Engine, Entry, Operation } from '../../../../platform/engine.ts'
+import type { Engine, Entry, Operation } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import type { RunChange } from './changes.ts'
 import { missingRow, pinPrefixOf, runKeyOf, scoped } from './rows.ts'
@@ -56,10 +56,6 @@ function partKeysOf(row: BundleRow): string[] {
   return Array.from({ length: row.parts }, (_, index) => keyIn('durable/bundle-part/', row) + String(index))
 }
 
-function unchanged(bundle: StoredBundle): Condition {
-  return { kind: 'revision', key: bundleKeyOf(bundle), equals: bundle.revision }
-}
-
 /** Undefined for a row that is damaged or in a later format. */
 export function bundleOf(entry: Pick<Entry, 'key' | 'value' | 'revision'>): StoredBundle | undefined {
   const row = attempt(() => decodeRow(entry) as BundleRow | undefined)
@@ -70,7 +66,7 @@ export function bundleOf(entry: Pick<Entry, 'key' | 'value' | 'revision'>): Stor
 /** Goes with the write of a new pin. It fails if the bundle is being removed. */
 export function useOf(bundle: StoredBundle): RunChange {
   const key = keyIn(usePrefix, bundle)
-  return { conditions: [unchanged(bundle)], then: [{ kind: 'put', key, value: new Uint8Array(0) }] }
+  return { conditions: [asRead(bundleKeyOf(bundle), bundle)], then: [{ kind: 'put', key, value: new Uint8Array(0) }] }
 }
 
 /**
@@ -112,7 +108,7 @@ export async function removeBundle(engine: Engine, bundle: StoredBundle): Promis
   const use = await engine.get(useKey)
   if (bundle.state === 'stored' && (await hasPins(engine, bundle))) return
   const { succeeded, revision } = await engine.transact({
-    conditions: [unchanged(bundle), asRead(useKey, use)],
+    conditions: [asRead(key, bundle), asRead(useKey, use)],
     then: [{ kind: 'put', key, value: encodeRow({ ...bundle, state: 'removing' }) }],
   })
   const deletions = [...partKeysOf(bundle), useKey, key].map((each): Operation => ({ kind: 'delete', key: each }))
@@ -132,5 +128,5 @@ async function hasPins(engine: Engine, { module, version }: ModuleVersion): Prom
 
 async function commitInTurn(engine: Engine, fence: StoredBundle, writes: Operation[]): Promise<void> {
   for (const then of chunksOf(writes, partsPerCommit))
-    if (!(await engine.transact({ conditions: [unchanged(fence)], then })).succeeded) return
+    if (!(await engine.transact({ conditions: [asRead(bundleKeyOf(fence), fence)], then })).succeeded) return
 }
