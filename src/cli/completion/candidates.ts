@@ -86,7 +86,7 @@ function locationIn(given: ReadonlyMap<string, string>): SystemLocation {
   const home = given.get('--home')
   const system = given.get('--system')
   return {
-    ...(home !== undefined && { home: home.replace(/^~(?=\/|$)/, homedir()) }),
+    ...(home !== undefined && { home: home.replace(/^~(?=\/|$)/, () => homedir()) }),
     ...(system !== undefined && { system }),
   }
 }

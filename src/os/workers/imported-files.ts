@@ -128,7 +128,7 @@ function targetOf(table: unknown, name: string): string | undefined {
     const isPattern = end !== undefined && name.startsWith(start) && name.endsWith(end)
     const target = isPattern || conditions.has(key) || Array.isArray(table) ? targetOf(value, name) : undefined
     if (target === undefined) continue
-    return isPattern ? target.replaceAll('*', name.slice(start.length, name.length - end.length)) : target
+    return isPattern ? target.replaceAll('*', () => name.slice(start.length, name.length - end.length)) : target
   }
   return undefined
 }
