@@ -140,7 +140,7 @@ export function cancellationOf(key: string, reason: CancelReason, remark?: strin
   return new CardumenError(reason, remark === undefined ? message : `${message} ${remark}`, { executed: 'unknown' })
 }
 
-/** The end of a run that is cancelled or has missed its deadline, if its function does not end it. */
+/** The end of a run that is cancelled or has missed its deadline. */
 export function outcomeOfCancellation(key: string, reason: CancelReason, remark?: string): Outcome {
   const value = encode(cancellationOf(key, reason, remark))
   return { kind: reason === 'cancelled' ? 'cancelled' : 'failed', entries: [], value }

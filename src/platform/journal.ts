@@ -195,7 +195,7 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly value: Uint8Array
       /** The function threw, and another attempt would repeat no step that is marked `once`. */
       readonly mayRepeat?: boolean
-      /** Steps have followed the failure and may have undone earlier ones, so a retry needs `force`. */
+      /** A cleanup may have undone earlier steps. A parent's call does not retry the run, and after a failure a retry needs `force`. */
       readonly mayBeUndone?: true
       /** The error has asked for this pause before that attempt. */
       readonly pauseMs?: number | undefined

@@ -70,6 +70,8 @@ export async function dryRun(run: SavedRun, code: CheckedCode): Promise<Incompat
     currentJob.run(new RunningJob(), () =>
       withSystem(noSystem, () => Replayer.rehearsing(history, thread, standIns, target)),
     )
-  const verdict = await rehearse({ history: run, clock, begin })
-  return 'problem' in verdict ? verdict : undefined
+  const verdict = await rehearse({ history: { ...run, code: 'changed' }, clock, begin })
+  if (!('problem' in verdict)) return undefined
+  // Without their keys, runs with the same problem have the same text.
+  return { ...verdict, problem: verdict.problem.replace(`The run "${run.key}"`, 'The run') }
 }

@@ -12,6 +12,7 @@ import { Sandbox } from './fixtures/sandbox.ts'
 interface Shop {
   order(input: unknown): Promise<string>
   broken(): Promise<void>
+  parent(): Promise<void>
 }
 
 function writeShop(box: Sandbox, firstStep = "await step('charge', () => 12n)"): string {
@@ -21,6 +22,8 @@ function writeShop(box: Sandbox, firstStep = "await step('charge', () => 12n)"):
     `import { step } from '${new URL('../../src/cardumen.ts', import.meta.url).href}'
     const anything = { '~standard': { version: 1, validate: (value) => ({ value }) } }
     export async function order() { ${firstStep}; return await step.receive('go', anything) }
+    export const saga = () => step('book', () => 0).then(broken).finally(() => step('undo', () => 0))
+    export const parent = () => step.call('saga', saga)
     export const broken = () => step('ship', () => { throw new RangeError('no\\u202e\\x1b[2J stock') }, { attempts: 2 })`,
   )
   return path
@@ -35,6 +38,15 @@ async function workRuns(box: Sandbox, words: string, expectedCode = 0): Promise<
 function untilWaiting(run: RunHandle): Promise<void> {
   return until(async () => (await run.describe()).state === 'waiting', 'the run waits')
 }
+
+it('refuses to retry a run that has cleaned up, and its parent, until that run is forced', slow, async () => {
+  await using box = new Sandbox()
+  const shop = (await box.member('m1')).import<Shop>(writeShop(box))
+  await assert.rejects((await shop.parent.with({ key: 'p' }).start()).result())
+  assert.match(await workRuns(box, 'p --retry', 1), /not retried.*child that has cleaned up/)
+  assert.match(await workRuns(box, 'p/saga --retry', 1), /not retried.*--force/)
+  assert.equal(await workRuns(box, 'p/saga --retry --force'), 'p/saga: retried\n')
+})
 
 it('lists, filters, shows, retries and cancels runs', slow, async () => {
   await using box = new Sandbox()

@@ -268,20 +268,59 @@ describe('a retry', () => {
 
   play('is refused after a cleanup, also with its parent, until it is forced', async (stage) => {
     const saga = (): Promise<void> => stage.guarded(() => step('book', () => 0).then(() => charge(stage)))
-    const shop = defineWork('trips', { saga, parent: (): Promise<void> => step.call('saga', shop.saga) })
+    const shop = defineWork('trips', {
+      saga,
+      middle: (): Promise<void> => step.call('saga', shop.saga),
+      parent: (): Promise<void> => step.call('middle', shop.middle),
+    })
     await stage.world.on('m1', (system) => system.serve(shop))
     await stage.world.on('m2', async (system) => {
       const parent = await system.open(shop).parent.with({ key: 'k' }).start()
-      const child = system.runs.get('k/saga')
+      const child = system.runs.get('k/middle/saga')
       await assert.rejects(parent.result())
       await assert.rejects(child.result(), { hint: /may have undone/ })
       stage.log.push('up')
       assert.equal(await child.retry(), false)
-      await parent.retry()
+      assert.equal(await parent.retry(), false)
+      assert.equal(await system.runs.get('k/middle').retry({ force: true }), false)
       await assert.rejects(parent.result(), /The bank is away/)
       assert.equal(await child.retry({ force: true }), true)
       await child.result()
+      assert.equal(await parent.retry(), true)
+      await parent.result()
     })
+  })
+
+  for (const hasCleanup of [false, true])
+    play(
+      `of step.all ${hasCleanup ? 'leaves a child that has cleaned up' : 'continues a cancelled child'}`,
+      async (stage) => {
+        const stay = () => step('book', () => 0).then(() => step.sleep('stay', 5_000))
+        const trips = defineWork('trips', { hotel: () => (hasCleanup ? stage.guarded(stay) : stay()) })
+        await stage.world.on('m1', (system) => system.serve(trips))
+        const pay = () => step.sleep('think', 500).then(() => charge(stage))
+        await stage.serve('m1', () => step.all('trip', { hotel: () => step.call('it', trips.hotel), pay }))
+        const run = await stage.start('flow')
+        await assert.rejects(run.result(), /The bank is away/)
+        stage.log.push('up')
+        assert.equal(await run.retry(), !hasCleanup)
+        assert.equal(await run.retry({ force: true }), false)
+        await stage.world.sleep(10_000)
+        assert.equal(await stage.stateOf('k/trip.hotel.it'), hasCleanup ? 'cancelled' : 'done')
+      },
+    )
+
+  play('of a cancelled run leaves the child that had lost its race', async (stage) => {
+    const trips = defineWork('trips', { hotel: () => stage.nap().catch(() => step.sleep('cleanup', 5_000)) })
+    await stage.world.on('m1', (system) => system.serve(trips))
+    const late = () => step.sleep('limit', 500)
+    await stage.serve('m1', () => step.race('trip', { hotel: () => step.call('it', trips.hotel), late }))
+    const run = await stage.start('flow')
+    await run.cancel()
+    await assert.rejects(run.result(), { code: 'cancelled' })
+    assert.equal(await run.retry(), true)
+    await run.result({ timeoutMs: 10_000 })
+    assert.equal(await stage.stateOf('k/trip.hotel.it'), 'cancelled')
   })
 
   play('is false if the function only throws again, and true once its code is fixed', async (stage) => {

@@ -31,6 +31,19 @@ const trials: Record<string, [program: object[], incidents: [kind: string, after
     [],
     2,
   ],
+  'the loser of a step.race has a cleanup': [
+    [
+      s(
+        'step.race',
+        'race0',
+        {},
+        s('branch', 'b', {}, s('finally', 'finally1', {}, s('step', 'step2', { durationMs: 3000 }))),
+        s('branch', 'd', {}, s('sleep', 'sleep3', { durationMs: 600 })),
+      ),
+    ],
+    [],
+    1,
+  ],
   'a cancelled body times out': [
     [s('finally', 'finallyA', {}, s('step', 'stepB', { durationMs: 3000, ignoresSignal: true, timeoutMs: 1000 }))],
     [['cancel', 150]],

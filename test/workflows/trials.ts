@@ -145,7 +145,7 @@ function normalised(drawn: Trial): Trial {
   let count = 0
   const named = (each: Statement): Statement => ({
     ...each,
-    name: `${each.kind.replace('step.', '')}${lettersOf(count++)}`,
+    name: `${each.kind.replace('step.', '')}${count++}`,
     inner: each.inner.map(named),
     edit: each === first ? each.edit : undefined,
   })
@@ -155,11 +155,6 @@ function normalised(drawn: Trial): Trial {
   if (isBreaking(first) && mayLoseRecord) return { ...trial, attempts: 1 }
   // If a step with a random name is cut off or repeated, no record can show that it has run.
   return first?.edit === 'random' ? { ...trial, incidents: [], attempts: 1 } : trial
-}
-
-/** After a cancellation, names that differ only in a number count as one step. */
-function lettersOf(index: number): string {
-  return (index < 26 ? '' : lettersOf(Math.floor(index / 26) - 1)) + String.fromCharCode(65 + (index % 26))
 }
 
 /** The trials that are one step simpler. fast-check's own shrinking cannot replace a statement with its block. */

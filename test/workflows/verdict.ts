@@ -47,6 +47,10 @@ function judgeRun(trial: Trial, path: Path, { ledger, endings }: Played, ending:
   }
   const begun = new Set(entries.map(({ label }) => label))
   const done = new Set(entries.filter((entry) => entry.hasTakenEffect).map(({ label }) => label))
+  // The reference does not know how far a cancelled branch has got, but the ledger does.
+  for (const { kind, name, inner } of flat(program))
+    if (kind === 'finally' && state === 'done' && inner.some((each) => begun.has(each.name)))
+      ledger.expect(done.has(`undo ${name}`), 'a finally block runs', `undo ${name} is missing, and ${summary}`)
   const differences = ({ effects, allowed, hasProblem, ...expected }: Expectation): string[] => [
     ...(expected.state === state ? [] : [`it should be ${expected.state}`]),
     ...(isDeepStrictEqual(plain(expected.result), plain(ending.result))

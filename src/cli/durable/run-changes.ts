@@ -26,7 +26,7 @@ export async function changeSome(runs: Runs, page: readonly Keyed[], options: Op
 }
 
 const notRetried =
-  'not retried, since it is done or under way, ends in the same way again, or needs --force after its cleanup'
+  'not retried, since it is done or under way, ends in the same way again, needs --force after its cleanup, or has a child that has cleaned up and must be retried first'
 
 /** One such run must not keep a command from the others. */
 export function noteIfUnreadable(error: unknown): undefined {

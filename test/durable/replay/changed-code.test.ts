@@ -68,6 +68,18 @@ async function assertStops(run: VirtualRun, name: string): Promise<void> {
   assert.deepEqual([ran, run.journal.length], [[], length])
 }
 
+it('the verdict of a rehearsal does not depend on the text of a key', async () => {
+  for (const key of ["a$&b$'", 'but its function threw']) {
+    const run = await deployed(
+      () => act('old'),
+      () => act('new'),
+    )
+    const end = await run.finish({ ...changed, key })
+    assert.equal(end?.kind, 'stopped')
+    assert.ok(end.message.startsWith(`The run "${key}" has recorded step "old"`), end.message)
+  }
+})
+
 describe('changed code stops a run before any body or entry', () => {
   const unsafe: Record<string, [before: Main, after: Main, name: string, alsoWithoutLocations?: true]> = {
     'a step in the first branch only': [each(nothing), each(onlyAna), 'label', true],
@@ -256,6 +268,9 @@ describe('a run continues with its own records', () => {
         ({ user }) => user,
       )
     assert.deepEqual(resultOf(await (await deployed(over('Hi'), over('Ho'))).finish({ code: 'unknown' })), users)
+    const inserted = () => act('new').then(over('Ho'))
+    assert.deepEqual(resultOf(await (await deployed(over('Hi'), inserted)).finish({ code: 'unknown' })), users)
+    await assertStops(await deployed(over('Hi'), inserted), 'label')
     const run = await deployed(over('Hi'), over('Ho'))
     run.journal.push({ kind: 'retried', atMs: 0, skipsUnasked: true })
     assert.deepEqual(resultOf(await run.finish(changed)), users)

@@ -162,6 +162,24 @@ describe('the rules of a run', () => {
       await run.skip(100)
       run.send('outside', true)
       assert.deepEqual([await run.result(), log], ['winner', ['winner']])
+      assert.match(run.problem ?? '', /branch was left at "first.deaf.never", "first.outside.too late"/)
+    })
+
+    it('run a cleanup whose name differs from the cancelled step only in a number', async () => {
+      const loser = () => wait('slot 1').finally(() => note('slot 2'))
+      const run = testRun(() => step.race('first', { loser, late: () => step.sleep('limit', 50) }))
+      await run.result()
+      assert.deepEqual([log, run.problem], [['slot 2'], undefined])
+    })
+
+    it('report a branch that was left also if the run fails or misses its deadline', async () => {
+      const a = () => wait('slot').finally(() => note('slot'))
+      const b = () => step.sleep('later', 50).then(() => fail('b'))
+      for (const deadlineMs of [10, Infinity]) {
+        const run = testRun(() => step.all('both', { a, b }), [], { deadlineMs })
+        await assert.rejects(run.result())
+        assert.match(run.problem ?? '', /branch was left at "both.a.slot"/)
+      }
     })
 
     it('let every branch clean up when the run is cancelled', async () => {

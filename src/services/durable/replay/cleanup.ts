@@ -1,7 +1,7 @@
 /** What an execution knows of its cleanup, from the moment at which the function has been cancelled. */
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
-import { labelOf, listOf } from './step-requests.ts'
+import { hasEffect, labelOf, listOf } from './step-requests.ts'
 
 /** The time that aborted code gets to end. A cancelled run then says so, or ends without it if nothing depends on it. */
 export const graceMs = 5_000
@@ -12,6 +12,8 @@ export class Cleanup {
   repeated: StepIdentity | undefined
   /** Set if the run ends although its function has not. */
   cutShort: { readonly remark: string | undefined } | undefined
+  /** The function has asked for more than waits since, or has cancelled children. */
+  mayHaveUndone = false
   /** `overdue`: the cancelled code has had its grace. `reported`: the owner knows. */
   #stopping: 'due' | 'overdue' | 'reported' | 'over' = 'due'
   #repetitions = 0
@@ -40,6 +42,7 @@ export class Cleanup {
 
   /** A loop without a wait cannot be told from a cleanup of many items, so it is only reported. */
   onAsked(step: StepIdentity): void {
+    this.mayHaveUndone ||= hasEffect(step)
     if (!this.#stems.has(stemOf(step.name))) return
     this.repeated ??= step
     if (++this.#repetitions !== repetitionsReported) return
@@ -65,6 +68,6 @@ export class Cleanup {
 }
 
 /** The rounds of a loop often differ only in a number. */
-export function stemOf(name: string): string {
+function stemOf(name: string): string {
   return name.replace(/\d+/g, '0')
 }

@@ -8,6 +8,7 @@
 import type { StepIdentity } from '../../../platform/journal.ts'
 import { isOnce, type PendingStep } from './live-steps.ts'
 import { hasLost, mayHaveLost, type TrackedStep } from './races.ts'
+import { hasEffect } from './step-requests.ts'
 
 interface Ended {
   readonly identity: StepIdentity
@@ -122,8 +123,4 @@ export class FailedSteps {
 
 function isOpen({ isAnswered, isCollateral, tracked }: Failure): boolean {
   return (isCollateral || !isAnswered) && !hasLost(tracked)
-}
-
-function hasEffect({ type }: StepIdentity): boolean {
-  return type !== 'sleep' && type !== 'receive'
 }

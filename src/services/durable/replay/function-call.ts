@@ -14,7 +14,7 @@ import type { Branch, LiveSteps, Outcome, PendingStep } from './live-steps.ts'
 import { PendingSteps } from './pending-steps.ts'
 import { RaceTracker, trackerKey, unwatched, wrapRaces } from './races.ts'
 import type { StandIns } from './rehearsal.ts'
-import { mayAsk, Scopes } from './scopes.ts'
+import { Scopes } from './scopes.ts'
 import type { KnownClasses, StepErrors } from './step-errors.ts'
 import { StepLocations } from './step-locations.ts'
 import { type Call, stepOver, type StepRequest } from './step-requests.ts'
@@ -116,7 +116,7 @@ export class FunctionCall {
 
   #ask(name: string, request: StepRequest, branch: Branch | undefined): Promise<unknown> {
     const { promise, resolve, reject } = Promise.withResolvers<unknown>()
-    if (!mayAsk(branch, name)) return promise
+    if (this.scopes?.admits(branch, name) === false) return promise
     const position = { type: request.type, name, occurrence: this.locations.count(name) }
     const id = idOf(position)
     const repeats = this.#caller.repeatsOf(id)

@@ -55,7 +55,7 @@ export interface Branch {
   /** Comes before the names of its steps. */
   readonly prefix: string
   state: 'running' | 'returned' | 'closed'
-  /** Set once it has been cancelled: the stems of the names that were pending. Its later steps are its cleanup. */
+  /** Set once it has been cancelled: the names that were pending. Its later steps are its cleanup. */
   cancelled?: Set<string>
 }
 

@@ -25,12 +25,12 @@ export interface StandIns {
   /** Nothing more can be replayed. Returns the steps that are to end now. */
   onStandstill(waiting: readonly PendingStep[], isComplete: boolean): readonly PendingStep[]
   resultOf(step: PendingStep, recorded: unknown): unknown
-  onEnd(end: ReplayEnd): void
+  onEnd(end: Replay['end']): void
 }
 
 /** One run and its function. */
 export interface Stage {
-  readonly history: Pick<RunHistory, 'key' | 'input' | 'journal' | 'attempt' | 'wasCutOff'>
+  readonly history: Pick<RunHistory, 'key' | 'input' | 'journal' | 'attempt' | 'wasCutOff' | 'code'>
   readonly clock: Clock
   /** Calls the function under a new replayer, which reports in a later turn. */
   readonly begin: (history: RunHistory, standIns: StandIns) => { close(): void }
@@ -38,7 +38,7 @@ export interface Stage {
 
 interface Replay {
   /** `complete`: the function has asked for all records. `stuck`: it awaits something else, or takes no end of steps. */
-  readonly end: ReplayEnd | 'complete' | 'stuck'
+  readonly end: ReplayEnd | 'complete' | 'stuck' | { readonly kind: 'threw early'; readonly message: string }
   /** The ids of the steps without a recorded outcome that it has asked for. */
   readonly newSteps: ReadonlySet<string>
   readonly firstStandIn: StepIdentity | undefined
@@ -96,10 +96,12 @@ export class Rehearsals {
 
 /** Resolves to the ids of the new steps through which the function reaches all its records, or to why it does not. */
 export async function rehearse(stage: Stage): Promise<ReadonlySet<string> | Incompatibility> {
-  const { key, journal } = stage.history
+  const { key, journal, code: relation } = stage.history
+  // New steps need a replay that lets them pass, which that of the same or older code does not.
+  const code = relation === 'same' || relation === 'unknown' ? 'unknown' : 'changed'
   const found: Incompatibility[] = []
   for (const value of [undefined, true, 1, anything()]) {
-    const replay = await replayWith(stage, { journal, code: 'changed' }, { value })
+    const replay = await replayWith(stage, { journal, code }, { value })
     const incompatibility = incompatibilityOf(replay, key, journal)
     if (incompatibility === undefined) return replay.newSteps
     found.push(incompatibility)
@@ -174,18 +176,18 @@ function anything(): unknown {
 function incompatibilityOf(replay: Replay, key: string, journal: readonly Entry[]): Incompatibility | undefined {
   const { end, firstStandIn } = replay
   const label = firstStandIn && labelOf(firstStandIn)
-  const problem = `The run may not ask for all its records: that depends on what ${label ?? 'a step that is under way'} returns. Put the change behind step.patched.`
-  const withoutKey = (message: string): string => message.replace(`The run "${key}"`, 'The run')
+  const problem = `The run "${key}" may not ask for all its records: that depends on what ${label ?? 'a step that is under way'} returns. Put the change behind step.patched.`
   if (end === 'complete') return undefined
   if (end === 'stuck') return { verdict: 'unsure', problem }
-  if (end.kind === 'stopped') {
-    if (label === undefined) return { verdict: 'stops', problem: withoutKey(end.message) }
-    if (end.message.includes('but its function threw')) return { verdict: 'unsure', problem }
+  if (end.kind === 'stopped' || end.kind === 'threw early') {
+    if (label === undefined) return { verdict: 'stops', problem: end.message }
+    if (end.kind === 'threw early') return { verdict: 'unsure', problem }
     const method = `This was found with stand-ins for the result of the new ${label}.`
-    return { verdict: 'stops', problem: `${withoutKey(end.message)} ${method}` }
+    return { verdict: 'stops', problem: `${end.message} ${method}` }
   }
   if (end.kind !== 'failed' || label !== undefined) return undefined
+  const last = journal.at(-1)?.kind
   // The old code was failing too, or about to.
-  const isEnding = journal.some(({ kind }) => kind === 'cancelled') || /failed|threw/.test(journal.at(-1)?.kind ?? '')
-  return isEnding ? undefined : { verdict: 'fails', problem: withoutKey(messageOf(decode(end.value))) }
+  const isEnding = last === 'failed' || last === 'threw' || journal.some(({ kind }) => kind === 'cancelled')
+  return isEnding ? undefined : { verdict: 'fails', problem: messageOf(decode(end.value)) }
 }

@@ -15,7 +15,12 @@
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type { Cancel } from '../../../platform/clock.ts'
-import { cancellationOf, type FromReplayer, type ToReplayer } from '../../../platform/execution-messages.ts'
+import {
+  cancellationOf,
+  type FromReplayer,
+  outcomeOfCancellation,
+  type ToReplayer,
+} from '../../../platform/execution-messages.ts'
 import {
   type CancelReason,
   entriesMax,
@@ -79,7 +84,7 @@ export class Replayer {
   readonly #live: LiveSteps
   readonly #call: FunctionCall
   readonly #pending: PendingSteps
-  /** These two are set if there are records. */
+  /** Set if there are records. */
   #match: RecordMatch | undefined
   #rehearsals: Rehearsals | undefined
   #patches: Patches | undefined
@@ -211,16 +216,18 @@ export class Replayer {
     if (this.#needsPin && this.#inheritedLength === 0) return this.#end({ kind: 'again', entries: [], needsPin: true })
     this.#send({ kind: 'begun' })
     this.#turnSoon()
-    const hasAllRecords = this.#inheritedLength > 0 && this.#history.resumes === undefined
-    this.#rehearsals = hasAllRecords ? this.#rehearsalsOf(target) : undefined
+    this.#rehearsals = this.#rehearsalsOf(target)
     if (this.#isCalled) return
     this.onCalled()
     void this.#call.call(target, this.#history.input)
   }
 
-  #rehearsalsOf(target: DurableFunction): Rehearsals {
+  /** Only new steps ahead of records, and recorded failures, can need a rehearsal. It takes the whole journal. */
+  #rehearsalsOf(target: DurableFunction): Rehearsals | undefined {
     const [history, thread] = [this.#history, this.#thread]
+    if (history.resumes !== undefined || thread.standIns !== undefined) return undefined
     if (this.#recorded.unasked !== undefined && !this.#recorded.isStrict) this.#writer.kept = []
+    else if (!history.journal.some(({ kind }) => kind === 'failed')) return undefined
     const stageOf = (): Stage => ({
       history: { ...history, journal: [...history.journal, ...(this.#writer.kept ?? [])] },
       clock: thread.clock,
@@ -350,7 +357,7 @@ export class Replayer {
     const steps = [...this.#live.waiting].filter(({ latest }) => latest === undefined)
     const verdict = steps.length === 0 || this.#rehearsals?.allows(steps)
     if (verdict === undefined) this.#executeAgain()
-    else if (typeof verdict === 'object') this.#stop(verdict.problem.replace('The run', `$& "${this.#history.key}"`))
+    else if (typeof verdict === 'object') this.#stop(verdict.problem)
     return verdict === true
   }
 
@@ -451,8 +458,10 @@ export class Replayer {
   #rejectPending(reason: CancelReason): void {
     this.#cancelReason = reason
     const error = cancellationOf(this.#history.key, reason)
-    this.#beginCleanup(Array.from(this.#pending.values(), ({ identity }) => identity.name))
-    this.#live.cancel(error, this.#awaitedChildren())
+    const cleanup = this.#beginCleanup(Array.from(this.#pending.values(), ({ identity }) => identity.name))
+    const children = this.#awaitedChildren()
+    cleanup.mayHaveUndone = children.length > 0
+    this.#live.cancel(error, children)
     this.#match?.onOutcome(cancellationId, this.#position !== undefined)
     this.#call.cancel(error)
   }
@@ -610,19 +619,15 @@ export class Replayer {
       if ('target' in step.request && step.latest === undefined) this.#live.advance(step, this.#thread.clock.wallMs())
     const returned = this.#call.returned as Returned
     if ('error' in returned) return this.#isJobAborted ? this.#endCancelled() : this.#onThrown(returned.error)
-    const unfinished = unfinishedOf(this.#call)
     if ('continuation' in returned)
-      return this.#end({ kind: 'continued', entries: this.#writer.takeUnsent(), ...returned.continuation, unfinished })
+      return this.#end({ kind: 'continued', entries: this.#writer.takeUnsent(), ...returned.continuation })
     let value: Uint8Array
     try {
       value = this.#live.encode(returned.result, () => `The result of the run "${this.#history.key}"`, 'yes')
     } catch (error) {
       return this.#fail(error as CardumenError)
     }
-    const entries = this.#writer.takeUnsent()
-    this.#end(
-      unfinished === undefined ? { kind: 'done', entries, value } : { kind: 'done', entries, value, unfinished },
-    )
+    this.#end({ kind: 'done', entries: this.#writer.takeUnsent(), value })
   }
 
   #onThrown(error: unknown): void {
@@ -649,13 +654,15 @@ export class Replayer {
   }
 
   #diverge(mismatch: Mismatch): void {
-    this.#stop(mismatchText(this.#history.key, this.#history.code, mismatch, this.#call))
+    const message = mismatchText(this.#history.key, this.#history.code, mismatch, this.#call)
+    const hasThrown = mismatch.doubt === undefined && 'error' in (this.#call.returned ?? {})
+    if (this.#thread.standIns === undefined) this.#stop(message)
+    else this.#thread.standIns.onEnd({ kind: hasThrown ? 'threw early' : 'stopped', entries: [], message })
   }
 
   /** The function does not fit the journal. */
   #stop(message: string): void {
-    if (this.#cancelReason !== undefined && this.#thread.standIns === undefined)
-      this.#endCancelled(`It could not clean up. ${message}`)
+    if (this.#cancelReason !== undefined) this.#endCancelled(`It could not clean up. ${message}`)
     else if (this.#history.code === 'same') this.#fail(divergenceOf(message))
     else this.#end({ kind: 'stopped', entries: this.#writer.takeUnsent(), message })
   }
@@ -666,17 +673,19 @@ export class Replayer {
   }
 
   #endCancelled(remark?: string): void {
-    const reason = this.#cancelReason ?? 'cancelled'
-    this.#fail(cancellationOf(this.#history.key, reason, remark), reason === 'cancelled' ? reason : 'failed')
+    const outcome = outcomeOfCancellation(this.#history.key, this.#cancelReason ?? 'cancelled', remark)
+    const mayBeUndone = outcome.kind === 'cancelled' && this.#cleanup?.mayHaveUndone === true
+    this.#end({ ...outcome, entries: this.#writer.takeUnsent(), ...(mayBeUndone && { mayBeUndone }) })
   }
 
-  #fail(error: CardumenError, kind: 'failed' | 'cancelled' = 'failed'): void {
-    this.#end({ kind, entries: this.#writer.takeUnsent(), value: encode(error) })
+  #fail(error: CardumenError): void {
+    this.#end({ kind: 'failed', entries: this.#writer.takeUnsent(), value: encode(error) })
   }
 
   #end(end: ReplayEnd): void {
+    const unfinished = 'value' in end && unfinishedOf(this.#call, end.kind === 'done' || end.kind === 'continued')
     this.close()
-    this.#thread.onEnd(end, this)
+    this.#thread.onEnd(unfinished ? { ...end, unfinished } : end, this)
   }
 
   #send(message: FromReplayer, isUrgent = message.kind === 'timing'): void {

@@ -12,8 +12,16 @@ import { retryAdviceOf } from './retry-errors.ts'
 import type { StepErrors } from './step-errors.ts'
 import { labelOf, listOf } from './step-requests.ts'
 
+/** What the run reports as its problem after its end. */
+export function unfinishedOf(call: FunctionCall, hasSucceeded: boolean): string | undefined {
+  const unawaited = hasSucceeded ? unawaitedOf(call) : undefined
+  if (call.scopes === undefined || call.scopes.leftAt.size === 0) return unawaited
+  const names = listOf([...call.scopes.leftAt].map((name) => `"${name}"`))
+  return `${unawaited ?? ''} A branch was left at ${names}, since a step of that name was cancelled or its scope had ended: give the steps of a cleanup names of their own, and await only the branch's steps.`.trimStart()
+}
+
 /** A `receive` is left out: it drops nothing, since the messages that were not read are reported. */
-export function unfinishedOf({ failed, pending }: FunctionCall): string | undefined {
+function unawaitedOf({ failed, pending }: FunctionCall): string | undefined {
   if (pending.size === 0 && failed.isEmpty) return undefined
   const fates = { step: 'was aborted', sleep: 'was cut short', call: 'goes on by itself' } as const
   const labels = failed.unnoticed.map((identity) => `${labelOf(identity)}, which failed`)

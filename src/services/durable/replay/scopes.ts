@@ -5,7 +5,6 @@
  * then cancelled, and the scope settles once no step of any branch is pending. Both happen at the start of a turn, so a replay
  * repeats them at the same points. The scope itself has no record: a step that it cancels is recorded as failed.
  */
-import { stemOf } from './cleanup.ts'
 import type { Branch, PendingStep } from './live-steps.ts'
 import { isShielded, type PendingSteps } from './pending-steps.ts'
 import { hasLost } from './races.ts'
@@ -22,6 +21,8 @@ interface Scope extends Pick<PromiseWithResolvers<unknown>, 'resolve' | 'reject'
 }
 
 export class Scopes {
+  /** The names of the steps at which branches were left. */
+  readonly leftAt = new Set<string>()
   readonly #open = new Set<Scope>()
   readonly #onDecided: () => void
   readonly #onDropped: (error: unknown) => void
@@ -64,11 +65,18 @@ export class Scopes {
     return promise
   }
 
+  /** A branch is left where it is if its scope has settled, or if it ignores its cancellation and asks for that step again. */
+  admits(branch: Branch | undefined, name: string): boolean {
+    const isLeft = lineageOf(branch).some(({ state, cancelled }) => state === 'closed' || cancelled?.has(name))
+    if (isLeft) this.leftAt.add(name)
+    return !isLeft
+  }
+
   /** These steps of a branch, or of the whole run, are cancelled. Its scopes throw that even if they have a winner. */
   onCancelled(steps: readonly PendingStep[], cancelled: Branch | undefined, error: Error): void {
     for (const step of steps)
       for (const branch of lineageOf(step.branch))
-        if (isWithin(branch, cancelled)) (branch.cancelled ??= new Set()).add(stemOf(step.identity.name))
+        if (isWithin(branch, cancelled)) (branch.cancelled ??= new Set()).add(step.identity.name)
     for (const scope of this.#open) {
       if (!isWithin(scope.parent, cancelled)) continue
       scope.interruption = error
@@ -118,14 +126,6 @@ function isLeftOver({ request: { type }, tracked }: PendingStep): boolean {
 
 function delaysCancellation(step: PendingStep): boolean {
   return step.request.type === 'start' || (isShielded(step) && !hasLost(step.tracked))
-}
-
-/** A branch is left where it is if its scope has settled, or if it ignores its cancellation and asks for that step again. */
-export function mayAsk(branch: Branch | undefined, name: string): boolean {
-  return (
-    branch === undefined ||
-    branch.lineage.every(({ state, cancelled }) => state !== 'closed' && cancelled?.has(stemOf(name)) !== true)
-  )
 }
 
 /** Without `outer`, that is the whole run. */

@@ -192,6 +192,10 @@ export function stepKey(runKey: string, { name, occurrence, repeats }: StepIdent
   return `${key.slice(0, keyLengthMax - digest.length - 1)}#${digest}`
 }
 
+export function hasEffect({ type }: StepIdentity): boolean {
+  return type !== 'sleep' && type !== 'receive'
+}
+
 /** Names a step in a message. */
 export function labelOf({ type, name, occurrence }: StepIdentity): string {
   return `${type === 'step' ? type : `step.${type}`} "${name}"${occurrence === 0 ? '' : ` (number ${occurrence + 1})`}`

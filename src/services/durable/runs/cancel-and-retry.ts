@@ -98,6 +98,12 @@ export async function endsAsBefore(member: Participant, { key, row }: StoredRun)
   return later?.row.state.kind === row.state.kind && isUnchanged(later.row)
 }
 
+/** Only changed code can get past a child that is not retried. Resolves to whether the run has soon failed instead. */
+export async function failsAgain(member: Participant, key: string): Promise<boolean> {
+  const later = await whileUnderWay(member, key, replayMsMax, () => true).catch(recoverWith(undefined, 'run-unknown'))
+  return later?.row.state.kind === 'failed'
+}
+
 async function whileUnderWay(
   { engine, clock }: Participant,
   key: string,
@@ -126,7 +132,7 @@ export async function retryRun(
   if (state.kind === 'waiting' && state.trouble === undefined && isJob(run.row)) return
   // Children that were cancelled with it come first, or it would fail with their error at once.
   if (hasEnded(state))
-    for await (const child of awaitedChildren(engine, run)) {
+    for await (const child of awaitedChildren(engine, run, 'needed')) {
       const settled = await afterCleanup(engine, endings, child, guard)
       if (settled.row.state.kind === 'cancelled') await retryRun(member, endings, settled, skipsUnasked, guard)
     }

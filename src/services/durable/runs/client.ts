@@ -58,7 +58,8 @@ import {
 } from './state/rows.ts'
 import { type FirstOwner, type Runners } from './code/runners.ts'
 import { checkNewKey, type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
-import { afterTrial, endsAsBefore, cancelRun, retryRun, unpinRun } from './cancel-and-retry.ts'
+import { afterTrial, endsAsBefore, cancelRun, failsAgain, retryRun, unpinRun } from './cancel-and-retry.ts'
+import { dependsOnUndoneChild } from './state/children.ts'
 import { describeRun, type PageReader, readerOf, storedProblemOf, summariesOf } from './read/inspect.ts'
 import type { Situation } from './read/stuck-children.ts'
 import type { StuckWarnings } from './owner/stuck-warnings.ts'
@@ -466,12 +467,14 @@ export class DurableClient implements Runs {
       const { state, module } = run.row
       const hasFailed = state.kind === 'failed' || state.kind === 'cancelled'
       if (!hasFailed && (await this.problemOf(run.row)) === undefined) return false
-      if (hasFailed && state.mayBeUndone === true && options.force !== true) return false
+      const hasUndoneChild = await dependsOnUndoneChild(member.engine, run)
+      const needsForce = hasUndoneChild || (state.kind === 'failed' && state.mayBeUndone === true)
+      if (needsForce && options.force !== true) return false
       const isAdopted = await guard.write(() => versions.adopt(module))
       await retryRun(member, this.#endings, run, options.skipUnasked === true, guard)
       // Only its code can help a run that lacks a worker, or is under way.
       if (!hasFailed && (state.kind === 'running' || storedProblemOf({ state }) === undefined)) return isAdopted
-      return !(await endsAsBefore(member, run))
+      return !(await (hasUndoneChild ? failsAgain(member, key) : endsAsBefore(member, run)))
     })
   }
 

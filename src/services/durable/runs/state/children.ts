@@ -49,7 +49,7 @@ import { enter } from './transitions.ts'
 
 /**
  * The change that goes with a `child` entry. If the child exists already, the parent is being retried, or has the key of
- * a run that was removed. A child that has failed is then retried with it.
+ * a run that was removed. A child that has failed is then retried with it, unless it has cleaned up.
  * @throws CardumenError `option-invalid` if another run has the key and no step awaits the outcome.
  */
 export async function startOfChild(
@@ -82,7 +82,7 @@ export async function startOfChild(
   }
   const { state } = child.row
   if (!link.awaits) return noChange
-  if (state.kind === 'done' || (state.kind === 'failed' && state.mayBeUndone === true))
+  if (state.kind === 'done' || (hasEnded(state) && state.mayBeUndone === true))
     return await outcomeFor(stores, parent, key, state)
   if (hasEnded(state)) return retryOf({ ...child, row: { ...child.row, parent: link } }, atMs)
   if (child.row.parent?.awaits === true) return { conditions: [unchanged(child)], then: [] }
@@ -122,20 +122,44 @@ export function withdrawalFromParent({ key, row: { parent } }: StoredRun): RunCh
   return { conditions: [], then: [{ kind: 'delete', key: inboxPrefixOf(parent.key) + outcomeIdOf(key) }] }
 }
 
-/** The children whose outcome the run has not recorded, as far as their rows and the journal can be read. */
+/**
+ * The children whose outcome the run has not recorded, as far as their rows and the journal can be read.
+ * @param which - `needed` leaves out those that a `step.all` or `step.race` has cancelled.
+ */
 export async function* awaitedChildren(
   engine: Engine,
   parent: Pick<StoredRun, 'key' | 'row'>,
+  which: 'all' | 'needed' = 'all',
 ): AsyncGenerator<StoredRun> {
   const keys = new Map<string, string>()
-  for (const entry of (await readJournal(engine, parent.key, parent.row).catch(unlessUnreadable)) ?? parent.row.tail) {
+  for (const entry of await readableJournal(engine, parent)) {
     if (entry.kind === 'child' && entry.type === 'call') keys.set(idOf(entry), entry.key)
-    else if (entry.kind === 'done' || entry.kind === 'failed') keys.delete(idOf(entry))
+    else if (entry.kind === 'done' || entry.kind === 'failed' || (which === 'needed' && 'cancels' in entry))
+      keys.delete(idOf(entry))
   }
   for (const key of keys.values()) {
     const child = await readRun(engine, key).catch(unlessUnreadable)
     if (child?.row.parent?.key === parent.key) yield child
   }
+}
+
+/** Whether the retry of a failed run would call a child or a later descendant that only reports its error again. */
+export async function dependsOnUndoneChild(engine: Engine, parent: StoredRun): Promise<boolean> {
+  if (parent.row.state.kind !== 'failed') return false
+  const journal = await readableJournal(engine, parent)
+  const keys = new Map(journal.flatMap((entry) => (entry.kind === 'child' ? [[idOf(entry), entry.key]] : [])))
+  for (const entry of journal.toReversed()) {
+    if (entry.kind !== 'threw') break
+    const key = entry.type === 'call' ? keys.get(idOf(entry)) : undefined
+    const child = key === undefined ? undefined : await readRun(engine, key).catch(unlessUnreadable)
+    if (child?.row.parent?.key !== parent.key) continue
+    if ('mayBeUndone' in child.row.state || (await dependsOnUndoneChild(engine, child))) return true
+  }
+  return false
+}
+
+async function readableJournal(engine: Engine, { key, row }: Pick<StoredRun, 'key' | 'row'>): Promise<RunRow['tail']> {
+  return (await readJournal(engine, key, row).catch(unlessUnreadable)) ?? row.tail
 }
 
 /** A child that has nothing to clean up ends at once: its parent waits for it, and its queue may be paused. */

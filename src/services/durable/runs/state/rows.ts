@@ -80,7 +80,7 @@ export interface EndedState {
   readonly kind: 'done' | 'failed' | 'cancelled'
   readonly atMs: number
   readonly value: StoredValue
-  /** Steps have followed the failure, and may have undone earlier ones. */
+  /** Steps have followed the failure or the cancellation, and may have undone earlier ones. */
   readonly mayBeUndone?: true
 }
 
