@@ -4,13 +4,13 @@ import { functionUnknown } from '../base/module-errors.ts'
 import { messageOf } from '../base/thrown.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import { RunningJob } from '../platform/running-job.ts'
-import { workTargetOf } from '../platform/work-targets.ts'
+import { workModuleOf } from '../platform/work-targets.ts'
 import { type Incompatibility, rehearse, type Stage } from '../services/durable/replay/rehearsal.ts'
 import { Replayer } from '../services/durable/replay/replayer.ts'
 import type { KnownClasses } from '../services/durable/replay/step-errors.ts'
 import { withSystem } from '../services/durable/replay/step.ts'
 import type { SavedRun } from '../services/durable/runs/read/inspect.ts'
-import { type Work, workKey } from '../services/durable/work/interface.ts'
+import { nameInWork, type Work, workKey } from '../services/durable/work/interface.ts'
 import type { System } from '../services/system.ts'
 import type { Target } from './memory-run.ts'
 import { TestTime } from './test-time.ts'
@@ -31,13 +31,11 @@ const noSystem = new Proxy({} as System, {
 })
 
 export function codeOfWork(work: Work): CheckedCode {
-  const { name, functions = {}, errors = {} } = work[workKey]
-  const own = codeOfExports(`work:${name}`, work)
+  const { name, errors = {} } = work[workKey]
   return {
-    find: (functionName) => own.find(functionName),
+    ...codeOfExports(workModuleOf(name), work),
     exportNamed: (className) => errors[className],
-    exportNameOf: (value) =>
-      workTargetOf(value)?.functionName ?? Object.keys(work).find((each) => Reflect.get(functions, each) === value),
+    exportNameOf: (value) => nameInWork(work, value),
   }
 }
 

@@ -6,7 +6,7 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import type { Signal } from '../base/signal.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { Cancel } from '../platform/clock.ts'
-import { outcomeOfCancellation, type ToReplayer } from '../platform/execution-messages.ts'
+import { outcomeOfCancellation } from '../platform/execution-messages.ts'
 import type { JobSettings } from '../platform/job-options.ts'
 import type { Arrival, CancelReason, Entry, ReplayEnd, StepIdentity } from '../platform/journal.ts'
 import type { EventItem, OutputItem } from '../platform/run-output.ts'
@@ -66,6 +66,7 @@ export function currentRun(): MemoryRun | undefined {
 
 export class MemoryRun {
   readonly key: string
+  call: Pick<RunStart, 'target' | 'input'>
   journal: Entry[] = []
   readonly inbox = new Map<string, Arrival>()
   /** The tokens that it has created, also before `step.continueAs`. */
@@ -87,13 +88,11 @@ export class MemoryRun {
   readonly #named: Map<string, unknown>
   readonly #work: Work | undefined
   readonly #children = new Map<string, Pick<RunStart, 'target' | 'isMock'>>()
-  readonly #mockedMaps = new Set<string>()
   readonly #warmRuns = new WarmRuns<Replayer>()
   /** What holds the time for the current execution. */
   readonly #holds = new Set<() => void>()
   /** Tells the receipts of `step.transaction` from those of earlier tests with the same key. */
   readonly #startId = randomUUID()
-  #call: Pick<RunStart, 'target' | 'input'>
   #generation = 0
   #failures = 0
   #executionId = 0
@@ -109,7 +108,7 @@ export class MemoryRun {
     this.key = start.key
     this.#family = family
     this.#start = start
-    this.#call = start
+    this.call = { target: start.target, input: start.input }
     family.runs.set(start.key, this)
     const work = (this.#work = workTargetOf(start.target)?.work?.() as Work | undefined)
     const inherited = work === undefined && start.parent !== undefined ? start.parent.#named : undefined
@@ -120,10 +119,6 @@ export class MemoryRun {
     else this.#wakeAt(family.time.nowMs + delayMs)
   }
 
-  get call(): Pick<RunStart, 'target' | 'input'> {
-    return { target: this.#call.target, input: this.#call.input }
-  }
-
   /** Such as `test`, or `test, generation 2, attempt 3`. */
   get label(): string {
     const generation = this.#generation === 0 ? '' : `, generation ${this.#generation + 1}`
@@ -131,14 +126,14 @@ export class MemoryRun {
   }
 
   saved(): SavedRun {
-    const { target, input } = this.#call
+    const { target, input } = this.call
     const { module = '', functionName = target.name } = workTargetOf(target) ?? {}
     return { key: this.key, module, functionName, input, journal: this.journal, attempt: this.#failures + 1 }
   }
 
   deliver(arrival: Arrival): void {
     this.inbox.set(arrival.id, arrival)
-    this.#tell({ kind: 'arrival', arrival })
+    this.#replayer?.onMessage({ kind: 'arrival', arrival })
     if (this.suspension !== undefined && awaitsAny(this.suspension, [arrival])) this.#executeSoon()
   }
 
@@ -146,7 +141,7 @@ export class MemoryRun {
     if (this.outcome !== undefined || this.#cancelReason !== undefined) return
     this.#cancelReason = reason
     if (this.#replayer === undefined) this.#executeSoon()
-    else this.#tell({ kind: 'cancel', reason })
+    else this.#replayer.onMessage({ kind: 'cancel', reason })
   }
 
   /** Loses all that is not recorded, and begins again when `after` has settled. */
@@ -206,7 +201,7 @@ export class MemoryRun {
     if (reason !== undefined && this.#isUntouched) return this.#end(outcomeOfCancellation(this.key, reason))
     const history = {
       key: this.key,
-      input: this.#call.input,
+      input: this.call.input,
       journal: this.journal.slice(this.#warmLength),
       inbox: [...this.inbox.values()],
       code: 'same' as const,
@@ -234,18 +229,14 @@ export class MemoryRun {
       exportNameOf: (value) => this.#nameOf(value),
       exportNamed: (name) => this.#named.get(name),
       dateMs: () => Date.now(),
-      mapBodyOf: (name) => {
-        const mock = this.#family.mocks.find(name)
-        if (mock !== undefined) this.#mockedMaps.add(name)
-        return mock
-      },
+      mapBodyOf: (name) => this.#family.mocks.find(name),
       intercept: (identity, request) => {
         onAsked()
         return this.#intercept(identity, request)
       },
       send: (message) => {
         if (message.kind === 'output') this.#onOutput(message.item)
-        if (message.kind === 'entries' && this.#record(message.entries)) this.#tell({ kind: 'recorded' })
+        if (message.kind === 'entries' && this.#record(message.entries)) this.#replayer?.onMessage({ kind: 'recorded' })
       },
       abortJob: () => job.cancel(),
       onEnd: (end) => this.#onExecuted(end),
@@ -253,7 +244,7 @@ export class MemoryRun {
     this.#replayer = replayer
     this.#job = job
     job.run = replayer
-    const { target } = this.#call
+    const { target } = this.call
     const mock: Target = (...args) => unlessHanging(target(...args), job.signal, onAsked)
     currentJob.run(job, () => withSystem(this.#family.system, () => replayer.start(this.#start.isMock ? mock : target)))
   }
@@ -297,7 +288,7 @@ export class MemoryRun {
     if (standInOf !== undefined) return bodyRequest(name, (context) => this.#runBody(standInOf(name), context), {})
     if (request.type === 'sleep' || request.type === 'receive') return request
     const mapName = name.replace(/\.\d+$/, '')
-    const isMock = mock !== undefined || (mapName !== name && this.#mockedMaps.has(mapName))
+    const isMock = mock !== undefined || ('map' in request && mocks.find(mapName) !== undefined)
     if (!isMock) for (const each of [name, mapName]) mocks.onUnmocked(each)
     if (request.type === 'step') {
       this.hasRunRealCode ||= !isMock
@@ -367,7 +358,7 @@ export class MemoryRun {
       if (awaitsAny(this.suspension, this.inbox.values())) this.#executeSoon()
       else if (end.wakeAtMs !== undefined) this.#wakeAt(end.wakeAtMs)
     } else if (end.kind === 'continued') {
-      this.#call = { target: this.#named.get(end.functionName) as Target, input: end.value }
+      this.call = { target: this.#named.get(end.functionName) as Target, input: end.value }
       this.#generation++
       this.#failures = 0
       this.#isUntouched = true
@@ -394,10 +385,6 @@ export class MemoryRun {
   #report({ kind, value }: Outcome): void {
     const [{ key }, atMs] = [this, this.#family.time.nowMs]
     this.#start.parent?.deliver({ kind: 'child', id: `child/${key}`, key, isFailure: kind !== 'done', value, atMs })
-  }
-
-  #tell(message: ToReplayer): void {
-    this.#replayer?.onMessage(message)
   }
 }
 

@@ -65,27 +65,18 @@ export function copyOfThrown(thrown: unknown): { readonly copy: unknown; readonl
   return { copy: root.copy, originals: copier.originals }
 }
 
-class Queue {
-  readonly parts: Part[] = []
-  #taken = 0
-
-  take(): Part | undefined {
-    return this.#taken < this.parts.length ? this.parts[this.#taken++] : undefined
-  }
-}
-
 class Copier {
   readonly originals: Original[] = []
-  readonly #small = new Queue()
-  readonly #medium = new Queue()
-  readonly #large = new Queue()
+  /** A part waits in the first queue that admits its size. */
+  readonly #queues = [smallSizeMax, mediumSizeMax, Infinity].map((limit) => ({ limit, parts: [] as Part[], taken: 0 }))
   #size = 0
   #errors = 0
 
   run(root: Part): void {
-    this.#small.parts.push(root)
+    this.#queues[0]?.parts.push(root)
     for (;;) {
-      const part = this.#small.take() ?? this.#medium.take() ?? this.#large.take()
+      const queue = this.#queues.find(({ parts, taken }) => taken < parts.length)
+      const part = queue?.parts[queue.taken++]
       if (part === undefined) return
       // Proxies and getters may throw at any point.
       const copy = attempt(() => this.#copy(part))
@@ -188,8 +179,7 @@ class Copier {
       return
     const { level, instances } = parent
     const part = { value, key, into, parent, level: level + 1, instances, zone: zoneOf(parent, key) }
-    const queue = size > mediumSizeMax ? this.#large : isLarge ? this.#medium : this.#small
-    queue.parts.push(part)
+    this.#queues.find(({ limit }) => size <= limit)?.parts.push(part)
   }
 
   #fits(size: number): boolean {

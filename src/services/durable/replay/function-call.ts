@@ -10,12 +10,12 @@ import type { RunHistory, StepIdentity } from '../../../platform/journal.ts'
 import type { HasOutput } from '../../../platform/run-output.ts'
 import { cancellationId, idOf } from './recorded-steps.ts'
 import { FailedSteps } from './failed-steps.ts'
-import type { Branch, LiveSteps, Outcome, PendingStep } from './live-steps.ts'
+import { type Branch, type LiveContext, LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
 import { PendingSteps } from './pending-steps.ts'
 import { RaceTracker, trackerKey, unwatched, wrapRaces } from './races.ts'
 import type { StandIns } from './rehearsal.ts'
 import { Scopes } from './scopes.ts'
-import type { KnownClasses, StepErrors } from './step-errors.ts'
+import type { KnownClasses } from './step-errors.ts'
 import { StepLocations } from './step-locations.ts'
 import { type Call, stepOver, type StepRequest } from './step-requests.ts'
 import { interceptRejectionsKey, sharedByCopies, type Step, stepOutputKey, withStep } from './step.ts'
@@ -36,19 +36,16 @@ export interface CallThread extends KnownClasses {
   mapBodyOf?(name: string): (() => unknown) | undefined
 }
 
-export interface Caller {
-  readonly run: HasOutput
-  readonly live: LiveSteps
-  readonly errors: StepErrors
+export interface Caller extends LiveContext {
   thread(): CallThread
   repeatsOf(id: string): number | undefined
   patched(name: string): boolean
   onAsked(step: PendingStep): void
-  onChange(): void
 }
 
 export class FunctionCall {
   readonly step: Step
+  readonly live: LiveSteps
   readonly pending: PendingSteps
   readonly locations = new StepLocations<PendingStep>()
   readonly failed = new FailedSteps()
@@ -60,10 +57,11 @@ export class FunctionCall {
   readonly #caller: Caller
   #hasCausedRejection = false
 
-  constructor({ key, attempt = 1 }: RunHistory, caller: Caller) {
-    this.#run = { key, attempt }
+  constructor(history: RunHistory, caller: Caller) {
+    this.#run = { key: history.key, attempt: history.attempt ?? 1 }
     this.#caller = caller
-    this.pending = new PendingSteps(caller.live)
+    this.live = new LiveSteps(history, caller)
+    this.pending = new PendingSteps(this.live)
     this.step = this.#stepIn(undefined)
   }
 
@@ -107,7 +105,7 @@ export class FunctionCall {
       },
       continueAs: (continuation) => this.onReturned({ continuation }),
       exportNameOf: (target) => caller.thread().exportNameOf(target),
-      encode: (value, subject) => caller.live.encode(value, () => subject, 'no'),
+      encode: (value, subject) => this.live.encode(value, () => subject, 'no'),
     })
     step[stepOutputKey] = caller.run
     step[trackerKey] = this.#races
@@ -117,7 +115,7 @@ export class FunctionCall {
   #ask(name: string, request: StepRequest, branch: Branch | undefined): Promise<unknown> {
     const { promise, resolve, reject } = Promise.withResolvers<unknown>()
     if (this.scopes?.admits(branch, name) === false) return promise
-    const position = { type: request.type, name, occurrence: this.locations.count(name) }
+    const position = { type: request.type, name, occurrence: this.locations.countOf(name) }
     const id = idOf(position)
     const repeats = this.#caller.repeatsOf(id)
     const identity = repeats === undefined ? position : { ...position, repeats }

@@ -18,7 +18,7 @@ import type { Origin } from './output-writer.ts'
 import type { TrackedStep } from './races.ts'
 import { type BodyRequest, type ChildRequest, labelOf, type ReceiveRequest, stepKey } from './step-requests.ts'
 import { retryAdviceOf } from './retry-errors.ts'
-import { parseToken, type Token } from './token-text.ts'
+import { parseToken } from './token-text.ts'
 import type { StepErrors } from './step-errors.ts'
 import type { Located } from './step-locations.ts'
 import { type AttemptFacts, attemptFactsKey, type StepContext } from './step.ts'
@@ -123,6 +123,7 @@ class BodyContext implements StepContext {
   }
 }
 
+/** What the parts of an execution need of its replayer. */
 export interface LiveContext {
   readonly clock: Clock
   readonly dateMs: (() => number) | undefined
@@ -136,7 +137,7 @@ export interface LiveContext {
   onAttempt(step: StepIdentity): void
   traceContext(): TraceContext | undefined
   send(message: FromReplayer): void
-  /** A running step has ended. */
+  /** There may be something to do in the next turn. */
   onChange(): void
 }
 
@@ -240,7 +241,7 @@ export class LiveSteps {
       case 'step':
         return this.#advanceBody(step, request, nowMs)
       case 'sleep':
-        if (step.latest === undefined) this.#begin(step, nowMs, request.durationMs)
+        this.#begin(step, nowMs, request.durationMs)
         if (dueMsOf(step) <= nowMs) this.#end(step, 'done', encode(undefined))
         return
       case 'receive':
@@ -339,12 +340,10 @@ export class LiveSteps {
       if (failures >= request.attempts) return this.#end(step, 'failed', latest.value, { attempt: failures })
       if (nowMs < latest.untilMs) return
     }
-    if (request.once && latest === undefined) this.#begin(step, nowMs, undefined)
+    if (request.once) this.#begin(step, nowMs, Infinity)
     const { writer } = this.#context
-    if (step.latest === undefined && writer.patches?.some(({ isOn }) => isOn) === true) {
-      const empty = { attempt: 0, untilMs: 0, value: encode(undefined) }
-      this.#record(step, { kind: 'attempt', ...step.identity, atMs: nowMs, ...empty })
-    }
+    if (step.latest === undefined && writer.patches?.some(({ isOn }) => isOn) === true)
+      this.#record(step, { kind: 'attempt', atMs: nowMs, attempt: 0, untilMs: 0, value: encode(undefined) })
     if (Math.max(step.needsLength, writer.barrier) <= writer.durableLength)
       void this.#attempt(step, request, failures + 1)
   }
@@ -406,15 +405,7 @@ export class LiveSteps {
     if (attempt >= request.attempts || advice === 'never') return this.#fail(step, error, { attempt })
     const untilMs = Math.ceil(atMs + (advice ?? request.pauseMsAfter(attempt)))
     const value = encode(this.#context.errors.recordOf(error))
-    this.#record(step, {
-      kind: 'attempt',
-      ...step.identity,
-      atMs,
-      attempt,
-      untilMs,
-      value,
-      ...takeDuration(step, atMs),
-    })
+    this.#record(step, { kind: 'attempt', atMs, attempt, untilMs, value, ...takeDuration(step, atMs) })
     this.waiting.add(step)
   }
 
@@ -425,25 +416,18 @@ export class LiveSteps {
       kept.isTaken = true
       return void this.#accept(step, request, kept.message)
     }
-    if (request.token !== undefined) return this.#awaitToken(step, request.token, request.timeoutMs, nowMs)
-    if (step.latest === undefined) this.#begin(step, nowMs, request.timeoutMs)
-    if (dueMsOf(step) > nowMs) return
-    const names = [...request.schemas.keys()].join('" or "')
-    this.#fail(step, new CardumenError('timed-out', `No message "${names}" came within ${request.timeoutMs} ms.`))
-  }
-
-  #awaitToken(step: PendingStep, token: Token, timeoutMs: number | undefined, nowMs: number): void {
-    if (token.runKey !== this.#key) {
+    const { token, timeoutMs = Infinity, schemas } = request
+    if (token !== undefined && token.runKey !== this.#key) {
       const message = `The token of ${labelOf(step.identity)} belongs to the run "${token.runKey}". A run can wait only for its own tokens, so fork it at the step that creates the token.`
       return this.#fail(step, new CardumenError('option-invalid', message))
     }
-    const waitMs = Math.min(timeoutMs ?? Infinity, token.expiresAtMs - nowMs)
-    if (step.latest === undefined) this.#begin(step, nowMs, waitMs === Infinity ? undefined : waitMs)
+    this.#begin(step, nowMs, Math.min(timeoutMs, (token?.expiresAtMs ?? Infinity) - nowMs))
     if (dueMsOf(step) > nowMs) return
-    this.#fail(
-      step,
-      new CardumenError('timed-out', `The token of ${labelOf(step.identity)} was not completed in time.`),
-    )
+    const message =
+      token === undefined
+        ? `No message "${[...schemas.keys()].join('" or "')}" came within ${timeoutMs} ms.`
+        : `The token of ${labelOf(step.identity)} was not completed in time.`
+    this.#fail(step, new CardumenError('timed-out', message))
   }
 
   async #accept(
@@ -470,7 +454,6 @@ export class LiveSteps {
       const traceContext = this.#context.traceContext()
       this.#record(step, {
         kind: 'child',
-        ...step.identity,
         atMs,
         key,
         functionName,
@@ -494,15 +477,16 @@ export class LiveSteps {
     this.#end(step, outcome.isFailure ? 'failed' : 'done', outcome.value, { arrival: outcome.id })
   }
 
-  #begin(step: PendingStep, atMs: number, durationMs: number | undefined): void {
-    const until = durationMs === undefined ? {} : { untilMs: Math.ceil(atMs + durationMs) }
-    this.#record(step, { kind: 'began', ...step.identity, atMs, ...until })
+  #begin(step: PendingStep, atMs: number, durationMs: number): void {
+    if (step.latest !== undefined) return
+    const until = durationMs === Infinity ? {} : { untilMs: Math.ceil(atMs + durationMs) }
+    this.#record(step, { kind: 'began', atMs, ...until })
   }
 
-  #record(step: PendingStep, entry: NonNullable<PendingStep['latest']>): void {
-    this.#context.writer.append(Object.assign(entry, step.location))
+  #record(step: PendingStep, fields: WithoutIdentity<NonNullable<PendingStep['latest']>>): void {
+    step.latest = Object.assign({ kind: fields.kind }, step.identity, fields, step.location)
+    this.#context.writer.append(step.latest)
     step.needsLength = this.#context.writer.length
-    step.latest = entry
     step.isInherited = false
   }
 
@@ -568,6 +552,7 @@ export class LiveSteps {
   }
 }
 
+type WithoutIdentity<Each> = Each extends unknown ? Omit<Each, keyof StepIdentity> : never
 type Details = Partial<Pick<Outcome, 'attempt' | 'arrival' | 'token'>>
 
 function takeDuration(step: PendingStep, endMs: number): { readonly tookMs: number } | undefined {

@@ -128,7 +128,7 @@ export class RecordMatch {
     if (identity.type === 'sleep' || identity.type === 'receive') return undefined
     if (this.#recorded.firstOf(id) !== undefined) return first.step
     if (this.#recorded.holdsBack(cancellationId)) return undefined
-    const isOwed = [...this.#followersOf(first.anchor)].some(([name, count]) => this.#countOf(name) < count)
+    const isOwed = [...this.#followersOf(first.anchor)].some(([name, count]) => this.#locations.countOf(name) < count)
     return isOwed || this.#insertedNames.has(identity.name) ? first.step : undefined
   }
 
@@ -144,7 +144,7 @@ export class RecordMatch {
       for (const { step } of this.#inserted()) step.location.isInserted = true
     }
     for (const [name, { step, anchor, count }] of this.#incomplete)
-      if (this.#countOf(name) >= count) this.#incomplete.delete(name)
+      if (this.#locations.countOf(name) >= count) this.#incomplete.delete(name)
       else if (!this.#inserted().some((each) => each.anchor === anchor))
         return { step, doubt: 'fewer branches now ask for this name' }
     return undefined
@@ -207,12 +207,13 @@ export class RecordMatch {
     const isNext = anchor === idOf({ ...identity, occurrence: identity.occurrence - 1 })
     if (isNext && identity.occurrence < (this.#incomplete.get(identity.name)?.count ?? 0)) return false
     // It follows several branches, of which an inserted one has now ended last.
-    return !(path.length > 0 && this.#newcomers.size === 0 && this.#recorded.hasGiven(recorded))
+    const isGiven = recorded === '' || this.#recorded.lastOf(recorded)?.isTaken === true
+    return !(path.length > 0 && this.#newcomers.size === 0 && isGiven)
   }
 
   #compareSiblings({ identity }: PendingStep, entry: StepEntry | undefined, { anchor, path }: Origin): void {
     const { name, occurrence } = identity
-    const count = this.#countOf(name)
+    const count = this.#locations.countOf(name)
     if (entry?.after !== undefined && count > (entry.upTo ?? occurrence + 1))
       return this.#doubt(identity, 'more branches now ask for this name at once')
     if (!this.#recorded.isRepeated(name)) return
@@ -241,10 +242,6 @@ export class RecordMatch {
       }
     }
     return this.#followers.get(anchor) ?? new Map()
-  }
-
-  #countOf(name: string): number {
-    return this.#locations.counts.get(name) ?? 0
   }
 
   /** A body or a call may change, but must not turn up under the count of another. Changed code must keep each item as it is. */

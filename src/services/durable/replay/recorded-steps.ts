@@ -51,7 +51,7 @@ export class RecordedSteps {
   readonly #byId: ReadonlyMap<string, Recorded[]> | undefined
   readonly #byName: ReadonlyMap<string, Recorded[]> | undefined
   #names: ReadonlyMap<string, NameFacts> | undefined
-  #spans: ReadonlyMap<string, { readonly first: Recorded; last: Recorded }> | undefined
+  #spans: ReadonlyMap<string, readonly Recorded[]> | undefined
   /** Those that may still have entries to replay. */
   #repeatedNames: string[] | undefined
   #oldest = 0
@@ -115,25 +115,16 @@ export class RecordedSteps {
     return this.records.some((record) => record.isTaken && record.position > position && this.isRepeated(record.name))
   }
 
-  /** Whether the function has got this recorded outcome. */
-  hasGiven(id: string): boolean {
-    return id === '' || this.lastOf(id)?.isTaken === true
-  }
-
   firstOf(id: string): Recorded | undefined {
-    return this.#spanOf(id)?.first
+    return this.#spanOf(id)?.[0]
   }
 
   lastOf(id: string): Recorded | undefined {
-    return this.#spanOf(id)?.last
+    return this.#spanOf(id)?.at(-1)
   }
 
-  #spanOf(id: string): { readonly first: Recorded; last: Recorded } | undefined {
-    if (this.#spans !== undefined) return this.#spans.get(id)
-    const spans = new Map<string, { readonly first: Recorded; last: Recorded }>()
-    for (const record of this.records)
-      spans.set(record.id, { first: spans.get(record.id)?.first ?? record, last: record })
-    return (this.#spans = spans).get(id)
+  #spanOf(id: string): readonly Recorded[] | undefined {
+    return (this.#spans ??= Map.groupBy(this.records, (record) => record.id)).get(id)
   }
 
   get #nameFacts(): ReadonlyMap<string, NameFacts> {

@@ -35,7 +35,7 @@ import { RecordedSteps, cancellationId, idOf, isCoveredByRetry } from './recorde
 import { Cleanup, graceMs } from './cleanup.ts'
 import { type CallThread, type DurableFunction, FunctionCall, type Returned } from './function-call.ts'
 import { JournalWriter } from './journal-writer.ts'
-import { dueMsOf, isOnce, LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
+import { dueMsOf, isOnce, type LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
 import { OutputWriter, type Position } from './output-writer.ts'
 import { Patches } from './patches.ts'
 import { isShielded, messagesOf, type PendingSteps } from './pending-steps.ts'
@@ -45,7 +45,7 @@ import { type Mismatch, RecordMatch } from './record-match.ts'
 import { Rehearsals, type Stage, type StandIns } from './rehearsal.ts'
 import { cleanupFailureOf, divergenceOf, failureOf, mismatchText, unfinishedOf } from './run-ends.ts'
 import { StepErrors } from './step-errors.ts'
-import { labelOf, listOf } from './step-requests.ts'
+import { hasEffect, labelOf, listOf } from './step-requests.ts'
 import type { Step, StepContext } from './step.ts'
 import type { WarmRuns } from './warm-runs.ts'
 
@@ -146,7 +146,7 @@ export class Replayer {
     this.#recorded = new RecordedSteps(history.journal, history.code !== 'same')
     this.#writer = new JournalWriter(send)
     this.#errors = new StepErrors(thread)
-    this.#live = new LiveSteps(history, {
+    this.#call = new FunctionCall(history, {
       clock: thread.clock,
       dateMs: thread.dateMs,
       system: thread.system,
@@ -157,18 +157,13 @@ export class Replayer {
       origin: () => this.#origin,
       onAttempt: (step) => this.#output?.onBegin(step),
       send,
-      onChange: () => this.#turnSoon(),
-    })
-    this.#call = new FunctionCall(history, {
-      run: this,
-      live: this.#live,
-      errors: this.#errors,
       thread: () => this.#thread,
       repeatsOf: (id) => this.#recorded.repeats.get(id),
       patched: (name) => this.#patched(name),
       onAsked: (step) => this.#onAsked(step),
       onChange: () => this.#turnSoon(),
     })
+    this.#live = this.#call.live
     this.#pending = this.#call.pending
     this.step = this.#call.step
   }
@@ -523,10 +518,9 @@ export class Replayer {
     const isListening = this.#listenerTest()
     const mayBegin = this.#pending.beginTest()
     for (const step of live.waitingByTime()) {
-      const { type } = step.request
       const repeated = this.#cleanup?.repeated
       // Otherwise a loop that catches every error would never end.
-      if (repeated !== undefined && (type === 'sleep' || type === 'receive'))
+      if (repeated !== undefined && !hasEffect(step.identity))
         return this.#cutShort(
           `It was ended at ${labelOf(step.identity)}, because it had taken up ${labelOf(repeated)} again: throw the error on, and give the steps of a cleanup names of their own.`,
         )
@@ -534,7 +528,7 @@ export class Replayer {
       const isHeld = this.#isShielding && !isShielded(step, this.#recorded.unasked !== undefined)
       if (!mayBegin(step) || (isHeld && step.cancellation === undefined)) continue
       // The next owner could not run a `once` step that is recorded as begun.
-      if (this.#isDraining && type === 'step' && step.latest?.kind !== 'began') continue
+      if (this.#isDraining && step.request.type === 'step' && step.latest?.kind !== 'began') continue
       live.advance(step, nowMs, isListening(step))
       if (!live.waiting.has(step)) continue
       if (dueMsOf(step) <= nowMs) awaitsCommit = true

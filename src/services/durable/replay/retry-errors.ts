@@ -35,10 +35,7 @@ export class RetryAfterError extends Error {
 }
 
 /** By the names under which records of errors refer to them. No export of a module has such a name. */
-export const retryErrorClasses: ReadonlyMap<string, { readonly prototype: object }> = new Map<
-  string,
-  { readonly prototype: object }
->([
+export const retryErrorClasses = new Map<string, { readonly prototype: object }>([
   ['cardumen.NonRetryableError', NonRetryableError],
   ['cardumen.RetryAfterError', RetryAfterError],
 ])

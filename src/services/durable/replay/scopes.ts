@@ -8,7 +8,7 @@
 import type { Branch, PendingStep } from './live-steps.ts'
 import { isShielded, type PendingSteps } from './pending-steps.ts'
 import { hasLost } from './races.ts'
-import type { ScopeRequest } from './step-requests.ts'
+import { hasEffect, type ScopeRequest } from './step-requests.ts'
 
 interface Scope extends Pick<PromiseWithResolvers<unknown>, 'resolve' | 'reject'> {
   readonly request: ScopeRequest
@@ -120,8 +120,8 @@ export class Scopes {
   }
 }
 
-function isLeftOver({ request: { type }, tracked }: PendingStep): boolean {
-  return type === 'sleep' || type === 'receive' || hasLost(tracked)
+function isLeftOver({ identity, tracked }: PendingStep): boolean {
+  return !hasEffect(identity) || hasLost(tracked)
 }
 
 function delaysCancellation(step: PendingStep): boolean {

@@ -25,14 +25,12 @@ export class StepLocations<Step extends Located> {
   /** The id of the outcome that the function got last. Empty at its start. */
   after = ''
   /** How often it has asked for each name. */
-  readonly counts = new Map<string, number>()
+  readonly #counts = new Map<string, number>()
   #turn: Step[] | undefined
 
-  /** Returns the occurrence of the next step of this name. */
-  count(name: string): number {
-    const occurrence = this.counts.get(name) ?? 0
-    this.counts.set(name, occurrence + 1)
-    return occurrence
+  /** This is also the occurrence of the next step of that name. */
+  countOf(name: string): number {
+    return this.#counts.get(name) ?? 0
   }
 
   locationOf(body: WithSource | undefined): Location {
@@ -44,6 +42,7 @@ export class StepLocations<Step extends Located> {
   }
 
   onAsked(step: Step): void {
+    this.#counts.set(step.identity.name, step.identity.occurrence + 1)
     ;(this.#turn ??= []).push(step)
   }
 
@@ -53,7 +52,7 @@ export class StepLocations<Step extends Located> {
     this.#turn = undefined
     for (const step of steps) {
       const { name, occurrence } = step.identity
-      const count = steps.length < 2 ? occurrence + 1 : (this.counts.get(name) ?? 0)
+      const count = steps.length < 2 ? occurrence + 1 : this.countOf(name)
       if (count > occurrence + 1) step.location.upTo = count
     }
     return steps

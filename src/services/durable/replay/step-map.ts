@@ -18,8 +18,7 @@ export interface Mapper {
   readonly askedCount: number
   readonly invalid: Refusal
   /** @throws CardumenError if no step could have this name or these options. */
-  check(name: string, options: StepOptions): void
-  step(name: string, body: (context: StepContext) => unknown, options: StepOptions): Promise<unknown>
+  askerOf(lastName: string, options: StepOptions): (name: string, body: WithSource) => Promise<unknown>
 }
 
 export function itemStepName(name: string, index: number): string {
@@ -45,7 +44,7 @@ export function mapSteps<Item>(
   const itemsMax = Math.floor((entriesMax - 1 - mapper.askedCount) / (stepOptions.once === true ? 2 : 1))
   const items: Item[] = []
   for (const item of source) if (items.push(item) > itemsMax) throw tooMany(name, itemsMax)
-  mapper.check(itemStepName(name, Math.max(0, items.length - 1)), stepOptions)
+  const ask = mapper.askerOf(itemStepName(name, Math.max(0, items.length - 1)), stepOptions)
 
   const results: unknown[] = Array.from({ length: items.length })
   const errors: unknown[] = []
@@ -56,7 +55,7 @@ export function mapSteps<Item>(
       const run: WithSource = (context) => body(items[index] as Item, context, index)
       try {
         run[bodySourceKey] = [items[index]]
-        results[index] = await mapper.step(itemStepName(name, index), run, stepOptions)
+        results[index] = await ask(itemStepName(name, index), run)
       } catch (error) {
         errors.push(error)
       }

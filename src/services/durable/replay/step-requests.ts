@@ -122,66 +122,50 @@ export function stepOver(taker: StepTaker): Step {
   }
   const ask = (name: string, request: () => StepRequest): Promise<never> =>
     attempt(name, () => taker.ask(name, request()))
-  const step: Step = (name, body, options) => ask(name, () => bodyRequest(name, body, options ?? {}))
-  step.run = taker.run
-  const transaction: Step['transaction'] = (name, database, body, options) =>
-    ask(name, () => transactionRequest(name, database, body as TransactionBody, options ?? {}))
-  const sleep: Step['sleep'] = (name, durationMs) => ask(name, () => sleepRequest(name, durationMs))
-  const receive: Step['receive'] = (name, schema, options) =>
-    ask(name, () => receiveRequest(name, new Map([[name, schema]]), false, options ?? {}))
-  const receiveAny: Step['receiveAny'] = (name, schemas, options) =>
-    ask(name, () => receiveRequest(name, schemasByName(name, schemas), true, options ?? {}))
-  const continueAs: Step['continueAs'] = (target, ...args) =>
-    attempt('continueAs', () => {
-      taker.continueAs(callOf('step.continueAs', target, args, taker))
-      return new Promise(() => undefined)
-    })
-  const call: Step['call'] = (name, target, ...args) => ask(name, () => childRequest('call', name, target, args, taker))
-  const start: Step['start'] = (name, target, ...args) =>
-    ask(name, () => childRequest('start', name, target, args, taker))
-  const withOptions: Step['with'] = (options) => {
-    const child =
-      (type: ChildRequest['type']) =>
-      (name: string, target: unknown, ...args: readonly unknown[]) =>
-        ask(name, () => ({
-          ...childRequest(type, name, target, args, taker),
-          settings: settingsOf(name, options ?? {}),
-        }))
-    return { call: child('call'), start: child('start') }
-  }
-  const map: Step['map'] = (name, items, body, options) =>
-    attempt(name, () => {
-      const input = newInput()
-      const item: Mapper['step'] = (each, ...rest) => ask(each, () => ({ ...bodyRequest(each, ...rest), map: input }))
-      const results = mapSteps(mapperOf(name, item, taker), name, items, taker.mapBodyOf(name) ?? body, options ?? {})
-      return trackMap(results, input)
-    })
-  const createToken: Step['createToken'] = (name, options) => ask(name, () => tokenRequest(name, options ?? {}, taker))
-  const waitForToken: Step['waitForToken'] = (name, token, schema, options) =>
-    ask(name, () => tokenWaitRequest(name, token, schema, options ?? {}))
-  const patched: Step['patched'] = (name) => attempt(name, () => Promise.resolve(taker.patched(name)))
-  // These are async, so that their promises are rejected in the asynchronous context of the run, which can claim that.
-  const all: Step['all'] = async (name, branches) =>
-    await attempt(name, () => taker.openScope(scopeRequest('all', name, branches)))
-  const race: Step['race'] = async (name, branches) =>
-    await attempt(name, () => taker.openScope(scopeRequest('race', name, branches)))
+  const child =
+    (type: ChildRequest['type'], options?: ChildOptions) =>
+    (name: string, target: unknown, ...args: readonly unknown[]) =>
+      ask(name, () => {
+        const request = childRequest(type, name, target, args, taker)
+        return options === undefined ? request : { ...request, settings: settingsOf(name, options) }
+      })
+  // It is async, so that its promise is rejected in the asynchronous context of the run, which can claim that.
+  const scope = (kind: ScopeRequest['kind']) => async (name: string, branches: unknown) =>
+    await attempt(name, () => taker.openScope(scopeRequest(kind, name, branches)))
+  const step = (name: string, body: BodyRequest['body'], options?: StepOptions): Promise<never> =>
+    ask(name, () => bodyRequest(name, body, options ?? {}))
   // V8 takes a function literal that is assigned to a property for long-lived, and would keep each execution with it.
-  step.log = taker.log
-  step.patched = patched
-  step.transaction = transaction
-  step.sleep = sleep
-  step.receive = receive
-  step.receiveAny = receiveAny
-  step.continueAs = continueAs
-  step.map = map
-  step.all = all
-  step.race = race
-  step.createToken = createToken
-  step.waitForToken = waitForToken
-  step.call = call
-  step.start = start
-  step.with = withOptions
-  return step
+  return Object.assign<typeof step, Pick<Step, keyof Step>>(step, {
+    run: taker.run,
+    log: taker.log,
+    patched: (name) => attempt(name, () => Promise.resolve(taker.patched(name))),
+    transaction: (name, database, body, options) =>
+      ask(name, () => transactionRequest(name, database, body as TransactionBody, options ?? {})),
+    sleep: (name, durationMs) => ask(name, () => sleepRequest(name, durationMs)),
+    receive: (name, schema, options) =>
+      ask(name, () => receiveRequest(name, new Map([[name, schema]]), false, options ?? {})),
+    receiveAny: (name, schemas, options) =>
+      ask(name, () => receiveRequest(name, schemasByName(name, schemas), true, options ?? {})),
+    continueAs: (target, ...args) =>
+      attempt('continueAs', () => {
+        taker.continueAs(callOf('step.continueAs', target, args, taker))
+        return new Promise(() => undefined)
+      }),
+    map: (name, items, body, options) =>
+      attempt(name, () => {
+        const input = newInput()
+        const mapper = mapperOf(name, input, taker)
+        return trackMap(mapSteps(mapper, name, items, taker.mapBodyOf(name) ?? body, options ?? {}), input)
+      }),
+    all: scope('all'),
+    race: scope('race'),
+    createToken: (name, options) => ask(name, () => tokenRequest(name, options ?? {}, taker)),
+    waitForToken: (name, token, schema, options) =>
+      ask(name, () => tokenWaitRequest(name, token, schema, options ?? {})),
+    call: child('call'),
+    start: child('start'),
+    with: (options) => ({ call: child('call', options ?? {}), start: child('start', options ?? {}) }),
+  })
 }
 
 /** The key of a step, and of the run that it starts. Other systems store these keys, so the form must never change. */
@@ -264,15 +248,15 @@ function transactionRequest(
   return bodyRequest(name, attempt, others)
 }
 
-function mapperOf(name: string, step: Mapper['step'], taker: StepTaker): Mapper {
+function mapperOf(name: string, map: AllInput, taker: StepTaker): Mapper {
   return {
     askedCount: taker.askedCount(),
     invalid: refusalOf(name),
-    check(lastName, options) {
+    askerOf(lastName, options) {
       checkName(lastName)
-      bodyRequest(name, () => undefined, options)
+      const request = bodyRequest(name, () => undefined, options)
+      return (each, body) => taker.ask(each, { ...request, body, map })
     },
-    step,
   }
 }
 
