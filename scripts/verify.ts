@@ -39,16 +39,21 @@ const toolSteps: readonly Step[] = [
   { title: 'types and lint of the site', run: () => clean(built.then(() => checkSite(root))) },
 ]
 
+/** Sources can bring Node's types into a pure layer, which the plants would show. Tests cannot. */
+const tests = /\.test\.ts$/
+/** Only the settings decide what the linter and the formatter say about a plant. */
+const allCode = /(?<!\.d)\.tsx?$/
+
 const steps: readonly Step[] = [
   { title: 'types of every layer (tsc -b)', run: () => clean(built) },
   { title: 'lint, with types (oxlint)', run: () => clean(lint(root)) },
   { title: 'imports between the layers (boundaries)', run: () => clean(checkBoundaries(root)) },
   { title: 'format (biome)', run: () => clean(checkFormat(root)) },
   { title: 'dead code and dependencies (knip)', run: () => clean(findDeadCode(root)) },
-  planted('tsc', typePlants, checkTypes, isNamedOnOneLine),
-  planted('oxlint', lintPlants, (folder) => lint(folder, 'json'), isNamedOnOneLine),
+  planted('tsc', typePlants, checkTypes, isNamedOnOneLine, tests),
+  planted('oxlint', lintPlants, (folder) => lint(folder, 'json'), isNamedOnOneLine, allCode),
   planted('boundaries', boundaryPlants, checkBoundaries, isNamedOnOneLine),
-  planted('biome', formatPlants, checkFormat, isNamed),
+  planted('biome', formatPlants, checkFormat, isNamed, allCode),
   planted('knip', deadPlants(readFileSync(join(root, 'package.json'), 'utf8')), findDeadCode, isNamed),
 ]
 
@@ -98,15 +103,19 @@ function checkBoundaries(folder: string): Promise<Finding> {
   return Promise.resolve({ code: violations.length === 0 ? 0 : 1, output: violations.join('\n') })
 }
 
-/** A step that plants all of a tool's violations in one copy of the tree, and expects each of them to be reported. */
+/**
+ * A step that plants all of a tool's violations in one copy of the tree, and expects each of them to be reported.
+ * @param unneeded - the files that the copy leaves out, so that the tool does not check them a second time.
+ */
 function planted(
   tool: string,
   plants: readonly Plant[],
   check: (folder: string) => Promise<Finding>,
   isFound: (plant: Plant, output: string) => boolean,
+  unneeded?: RegExp,
 ): Step {
   const run = async (): Promise<string> => {
-    const folder = copyTree()
+    const folder = copyTree(unneeded)
     try {
       for (const plant of plants) for (const file of [plant, ...(plant.beside ?? [])]) write(folder, file)
       const { code, output } = await check(folder)
@@ -133,10 +142,10 @@ function isNamed(plant: Plant, output: string): boolean {
 }
 
 /** Copies the sources without built files, and links the packages. */
-function copyTree(): string {
+function copyTree(unneeded: RegExp | undefined): string {
   const folder = mkdtempSync(join(tmpdir(), 'cardumen-verify-'))
   const leftOut = new Set(['node_modules', 'build', '.git', '.cardumen', '.install-queue'])
-  cpSync(root, folder, { recursive: true, filter: (path) => !leftOut.has(basename(path)) })
+  cpSync(root, folder, { recursive: true, filter: (path) => !leftOut.has(basename(path)) && !unneeded?.test(path) })
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'junction')
   return folder
 }
