@@ -6,7 +6,7 @@ import { runSeeds } from '../simulator/search/seeds.ts'
 import { productScenarios } from './registry.ts'
 
 const surroundings = { macrotask: (run: () => void): void => void setImmediate(run) }
-const main = new Set(['calls', 'locks', 'directory', 'durable', 'queues', 'objects', 'files'])
+const main = new Set(['calls', 'locks', 'durable', 'files'])
 
 for (const scenario of productScenarios)
   it(`the claims of "${scenario.name}" hold with seed 1`, main.has(scenario.name) ? {} : slow, async () => {

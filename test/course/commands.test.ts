@@ -60,7 +60,7 @@ describe('a student', () => {
     assert.match(text, /El paso 2 no puede ocurrir: entrega m2\.[^]*entrega m1 m3 READ/)
   })
 
-  it('earns nothing with members that share a variable of the module', () => {
+  it('earns nothing with members that share a variable of the module', slow, () => {
     handIn(
       'write-store.js',
       `let text

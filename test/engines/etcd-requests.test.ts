@@ -173,7 +173,7 @@ describe('the etcd engine', needsEtcd, () => {
     await within(Promise.all([engine.close(), lease.ended, ...failed]), 'closing')
   })
 
-  it('names the flag of etcd that a very large transaction needs', async (context) => {
+  it('names the flag of etcd that a very large transaction needs', slow, async (context) => {
     const { engine } = await relayed(context)
     const code = 'transaction-too-large'
     await failsWith(engine.put('a', new Uint8Array(valueBytesMax + 1)), 'value-too-large')

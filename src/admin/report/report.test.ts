@@ -170,7 +170,7 @@ describe('availability', () => {
 })
 
 describe('capacity', () => {
-  it('of a service and of queues follows from their load', () =>
+  it('of a service and of queues follows from their load', slow, () =>
     play(async ({ world, system, report }) => {
       await system.serve(Shop, { sell: () => system.sleep(200) }, { name: 'shop', concurrency: 1 })
       await system.keep('/shop', '/shop.ts')
@@ -195,7 +195,8 @@ describe('capacity', () => {
       const much = await report(60_000, { load: { kind: 'rate', perSecond: 3 }, utilisation: 0.9 })
       assert.partialDeepStrictEqual(much.queues, [{ needed: 14, isOverRate: false }, {}, { isOverRate: true }])
       await load
-    }))
+    }),
+  )
 
   it('of one server gives the response time 1/(μ − λ), and that of two gives the one of M/M/2', () => {
     const flow = { arrived: 5, served: 5, busyMs: 500, tookMs: 500 }

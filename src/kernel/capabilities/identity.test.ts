@@ -1,7 +1,7 @@
 /** What outlives a server's process: its port, its key, and what it has revoked. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { notQuick } from '../../../test/support/effort.ts'
+import { slow } from '../../../test/support/effort.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { hostCrypto } from '../../node/platform/crypto.ts'
 import { type Port, revision } from '../../base/identifiers.ts'
@@ -96,7 +96,7 @@ describe('a server that starts again', () => {
     assert.equal(later.verdict(later.service.capabilityFor(2)), `object 2 rights ${allRights}`)
   })
 
-  it('knows every one of thousands of revocations', notQuick, async () => {
+  it('knows every one of thousands of revocations', slow, async () => {
     const lives = new Lives()
     const { service } = await lives.serve()
     const objects = Array.from({ length: 2_500 }, (_, index) => index)

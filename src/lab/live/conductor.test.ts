@@ -1,7 +1,7 @@
 /** The live driver on simulated members, where delays, broken links and crashes follow from a seed. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { isThorough, notQuick, slow } from '../../../test/support/effort.ts'
+import { isThorough, slow } from '../../../test/support/effort.ts'
 import { incarnationOf, memberOf } from '../../base/identifiers.ts'
 import type { Fault } from '../../simulator/faults/fault.ts'
 import { memberScenario } from '../../simulator/members/member-scenario.ts'
@@ -55,7 +55,7 @@ describe('a live run', () => {
     assert.deepEqual(countsOf(run, 'm2'), [1, 2, 3, 4])
   })
 
-  it('shows the claims causes before effects, although reports are slow and links break', notQuick, async () => {
+  it('shows the claims causes before effects, although reports are slow and links break', slow, async () => {
     const faults: Fault[] = [
       { kind: 'delay', from: 'm1', to: 'm4', delay: { kind: 'uniform', minMs: 1, maxMs: 80 }, atMs: 0 },
       { kind: 'break', rate: 0.02, atMs: 0 },
@@ -72,7 +72,7 @@ describe('a live run', () => {
     assert.equal((await play(ricartAgrawala, { kill: 'm1', bug: 'ignore-crash' })).violations[0]?.claim, 'progress')
   })
 
-  it('reports each kind of claim, and code that throws', notQuick, async () => {
+  it('reports each kind of claim, and code that throws', slow, async () => {
     const wrong = (): string => 'wrong'
     const fail = (): never => assert.fail('wrong')
     for (const [change, claim] of [

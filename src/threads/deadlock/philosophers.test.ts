@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
+import { slow } from '../../../test/support/effort.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { describeCycle } from '../../protocols/deadlock/describe.ts'
 import { findDeadlocks } from '../../protocols/deadlock/find-deadlocks.ts'
@@ -98,7 +99,7 @@ describe('dining philosophers', () => {
     )
   })
 
-  it('all eat if the banker grants the forks, though each takes the left one first', async () => {
+  it('all eat if the banker grants the forks, though each takes the left one first', slow, async () => {
     const resources = new ResourceManager(Object.fromEntries(forkNames.map((name) => [name, 1])))
     const eaten = await dine(async (left, right) => {
       const [first, second] = [`fork ${left}`, `fork ${right}`]

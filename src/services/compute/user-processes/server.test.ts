@@ -1,6 +1,7 @@
 /** The relay against a server in memory: what it refuses, and its bounds. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { slow } from '../../../../test/support/effort.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { port } from '../../../base/identifiers.ts'
 import { encode } from '../../../base/codec/codec.ts'
@@ -50,7 +51,7 @@ for (const [what, count, body] of [
   ['calls', relayedCallsMax, call.body],
   ['bytes', 3, new Uint8Array(relayedBytesMax)],
 ] as const)
-  it(`bounds the ${what} in progress, and cancels them when it closes`, async () => {
+  it(`bounds the ${what} in progress, and cancels them when it closes`, slow, async () => {
     const { relay, ask } = relayInMemory()
     const waiting = Array.from({ length: count }, (_, id) => ask({ id, operation: 'wait', body }))
     assert.equal(await ask({ id: count, body }), 'try-again')

@@ -100,7 +100,7 @@ describe('a group', () => {
       assert.deepEqual(second.log.slice(2), [...large, 'm2'])
     }))
 
-  it('carries a large state while messages flow, and begins again if the oldest member dies meanwhile', notQuick, () =>
+  it('carries a large state while messages flow, and begins again if the oldest member dies meanwhile', slow, () =>
     playOnHosts(async (world) => {
       await attend(world, 'm1')
       const second = await attend(world, 'm2')
@@ -207,7 +207,7 @@ describe('bad input to a group', () => {
       }),
     ))
 
-  it('includes more unfinished sends, and more members, than there is room for', notQuick, () =>
+  it('includes more unfinished sends, and more members, than there is room for', slow, () =>
     playOnHosts(async (world) => {
       await attend(world, 'm1')
       const second = await attend(world, 'm2')

@@ -1,7 +1,7 @@
 /** The instants of patterns, and which of them get a run after an outage. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { notQuick } from '../../../../test/support/effort.ts'
+import { slow } from '../../../../test/support/effort.ts'
 import { fc } from '../../../../test/support/seeded-properties.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { type Calendar, calendarOf, firingOf, instantText, runsAtOnce } from './calendar.ts'
@@ -60,7 +60,7 @@ describe('a calendar', () => {
 })
 
 describe('a firing', () => {
-  it('takes what a walk over all instants takes, also while the clocks change', notQuick, async () => {
+  it('takes what a walk over all instants takes, also while the clocks change', slow, async () => {
     const spanMs = fc.nat(6 * 3_600).map((seconds) => seconds * 1_000 + (seconds % 2))
     const drawn = fc.record({
       pattern: fc.constantFrom('*/25 * * * *', '30 2 * * *', '0,1 15 1-3 * * *', '*/20 2 * * *'),

@@ -1,6 +1,7 @@
 /** The timeline of a run, in a simulated world, where times are exact. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { slow } from '../../../../../test/support/effort.ts'
 import { messageOf } from '../../../../base/thrown.ts'
 import { wholeNumber } from '../../../../kernel/schemas.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
@@ -98,7 +99,7 @@ describe('a timeline', () => {
       assert.deepEqual((await read({ hasFailed: true })).steps, [charge])
     }))
 
-  it('follows a growing journal, and reads again only the pages of the steps that it shows', () =>
+  it('follows a growing journal, and reads again only the pages of the steps that it shows', slow, () =>
     play(async ({ engine, start, reaches, read }) => {
       const run = await start('many', 100)
       await reaches(run, 'waiting')
@@ -114,14 +115,16 @@ describe('a timeline', () => {
       const last = await read({ page: Infinity })
       assert.deepEqual([last.start, last.steps, last.problem], [180, steps.slice(180), undefined])
       assert.match((await read()).problem ?? '', /durable\/journal/)
-    }))
+    }),
+  )
 
-  it('keeps the latest of very many attempts', () =>
+  it('keeps the latest of very many attempts', slow, () =>
     play(async ({ start, read }) => {
       await assert.rejects((await start('flaky', 25)).result())
       const [step] = (await read()).steps
       assert.deepEqual([step?.omitted, step?.spans[0]?.attempt, step?.spans.at(-1)?.attempt], [5, 6, 25])
-    }))
+    }),
+  )
 
   it('ends a wait at a cancellation, and begins it again at a retry', () =>
     play(async ({ start, reaches, read }) => {
