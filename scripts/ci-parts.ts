@@ -36,7 +36,7 @@ export const parts: Readonly<Record<string, Part>> = {
     stages: [
       script('verify'),
       script('verify:tools'),
-      { name: 'npm test', npm: ['test', '--'] },
+      { name: 'npm test, for the files of other parts', npm: ['test', '--', '--outside-gate'] },
       script('soak', '--minutes', '1'),
       {
         name: 'the main job on three hosts',
@@ -44,6 +44,10 @@ export const parts: Readonly<Record<string, Part>> = {
         files: ['examples/index-files/main.test.ts'],
       },
     ],
+  },
+  'npm-test': {
+    about: 'all of npm test, as a contributor runs it',
+    stages: [{ name: 'npm test', npm: ['test', '--'] }],
   },
   interfaces: {
     about: 'the command line, the console, HTTP, WebDAV and gateways',

@@ -1,21 +1,22 @@
 /**
- * Fills Node's compile cache with the modules that tests run in other processes and threads: `node scripts/fill-compile-cache.ts [threads]`.
+ * Fills Node's compile cache with the tests, and the modules that they run in other processes and threads: `node scripts/fill-compile-cache.ts [threads]`.
  *
  * Node writes the cache when a process or thread ends normally. Tests kill most of theirs, so each one would load the type stripper and compile the
- * same modules again. Our threads run with a V8 flag of their own, for which Node keeps a separate cache.
+ * same modules again. The stripper is also slow until V8 has optimised it, so one process strips all tests for less than each group would.
+ * Our threads run with a V8 flag of their own, for which Node keeps a separate cache.
  */
 import nodeModule from 'node:module'
 import { join } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
-import { sourceFiles } from './source-files.ts'
+import { sourceFiles, testFiles } from './source-files.ts'
 import { root } from './tools.ts'
 
 const started = /^(?:test|src\/(?:threads|os|node))\/(?:.*\/)?fixtures\/|-(?:main|thread|work)\.ts$|^src\/[\w-]+\.ts$/
 
-export async function compileAll(): Promise<void> {
-  for (const { path } of sourceFiles(root, ['src', 'test'], ['.ts'])) {
-    if (!started.test(path)) continue
+export async function compileAll(tests: readonly string[] = []): Promise<void> {
+  const paths = sourceFiles(root, ['src', 'test'], ['.ts']).map(({ path }) => path)
+  for (const path of [...paths.filter((each) => started.test(each)), ...tests]) {
     // Linking fails after the module and its imports were compiled, and before any of them runs.
     const text = `import { noSuchExport } from ${JSON.stringify(pathToFileURL(join(root, path)))}`
     await import(`data:text/javascript,${encodeURIComponent(text)}`).catch(() => undefined)
@@ -29,5 +30,5 @@ if (import.meta.main) {
     const thread = new Thread(new URL(import.meta.url), 'compileAll')
     thread.start()
     await thread.joinAsync()
-  } else await compileAll()
+  } else await compileAll(testFiles(root))
 }

@@ -1,5 +1,5 @@
 /**
- * Runs the tests: `npm test -- [--quick | --thorough] [--changed[=COMMIT]] [part of a path...] [options of node --test...]`.
+ * Runs the tests: `npm test -- [--quick | --thorough] [--changed[=COMMIT]] [--outside-gate] [part of a path...] [options of node --test...]`.
  *
  * It passes the test files to Node's own test runner, and exits with the same code. Arguments that are not options select the files whose path
  * contains one of them; `test/support/effort.ts` explains the efforts. Type tests (`*.types.test.ts`) are left out, because `tsc -b` checks them.
@@ -14,6 +14,7 @@ import { availableParallelism } from 'node:os'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
+import { partOf } from './ci-parts.ts'
 import { layerOf } from './layers.ts'
 import { codeFiles, testFiles } from './source-files.ts'
 import { affectedTests, changedFiles, isCommit } from './test-imports.ts'
@@ -21,8 +22,8 @@ import { stageForTests } from './test-staging.ts'
 import { thoroughFiles } from './thorough-files.ts'
 import { root } from './tools.ts'
 
-/** One more than there are cores, because some test is always waiting for a lease or a deadline. */
-const groupsAtOnce = Math.min(6, availableParallelism() + 1)
+/** Two more than there are cores, because some tests are always waiting for a lease or a deadline. */
+const groupsAtOnce = Math.min(6, availableParallelism() + 2)
 /** Limit for each test; a file has no limit of its own. */
 const timeoutMs = 300_000
 
@@ -39,10 +40,12 @@ const sharingFolders = new Set([
 /** Without the slow tests, loading takes most of the time of these trees, so each of them shares a process too. */
 const sharingTrees = [
   ...['console', 'contents', 'durable', 'files', 'gateway', 'hosts', 'http', 'lab'].map((name) => `test/${name}/`),
-  ...['conformance', 'fuzz', 'threads/registers'].map((name) => `test/${name}/`),
-  ...['cli', 'engines', 'node'].map((name) => `src/${name}/`),
+  ...['conformance', 'course', 'fuzz', 'mutants', 'problems', 'threads/registers', 'workflows'].map(
+    (name) => `test/${name}/`,
+  ),
+  ...['cli', 'console', 'engines', 'node'].map((name) => `src/${name}/`),
   ...['data', 'deadlock', 'registers', 'waiting'].map((name) => `src/threads/${name}/`),
-  ...['examples/', 'src/os/', 'test/documents/'],
+  ...['examples/', 'src/os/', 'test/documents/', 'test/threads/matrix-'],
 ]
 /** The tests in these folders start many members, so they run against the staged package. All others load the sources. */
 const stagedFolders = [
@@ -70,10 +73,12 @@ const longest = [
 const groupsFolder = join(root, 'build', 'test-groups', String(process.pid))
 
 const given = process.argv.slice(2)
-const options = given.filter((argument) => /^-(?!-(?:thorough|quick|changed(?:=.*)?)$)/.test(argument))
+const options = given.filter((argument) => /^-(?!-(?:thorough|quick|outside-gate|changed(?:=.*)?)$)/.test(argument))
 const filters = given.filter((argument) => !argument.startsWith('-'))
 const isThorough = given.includes('--thorough')
 const isQuick = given.includes('--quick')
+/** The gate runs its own files thoroughly, which includes all that a plain run does. */
+const isOutsideGate = given.includes('--outside-gate')
 const changedSince = given.map((argument) => /^--changed(?:=(.+))?$/.exec(argument)).find((match) => match !== null)
 const changedBase = changedSince?.[1] ?? 'HEAD'
 const afterChanged = given.find((argument, index) => given[index - 1] === '--changed' && !argument.startsWith('-'))
@@ -88,6 +93,7 @@ const files = testFiles(root)
   .filter((path) => affected?.has(path) ?? true)
   .filter((path) => filters.length === 0 || filters.some((part) => path.includes(part)))
   .filter((path) => !isQuick || layerOf(path)?.isPure === true)
+  .filter((path) => !isOutsideGate || partOf(path) !== 'gate')
   .filter((path) => !isEverything || isThorough || !thoroughFiles.has(path))
 
 const hooks = import.meta.resolve('./test-hooks.mjs')
