@@ -9,7 +9,6 @@ const namesByFolder: Readonly<Record<string, readonly string[]>> = {
   'examples/learn-threads': ['six-programs'],
   'src/scenarios/compute': ['run'],
   'src/services/contents': ['file-bytes'],
-  'src/services/durable/queues': ['kept-slots'],
   'src/services/durable/runs/read': ['endings', 'listing'],
   'src/services/durable/runs/state': ['segments'],
   'src/services/durable/schedules': ['backlog'],

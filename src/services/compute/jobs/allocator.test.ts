@@ -85,7 +85,7 @@ describe('the allocation of jobs', () => {
 
   for (const allocation of allocations) {
     for (const fault of ['crash', 'pause'] as const)
-      it(`${allocation}: all jobs finish after the ${fault} of a member`, notQuick, () =>
+      it(`${allocation}: all jobs finish after the ${fault} of a member`, fault === 'crash' ? notQuick : slow, () =>
         inSystem(async (work, world) => {
           const results = Array.from({ length: 6 }, () => work(100, { allocation, idempotent: true }))
           await world.sleep(world.seed % 2 === 0 ? 50 : 0)
