@@ -258,8 +258,10 @@ export class System implements AsyncDisposable {
     if (isWork(service) || hasState(service)) {
       const serving = `${this.#member.address}.${++this.#servingCount}`
       const objects = await (isWork(service)
-        ? this.#memberships.keep(`the work ${service[workKey].name}`, (wiring) =>
-            wiring.serveWork(service, handlers, serving),
+        ? this.#memberships.keep(
+            `the work ${service[workKey].name}`,
+            (wiring) => wiring.serveWork(service, handlers, serving),
+            (wiring, { concurrency }) => wiring.serveWork(service, { ...handlers, concurrency }, serving),
           )
         : this.#memberships.keep(`the objects of ${service.name}`, (wiring) =>
             wiring.objects.serve(service, handlers as object, options),

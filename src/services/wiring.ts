@@ -263,7 +263,7 @@ export class Wiring {
       latest: () => system.internals.queues,
     })
     this.#servers = [
-      new QueueServer(member, runners, () => this.runs.starts.drawKey()),
+      new QueueServer(member, runners, this.runner.channels, () => this.runs.starts.drawKey()),
       scheduleServer,
       this.runner,
       runners,

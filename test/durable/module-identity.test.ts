@@ -87,7 +87,7 @@ describe('the runs of a module', slow, () => {
       await using system = await joinSystem({ home: box.home })
       const { engine } = system.internals.member
       await engine.put(modulePrefix + url, encode({ format: 1, url, digest: 'earlier' }))
-      for await (const page of runsOfModule(engine, id)) await moveRuns(engine, page, url)
+      for await (const page of runsOfModule(engine, id)) await moveRuns(system.internals.member, page, url)
     }
     assert.equal(await node(box, 'green/apps/api', `${words} finish`), `shared green in ${url}`)
   })

@@ -37,7 +37,7 @@ function workOf(world: World, name: string, bodies: string[] = []) {
 async function rename(system: System): Promise<void> {
   const { engine } = system.internals.member
   await moveSchedules(engine, from, to)
-  for await (const page of runsOfModule(engine, from)) await moveRuns(engine, page, to)
+  for await (const page of runsOfModule(engine, from)) await moveRuns(system.internals.member, page, to)
 }
 
 describe('a move', () => {

@@ -4,17 +4,17 @@ import type { Mutant } from './mutant.ts'
 const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'queues-batches-forgotten',
-    breaks: 'A new owner ignores the batches of the former one.',
+    breaks: 'A new owner ignores the sessions of the former one.',
     file: 'src/services/durable/queues/owner.ts',
-    find: "entriesOf(engine, queuePrefixOf(id, 'batch'))",
-    replace: "entriesOf(engine, 'nothing/')",
+    find: "entriesBelow(engine, queuePrefixOf(id, 'batch'))",
+    replace: "entriesBelow(engine, 'nothing/')",
   },
   {
     name: 'queues-begun-batch-taken-back',
     breaks: 'A blocked member loses the jobs that it has begun.',
-    file: 'src/services/durable/queues/owner.ts',
-    find: ' || batch.revision <= blocked.blockedAfter',
-    replace: '',
+    file: 'src/services/durable/queues/hand-outs.ts',
+    find: "session.state === 'inherited' ? Object.entries(held) : []",
+    replace: '[]',
   },
   {
     name: 'queues-running-forgotten',
@@ -41,7 +41,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'queues-lost-batch-kept',
     breaks: 'The jobs of a dead runner are never handed out again.',
     file: 'src/services/durable/queues/owner.ts',
-    find: 'await this.#takeBackLost()',
+    find: 'await handOuts.takeBackLost()',
     replace: '',
   },
   {
@@ -106,7 +106,7 @@ const segmentBugs: typeof bugs = [
   {
     name: 'segments-overwrite-cancellation',
     breaks: 'A runner records the result of a job that was cancelled after its segment began.',
-    file: 'src/services/durable/runs/owner/job-batch.ts',
+    file: 'src/services/durable/runs/state/segments.ts',
     find: 'places.has(placeOf(run)) && ',
     replace: '',
   },

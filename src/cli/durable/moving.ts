@@ -68,7 +68,7 @@ export async function move(system: System, source: string, target: string, optio
         functions.set(functionName, (functions.get(functionName) ?? 0) + countOfRuns([run]))
       }
       runs += countOfRuns(page)
-      if (!dryRun) unrenamed += countOfRuns(page) - (await moveRuns(engine, page, to))
+      if (!dryRun) unrenamed += countOfRuns(page) - (await moveRuns(member, page, to))
     }
   }
   if (options.json === true)

@@ -73,7 +73,7 @@ class MovesRun extends SystemRun {
   async #move({ internals: { member } }: System): Promise<void> {
     await recordMove(member.engine, from, to)
     for await (const page of runsOfModule(member.engine, from))
-      if ((await moveRuns(member.engine, page, to)) > 0) this.count('renamed')
+      if ((await moveRuns(member, page, to)) > 0) this.count('renamed')
   }
 
   async #finish(system: System, key: string): Promise<void> {

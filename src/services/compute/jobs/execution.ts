@@ -34,6 +34,7 @@ import {
 const cancelledReplayMsMax = 30_000
 
 export interface RunJob {
+  begin?(): void
   tell(message: ToReplayer): void
   abandon(): void
   /** Returns true if no thread had taken the job, and then none will. */
@@ -106,6 +107,16 @@ export class JobExecution implements Execution, PoolRun {
     this.#events.onProblem?.(problem)
   }
 
+  begin(): void {
+    this.#job.begin?.()
+  }
+
+  withdraw(): boolean {
+    if (this.hasBegun || this.#isEnded || !this.#job.withdraw()) return false
+    this.#close()
+    return true
+  }
+
   recorded(): void {
     this.#tell({ kind: 'recorded' })
   }
@@ -121,7 +132,7 @@ export class JobExecution implements Execution, PoolRun {
   cancel(reason: CancelReason): void {
     if (this.#isCancelled || this.#isEnded) return
     this.#isCancelled = true
-    if (!this.hasBegun && this.#job.withdraw()) return this.#endUnbegun(reason)
+    if (this.withdraw()) return this.#endUnbegun(reason)
     // A thread that is still loading the module must hear of it before it calls the function.
     if (!this.hasBegun) this.#job.tell({ kind: 'cancel', reason })
     this.#tell({ kind: 'cancel', reason })
@@ -130,7 +141,6 @@ export class JobExecution implements Execution, PoolRun {
 
   #endUnbegun(reason: CancelReason): void {
     const key = this.#untouchedKey
-    this.#close()
     this.#events.onEnd(key === undefined ? dueAtOnce([]) : outcomeOfCancellation(key, reason))
   }
 

@@ -11,10 +11,10 @@ import type { Engine, Listing, Operation } from '../../../platform/engine.ts'
 import { parseTimedKey } from '../../../store/due-index.ts'
 import { request, warnOfRequestOptions, type WriteGuard } from '../../../store/request.ts'
 import { decodeRow, encodeRow, pathOf } from '../../../store/rows.ts'
-import { flawOf, type RunCallOptions, type Runs } from '../runs/client.ts'
+import { flawOf, holdQueue, runnersWithJobs, type RunCallOptions, type Runs } from '../runs/client.ts'
 import { checkTarget, type Resources, type ResourceTarget, type ResourceUse } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
-import { queuePrefixOf } from '../runs/state/queue-rows.ts'
+import { isSessionKey, queuePrefixOf } from '../runs/state/queue-rows.ts'
 import type { FailedJob, Queue, QueueCounts, QueueDescription, QueueOptions } from '../types.ts'
 import { forgetGroupStarts } from './group-rates.ts'
 import type { Rate } from './rate.ts'
@@ -28,7 +28,7 @@ import {
   settingKeyOf,
   unfinishedStates,
 } from './rows.ts'
-import { askForTally, countRow, noJobs } from './tally.ts'
+import { askForTally, countRow, noJobs, withRunning } from './tally.ts'
 import { originalOf } from '../../../base/view.ts'
 import { entriesBelow, pagesOf } from '../../../kernel/engine-rows.ts'
 
@@ -38,6 +38,7 @@ const observe = { rights: rights.read, operation: 'observe' }
 const lookUpMsDefault = 30_000
 const entriesPerPage = 2_000
 const retriesAtOnce = 128
+const limitsAwaitedMs = 1_000
 
 export type ListedQueue = Pick<Resource, 'id' | 'path'>
 
@@ -175,7 +176,9 @@ export class Queues {
     const key = settingKeyOf(resource.id, 'limits')
     await ask(member, resource, options, async () => {
       const stored = await member.engine.get(key)
-      if (stored === undefined || !equalBytes(stored.value, value)) await member.engine.put(key, value)
+      if (stored !== undefined && equalBytes(stored.value, value)) return
+      await member.engine.put(key, value)
+      await untilInForce(member, resource.id, { withinMs: limitsAwaitedMs })
     })
   }
 }
@@ -221,6 +224,9 @@ class QueueClient implements Queue {
       tally = await askForTally(member, queue.id, options.signal)
       if (tally !== undefined) break
     }
+    // Only the owner knows which of the ready jobs have begun.
+    if (!isAsked && counts.ready > 0 && marks.some(isSessionKey))
+      tally = await askForTally(member, queue.id, options.signal)
     return await ask(member, queue, options, async () => {
       const batches = await Promise.all(marks.map((mark) => readBatch(engine, mark)))
       return await describeQueue(engine, queue, tally ?? counts, countOfJobs(batches.flat()))
@@ -255,7 +261,13 @@ class QueueClient implements Queue {
     const queue = await this.#find(steer, options)
     const key = settingKeyOf(queue.id, 'paused')
     const write: Operation = isPaused ? { kind: 'put', key, value: new Uint8Array(0) } : { kind: 'delete', key }
-    await ask(this.#parts().member, queue, options, (progress) => progress.transact({ then: [write] }))
+    const { member } = this.#parts()
+    await ask(member, queue, options, async (guard) => {
+      await guard.transact({ then: [write] })
+      if (!isPaused) return
+      guard.obstacle = 'The pause is stored, but a worker has not confirmed it: see "cardumen status".'
+      await untilInForce(member, queue.id, { signal: guard.signal })
+    })
   }
 
   #pages(queue: ListedQueue, prefix: string, options: RunCallOptions): AsyncGenerator<Listing> {
@@ -266,6 +278,11 @@ class QueueClient implements Queue {
   }
 }
 
+/** Waits until the queue's owner knows of a new setting, and no job is left on its way to a worker. */
+async function untilInForce(member: Member, id: string, wait: Parameters<typeof holdQueue>[2]): Promise<void> {
+  if ((await runnersWithJobs(member.engine, id)).length > 0) await (await holdQueue(member, id, wait))?.release()
+}
+
 /** @param counts - of the index rows, in which the jobs of a batch are still ready. */
 export async function describeQueue(
   engine: Engine,
@@ -273,16 +290,13 @@ export async function describeQueue(
   counts: QueueCounts,
   jobsInBatches: number,
 ): Promise<QueueDescription> {
-  const handedOut = Math.min(counts.ready, jobsInBatches)
   const keys = [settingKeyOf(id, 'limits'), settingKeyOf(id, 'paused'), ownerKeyOf(id)]
   const [limits, paused, owner] = await Promise.all(keys.map((key) => engine.get(key)))
   const flaw = limits && flawOf(() => decodeRow(limits))
   return {
     path,
     isPaused: paused !== undefined,
-    ...counts,
-    ready: counts.ready - handedOut,
-    running: counts.running + handedOut,
+    ...withRunning(counts, jobsInBatches),
     ...(flaw === undefined
       ? limits && decodeRow(limits)
       : { problem: `It starts no jobs until its limits are declared again. ${flaw.message}` }),

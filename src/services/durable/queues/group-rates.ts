@@ -11,7 +11,7 @@ import { asRead, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Entry, Operation } from '../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
-import { nextStartAtMs, onOtherClock, type Rate, type Starts, startsLeft, withoutStart, withStarts } from './rate.ts'
+import { nextStartAtMs, onOtherClock, type Rate, type Starts, startsLeft, withoutStarts, withStarts } from './rate.ts'
 import { chunksOf } from '../../../base/chunks.ts'
 
 const groupsKeptMax = 4_096
@@ -69,7 +69,7 @@ export class GroupRates {
   /** Takes back a start of `onHandedOut`. The group's row has it until its next start. */
   refund(group: string, rate: Rate, handedAtMs: number): void {
     const starts = this.#starts.get(group)
-    if (starts !== undefined) this.#starts.set(group, withoutStart(starts, rate, handedAtMs))
+    if (starts !== undefined) this.#starts.set(group, withoutStarts(starts, rate, handedAtMs))
   }
 
   async #read(group: string): Promise<Starts> {

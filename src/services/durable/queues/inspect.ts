@@ -70,13 +70,14 @@ export async function surveyQueue({ engine, clock }: Reader, queue: ListedQueue,
   }
 }
 
-/** Whether a job is handed out, runs or ends in this time. Returns as soon as a change shows that. */
+/** Whether a job runs or ends in this time. Returns as soon as a change shows that. */
 export async function startsJobWithin(member: Reader, queue: ListedQueue, ms: number): Promise<boolean> {
-  const prefixes = [queuePrefixOf(queue.id, 'running'), queuePrefixOf(queue.id, 'batch')]
+  const [ready, running] = [queuePrefixOf(queue.id, 'ready'), queuePrefixOf(queue.id, 'running')]
   const watching = signalSource()
   const untilChanged = async (): Promise<boolean> => {
     for await (const { changes } of member.engine.watch(queuePrefixOf(queue.id), { signal: watching.signal }))
-      if (changes.some(({ key }) => prefixes.some((prefix) => key.startsWith(prefix)))) return true
+      if (changes.some(({ kind, key }) => key.startsWith(running) || (kind === 'delete' && key.startsWith(ready))))
+        return true
     return false
   }
   const changed = untilChanged()

@@ -1,38 +1,56 @@
 /**
- * How quickly the jobs of each function have come back. Slow jobs are dealt out one by one, so that all runners share them.
- * Quick ones go to one runner together, since a batch costs three transactions whatever its size.
+ * How quickly the jobs of each function have come back. Slow jobs are dealt out one by one, each to a free slot. Quick ones
+ * go to one worker together, and wait there for its slots, since each would take less time than its hand-out.
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
+import type { BatchPace } from '../runs/state/interface.ts'
 
-/** A runner gets about this much work before the next has its turn. */
+/** A worker gets about this much work before the next has its turn. */
 const turnMs = 100
 const turnJobsMax = 1_024
+/** A slot has about this much work waiting for it. */
+const aheadMs = 25
 const functionsMax = 256
 
-interface Pace {
+export interface Pace {
   readonly jobsPerTurn: number
   /** Most jobs of its latest batch were claimed: they had steps, or took long. */
   readonly isSlow: boolean
+  /** The time for which a job has its slot. */
+  readonly jobMs: number
 }
 
-const unknown: Pace = { jobsPerTurn: 1, isSlow: false }
+const unknown: Pace = { jobsPerTurn: 1, isSlow: false, jobMs: Infinity }
+
+/** How many jobs may be handed out for so many slots, whether or not these are free. */
+export function jobsAheadOf({ jobsPerTurn, jobMs }: Pace, slots: number): number {
+  return jobMs > aheadMs / 2 || slots <= 0 ? 0 : Math.min(2 * jobsPerTurn, Math.floor((slots * aheadMs) / jobMs))
+}
 
 export class Paces {
   readonly #paces = new BoundedMap<string, Pace>(functionsMax)
 
-  of(functionName: string): Pace {
+  of(functionName = ''): Pace {
     return this.#paces.get(functionName) ?? unknown
   }
 
   /** A small batch mostly measures the engine, so only a late one lowers the pace. Each quick job raises it by at most one. */
-  onBatchEnded(functionNames: Iterable<string>, jobs: number, claimed: number, elapsedMs: number): void {
-    const isSlow = claimed > jobs / 2
+  onBatch(
+    functionNames: Iterable<string>,
+    { claimed, returned, busyMs, isGivingBack }: BatchPace,
+    elapsedMs: number,
+  ): void {
+    const jobs = claimed + returned
+    if (jobs === 0) return
+    const isSlow = claimed > returned
     const measured = isSlow ? 1 : Math.floor((turnMs * jobs) / Math.max(1, elapsedMs))
+    const latestMs = isSlow || (isGivingBack && claimed > 0) ? Infinity : busyMs / returned
     for (const name of functionNames) {
-      const { jobsPerTurn } = this.of(name)
+      const { jobsPerTurn, jobMs } = this.of(name)
       const kept = Math.ceil(jobsPerTurn / (isSlow || elapsedMs > turnMs ? 4 : 1))
       const raised = Math.min(turnJobsMax, measured, jobsPerTurn + jobs)
-      this.#paces.set(name, { jobsPerTurn: Math.max(kept, raised), isSlow })
+      const meanMs = jobMs === Infinity ? latestMs : (3 * jobMs + latestMs) / 4
+      this.#paces.set(name, { jobsPerTurn: Math.max(kept, raised), isSlow, jobMs: meanMs })
     }
   }
 }

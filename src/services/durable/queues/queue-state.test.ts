@@ -66,7 +66,14 @@ class Model {
   }
 
   take(): (Job & Entry) | undefined {
-    for (let next; (next = this.state.next((module) => module !== 'absent')); ) {
+    for (
+      let next;
+      (next = this.state.next(
+        (module) => module !== 'absent',
+        () => (this.state.freeSlots > 0 ? 'start' : 'wait'),
+      ));
+    ) {
+      if (next.kind === 'wait') break
       if (next.kind === 'job') {
         const { key } = next.job
         assert.ok(!this.out.has(key), 'a job is in one batch')

@@ -2,8 +2,7 @@
  * Decides which job of a queue is next. It knows no engine and no clock: it is told the changes of the queue's rows in
  * order, and asks for the pages that it lacks.
  *
- * A job occupies a slot while it is in a batch or has a `running` row. Both are in the engine, so a new owner counts the
- * same slots. What this knows may be out of date; a batch is therefore written on the revisions of its jobs.
+ * A job occupies a slot while it has a `running` row, and a batch one for each of its jobs, up to its width.
  *
  * With `keepSlot`, a new job must also fit beside those that have begun and now wait (`kept-slots.ts`).
  */
@@ -14,7 +13,16 @@ import { isUnpackedFrom, jobCountAt, noGroup, queuePrefixOf } from '../runs/stat
 import type { QueueOptions } from '../types.ts'
 import { JobWindow, type Line, type Read, type WindowBounds, windowBounds } from './job-window.ts'
 import { KeptSlots } from './kept-slots.ts'
-import { keptKeyOf, quotedAt, type ReadyJob, readyJobOf, runOfJobKey, settingKeyOf, unfinishedStates } from './rows.ts'
+import {
+  keptKeyOf,
+  pauseOf,
+  quotedAt,
+  type ReadyJob,
+  readyJobOf,
+  runOfJobKey,
+  settingKeyOf,
+  unfinishedStates,
+} from './rows.ts'
 import { Counters } from '../../../base/counters.ts'
 
 export const ungrouped = JSON.stringify(noGroup)
@@ -26,7 +34,11 @@ interface Source {
   readonly window: JobWindow
 }
 
+export type Admission = 'start' | 'unpack' | 'wait'
+
 export type NextWork =
+  /** The next job of some module has found no slot. */
+  | { readonly kind: 'wait' }
   | { readonly kind: 'job'; readonly module: string; readonly job: ReadyJob }
   | { readonly kind: 'reads'; readonly reads: readonly Read[] }
   /** The next job is in a segment that cannot start as a whole. It is the first of these rows of its group. */
@@ -42,10 +54,22 @@ interface Slot {
   readonly mark: string | undefined
 }
 
+interface HeldBatch {
+  /** The jobs that are still in it, by their index keys. */
+  readonly jobs: Map<string, ReadyJob>
+  readonly everHeld: string[]
+  /** Counts each job of a segment. */
+  jobCount: number
+  width: number
+}
+
 export class QueueState {
   limits: QueueOptions = {}
-  /** By the key of a batch's mark, the jobs that are still in it, by their keys. */
-  readonly batches = new Map<string, Map<string, ReadyJob>>()
+  /** Set while the queue is paused, with the value of that row. */
+  pause: { readonly untilMs: number; readonly value: Uint8Array } | undefined
+  /** The batches by their names. */
+  readonly batches = new Map<string, HeldBatch>()
+  runningCount = 0
   /** The runs that keep a slot and have left the queue. They have ended, or clean up outside it. The owner empties this. */
   readonly leftKept: string[] = []
   /** The rows of the kept slots that have been given up, for the owner to delete. */
@@ -68,8 +92,6 @@ export class QueueState {
   readonly #spentUntilMs = new Map<string, number>()
   /** By the key of a batch's mark, how many of its jobs were claimed. */
   readonly #claimed = new Map<string, number>()
-  #occupied = 0
-  #isPaused = false
 
   /** @param at - `onChanges` gets all changes after this revision. */
   constructor(id: string, at: Revision, bounds = windowBounds) {
@@ -82,6 +104,32 @@ export class QueueState {
 
   get jobsInMemory(): number {
     return this.#sources.reduce((sum, { window }) => sum + window.size, 0)
+  }
+
+  get freeSlots(): number {
+    const { concurrency } = this.limits
+    if (concurrency === undefined) return Infinity
+    return [...this.batches.keys()].reduce((free, name) => free - this.slotsOf(name), concurrency - this.runningCount)
+  }
+
+  get countsSlots(): boolean {
+    return (this.limits.concurrency ?? this.limits.perGroup) !== undefined
+  }
+
+  /** Whether a job waits until the outcome of the one whose slot it gets is stored. Such queues are used for their order. */
+  get isStrict(): boolean {
+    return this.limits.concurrency === 1 || this.limits.keepSlot === true
+  }
+
+  slotsOf(name: string): number {
+    const { width = 0, jobCount = 0 } = this.batches.get(name) ?? {}
+    return Math.min(width, jobCount)
+  }
+
+  /** The jobs of the batch have returned, but for so many whose claims may be under way. */
+  narrow(name: string, width: number): void {
+    const batch = this.batches.get(name)
+    if (batch !== undefined && !this.isStrict) batch.width = width
   }
 
   hasBacklogOf(count: number): boolean {
@@ -101,7 +149,7 @@ export class QueueState {
     }
     for (const change of segments) this.onChange(change)
     for (const mark of ended)
-      onBatchEnded?.(mark, [...(this.batches.get(mark)?.values() ?? [])], this.#claimed.get(mark) ?? 0)
+      onBatchEnded?.(mark, [...(this.batches.get(mark)?.jobs.values() ?? [])], this.#claimed.get(mark) ?? 0)
     for (const mark of ended) this.endBatch(mark)
     if (this.#kept.groups.size === 0) return
     if (this.limits.keepSlot === true) this.leftKept.push(...this.#leftIn(changes))
@@ -133,7 +181,7 @@ export class QueueState {
       const batch = this.batches.get(this.#slots.get(key)?.mark ?? '')
       const job = isPut ? readyJobOf(change, this.revision) : undefined
       if (job !== undefined && jobCountAt(key) === 1) this.singlesAdded++
-      if (job !== undefined && batch !== undefined) batch.set(key, job)
+      if (job !== undefined && batch !== undefined) batch.jobs.set(key, job)
       else if (job !== undefined) this.addReady(job)
       else if (batch !== undefined) this.#free(key)
       else if (!this.#kept.ready.delete(key)) this.windowOf(key).remove(key)
@@ -144,7 +192,7 @@ export class QueueState {
       this.limits = isPut ? decodeRow(change) : {}
       this.resumeGroups(Infinity)
       for (const group of [...this.#slotsOfGroup.keys(), ...this.#kept.slotsOfGroup.keys()]) this.#onGroupFree(group)
-    } else if (key === settingKeyOf(this.#id, 'paused')) this.#isPaused = isPut
+    } else if (key === settingKeyOf(this.#id, 'paused')) this.pause = isPut ? pauseOf(change) : undefined
   }
 
   /** Rows that are newer than the last change are left out, since they arrive as changes. */
@@ -169,16 +217,17 @@ export class QueueState {
 
   /**
    * Undefined if no job may start. Give a job to `hold`, and answer reads with `onListing`, before any other call.
-   * @param mayStayWhole - asked about a segment for which the limits have room.
+   * @param admits - asked about the next job, whose group has room for it.
    */
   next(
     canRun: (module: string) => boolean,
-    mayStayWhole: (module: string, segment: ReadyJob) => boolean = () => true,
+    admits: (module: string, job: ReadyJob) => Admission,
   ): NextWork | undefined {
-    if (this.#isPaused || this.#occupied >= (this.limits.concurrency ?? Infinity)) return undefined
+    if (this.pause !== undefined) return undefined
     for (const job of this.#kept.ready.values()) {
       const module = JSON.parse(quotedAt(job.key, this.#readyPrefix.length)) as string
       if (!canRun(module) || this.#runsAtLimit(this.groupOf(job))) continue
+      if (admits(module, job) === 'wait') return { kind: 'wait' }
       this.#kept.ready.delete(job.key)
       return { kind: 'job', module, job }
     }
@@ -196,7 +245,7 @@ export class QueueState {
     const work = takeOldest(
       sources.filter(({ priority }) => priority === source.priority),
       line.group,
-      (module, job) => jobCountAt(job.key) === 1 || (this.#hasRoomFor(job) && mayStayWhole(module, job)),
+      admits,
     )
     if (work?.kind !== 'job') return work
     source.window.rotate(line)
@@ -205,13 +254,21 @@ export class QueueState {
     return work
   }
 
-  hold(mark: string, jobs: readonly ReadyJob[]): void {
-    const batch = this.batches.get(mark) ?? new Map<string, ReadyJob>()
+  hold(mark: string, jobs: readonly ReadyJob[], width?: number): void {
+    const batch: HeldBatch = this.batches.get(mark) ?? { jobs: new Map(), everHeld: [], jobCount: 0, width: Infinity }
     this.batches.set(mark, batch)
+    batch.width = width ?? batch.width
     for (const job of jobs) {
-      batch.set(job.key, job)
+      batch.jobs.set(job.key, job)
+      batch.everHeld.push(job.key)
       this.#occupy(job.key, this.groupOf(job), mark)
     }
+  }
+
+  /** Like `hold`, for jobs that did not come from `next`. */
+  adopt(mark: string, jobs: readonly ReadyJob[]): void {
+    for (const { key } of jobs) if (!this.#kept.ready.delete(key)) this.windowOf(key).remove(key)
+    this.hold(mark, jobs)
   }
 
   /** Takes back a job from `next`, and passes over its group until then. False if too many groups wait like that already. */
@@ -240,14 +297,20 @@ export class QueueState {
     return this.windowOf(key).groupOf(key)
   }
 
-  /** The batch's remaining jobs go back to their positions. */
-  endBatch(mark: string): void {
-    for (const job of this.batches.get(mark)?.values() ?? []) {
+  priorityOf({ key }: ReadyJob): number {
+    return Number(this.windowOf(key).prefix.at(-2))
+  }
+
+  /** Returns the batch's remaining jobs, which go back to their positions. */
+  endBatch(mark: string): readonly ReadyJob[] {
+    const left = [...(this.batches.get(mark)?.jobs.values() ?? [])]
+    for (const job of left) {
       this.#free(job.key)
       this.addReady(job)
     }
     this.batches.delete(mark)
     this.#claimed.delete(mark)
+    return left
   }
 
   /** Lets a job that is handed out keep its slot. Returns the key of the row that records this, if one is needed. */
@@ -286,11 +349,11 @@ export class QueueState {
     this.#runsAtLimit(group) ||
     (group !== ungrouped && this.#kept.slotsOfGroup.of(group) >= (this.limits.perGroup ?? Infinity))
 
-  /** Rates and kept slots are counted job by job. */
-  #hasRoomFor(segment: ReadyJob): boolean {
-    const { concurrency = Infinity, perGroup = Infinity, rate, ratePerGroup, keepSlot } = this.limits
+  /** Kept slots and the rates of groups are counted job by job. */
+  allowsWhole(segment: ReadyJob): boolean {
+    const { perGroup = Infinity, ratePerGroup, keepSlot } = this.limits
     const [count, group] = [jobCountAt(segment.key), this.groupOf(segment)]
-    if (rate !== undefined || keepSlot === true || this.#occupied + count > concurrency) return false
+    if (keepSlot === true) return false
     return group === ungrouped || (ratePerGroup === undefined && this.#slotsOfGroup.of(group) + count <= perGroup)
   }
 
@@ -327,7 +390,7 @@ export class QueueState {
     if (this.#slots.has(key)) return
     const count = jobCountAt(key)
     this.#slots.set(key, { group, count, mark })
-    this.#occupied += count
+    this.#count(mark, count)
     this.#slotsOfGroup.add(group, count)
   }
 
@@ -335,10 +398,16 @@ export class QueueState {
     const slot = this.#slots.get(key)
     if (slot === undefined) return
     this.#slots.delete(key)
-    this.#occupied -= slot.count
-    this.batches.get(slot.mark ?? '')?.delete(key)
+    this.#count(slot.mark, -slot.count)
+    this.batches.get(slot.mark ?? '')?.jobs.delete(key)
     this.#slotsOfGroup.add(slot.group, -slot.count)
     this.#onGroupFree(slot.group)
+  }
+
+  #count(mark: string | undefined, change: number): void {
+    const batch = this.batches.get(mark ?? '')
+    if (batch === undefined) this.runningCount += change
+    else batch.jobCount += change
   }
 
   #onGroupFree(group: string): void {
@@ -350,7 +419,7 @@ export class QueueState {
 function takeOldest(
   sources: readonly Source[],
   group: string,
-  mayStart: (module: string, job: ReadyJob) => boolean,
+  admits: (module: string, job: ReadyJob) => Admission,
 ): NextWork | undefined {
   let oldest: { source: Source; line: Line; job: ReadyJob; order: string } | undefined
   for (const source of sources) {
@@ -361,8 +430,10 @@ function takeOldest(
     const order = job.key.slice(source.window.prefix.length)
     if (oldest === undefined || order < oldest.order) oldest = { source, line, job, order }
   }
-  if (oldest !== undefined && !mayStart(oldest.source.module, oldest.job))
-    return { kind: 'unpack', rows: oldest.line.jobs }
-  oldest?.source.window.shift(oldest.line)
-  return oldest && { kind: 'job', module: oldest.source.module, job: oldest.job }
+  if (oldest === undefined) return undefined
+  const { source, line, job } = oldest
+  const admission = admits(source.module, job)
+  if (admission !== 'start') return admission === 'wait' ? { kind: 'wait' } : { kind: 'unpack', rows: line.jobs }
+  source.window.shift(line)
+  return { kind: 'job', module: source.module, job }
 }

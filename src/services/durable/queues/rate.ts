@@ -29,12 +29,12 @@ export function withStarts(starts: Starts, rate: Rate, nowMs: number, count: num
     : [...kept, [nowMs, count]]
 }
 
-/** Takes back one of the starts that were added at this time, unless its period is over. */
-export function withoutStart(starts: Starts, rate: Rate, addedAtMs: number): Starts {
+/** Takes back some of the starts that were added at this time, unless its period is over. */
+export function withoutStarts(starts: Starts, rate: Rate, addedAtMs: number, taken = 1): Starts {
   const index = starts.findIndex(([atMs]) => atMs >= addedAtMs && sliceOf(atMs, rate) === sliceOf(addedAtMs, rate))
   const [atMs, count] = starts[index] ?? []
   if (atMs === undefined || count === undefined) return starts
-  return count > 1 ? starts.with(index, [atMs, count - 1]) : starts.toSpliced(index, 1)
+  return count > taken ? starts.with(index, [atMs, count - taken]) : starts.toSpliced(index, 1)
 }
 
 /** Converts between two clocks, given what each shows now. A start in the future, after a clock was set back, is now. */

@@ -4,12 +4,14 @@
  *     queues/ID           its path; tells the members that the queue needs an owner
  *     queue-owner/ID      the owner's address, under its lease
  *     queue/ID/limits     its `QueueOptions`
- *     queue/ID/paused     empty; present while it is paused
+ *     queue/ID/paused     present while it is paused; empty, or with the time at which the owner deletes it
  *     queue/ID/starts     the recent starts, if it has a rate
  *     queue/ID/count      a question for the numbers of its jobs, or the owner's answer (`tally.ts`)
  *     queue/ID/kept/"GROUP"/KEY   empty; with `keepSlot`, the owner writes it with a job's first batch, and deletes it after its end
  */
-import type { Address, Revision } from '../../../base/identifiers.ts'
+import type { Revision } from '../../../base/identifiers.ts'
+import { attempt } from '../../../base/thrown.ts'
+import { decodeRow, type Row } from '../../../store/rows.ts'
 import { sortableDigits } from '../../../base/sortable-number.ts'
 import { entriesAt, entriesBelow, entriesOf } from '../../../kernel/engine-rows.ts'
 import type { Engine, Entry, Listing } from '../../../platform/engine.ts'
@@ -17,6 +19,7 @@ import {
   batchKeyOf,
   batchOf,
   functionNameIn,
+  isSessionKey,
   isUnpackedFrom,
   jobCountAt,
   jobKeyOf,
@@ -38,7 +41,7 @@ import {
   unpack,
 } from '../runs/client.ts'
 
-export { quotedAt, runOfJobKey } from '../runs/state/queue-rows.ts'
+export { ownerKeyOf, quotedAt, runOfJobKey } from '../runs/state/queue-rows.ts'
 
 /** Members look for queues once this is marked as in use (`inUseMark`). */
 export const queuesFeature = 'queues'
@@ -55,8 +58,8 @@ export function readyJobOf({ key, value }: Pick<Entry, 'key' | 'value'>, revisio
   return { key, revision, functionName: functionNameIn(value) }
 }
 
-export function ownerKeyOf(id: string): string {
-  return `queue-owner/${id}`
+export function pauseOf(row: Row): { readonly untilMs: number; readonly value: Uint8Array } {
+  return { untilMs: attempt(() => (decodeRow(row) as { untilMs?: number }).untilMs) ?? Infinity, value: row.value }
 }
 
 export function settingKeyOf(id: string, name: 'limits' | 'paused' | 'starts' | 'count'): string {
@@ -74,20 +77,21 @@ export function readySinceMs(jobKey: string): number {
   return Number(jobKey.slice(start, start + sortableDigits))
 }
 
-export function parseBatchMark(mark: string): { readonly runner: Address; readonly batchKey: string } {
-  return { runner: mark.split('/', 4)[3] as Address, batchKey: batchKeyOf(mark) }
-}
-
 /** The index rows of the jobs and segments that are still in a batch. */
 export async function readBatch(engine: Engine, mark: string): Promise<readonly ReadyJob[]> {
-  const entry = await engine.get(parseBatchMark(mark).batchKey)
+  const entry = await (isSessionKey(mark) ? undefined : engine.get(batchKeyOf(mark)))
   if (entry === undefined) return []
   const { keys = [], segments = [] } = batchOf(entry) ?? {}
   const jobKeys = (await readableRunsAt(engine, keys))
     .filter(({ revision, row }) => revision < entry.revision && row.state.kind === 'ready')
     .flatMap(({ key, row }) => jobKeyOf(key, row) ?? [])
-  const rows = await entriesAt(engine, [...jobKeys, ...segments])
-  for (const segment of segments.filter((each) => !rows.some(({ key }) => key === each)))
+  return await readyRowsAt(engine, [...jobKeys, ...segments])
+}
+
+/** Those of the index rows that still exist, or have taken the place of a segment. */
+export async function readyRowsAt(engine: Engine, jobKeys: readonly string[]): Promise<readonly ReadyJob[]> {
+  const rows = await entriesAt(engine, jobKeys)
+  for (const segment of jobKeys.filter((each) => jobCountAt(each) > 1 && !rows.some(({ key }) => key === each)))
     rows.push(...(await unpackedRowsOf(engine, segment)))
   return rows.map((row) => readyJobOf(row, row.revision))
 }

@@ -11,7 +11,7 @@ import { sleep } from '../../../kernel/sleep.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { offerDuty, type Duty } from '../../../store/duty.ts'
 import { retryInBackground } from '../../../store/retry.ts'
-import { EarlierMembers, type Runners, seniorAmong, shareOf } from '../runs/client.ts'
+import { type Channels, EarlierMembers, type Runners, seniorAmong, shareOf } from '../runs/client.ts'
 import { idsWithRows, queuePrefixOf } from '../runs/state/queue-rows.ts'
 import type { MergerParts } from './merger.ts'
 import { ownQueue } from './owner.ts'
@@ -37,6 +37,7 @@ export class QueueServer {
   readonly #member: Member
   readonly #runners: Runners
   readonly #merging: Pick<MergerParts, 'drawKey' | 'earlierMembers'>
+  readonly #channels: Channels
   readonly #closing = signalSource()
   /** By id, the queues that this member owns or waits for. */
   readonly #own = new Map<string, OwnQueue>()
@@ -48,7 +49,8 @@ export class QueueServer {
   /** The passes over a queue that are unpacking its segments. */
   readonly #unpackings = new Set<Promise<void>>()
 
-  constructor(member: Member, runners: Runners, drawKey: () => string) {
+  constructor(member: Member, runners: Runners, channels: Channels, drawKey: () => string) {
+    this.#channels = channels
     this.#merging = { drawKey, earlierMembers: new EarlierMembers(member) }
     this.#member = member
     this.#runners = runners
@@ -158,7 +160,15 @@ export class QueueServer {
     }
     return offerDuty(member, { key: ownerKeyOf(id), signal, claim }, async (owned) => {
       using term = linkedSignal(signal)
-      await ownQueue({ ...this.#merging, member, runners: this.#runners, id, owned, signal: term.signal })
+      await ownQueue({
+        ...this.#merging,
+        member,
+        runners: this.#runners,
+        channels: this.#channels,
+        id,
+        owned,
+        signal: term.signal,
+      })
     })
   }
 

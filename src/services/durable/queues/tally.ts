@@ -47,6 +47,12 @@ export function noJobs(): Counts {
   return { ready: 0, running: 0, waiting: 0, failed: 0 }
 }
 
+/** Counts so many of the ready jobs as running. */
+export function withRunning(counts: QueueCounts, count: number): QueueCounts {
+  const moved = Math.min(counts.ready, count)
+  return { ...counts, ready: counts.ready - moved, running: counts.running + moved }
+}
+
 /** Ignores a row of the queue that is not an index row. */
 export function countRow(counts: Counts, key: string, sign: 1 | -1 = 1): void {
   const part = key.split('/', 3)[2] ?? ''
@@ -82,11 +88,14 @@ export async function askForTally(
 export class Tally {
   readonly #parts: Parts
   readonly #countKey: string
+  readonly #countUnclaimed: () => number
   #grownRows = 0
   #askedAt: number | undefined
   #scan: Scan | undefined
 
-  constructor(parts: Parts) {
+  /** @param countUnclaimed - how many of the ready jobs are running. */
+  constructor(parts: Parts, countUnclaimed: () => number) {
+    this.#countUnclaimed = countUnclaimed
     this.#parts = parts
     this.#countKey = settingKeyOf(parts.id, 'count')
   }
@@ -131,7 +140,10 @@ export class Tally {
     if (this.#askedAt === undefined) return
     const { engine, clock } = this.#parts.member
     const key = this.#countKey
-    const value = encodeRow({ askedAt: this.#askedAt, counts } satisfies Answer)
+    const value = encodeRow({
+      askedAt: this.#askedAt,
+      counts: withRunning(counts, this.#countUnclaimed()),
+    } satisfies Answer)
     this.#askedAt = undefined
     // The condition keeps a late answer out of a queue that was destroyed.
     engine

@@ -5,12 +5,12 @@ import type { Address } from '../../../base/identifiers.ts'
 import type { Participant } from '../../../store/participant.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { Engine } from '../../../platform/engine.ts'
-import { deliveryOf, retryOf, together, updateOf } from './state/changes.ts'
+import { deliveryOf, noChange, retryOf, together, updateOf } from './state/changes.ts'
 import type { Endings } from './read/endings.ts'
 import { awaitedChildren, reportToParent, withdrawalFromParent } from './state/children.ts'
 import type { WriteGuard } from '../../../store/request.ts'
 import type { MessageParts as Parts } from './state/messages.ts'
-import { queuePrefixOf } from './state/queue-rows.ts'
+import { type Hold, holdJob, runnersWithJobs } from './state/holds.ts'
 import {
   notificationPrefixOf,
   cancelItem,
@@ -30,7 +30,8 @@ import {
 import { unpackedRun } from './state/segments.ts'
 import { enter } from './state/transitions.ts'
 
-const batchesReadMax = 1_000
+/** A cancellation waits this long for a worker if it is forced, or has been stored already. */
+const workerAwaitedMs = 1_000
 const notificationsMax = 64
 const trialMsMax = 10_000
 const replayMsMax = 3_000
@@ -47,24 +48,52 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, gu
       for await (const child of awaitedChildren(engine, run)) await cancelRun(parts, child.key, isForced, guard)
     if (hasEnded(state)) return state.kind === 'cancelled'
     const hasNoCleanup = state.kind === 'stopped' || (state.kind !== 'running' && isUntouched(run.row))
-    if (isForced || hasNoCleanup) await endAtOnce(parts, run, guard)
-    else if ((await guard.transact(deliveryOf(run, cancelItem, clock.wallMs()))).succeeded) return true
+    if (isForced || hasNoCleanup)
+      await endAtOnce(parts, run, await holdIfReady(parts.member, run, isForced, guard), guard)
+    else if ((await guard.transact(deliveryOf(run, cancelItem, clock.wallMs()))).succeeded) {
+      // A job that was just claimed may be about to begin.
+      if (state.kind === 'running' && !hasRecords(run.row))
+        await (await holdJob(parts.member, run, { withinMs: workerAwaitedMs }))?.release()
+      return true
+    }
   }
 }
 
-async function endAtOnce({ member, contents }: Parts, run: StoredRun, guard: WriteGuard): Promise<void> {
+/** A job that is ready may have begun, or even have returned. Its row has then changed when this resolves. */
+async function holdIfReady(
+  member: Participant,
+  run: StoredRun,
+  isForced: boolean,
+  guard: WriteGuard,
+): Promise<Hold | undefined> {
+  if (run.row.state.kind !== 'ready') return undefined
+  guard.obstacle = 'A worker that may have begun the job does not answer: try again later, or cancel it with force.'
+  const hold = await holdJob(member, run, { signal: guard.signal, withinMs: isForced ? workerAwaitedMs : undefined })
+  guard.obstacle = undefined
+  return hold
+}
+
+async function endAtOnce(
+  { member, contents }: Parts,
+  run: StoredRun,
+  hold: Hold | undefined,
+  guard: WriteGuard,
+): Promise<void> {
   const { engine, clock, ownership } = member
   const message = `The run ${JSON.stringify(run.key)} was cancelled${isUntouched(run.row) ? '' : ' without cleaning up'}.`
   const value = encode(new CardumenError('cancelled', message, { executed: 'unknown' }))
   const state = enter.ended('abort', clock.wallMs(), { kind: 'cancelled', value })
   const report = await reportToParent({ engine, contents }, run.key, run.row, state)
-  const { conditions, then } = together(updateOf(run, { state }), report)
+  const { conditions, then } = together(updateOf(run, { state }), report, hold ?? noChange)
   // A notification makes its member check the run and abort it. That member can no longer delete it, so this one does.
-  const keys = (await executorsOf(engine, run)).map((address) => notificationPrefixOf(address) + run.key)
+  const keys = (hold?.isGranted === true ? [] : await executorsOf(engine, run)).map(
+    (address) => notificationPrefixOf(address) + run.key,
+  )
   const lease = ownership && { lease: ownership.leaseId }
   const notifications = keys.map((key) => ({ kind: 'put', key, value: new Uint8Array(0), ...lease }) as const)
   const { succeeded, revision } = await guard.transact({ conditions, then: [...then, ...notifications] })
-  for (const key of succeeded ? keys : []) {
+  if (!succeeded) return void (await hold?.release())
+  for (const key of keys) {
     const isOwn = { kind: 'revision', key, equals: revision } as const
     if (ownership === undefined) await engine.transact({ conditions: [isOwn], then: [{ kind: 'delete', key }] })
     else ownership.removeLater(isOwn, [key])
@@ -75,10 +104,7 @@ async function endAtOnce({ member, contents }: Parts, run: StoredRun, guard: Wri
 async function executorsOf(engine: Engine, { row: { state, job } }: StoredRun): Promise<Address[]> {
   if (state.kind === 'running') return [state.owner]
   if (state.kind !== 'ready' || job === undefined) return []
-  const prefix = queuePrefixOf(job.queue, 'batch')
-  const { entries } = await engine.list(prefix, { entriesMax: batchesReadMax })
-  const runners = new Set(entries.map(({ key }) => key.slice(prefix.length).split('/', 1)[0] as Address))
-  return [...runners].slice(0, notificationsMax)
+  return (await runnersWithJobs(engine, job.queue)).slice(0, notificationsMax)
 }
 
 /** The run, once the code that has just been deployed has tried it. A retry that came in between would find nothing to do. */

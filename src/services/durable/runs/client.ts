@@ -109,7 +109,9 @@ export { EarlierMembers } from './code/earlier-members.ts'
 export { drawnKeysOf, segmentJobsMax } from './state/segment-keys.ts'
 export { mergingOf, unpack } from './state/segments.ts'
 export { Slots } from './owner/slots.ts'
-export { type KnownRunner, readBlocked, runnerKeyOf, Runners } from './code/runners.ts'
+export type { Channels } from './code/channels.ts'
+export { holdQueue, runnersWithJobs } from './state/holds.ts'
+export { concurrencyOf, type KnownRunner, readRunnerRow, runnerKeyOf, Runners } from './code/runners.ts'
 export type { Destination, PlannedStart, RunTemplate, Starts } from './start/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
 
@@ -169,7 +171,9 @@ export class DurableClient implements Runs {
     const segment = plan.isKeyDrawn ? undefined : segmentOfDrawnKey(plan.key)
     const { member } = this.#parts
     if (segment !== undefined)
-      await request(member, about('start', plan.key, plan), () => unpack(member.engine, segment))
+      await request(member, about('start', plan.key, plan), async () => {
+        while ((await unpack(member.engine, segment))?.succeeded === false) continue
+      })
     const message = options.message === undefined ? undefined : this.#firstMessageOf(plan, options.message)
     if (options.transaction !== undefined) return await this.#stageStart(plan, message, options.transaction)
     // The short cut through a member knows nothing of tags.

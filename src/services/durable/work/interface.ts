@@ -72,8 +72,12 @@ export interface ServeWorkOptions {
 
 /** This member's share in executing a work. */
 export interface ServedWork extends AsyncDisposable {
+  /** Undefined if none was set. */
+  readonly concurrency: number | undefined
   /** Takes no more runs, and hands the others over when their steps have ended, or after `timeoutMs`: 10,000 by default. */
   close(options?: CloseOptions): Promise<void>
+  /** Changes the option `concurrency`. Runs that are executing continue, and no other begins until there is room. */
+  setConcurrency(concurrency: number): Promise<void>
 }
 
 /**

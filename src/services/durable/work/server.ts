@@ -28,7 +28,7 @@ const digestCharacters = 16
 export interface WorkParts {
   readonly member: Member
   readonly system: System
-  readonly runner: { add(work: LocalWork): Promise<void>; remove(work: LocalWork): void }
+  readonly runner: { add(work: LocalWork): Promise<void>; remove(work: LocalWork): void; review(): Promise<unknown> }
   /** Calls `work` as this job, outside of the request or step that happens to be under way. */
   readonly runAsJob: (job: RunningJob, work: () => void) => void
   readonly release: string | undefined
@@ -54,16 +54,23 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
     url: executor.module,
     version: versionOf(executor.digest, parts.release),
     release: parts.release,
-    limits: { queues: ids, concurrency },
-    slots: concurrency === undefined ? undefined : new Slots(member.clock, concurrency),
+    queues: ids,
+    slots: new Slots(member.clock, concurrency ?? Infinity),
     execute: (request, events) => executor.execute(request, events),
   }
   const close = async ({ timeoutMs = closeTimeoutMsDefault }: CloseOptions = {}): Promise<void> => {
     runner.remove(local)
     await executor.close(timeoutMs)
   }
+  const setConcurrency = async (count: number): Promise<void> => {
+    checkCount('concurrency', count, 1, executionsMax)
+    served.concurrency = count
+    local.slots.resize(count)
+    await runner.review()
+  }
+  const served = { concurrency, close, setConcurrency, [Symbol.asyncDispose]: () => close() }
   await runner.add(local)
-  return { close, [Symbol.asyncDispose]: () => close() }
+  return served
 }
 
 interface Job {
@@ -87,6 +94,7 @@ export class WorkExecutor {
   readonly #jobs = new Set<Job>()
   readonly #unbegun = new Set<Job>()
   #onIdle: (() => void) | undefined
+  #isDue = false
   #isClosed = false
 
   constructor(parts: WorkParts, work: Work) {
@@ -127,8 +135,11 @@ export class WorkExecutor {
 
   #submit(job: Job): RunJob {
     this.#jobs.add(job)
-    if (this.#unbegun.add(job).size === 1) this.#parts.member.clock.soon(() => this.#beginAll())
+    this.#unbegun.add(job)
+    if (!this.#isDue) this.#parts.member.clock.soon(() => this.#beginAll())
+    this.#isDue = true
     return {
+      begin: () => void (this.#unbegun.delete(job) && this.#begin(job)),
       tell: (message) => job.replayer?.onMessage(message),
       abandon: () => this.#abandon(job),
       withdraw: () => this.#unbegun.has(job) && this.#remove(job),
@@ -138,9 +149,9 @@ export class WorkExecutor {
   }
 
   #beginAll(): void {
+    this.#isDue = false
     // A function that begins here may start other runs, which wait for the next turn.
     for (const job of Array.from(this.#unbegun)) if (this.#unbegun.delete(job)) this.#begin(job)
-    if (this.#unbegun.size > 0) this.#parts.member.clock.soon(() => this.#beginAll())
   }
 
   #begin(job: Job): void {

@@ -27,7 +27,7 @@ import type { Moves } from './module-moves.ts'
 import { type ChosenCode, OwnCode } from './own-code.ts'
 import { OwnRow } from './own-row.ts'
 import { PinnedBundles } from './pinned-bundles.ts'
-import type { Runners } from './runners.ts'
+import { type Runners, servingFor, type WorkerLimits } from './runners.ts'
 import type { Versions } from './versions.ts'
 
 /** How often a member looks whether the files of a module that it lacks have arrived. */
@@ -64,7 +64,7 @@ export class CodeOffer {
   readonly #importedUrls = new Map<string, boolean>()
   /** The works that are not closed, in the order in which they were served. */
   readonly #servedWorks = new Set<LocalWork>()
-  /** The work of each module. If a work is served twice, as after a hot reload, the later counts until it is closed. */
+  /** The work of each module. If a work is served with other code, as after a hot reload, the later counts until it is closed. */
   #works: ReadonlyMap<string, LocalWork> = new Map()
   /** The modules of which runs were started. */
   readonly #modules = new Set<string>()
@@ -120,9 +120,31 @@ export class CodeOffer {
     await request(this.#member, { subject: `serve ${work.url}` }, (progress) =>
       progress.transact({ then: [inUseMark(durableFeature)] }),
     )
+    this.#warnOfDroppedQueues(work)
     this.#servedWorks.add(work)
     this.#onInUse()
     await this.#onWorksChanged()
+  }
+
+  #warnOfDroppedQueues({ url, version, queues }: LocalWork): void {
+    const earlier = this.#works.get(url)
+    if (earlier === undefined || earlier.version === version || queues === undefined) return
+    if (this.#servingsOf(earlier).some((each) => each.queues?.join() === queues.join())) return
+    this.#options.warnings?.warnOnce(
+      `served ${url}`,
+      `The work ${workNameOf(url)} is now served with other functions, which replace the earlier ones in this process, also for their queues. To serve both, give each work its own name.`,
+    )
+  }
+
+  /** The servings with the same code as this one, the latest last. */
+  #servingsOf({ url, version }: LocalWork): LocalWork[] {
+    return [...this.#servedWorks].filter((each) => each.url === url && each.version === version)
+  }
+
+  /** @param queue - undefined for a run that is not a job. */
+  workOf(module: string, queue: string | undefined): LocalWork | undefined {
+    const latest = this.#works.get(this.#ownCode.currentOf(module))
+    return this.#servedWorks.size === this.#works.size ? latest : latest && servingFor(this.#servingsOf(latest), queue)
   }
 
   remove(work: LocalWork): void {
@@ -212,7 +234,7 @@ export class CodeOffer {
     this.#ownCode.addFormerNames(code, moves)
     const limits = [...code.keys()].flatMap((module) => {
       const work = works.find(({ url }) => url === this.#ownCode.currentOf(module))
-      return work === undefined ? [] : [[module, work.limits] as const]
+      return work === undefined ? [] : [[module, limitsOf(this.#servingsOf(work))] as const]
     })
     const { probationLeftMs } = this.row
     if (probationLeftMs > 0) this.#reviewAfter(probationLeftMs)
@@ -265,14 +287,14 @@ export class CodeOffer {
   }
 
   /** Undefined if this member does not have the module, or is leaving. */
-  codeOf(module: string): Promise<OfferedCode | undefined> {
-    const own = this.#currentCodeOf(this.#ownCode.currentOf(module))
+  codeOf(module: string, queue?: string): Promise<OfferedCode | undefined> {
+    const own = this.#currentCodeOf(this.#ownCode.currentOf(module), queue)
     if (!this.#bundled.has(module) || this.#isLeaving) return own
     return own.then((code) => code ?? { kind: 'absent', version: '' })
   }
 
-  async #currentCodeOf(module: string): Promise<Code | undefined> {
-    if (!this.#chosen.has(module)) return this.#isLeaving ? undefined : this.#works.get(module)
+  async #currentCodeOf(module: string, queue: string | undefined): Promise<Code | undefined> {
+    if (!this.#chosen.has(module)) return this.#isLeaving ? undefined : this.workOf(module, queue)
     const { versions } = this.#options
     let owned = this.#chosen.get(module)
     // The watch may be late, and a run would then begin on the files that its own start has just replaced.
@@ -292,5 +314,15 @@ export class CodeOffer {
     const { version, release } = owned.live
     const { url } = owned.files
     return { kind: 'module', url, version, release, terms: expected.terms(), expected, execute: this.#execute }
+  }
+}
+
+function limitsOf(works: readonly LocalWork[]): WorkerLimits {
+  const finite = (count: number): number | undefined => (count === Infinity ? undefined : count)
+  const servings = works.map(({ queues, slots }) => ({ queues, concurrency: finite(slots.count) }))
+  return {
+    queues: works.some(({ queues }) => queues === undefined) ? undefined : works.flatMap(({ queues = [] }) => queues),
+    concurrency: finite(works.reduce((sum, { slots }) => sum + slots.count, 0)),
+    ...(works.length > 1 && { servings }),
   }
 }

@@ -3,7 +3,6 @@ import type { Execute, RunHistory } from '../../../../platform/journal.ts'
 import type { ExpectedVersion } from '../../../compute/client.ts'
 import type { Slots } from '../owner/slots.ts'
 import { hasRecords, journalEndOf, type Pin, type RunRow } from '../state/rows.ts'
-import type { WorkerLimits } from './runners.ts'
 
 interface Executable extends Pin {
   readonly url: string
@@ -14,8 +13,9 @@ export interface LocalWork extends Executable {
   readonly kind: 'work'
   /** Tells one call of `serve` from all others in the system. */
   readonly serving: string
-  readonly limits: WorkerLimits
-  readonly slots: Slots | undefined
+  /** The ids of the queues whose jobs it takes. Undefined for all. */
+  readonly queues: readonly string[] | undefined
+  readonly slots: Slots
 }
 
 export type Code =

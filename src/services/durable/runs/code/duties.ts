@@ -31,6 +31,13 @@ export function seniorAmong(runners: readonly KnownRunner[]): Address | undefine
   return fittest[ages.indexOf(Math.min(...ages))]?.address
 }
 
+/** The runner to which a duty falls. */
+export function holderOf(duty: string, runners: readonly KnownRunner[]): KnownRunner | undefined {
+  const [able, hash] = [fittestOf(runners), crc32(toUtf8(duty))]
+  const scores = able.map(({ address }) => scoreOf(hash, address))
+  return able[scores.indexOf(Math.max(...scores))]
+}
+
 /** Tells by the name of a duty whether it falls to this member. */
 export function shareOf(member: Address, runners: readonly KnownRunner[]): (duty: string) => boolean {
   const able = fittestOf(runners)

@@ -9,7 +9,9 @@ import { entriesBelow, entriesOf, pagesOf } from '../../../../kernel/engine-rows
 import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
-import { updateOf } from '../state/changes.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import { noChange, together, updateOf } from '../state/changes.ts'
+import { type Hold, holdQueue } from '../state/holds.ts'
 import { modulePrefix } from '../state/interface.ts'
 import { batchOf, isInBatch } from '../state/queue-rows.ts'
 import { releasesPrefix } from './release-order.ts'
@@ -24,6 +26,7 @@ import {
   unlessUnreadable,
 } from '../state/rows.ts'
 
+const holdMsMax = 5_000
 export const movedPrefix = 'durable/moved/'
 /** Members look for moves once this is marked as in use. */
 export const movesFeature = 'module-moves'
@@ -102,8 +105,15 @@ export async function* runsOfModule(engine: Engine, module: string): AsyncGenera
  * Resolves to the number of runs that it has renamed. It leaves out those that a member is executing, which a write would
  * interrupt, and those that are pinned, whose code is kept under the former name.
  */
-export async function moveRuns(engine: Engine, runs: readonly StoredRun[], to: string): Promise<number> {
+export async function moveRuns(member: Participant, runs: readonly StoredRun[], to: string): Promise<number> {
   if (runs.length === 0) return 0
+  const { engine } = member
+  const holds = new Map<string, Promise<Hold | undefined>>()
+  const holdOf = (queue: string): Promise<Hold | undefined> => {
+    const hold = holds.get(queue) ?? holdQueue(member, queue, { withinMs: holdMsMax })
+    holds.set(queue, hold)
+    return hold
+  }
   const batches = (await entriesBelow(engine, 'durable/batch/')).flatMap((entry) => batchOf(entry) ?? [])
   const isHandedOut = ({ key, row }: StoredRun): boolean => batches.some((batch) => isInBatch(batch, key, row))
   const move = async (first: StoredRun): Promise<boolean> => {
@@ -114,13 +124,17 @@ export async function moveRuns(engine: Engine, runs: readonly StoredRun[], to: s
       // Index rows are rewritten only with a new state, and only these have the module in their key.
       const isIndexed = state.kind === 'ready' || (state.kind === 'waiting' && job === undefined)
       const change = updateOf(run, { module: to, state: isIndexed ? { ...state } : state })
-      if ((await engine.transact(change)).succeeded) return true
+      const hold = state.kind === 'ready' && job !== undefined ? await holdOf(job.queue) : noChange
+      if (hold === undefined) return false
+      if ((await engine.transact(together(change, { conditions: hold.conditions, then: [] }))).succeeded) return true
+      const revision: number = run.revision
       run = await readRun(engine, run.key).catch(unlessUnreadable)
-      // The jobs of a segment that was unpacked meanwhile are left for the next attempt.
-      if (run === undefined && isSegment(first)) return false
+      // The jobs of a segment that was unpacked meanwhile are left for the next attempt, as are those whose hold has ended.
+      if (run === undefined ? isSegment(first) : run.revision === revision) return false
     }
     return true
   }
   const isMoved = await Promise.all(runs.map(move))
+  for (const hold of await Promise.all(holds.values())) await hold?.release()
   return countOfRuns(runs.filter((_, index) => isMoved[index]))
 }

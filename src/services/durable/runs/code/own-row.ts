@@ -2,12 +2,13 @@
  * Writes this member's row as a runner, and has the engine mark it if the member's event loop gets blocked.
  *
  * The mark takes the member's duties away, and lets queues take back the batches that it has not begun. So it names the latest
- * batch that was begun, and no batch begins until the mark is gone. Its condition is the row's value, which is never the same
+ * stored batch that was begun, and those of its sessions. No batch begins until the mark is gone, and the sessions end.
+ * Its condition is the row's value, which is never the same
  * twice: a late mark cannot replace a later row.
  */
 import { Listeners } from '../../../../kernel/listeners.ts'
 import type { Member } from '../../../../kernel/member.ts'
-import type { Entry, StandingWrite } from '../../../../platform/engine.ts'
+import { type Entry, type StandingWrite, valueBytesMax } from '../../../../platform/engine.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import { runnerKeyOf, type RunnerRow } from './runners.ts'
 
@@ -22,6 +23,8 @@ export class OwnRow {
   /** The rows that the engine may have: the latest acknowledged row, and those sent since. */
   #candidates: { readonly row: RunnerRow; readonly value: Uint8Array }[] = []
   #marks: StandingWrite[] = []
+  readonly #held = new Map<string, readonly string[]>()
+  #hasNewBatch = false
   #edition = 0
   /** The edition that was the latest when a mark was last noticed. */
   #markedEdition = 0
@@ -48,10 +51,10 @@ export class OwnRow {
   }
 
   /** Calls must not overlap. @throws CardumenError what the engine throws. */
-  async write(content: RunnerRow): Promise<Pick<Entry, 'key' | 'value'>> {
+  async write(content: RunnerRow): Promise<Pick<Entry, 'key' | 'value' | 'lease'>> {
     const { engine, ownership } = this.#member
     const edition = ++this.#edition
-    const row = { ...content, edition }
+    const row = { ...content, edition, hasChannel: true }
     const written = { row, value: encodeRow(row) }
     // Many failed writes in a row are an outage, in which no mark could be written either.
     this.#candidates = [...this.#candidates.slice(0, 1), ...this.#candidates.slice(1).slice(-1), written]
@@ -64,7 +67,7 @@ export class OwnRow {
       this.#clearing.resolve()
       this.#clearing = undefined
     }
-    return { key: this.#key, value: written.value }
+    return { key: this.#key, value: written.value, lease: ownership.leaseId }
   }
 
   /** Without peers nothing can be taken back, so a batch costs no new mark. */
@@ -83,6 +86,19 @@ export class OwnRow {
     return this.#clearing?.promise ?? (revision <= this.#clearedRevision ? Promise.resolve() : undefined)
   }
 
+  /** Notes a batch of a session, or without jobs its end. */
+  onBatch(name: string, jobs: readonly string[] | undefined): void {
+    if (jobs === undefined) return void this.#held.delete(name)
+    this.#held.set(name, jobs)
+    this.#hasNewBatch = true
+  }
+
+  /** Call this before each job of a session begins. If it returns false, any mark has the job's batch. */
+  wasBlockedAfter(revision: number): boolean {
+    if (this.#hasNewBatch || this.#marks.some(({ isMade }) => isMade)) this.#renewMarks()
+    return this.isMarked || revision <= this.#clearedRevision
+  }
+
   close(): void {
     this.#isClosed = true
     for (const mark of this.#marks.splice(0)) mark.cancel()
@@ -94,12 +110,18 @@ export class OwnRow {
     const { engine, ownership } = this.#member
     const wereMade = this.#marks.filter((mark) => !mark.cancel()).length > 0
     const [key, blockedAfter] = [this.#key, this.#hasPeers ? this.#begunRevision : Number.MAX_SAFE_INTEGER]
+    const markOf = (row: RunnerRow): Uint8Array => {
+      const mark = encodeRow({ ...row, blockedAfter, held: Object.fromEntries(this.#held) })
+      // Without the list, the jobs of the sessions stay with this member until it continues.
+      return mark.length <= valueBytesMax / 2 ? mark : encodeRow({ ...row, blockedAfter })
+    }
+    this.#hasNewBatch = false
     this.#marks = this.#candidates.flatMap(
       ({ row, value }) =>
         engine.whenBlocked?.(
           {
             conditions: [{ kind: 'value', key, equals: value }],
-            then: [{ kind: 'put', key, value: encodeRow({ ...row, blockedAfter }), lease: ownership.leaseId }],
+            then: [{ kind: 'put', key, value: markOf(row), lease: ownership.leaseId }],
           },
           () => this.#renewMarks(),
         ) ?? [],

@@ -9,15 +9,15 @@ import { type Address, incarnationOf } from '../../../../base/identifiers.ts'
 import { Lazy } from '../../../../base/lazy.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import type { Capability } from '../../../../kernel/capabilities/capability.ts'
-import { entriesBelow } from '../../../../kernel/engine-rows.ts'
+import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
 import { follow, type Following } from '../../../../kernel/follow.ts'
 import { Listeners } from '../../../../kernel/listeners.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Client } from '../../../../kernel/service.ts'
-import type { Condition, Engine, Entry } from '../../../../platform/engine.ts'
+import type { Condition, Engine, Entry, LeaseId } from '../../../../platform/engine.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
-import { Runner } from '../state/interface.ts'
+import { type Announcement, Runner } from '../state/interface.ts'
 import type { ReleaseOrder } from './release-order.ts'
 import { type Candidate, type LiveCode, newestOf, preferring, type Route, routeAmong } from './routing.ts'
 import { type EndedState, isUntouched, type RunRow, type RunSpec } from '../state/rows.ts'
@@ -41,6 +41,8 @@ export interface WorkerLimits {
   /** The ids of the queues whose jobs it takes. */
   readonly queues?: readonly string[] | undefined
   readonly concurrency?: number | undefined
+  /** If the work is served several times, the limits of each, the latest last. The other fields then are their sum. */
+  readonly servings?: readonly WorkerLimits[]
 }
 
 export interface RunnerRow {
@@ -58,6 +60,10 @@ export interface RunnerRow {
   readonly edition?: number
   /** Set while its event loop is blocked: it has begun no batch of jobs with a later revision (`own-row.ts`). */
   readonly blockedAfter?: number
+  /** Set with `blockedAfter`: by name, the index keys of the batches that it has got in sessions. */
+  readonly held?: Readonly<Record<string, readonly string[]>>
+  /** It takes part in sessions. Earlier releases leave it out. */
+  readonly hasChannel?: boolean
   /** Its event loop was blocked a short while ago. */
   readonly wasBlocked?: boolean
 }
@@ -72,6 +78,8 @@ export interface KnownRunner {
   readonly client: Client<(typeof Runner)['operations']>
   readonly blockedAfter: number | undefined
   readonly wasBlocked: boolean
+  readonly hasChannel: boolean
+  readonly lease: LeaseId | undefined
   /** Whether it takes part in the sharing of duties. A runner of an earlier release does not (`duties.ts`). */
   readonly sharesDuties: boolean
   isUnreachable(): boolean
@@ -86,21 +94,36 @@ export function runnerKeyOf(address: Address): string {
   return runnerPrefix + address
 }
 
-/** The row of a runner, if it is marked as blocked. Write on its revision, since the runner clears the mark before it continues. */
-export async function readBlocked(
+/** The row of a runner as the engine has it now. */
+export async function readRunnerRow(
   engine: Engine,
   address: Address,
-): Promise<{ readonly blockedAfter: number; readonly isUnchanged: Condition } | undefined> {
+): Promise<(RunnerRow & { readonly isUnchanged: Condition }) | undefined> {
   const entry = await engine.get(runnerKeyOf(address))
-  const blockedAfter = entry && attempt(() => (decodeRow(entry) as RunnerRow).blockedAfter)
-  if (entry === undefined || blockedAfter === undefined) return undefined
-  return { blockedAfter, isUnchanged: { kind: 'revision', key: entry.key, equals: entry.revision } }
+  const isUnchanged = asRead(runnerKeyOf(address), entry)
+  return entry && attempt(() => ({ ...(decodeRow(entry) as RunnerRow), isUnchanged }))
+}
+
+/** The serving that gets a job: the latest that names its queue, or else the latest that names none, or else the latest. */
+export function servingFor<Serving extends Pick<WorkerLimits, 'queues'>>(
+  servings: readonly Serving[],
+  queue: string | undefined,
+): Serving | undefined {
+  const named = queue === undefined ? undefined : servings.findLast(({ queues }) => queues?.includes(queue))
+  return named ?? servings.findLast(({ queues }) => queues === undefined) ?? servings.at(-1)
+}
+
+/** Infinity if the runner has no limit for the jobs of this queue. */
+export function concurrencyOf(runner: KnownRunner | undefined, module: string, queue: string): number {
+  const limits = runner?.limits[module]
+  return (servingFor(limits?.servings ?? [], queue) ?? limits)?.concurrency ?? Infinity
 }
 
 export class Runners {
   readonly changed: Listeners<void>
   /** This member's own runs, which need no call. */
   own: (FirstOwner & { readonly size: number }) | undefined
+  onOwnAnnouncement: ((announcement: Announcement) => void) | undefined
   readonly #member: Participant
   /** Undefined for a thin client, which calls no runner and follows none. */
   readonly #caller: Member | undefined
@@ -167,7 +190,7 @@ export class Runners {
   }
 
   /** This member acts on its own row at once, without waiting for the watch. */
-  onPublished(entry: Pick<Entry, 'key' | 'value'>): void {
+  onPublished(entry: Pick<Entry, 'key' | 'value' | 'lease'>): void {
     this.#learn(entry)
     this.#onChanged()
   }
@@ -179,6 +202,16 @@ export class Runners {
 
   all(): readonly KnownRunner[] {
     return [...this.#known.values()]
+  }
+
+  known(address: Address): KnownRunner | undefined {
+    return this.#known.get(runnerKeyOf(address))
+  }
+
+  /** Also finds a runner that the watch has not reported yet. */
+  async find(address: Address): Promise<KnownRunner | undefined> {
+    const entry = this.known(address) === undefined ? await this.#member.engine.get(runnerKeyOf(address)) : undefined
+    return entry === undefined ? this.known(address) : this.#runnerOf(entry)
   }
 
   /** All members that have the module, in whichever version. With a queue, only those that take its jobs. */
@@ -293,13 +326,13 @@ export class Runners {
     await (await this.#following.started?.catch(() => undefined))?.close()
   }
 
-  #learn(entry: Pick<Entry, 'key' | 'value'>): void {
+  #learn(entry: Pick<Entry, 'key' | 'value' | 'lease'>): void {
     const runner = this.#runnerOf(entry)
     if (runner !== undefined) this.#known.set(entry.key, runner)
   }
 
   /** A row in a later format is ignored. */
-  #runnerOf(entry: Pick<Entry, 'key' | 'value'>): KnownRunner | undefined {
+  #runnerOf(entry: Pick<Entry, 'key' | 'value' | 'lease'>): KnownRunner | undefined {
     try {
       const row = decodeRow(entry) as RunnerRow
       const { capability, modules, code } = row
@@ -315,6 +348,8 @@ export class Runners {
         limits: row.limits ?? {},
         blockedAfter: row.blockedAfter,
         wasBlocked: row.wasBlocked ?? false,
+        hasChannel: row.hasChannel === true && row.edition !== undefined,
+        lease: entry.lease,
         sharesDuties: row.edition !== undefined,
         client: this.#known.get(entry.key)?.client ?? (this.#caller?.open(Runner, capability) as KnownRunner['client']),
         isUnreachable: () => this.#caller?.reach.isUnreachable(address) ?? true,

@@ -7,7 +7,9 @@ import type {
   ExecutionEnd,
   ExecutionEvents,
   ExecutionRequest,
+  Outcome,
 } from '../../../../platform/journal.ts'
+import { inlineBytesMax } from '../../../contents/interface.ts'
 import { PendingOutput } from './pending-output.ts'
 
 export class EarlyExecution implements ExecutionEvents {
@@ -18,12 +20,19 @@ export class EarlyExecution implements ExecutionEvents {
   #end: ExecutionEnd | undefined
   #owner: ExecutionEvents | undefined
   #hasReachedStep = false
-  #onEvent: (end?: ExecutionEnd) => void
+  readonly #onEvent: (end?: ExecutionEnd) => void
 
   /** @param onEvent - called when the function reaches its first step, and with its end. */
   constructor(execute: Execute, request: ExecutionRequest, onEvent: (end?: ExecutionEnd) => void) {
     this.#onEvent = onEvent
     this.execution = execute(request, this)
+  }
+
+  /** The end of the function, if one small commit can store it without an owner. */
+  get outcome(): Outcome | undefined {
+    const end = this.#end
+    if ((end?.kind !== 'done' && end?.kind !== 'failed') || end.entries.length > 0 || end.unfinished) return undefined
+    return end.value.length <= inlineBytesMax && (this.output?.parts().length ?? 0) <= 1 ? end : undefined
   }
 
   onClaimNeeded(): void {
@@ -56,12 +65,6 @@ export class EarlyExecution implements ExecutionEvents {
     if (this.#owner !== undefined) return
     this.execution?.abandon()
     this.#end ??= { kind: 'suspended', entries: [], wakeAtMs: 0, messages: [], children: [] }
-  }
-
-  /** Replaces `onEvent`, and repeats the last call of it. */
-  redirect(onEvent: (end?: ExecutionEnd) => void): void {
-    this.#onEvent = onEvent
-    if (this.#end !== undefined || this.#hasReachedStep) onEvent(this.#end)
   }
 
   handTo(owner: ExecutionEvents): Execution | undefined {

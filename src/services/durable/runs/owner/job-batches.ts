@@ -1,42 +1,75 @@
 /**
- * The batches that queues hand to this member. A batch of quick jobs may have thousands, so it is executed in parts
- * (`job-batch.ts`), which begin in order while their queue has room here.
+ * The worker's side of queues: takes the batches that their owners send in a session or store as rows (`queue-rows.ts`),
+ * puts each into its line, and reports back.
  */
+import { BoundedMap } from '../../../../base/bounded-map.ts'
 import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import type { Address, Revision } from '../../../../base/identifiers.ts'
 import { follow, type Following } from '../../../../kernel/follow.ts'
+import { sleep } from '../../../../kernel/sleep.ts'
 import type { Entry } from '../../../../platform/engine.ts'
-import { JobBatch, type Turn } from './job-batch.ts'
+import type { Channels } from '../code/channels.ts'
+import type { Report, ToWorker } from '../state/interface.ts'
+import {
+  batchOf,
+  batchPrefixOf,
+  endOfBatch,
+  jobCountAt,
+  jobKeyOf,
+  runOfJobKey,
+  sessionKeyOf,
+} from '../state/queue-rows.ts'
+import { readableRunOf, readableRunsAt, runKeyOf, type StoredRun } from '../state/rows.ts'
+import { isSegmentKey, jobCountOf } from '../state/segment-keys.ts'
+import { type BatchSource, JobBatch } from './job-batch.ts'
+import { JobLine, type LineEvents } from './job-line.ts'
 import type { RunContext } from './run-record.ts'
-import { type Batch, batchOf, batchPrefixOf, endOfBatch, jobCountAt, runnerJobsMax } from '../state/queue-rows.ts'
 import type { RunTable } from './run-table.ts'
-import { type Clock } from '../../../../platform/clock.ts'
+import { Slots } from './slots.ts'
 
-const partJobsMax = 768
-const largePartJobsMin = 32
-/** After this long the jobs were not as quick as their queue expected, and the parts that still wait go back to it. */
-const partWaitMsMax = 1_000
-
-interface Part extends Batch {
-  readonly jobCount: number
-}
+/** The jobs of a stored batch that this member could not take go back after this long, since they may well come again. */
+const refusalMs = 100
+const closedSessionsMax = 16_384
 
 type BatchRow = Pick<Entry, 'key' | 'value' | 'revision'>
+type SentBatch = Extract<ToWorker, { readonly kind: 'batch' }>
 
-/** Follows the batches that queues hand to this member, carries each out once, and deletes it. */
+interface Session {
+  readonly queue: string
+  /** The revision of its row, by which messages name it. */
+  readonly revision: Revision
+  readonly owner: Address
+  /** The line of each module. */
+  readonly lines: Map<string, JobLine>
+  readonly batches: Map<string, JobBatch>
+}
+
 export class JobBatches {
   readonly #context: RunContext
   readonly #table: RunTable
-  readonly #parts = new Set<JobBatch>()
-  readonly #batches = new Set<Promise<unknown>>()
-  /** The line of each queue that has a batch here. */
-  readonly #lines = new Map<string, Line>()
+  readonly #channels: Channels
+  readonly #unlimited: Slots
+  readonly #batches = new Set<JobBatch>()
+  /** By queue, the open sessions, and the revision of the latest that was closed. */
+  readonly #sessions = new Map<string, Session>()
+  readonly #closed = new BoundedMap<string, Revision>(closedSessionsMax)
+  /** The lines of the stored batches, by queue and module. */
+  readonly #storedLines = new Map<string, JobLine>()
+  /** Each resolves when the row of a stored batch or of a closed session is deleted. */
+  readonly #endings = new Set<Promise<unknown>>()
   /** The keys of the rows that exist as far as the watch has reported, since a new listing shows them again. */
   #seen = new Set<string>()
   #following: Following | undefined
+  #isLeaving = false
 
-  constructor(context: RunContext, table: RunTable) {
+  constructor(context: RunContext, table: RunTable, channels: Channels) {
     this.#context = context
     this.#table = table
+    this.#channels = channels
+    this.#unlimited = new Slots(context.member.clock, Infinity)
+    channels.worker = (message, from) => this.#onMessage(message, from)
+    context.offer.row.marked.add(() => this.#closeSessions())
+    context.member.left.add(({ address }) => this.#closeSessions(address))
   }
 
   /** May be called again after it has failed. */
@@ -55,111 +88,151 @@ export class JobBatches {
   }
 
   notifyInboxChanged(key: string): void {
-    for (const part of this.#parts) part.notifyInboxChanged(key)
+    for (const batch of this.#batches) batch.notifyInboxChanged(key)
   }
 
   /** Resolves once every batch that has arrived so far has ended. */
-  async settled(): Promise<void> {
-    await Promise.all(this.#batches)
+  async drain(): Promise<void> {
+    this.#isLeaving = true
+    this.#closeSessions()
+    await Promise.all(this.#endings)
   }
 
   async close(): Promise<void> {
-    for (const part of this.#parts) part.abandon()
+    for (const batch of this.#batches) batch.abandon()
     await this.#following?.close()
   }
 
-  #onRow(row: BatchRow): void {
-    if (this.#seen.has(row.key)) return
-    this.#seen.add(row.key)
-    const through: Promise<unknown> = this.#execute(row)
-      .catch(ignoreCardumenError)
-      .finally(() => this.#batches.delete(through))
-    this.#batches.add(through)
+  #onMessage(message: ToWorker, owner: Address): void {
+    const { queue, session: revision } = message
+    let session = this.#sessions.get(queue)
+    if (revision <= (this.#closed.get(queue) ?? 0) || revision < (session?.revision ?? 0)) return
+    if (session?.revision !== revision) {
+      if (session !== undefined) this.#close(session)
+      session = { queue, revision, owner, lines: new Map(), batches: new Map() }
+      this.#sessions.set(queue, session)
+    }
+    if (message.kind === 'close' || this.#isLeaving || this.#context.offer.row.wasBlockedAfter(revision))
+      this.#close(session)
+    else if (message.kind === 'batch') this.#onBatch(session, message)
+    else if (message.kind === 'recall') session.batches.get(message.name)?.recall()
+    else this.#lineOf(session, message.module).onAnswer(message.needsSlots)
   }
 
-  async #execute(row: BatchRow): Promise<void> {
-    const { engine, retry, offer } = this.#context
+  #onBatch(session: Session, sent: SentBatch): void {
+    const { name, jobs, terms } = sent
+    const { row } = this.#context.offer
+    row.onBatch(name, jobs)
+    const batch = this.#add(this.#lineOf(session, terms.module), {
+      ...terms,
+      queue: session.queue,
+      jobCount: jobs.reduce((sum, job) => sum + jobCountAt(job), 0),
+      load: () => this.#runsOf(sent),
+      onIdle: (pace) => this.#report(session, { kind: 'idle', name, ...pace }),
+    })
+    session.batches.set(name, batch)
+    void batch.ended.then((end) => {
+      session.batches.delete(name)
+      row.onBatch(name, undefined)
+      this.#report(session, { kind: 'ended', name, ...end })
+    })
+  }
+
+  async #runsOf({ jobs, rows = [] }: SentBatch): Promise<readonly StoredRun[]> {
+    const keys = jobs.map(runOfJobKey)
+    const unsent = keys.filter((_, index) => rows[index] === undefined)
+    const read = unsent.length === 0 ? [] : await readableRunsAt(this.#context.engine, unsent)
+    const runs = new Map(read.map((run) => [run.key, run]))
+    return keys.flatMap((key, index) => {
+      const row = rows[index]
+      const run = row === undefined ? runs.get(key) : readableRunOf({ key: runKeyOf(key), ...row })
+      return run !== undefined && jobKeyOf(key, run.row) === jobs[index] ? run : []
+    })
+  }
+
+  #report({ owner, queue, revision }: Session, report: Report): void {
+    this.#channels.send(owner, { to: 'owner', queue, session: revision, ...report })
+  }
+
+  #lineOf(session: Session, module: string): JobLine {
+    const { queue, lines, revision } = session
+    return this.#lineIn(lines, module, queue, {
+      mayBegin: () => !this.#context.offer.row.wasBlockedAfter(revision) && this.#sessions.get(queue) === session,
+      onReserved: (count) => this.#report(session, { kind: 'slots', module, count }),
+    })
+  }
+
+  /** A work that is served again has other slots, and so gets another line. */
+  #lineIn(lines: Map<string, JobLine>, module: string, queue: string, events: LineEvents): JobLine {
+    const slots = this.#context.offer.workOf(module, queue)?.slots ?? this.#unlimited
+    let line = lines.get(queue + module)
+    if (line?.slots !== slots) {
+      line?.onAnswer(false)
+      line = new JobLine(this.#context, slots, events)
+      lines.set(queue + module, line)
+    }
+    return line
+  }
+
+  #add(line: JobLine, source: BatchSource): JobBatch {
+    const batch = new JobBatch(this.#context, this.#table, line, source)
+    this.#batches.add(batch)
+    void batch.ended.then(() => this.#batches.delete(batch))
+    line.add(batch)
+    return batch
+  }
+
+  #closeSessions(owner?: Address): void {
+    for (const session of this.#sessions.values()) if (session.owner === (owner ?? session.owner)) this.#close(session)
+  }
+
+  /** The deletion of its row follows all writes of its jobs. So an owner that sees it knows what this member still has. */
+  #close({ queue, revision, lines, batches }: Session): void {
+    const { member, engine, retry } = this.#context
+    const key = sessionKeyOf(queue, member.address)
+    this.#sessions.delete(queue)
+    this.#closed.set(queue, revision)
+    for (const line of lines.values()) line.onAnswer(false)
+    for (const batch of batches.values()) batch.recall()
+    const deletion = {
+      conditions: [{ kind: 'revision', key, equals: revision }],
+      then: [{ kind: 'delete', key }],
+    } as const
+    const ended = Promise.all(Array.from(batches.values(), (batch) => batch.ended))
+    this.#track(ended.then(() => retry(() => engine.transact(deletion))))
+  }
+
+  #track(work: Promise<unknown>): void {
+    const ending: Promise<unknown> = work.catch(ignoreCardumenError).finally(() => this.#endings.delete(ending))
+    this.#endings.add(ending)
+  }
+
+  #onRow(row: BatchRow): void {
+    if (!this.#seen.has(row.key)) this.#track(this.#executeStored(row))
+    this.#seen.add(row.key)
+  }
+
+  async #executeStored(row: BatchRow): Promise<void> {
+    const { member, engine, closed, retry, offer } = this.#context
     const cleared = offer.row.beforeBatch(row.revision)
     if (cleared !== undefined) {
       await cleared
       if ((await retry(() => engine.get(row.key))) === undefined) return
     }
-    const batch = batchOf(row)
-    if (batch !== undefined) await Promise.all(partsOf(batch).map((part) => this.#executePart(part, row)))
+    const stored = batchOf(row)
+    if (stored !== undefined) {
+      const { module, keys, segments = [], isRated } = stored
+      const queue = row.key.split('/')[3] as string
+      const all = [...keys.filter((key) => !isSegmentKey(key)), ...segments.map(runOfJobKey)]
+      const jobCount = all.reduce((sum, key) => sum + jobCountOf(key), 0)
+      const isHanded = (run: StoredRun): boolean => run.revision < row.revision && run.row.state.kind === 'ready'
+      const load = async (): Promise<StoredRun[]> => (await readableRunsAt(engine, all)).filter(isHanded)
+      const terms = { module, priority: 0, width: jobCount, mayWait: isRated !== true, claimsFirst: false }
+      const line = this.#lineIn(this.#storedLines, module, queue, { mayBegin: () => true })
+      const { hasRefused } = await this.#add(line, { ...terms, queue, jobCount, load }).ended
+      if (line.batches.length === 0) this.#storedLines.delete(queue + module)
+      if (hasRefused) await sleep(member.clock, refusalMs, closed)
+    }
     await retry(() => engine.transact({ then: endOfBatch(row.key) }))
   }
-
-  async #executePart(part: Part, { key, revision }: BatchRow): Promise<void> {
-    const queue = key.slice(0, key.lastIndexOf('/'))
-    const line = this.#lines.get(queue) ?? new Line(this.#context.member.clock)
-    this.#lines.set(queue, line)
-    const turn = line.enter(part.jobCount)
-    const execution = new JobBatch(this.#context, this.#table, turn)
-    this.#parts.add(execution)
-    try {
-      await execution.execute(part, revision)
-    } finally {
-      this.#parts.delete(execution)
-      turn.end()
-      if (line.isEmpty && this.#lines.get(queue) === line) this.#lines.delete(queue)
-    }
-  }
-}
-
-/** The parts of one queue. */
-class Line {
-  readonly #clock: Clock
-  /** The jobs of the parts that have their turn. */
-  #jobs = 0
-  #parts = 0
-  #last: Promise<unknown> | undefined
-  #onRoom: (() => void) | undefined
-
-  constructor(clock: Clock) {
-    this.#clock = clock
-  }
-
-  get isEmpty(): boolean {
-    return this.#parts === 0
-  }
-
-  enter(jobCount: number): Turn {
-    const [earlier, sinceMs] = [this.#last, this.#clock.now()]
-    let state: 'waiting' | 'begun' | 'ended' = 'waiting'
-    const wait = async (): Promise<boolean> => {
-      await earlier
-      while (this.#jobs > 0 && this.#jobs + jobCount > runnerJobsMax)
-        await new Promise<void>((resolve) => (this.#onRoom = resolve))
-      // A part that is alone always begins, however slow this member is.
-      if (state === 'ended' || (this.#jobs > 0 && this.#clock.now() - sinceMs > partWaitMsMax)) return false
-      state = 'begun'
-      this.#jobs += jobCount
-      return true
-    }
-    const begins = wait()
-    // Threads and engine work on a large part while the next begins. Otherwise each of the three would wait for the other two.
-    this.#last =
-      jobCount < largePartJobsMin ? begins : begins.then(() => new Promise<void>((done) => this.#clock.soon(done)))
-    this.#parts++
-    const end = (): void => {
-      if (state === 'begun') this.#jobs -= jobCount
-      if (state !== 'ended') this.#parts--
-      state = 'ended'
-      this.#onRoom?.()
-    }
-    return { begins, end }
-  }
-}
-
-/** The first part has all single jobs. */
-function partsOf(batch: Batch): Part[] {
-  let last = { ...batch, segments: [] as string[], jobCount: batch.keys.length }
-  const parts = [last]
-  for (const segment of batch.segments ?? []) {
-    if (last.jobCount + jobCountAt(segment) > partJobsMax)
-      parts.push((last = { ...batch, keys: [], segments: [], jobCount: 0 }))
-    last.segments.push(segment)
-    last.jobCount += jobCountAt(segment)
-  }
-  return parts
 }

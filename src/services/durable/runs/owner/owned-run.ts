@@ -63,6 +63,10 @@ export class OwnedRun {
     return hasEnded(record.row.state) ? record.row.state : undefined
   }
 
+  get hasBegun(): boolean {
+    return this.#execution?.hasBegun === true
+  }
+
   /** Call this when the inbox may have changed. A spurious call costs one write, which also checks the fence. */
   notifyInboxChanged(): void {
     this.#record.isInboxStale = true
@@ -83,7 +87,7 @@ export class OwnedRun {
   /** Undefined if the run now belongs to other code. */
   async #nextCode(): Promise<OfferedCode | undefined> {
     const { row, context } = this.#record
-    const code = await context.offer.codeOf(row.module)
+    const code = await context.offer.codeOf(row.module, row.job?.queue)
     if (code === undefined || context.runners.isUsual(row, code.version)) return code
     return (await context.retry(() => context.runners.othersFor(row))) === undefined ? code : undefined
   }

@@ -42,6 +42,8 @@ interface Held {
   readonly queue: string | undefined
   early: EarlyExecution | undefined
   run: OwnedRun | undefined
+  /** Set if the run has taken a slot of its work. */
+  slots: Slots | undefined
   /** A notification can come before the answer to the claim. */
   isInboxStale: boolean
   outcome: Promise<ToldOutcome | undefined> | undefined
@@ -56,8 +58,6 @@ const placesPerFreePlace = 7
 export class RunTable {
   readonly #context: RunContext
   readonly #entries = new Map<string, Held>()
-  /** By key, the slots of the runs whose work limits its concurrency. */
-  readonly #limited = new Map<string, Slots>()
   /** By queue, the places that its jobs fill. */
   readonly #filled = new Counters()
   #unclaimed = 0
@@ -124,8 +124,12 @@ export class RunTable {
     const run = await readRun(engine, key)
     if (run?.row.job === undefined || run.row.state.kind !== 'ready' || run.segment !== undefined)
       return await this.take(key, true)
-    const code = await offer.codeOf(run.row.module)
-    return code !== undefined && (await runners.othersFor(run.row)) === undefined && (await this.#claimJob(run, code))
+    const code = await offer.codeOf(run.row.module, run.row.job.queue)
+    return (
+      code !== undefined &&
+      (await runners.othersFor(run.row)) === undefined &&
+      (await this.#claimJob(run, code, undefined, true))
+    )
   }
 
   async #passOn(key: string, others: readonly KnownRunner[]): Promise<boolean> {
@@ -134,7 +138,7 @@ export class RunTable {
     return (await other?.client.takeOver(key, { timeoutMs: passOnMsMax }).catch(ignoreCardumenError)) === true
   }
 
-  /** Claims a job that its queue has handed to this member, with its execution if that has begun. */
+  /** Claims a job that its queue has handed to this member, with its execution if that has begun. The caller has its slot. */
   async takeJob(run: StoredRun, code: OfferedCode, early: EarlyExecution | undefined): Promise<boolean> {
     const { runners } = this.#context
     if (early !== undefined || runners.isUsual(run.row, code.version)) return await this.#claimJob(run, code, early)
@@ -143,7 +147,7 @@ export class RunTable {
     return await (others === undefined ? this.#claimJob(run, code) : this.#passOn(run.key, others))
   }
 
-  async #claimJob(run: StoredRun, code: OfferedCode, early?: EarlyExecution): Promise<boolean> {
+  async #claimJob(run: StoredRun, code: OfferedCode, early?: EarlyExecution, needsSlot = false): Promise<boolean> {
     const { member, retry, memory } = this.#context
     const { key, row } = run
     // The answer to the write with which this member last gave the job up may still be on its way.
@@ -155,14 +159,14 @@ export class RunTable {
     const versions = isFirst ? [code.version] : row.versions
     const claimed = memory.withStepsFlag({ ...row, versions, state: enter.running('claim', member.address) }, code)
     const claim = async (): Promise<Claimed | undefined> =>
-      (await this.#takeSlot(key, code, offerWaitMs))
-        ? await this.#claim(key, claimed, updateOf(run, claimed), code, isUntouched(row))
+      !needsSlot || (await this.#takeSlot(key, code, offerWaitMs))
+        ? await retry(() => this.#claim(key, claimed, updateOf(run, claimed), code, isUntouched(row)))
         : undefined
-    return await this.#admit(key, false, () => retry(claim), row.job?.queue, early)
+    return await this.#admit(key, false, claim, row.job?.queue, early)
   }
 
-  has(key: string): boolean {
-    return this.#entries.has(key)
+  isAboutToBegin(key: string): boolean {
+    return this.#entries.get(key)?.run?.hasBegun === false
   }
 
   outcome(key: string): Promise<ToldOutcome | undefined> | undefined {
@@ -188,10 +192,11 @@ export class RunTable {
     for (const { run } of this.#entries.values()) run?.abandon()
   }
 
-  #takeSlot(key: string, code: OfferedCode, withinMs: number): boolean | Promise<boolean> {
-    if (code.kind !== 'work' || code.slots === undefined) return true
-    this.#limited.set(key, code.slots)
-    return code.slots.take(key, withinMs)
+  async #takeSlot(key: string, code: OfferedCode, withinMs: number): Promise<boolean> {
+    if (code.kind !== 'work') return true
+    const isTaken = await code.slots.take(withinMs)
+    if (isTaken) (this.#entries.get(key) as Held).slots = code.slots
+    return isTaken
   }
 
   async #admit(
@@ -203,7 +208,7 @@ export class RunTable {
   ): Promise<boolean> {
     if (this.#entries.has(key) || (!this.hasRoomFor(queue) && early === undefined)) return false
     if (queue !== undefined) this.#filled.add(queue, 1)
-    const held: Held = { queue, early, run: undefined, isInboxStale: false, outcome: undefined }
+    const held: Held = { queue, early, run: undefined, slots: undefined, isInboxStale: false, outcome: undefined }
     this.#entries.set(key, held)
     const claiming = claim().catch(ignoreCardumenError)
     held.outcome = this.#hold(key, held, claiming, isNew)
@@ -234,8 +239,7 @@ export class RunTable {
       this.#entries.delete(key)
       if (held.queue !== undefined) this.#filled.add(held.queue, -1)
       if (sinceMs !== undefined) meter.onBusy(held.queue, member.clock.now() - sinceMs)
-      this.#limited.get(key)?.release(key)
-      this.#limited.delete(key)
+      held.slots?.release()
       // The map's former tables still refer to the entry, and would keep all of the run until V8's next full collection.
       held.run = held.early = held.outcome = undefined
     }

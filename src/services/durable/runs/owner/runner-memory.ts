@@ -17,7 +17,15 @@ export interface WarmPosition {
 export class RunnerMemory {
   executionCount = 0
   readonly #withSteps = new BoundedMap<string, true>(functionsMax)
+  readonly #quickFunctions = new WeakMap<OfferedCode, Set<string>>()
   readonly #positions = new BoundedMap<string, WarmPosition>(warmRunsMax)
+
+  /** The names of the functions whose latest job has taken only a moment. */
+  quickFunctionsOf(code: OfferedCode): Set<string> {
+    const names = this.#quickFunctions.get(code) ?? new Set()
+    this.#quickFunctions.set(code, names)
+    return names
+  }
 
   onStepReached(row: RunRow, code: OfferedCode): void {
     this.#withSteps.set(functionIdOf(row, code), true)

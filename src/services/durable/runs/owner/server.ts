@@ -9,6 +9,7 @@ import type { Contents } from '../../../contents/client.ts'
 import type { RunMeter } from '../../../members/run-meter.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { Runner } from '../state/interface.ts'
+import { Channels } from '../code/channels.ts'
 import { JobBatches } from './job-batches.ts'
 import type { RunContext } from './run-record.ts'
 import { CodeOffer, type OfferOptions } from '../code/code-offer.ts'
@@ -33,6 +34,7 @@ export interface DurableServerOptions extends OfferOptions {
 
 export class DurableServer {
   readonly offer: CodeOffer
+  readonly channels: Channels
   readonly #context: RunContext
   readonly #table: RunTable
   readonly #batches: JobBatches
@@ -53,7 +55,9 @@ export class DurableServer {
     const [{ engine }, { order }, memory] = [member, options.versions, new RunnerMemory()]
     this.#context = { ...parts, member, engine, order, offer, memory, onTrial: undefined }
     this.#table = new RunTable(this.#context)
-    this.#batches = new JobBatches(this.#context, this.#table)
+    this.channels = new Channels(member, options.runners, parts.retry)
+    this.#batches = new JobBatches(this.#context, this.#table, this.channels)
+    options.runners.onOwnAnnouncement = (message) => this.channels.deliver(message, message.from)
     this.#dispatcher = new Dispatcher(this.#context)
     options.runners.own = this.#table
   }
@@ -63,7 +67,7 @@ export class DurableServer {
     this.#closing.abort()
     this.#dispatcher.close()
     this.#table.close()
-    await Promise.all([this.offer.close(), this.#notifications?.close(), this.#batches.close()])
+    await Promise.all([this.offer.close(), this.#notifications?.close(), this.#batches.close(), this.channels.close()])
   }
 
   async #serve(): Promise<Capability> {
@@ -74,7 +78,7 @@ export class DurableServer {
       table.notifyInboxChanged(key)
       this.#batches.notifyInboxChanged(key)
     })
-    await this.#batches.start()
+    await Promise.all([this.#batches.start(), this.channels.start()])
     const served = await member.serve(
       Runner,
       {
@@ -85,6 +89,14 @@ export class DurableServer {
           return isStarted ? table.size : undefined
         },
         outcome: (key) => table.outcome(key),
+        tell: (packet) => {
+          this.channels.onPacket(packet)
+          return true
+        },
+        announce: (message) => {
+          this.channels.deliver(message, message.from)
+          return true
+        },
         takeOver: (key) => table.takeOver(key),
         take: async (keys) => (await Promise.all(keys.map((key) => table.take(key)))).filter(Boolean).length,
       },
@@ -102,7 +114,7 @@ export class DurableServer {
     this.#isLeaving = true
     this.offer.withdraw()
     this.#onRunnersChanged()
-    await Promise.all([this.#table.drain(), this.#batches.settled()])
+    await Promise.all([this.#table.drain(), this.#batches.drain()])
     // Jobs that had begun may have been claimed meanwhile.
     await this.#table.drain()
   }

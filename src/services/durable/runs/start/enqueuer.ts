@@ -11,6 +11,8 @@ import { firstRow, type RunChange, startOf, together } from '../state/changes.ts
 import { commitBytesMax } from '../state/decisions.ts'
 import { type WriteGuard, request } from '../../../../store/request.ts'
 import { EarlierMembers } from '../code/earlier-members.ts'
+import type { Runners } from '../code/runners.ts'
+import { Announcer } from './announcer.ts'
 import { instanceOf, operationsPerReplacementMax, withInstance } from '../state/key-reuse.ts'
 import { isUnreadable, runBehind, runKeyOf, runPrefix, type RunSpec } from '../state/rows.ts'
 import { drawnKeysOf, segmentJobsMax, segmentKeyOf } from '../state/segment-keys.ts'
@@ -50,12 +52,14 @@ interface Unit {
 export class Enqueuer {
   readonly #parts: StartParts
   readonly #starts: Starts
+  readonly #announcer: Announcer
   readonly #earlierMembers: EarlierMembers
   /** Each queue's promise resolves when its latest batch has been sent or has failed. The next one must not overtake it. */
   readonly #sent = new Map<unknown, Promise<void>>()
   #open: { readonly first: PlannedStart; readonly jobs: Job[]; readonly givenKeys: Set<string> } | undefined
 
-  constructor(parts: StartParts, starts: Starts) {
+  constructor(parts: StartParts & { readonly runners: Runners }, starts: Starts) {
+    this.#announcer = new Announcer(parts.member, parts.runners)
     this.#parts = parts
     this.#starts = starts
     this.#earlierMembers = new EarlierMembers(parts.member)
@@ -143,7 +147,8 @@ export class Enqueuer {
       const change = together(...changes)
       const committed = guard.transact(change)
       if (mayBeOvertaken) onSent?.()
-      if ((await committed).succeeded) return
+      const { succeeded, revision } = await committed
+      if (succeeded) return this.#announcer.onStored(destination.queueId, change.then, revision)
       replacements.clear()
       const asked = change.conditions.flatMap(({ key }) => (key.startsWith(runPrefix) ? key : []))
       const found = new Map((await entriesAt(member.engine, asked)).map((entry) => [entry.key, entry]))

@@ -16,7 +16,8 @@ import { targetKey, workNameOf } from '../../../../platform/work-targets.ts'
 import type { RemoteTarget } from '../../../compute/client.ts'
 import type { Values } from '../../../contents/client.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
-import { firstRow, isSameCall, noChange, type RunChange, startOf } from '../state/changes.ts'
+import { firstRow, isSameCall, noChange, type RunChange, startOf, together } from '../state/changes.ts'
+import { holdJob } from '../state/holds.ts'
 import { refuseCopiedModule } from '../code/copied-modules.ts'
 import { checkText, encodeAs, keyCharactersMax } from '../../../../store/request.ts'
 import {
@@ -35,6 +36,8 @@ import type { QueueTarget, RunCallOptions, StartOptions } from '../../types.ts'
 import type { Versions } from '../code/versions.ts'
 import { unpack } from '../state/segments.ts'
 
+/** A job counts as begun if its worker has not told otherwise within this time, which outlasts the lease of a dead one. */
+const holdMsMax = 15_000
 /** These options need a transaction of their own. */
 const ownStartOptions = ['message', 'debounce', 'throttle', 'transaction'] as const
 const optionNames = [
@@ -238,7 +241,9 @@ export class Starts {
     }
     if (replace?.includes('pending') === true && (await isPending(engine, existing))) {
       if (existing.segment !== undefined) return void (await unpack(engine, existing.segment))
-      return { change: replacementOf(existing, withInstance(spec, claim), clock.wallMs()) }
+      const hold = await holdJob(member, existing, { withinMs: holdMsMax })
+      if (hold !== undefined)
+        return { change: together(replacementOf(existing, withInstance(spec, claim), clock.wallMs()), hold) }
     }
     checkSameCall(row, await underNameOf(engine, row, spec), key)
     return { isNew: false, runId: runIdOf(row) }

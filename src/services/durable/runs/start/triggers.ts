@@ -15,12 +15,16 @@ import { checkText, keyCharactersMax, type WriteGuard } from '../../../../store/
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import { heldConditions } from '../../../contents/interface.ts'
 import type { StartOptions } from '../../types.ts'
-import { delayedState, firstRow, type RunChange, startOf, together, updateOf } from '../state/changes.ts'
+import { delayedState, firstRow, noChange, type RunChange, startOf, together, updateOf } from '../state/changes.ts'
+import { holdJob } from '../state/holds.ts'
 import { isPending } from '../state/key-reuse.ts'
 import type { MessageParts } from '../state/messages.ts'
 import { namesOf, readMoves } from '../code/module-moves.ts'
 import { readRun, runKeyOf, type RunSpec, scoped, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import type { PlannedStart, Starts } from './starts.ts'
+
+/** If a worker does not tell within this time that it has not begun the run, the start gets a new one. */
+const holdMsMax = 2_000
 
 export interface Trigger {
   readonly kind: 'debounce' | 'throttle'
@@ -61,11 +65,12 @@ export function triggerOf(options: StartOptions): Trigger | undefined {
 
 /** Resolves to the key of the run that will have these arguments, unless a later trigger brings others. */
 export async function startTriggered(
-  { member: { engine, clock }, contents, starts }: MessageParts & { readonly starts: Starts },
+  { member, contents, starts }: MessageParts & { readonly starts: Starts },
   plan: PlannedStart,
   trigger: Trigger,
   guard: WriteGuard,
 ): Promise<string> {
+  const { engine, clock } = member
   const template = await starts.templateOf(plan)
   const modules = starts.hasMoves ? namesOf(await readMoves(engine), template.module) : [template.module]
   const rowKeys = modules.map(
@@ -80,7 +85,9 @@ export async function startTriggered(
     if (last?.start === plan.key) return last.run
     if (guard.mayHaveWritten && (await engine.get(runKeyOf(plan.key))) !== undefined) return plan.key
     const latest = last && (await readRun(engine, last.run).catch(unlessUnreadable))
-    const pending = latest !== undefined && (await isPending(engine, latest)) ? latest : undefined
+    const mayBePending = latest !== undefined && (await isPending(engine, latest))
+    const hold = mayBePending ? await holdJob(member, latest, { withinMs: holdMsMax }) : undefined
+    const pending = hold && latest
     const run = pending?.key ?? plan.key
     const input = await contents.store(plan.input, runKeyOf(run))
     const nowMs = clock.wallMs()
@@ -88,10 +95,11 @@ export async function startTriggered(
     const change =
       pending === undefined
         ? startOf(run, firstRow(firstSpec(starts.specOf(template, input, nowMs), trigger, rowKey, dueAtMs)))
-        : mergeInto(pending, input, dueAtMs, nowMs)
+        : mergeInto(pending, input, dueAtMs, nowMs, plan.deadlineMs)
     const value = encodeRow({ run, dueAtMs, start: plan.key } satisfies TriggerRow)
     const own: RunChange = { conditions: [asRead(rowKey, entry)], then: [{ kind: 'put', key: rowKey, value }] }
-    if ((await guard.transact(together(change, own))).succeeded) return run
+    if ((await guard.transact(together(change, own, hold ?? noChange))).succeeded) return run
+    await hold?.release()
   }
 }
 
@@ -114,12 +122,21 @@ function firstSpec(spec: RunSpec, { kind, periodMs }: Trigger, rowKey: string, d
   return { ...spec, retentionMs, trigger: rowKey, ...(delayMs > 0 && { delayMs }) }
 }
 
-/** A run that stays due keeps its state, and so its position in its queue. */
-function mergeInto(run: StoredRun, input: RunSpec['input'], dueAtMs: number, nowMs: number): RunChange {
-  const { row } = run
-  const later = dueAtMs > nowMs && { delayMs: dueAtMs - row.startedAtMs, state: delayedState(row, dueAtMs) }
+/** The run gets the deadline of the last start, with its arguments. One that stays due keeps its position in its queue. */
+function mergeInto(
+  run: StoredRun,
+  input: RunSpec['input'],
+  dueAtMs: number,
+  nowMs: number,
+  deadlineMs: number,
+): RunChange {
+  const deadlineAtMs = deadlineMs === Infinity ? undefined : nowMs + deadlineMs
+  const later = dueAtMs > nowMs && {
+    delayMs: dueAtMs - run.row.startedAtMs,
+    state: delayedState({ deadlineAtMs }, dueAtMs),
+  }
   const held = { conditions: heldConditions(input, runKeyOf(run.key)), then: [] }
-  return together(updateOf(run, { input, ...later }), held)
+  return together(updateOf(run, { input, deadlineAtMs, ...later }), held)
 }
 
 /** A row that cannot be read is written again by the next trigger. */

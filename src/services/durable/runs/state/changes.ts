@@ -98,7 +98,11 @@ export function writesOf(key: string, before: RunRow | undefined, after: RunRow)
   if ((before?.pin ?? after.pin) !== undefined) moveRow(writes, before && pinKeyOf(key, before), pinKeyOf(key, after))
   if (after.instance !== undefined)
     moveRow(writes, before && firstHolderKeyOf(key, before), firstHolderKeyOf(key, after), encodeRow([]))
-  if (before?.state === after.state) return writes
+  if (before?.state === after.state) {
+    if (before.deadlineAtMs !== after.deadlineAtMs)
+      moveRow(writes, deadlineKeyOf(key, before), deadlineKeyOf(key, after))
+    return writes
+  }
   checkTransition(before?.state, after.state)
   const [left, entered] = [before && jobKeyOf(key, before), jobKeyOf(key, after)]
   if (left !== undefined && left !== entered) writes.push({ kind: 'delete', key: left })

@@ -18,7 +18,7 @@ import { encodeRow } from '../../../../store/rows.ts'
 import type { Values } from '../../../contents/client.ts'
 import { heldConditions, holdKey, isSameValue, type StoredValue } from '../../../contents/interface.ts'
 import { firstRow, type RunChange, unchanged, writesOf } from './changes.ts'
-import { batchKeyOf, batchOf, isInBatch, queuePrefixOf } from './queue-rows.ts'
+import { batchKeyOf, batchOf, isInBatch, isSessionKey, queuePrefixOf } from './queue-rows.ts'
 import { removeRun, type ReplacedRow, retentionMsDefault } from './retention.ts'
 import {
   cancelItem,
@@ -38,7 +38,7 @@ import { unpack } from './segments.ts'
 import { enter } from './transitions.ts'
 
 /** A start that replaces a run that has not begun takes this many operations, besides those for tags. */
-export const operationsPerReplacementMax = 10
+export const operationsPerReplacementMax = 11
 
 export interface RunStores {
   readonly engine: Engine
@@ -118,7 +118,7 @@ export async function vacate(
   await removeRun(engine, run, [...releasesOf(key, values), ...(kept === undefined ? [] : [kept])])
 }
 
-/** A queued job counts as begun once it is handed to a member, which writes nothing to its row. */
+/** A job in a stored batch counts as begun. Only a hold tells whether one has begun in a session. */
 export async function isPending(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
   const { state, versions, tail, losses, failures, continuation, hasOutput, job } = row
   if (state.kind !== 'ready' && state.kind !== 'waiting') return false
@@ -126,7 +126,9 @@ export async function isPending(engine: Engine, { key, row }: StoredRun): Promis
   if ((failures ?? continuation ?? hasOutput) !== undefined) return false
   if (job === undefined || state.kind === 'waiting') return true
   for await (const { entries } of pagesOf(engine, queuePrefixOf(job.queue, 'batch'))) {
-    const batches = await Promise.all(entries.map((mark) => engine.get(batchKeyOf(mark.key))))
+    const batches = await Promise.all(
+      entries.filter((mark) => !isSessionKey(mark.key)).map((mark) => engine.get(batchKeyOf(mark.key))),
+    )
     if (batches.flatMap((entry) => (entry && batchOf(entry)) ?? []).some((batch) => isInBatch(batch, key, row)))
       return false
   }

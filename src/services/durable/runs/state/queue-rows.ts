@@ -1,5 +1,5 @@
 /**
- * The rows through which a queue, its jobs and the runners work together. They exchange no other messages.
+ * The rows through which a queue, its jobs and the runners work together. `interface.ts` has their messages.
  *
  * A job is a durable run. Until it is done or cancelled it has one index row here, written with its state. A segment
  * has one for all its jobs.
@@ -11,12 +11,17 @@
  *
  * A row that is written again under the same key holds one byte instead, so that a watch can tell it from a new one.
  *
- * The queue's owner hands ready jobs to a runner by writing a batch, and the runner deletes it when it is through:
+ * The queue's owner sends batches of ready jobs to a runner in a session, without a write (`queues/sessions.ts`):
+ *
+ *     queue/ID/batch/ADDRESS/session        empty; the runner may have jobs of the queue
+ *     queue/ID/hold/NAME                    a `HoldRow`, which the owner writes again to grant it (`holds.ts`)
+ *
+ * While a runner of an earlier release is alive, each batch is stored instead, and its runner deletes it when it is through:
  *
  *     durable/batch/ADDRESS/ID/NAME         a `Batch`; the runner watches these
  *     queue/ID/batch/ADDRESS/NAME           empty; shows the owner its end, in order with the changes of its jobs
  *
- * A job belongs to a batch while it is ready and its rows are older than the batch. So a job without steps needs no
+ * A job belongs to a stored batch while it is ready and its rows are older than the batch. So a job without steps needs no
  * write of its own before its outcome. Jobs that are unpacked from a segment of a batch stay in the batch.
  */
 import type { Address } from '../../../../base/identifiers.ts'
@@ -66,9 +71,18 @@ export interface Batch {
   readonly isRated?: true
 }
 
+export interface HoldRow {
+  /** The index key of a job. Undefined for all jobs of the queue. */
+  readonly job: string | undefined
+}
+
+export function ownerKeyOf(id: string): string {
+  return `queue-owner/${id}`
+}
+
 export function queuePrefixOf(
   id: string,
-  part?: 'ready' | 'waiting' | 'running' | 'failed' | 'batch' | 'kept',
+  part?: 'ready' | 'waiting' | 'running' | 'failed' | 'batch' | 'kept' | 'hold',
 ): string {
   return part === undefined ? `queue/${id}/` : `queue/${id}/${part}/`
 }
@@ -169,6 +183,19 @@ export async function idsWithRows(engine: Engine, first?: string, last?: string)
     ids.push(idOf(part))
   }
   return ids
+}
+
+export function sessionKeyOf(id: string, runner: Address): string {
+  return `${queuePrefixOf(id, 'batch')}${runner}/session`
+}
+
+export function isSessionKey(key: string): boolean {
+  return key.endsWith('/session') && key.split('/', 3)[2] === 'batch'
+}
+
+/** @param mark - the key of a session, or the name of a batch. */
+export function runnerOfMark(mark: string): Address {
+  return mark.split('/', 4)[3] as Address
 }
 
 export function batchPrefixOf(runner: Address): string {

@@ -12,7 +12,7 @@ import type { System } from '../../../system.ts'
 import type { Queue, QueueOptions, RunFilter, StartedRun, StartOptions } from '../../types.ts'
 import { purgeMatching, unreadableRows } from '../read/inspect.ts'
 import { readRun, runKeyOf } from './rows.ts'
-import { batchKeyOf, batchOf, queuePrefixOf, runnerJobsMax, runOfJobKey } from './queue-rows.ts'
+import { batchKeyOf, queuePrefixOf, runOfJobKey } from './queue-rows.ts'
 import { countOfJobs, readBatch, runsUnder } from '../../queues/rows.ts'
 import { mergingOf } from './segments.ts'
 
@@ -256,6 +256,8 @@ describe('a segment', notQuick, () => {
   it('is made of jobs that arrived singly, and forgets their messages with them', slow, () =>
     play({}, async ({ world, engine, queue, add, rows }) => {
       for (const name of ['m2', 'm3']) world.crash(name)
+      await (await add([0], () => ({ retentionMs: 5_000 })))[0]?.cancel()
+      while ((await queue.describe()).owner !== 'm1') await world.sleep(100)
       const jobs: StartedRun[] = []
       for (const item of range(80)) jobs.push(...(await add([item], () => ({ retentionMs: 5_000 }))))
       await jobs[3]?.send('note', 1)
@@ -337,10 +339,10 @@ describe('a segment', notQuick, () => {
   )
 })
 
-describe('a large batch of a function that has been quick', slow, () => {
+describe('a large backlog of a function that has been quick', slow, () => {
   for (const [pace, ms] of Object.entries({ 'stay quick': 1, 'have become slow': 90_000 }))
     it(`begins in parts and in order if its jobs ${pace}, and without one that is cancelled meanwhile`, () =>
-      play({}, async ({ world, engine, queue, begun, add }) => {
+      play({}, async ({ world, queue, begun, add }) => {
         for (const name of ['m2', 'm3']) world.crash(name)
         const first = await add(range(4_000))
         await queue.resume()
@@ -350,8 +352,6 @@ describe('a large batch of a function that has been quick', slow, () => {
         const jobs = await add(range(3_000), undefined, ms)
         await queue.resume()
         while (begun.length === 0) await world.sleep(0.1)
-        const batches = (await engine.list('durable/batch/')).entries.map((row) => batchOf(row)?.segments?.length ?? 0)
-        assert.ok(Math.max(...batches) * 40 > runnerJobsMax, `batches of ${batches.join()} segments`)
         const isWaiting = !begun.some(({ item }) => item === 2_990)
         if (ms > 1) assert.ok(isWaiting && (await jobs[2_990]?.cancel()))
         const items = range(3_000).filter((item) => ms === 1 || item !== 2_990)

@@ -15,6 +15,7 @@ import {
   existingRun,
   indexKeysOf,
   jobsOf,
+  keysOfJobs,
   packedFields,
   readableRunsAt,
   readRun,
@@ -42,6 +43,7 @@ export interface SegmentJob extends Pick<RunRow, 'startId' | 'instance' | 'trace
   readonly key: string
   readonly input: Uint8Array
   readonly startedAtMs?: number
+  readonly result?: Uint8Array
 }
 
 export function haveSameAttempts(left: JobSettings<unknown>, right: JobSettings<unknown>): boolean {
@@ -60,6 +62,7 @@ export function packingOf(key: string, first: RunRow, jobs: readonly SegmentJob[
     ...(jobs.some(({ instance }) => instance !== undefined) && { instances: jobs.map(({ instance }) => instance) }),
     ...(jobs.some((job) => job.traceContext !== undefined) && { traceContexts: jobs.map((job) => job.traceContext) }),
     ...(jobs[0]?.startedAtMs !== undefined && { startTimes: jobs.map(({ startedAtMs }) => startedAtMs) }),
+    ...(jobs[0]?.result !== undefined && { results: jobs.map(({ result = empty }) => result) }),
   }
   const { startId: _, instance: __, traceContext: ___, ...shared } = first
   const writes = writesOf(key, undefined, { ...shared, input: empty, jobs: columns })
@@ -121,12 +124,27 @@ function areAlike(first: StoredRun | undefined, { row }: StoredRun): boolean {
   )
 }
 
+export function removalOf({ key, row }: StoredRun): Operation[] {
+  return [runKeyOf(key), ...indexKeysOf(key, row)].map((each) => ({ kind: 'delete', key: each }))
+}
+
 /** Fails if the segment has changed since it was read. */
-export function unpackingOf(segment: StoredRun): RunChange {
-  const { key, row } = segment
-  const deletions = [runKeyOf(key), ...indexKeysOf(key, row)].map((each) => ({ kind: 'delete', key: each }) as const)
+function unpackingOf(segment: StoredRun): RunChange {
   const writes = jobsOf(segment).flatMap((job) => writesOf(job.key, undefined, job.row))
-  return { conditions: [unchanged(segment)], then: [...writes, ...deletions] }
+  return { conditions: [unchanged(segment)], then: [...writes, ...removalOf(segment)] }
+}
+
+/** Unpacks a ready segment, unless another process has. Resolves to those of its jobs that nothing else has happened to. */
+export async function unpackedJobsOf(engine: Engine, segment: StoredRun): Promise<readonly StoredRun[]> {
+  const { succeeded, revision } = await engine.transact(unpackingOf(segment))
+  if (succeeded) return jobsOf(segment).map(({ key, row }) => ({ key, row, revision }))
+  // A process of an earlier release that unpacks the segment drops the instances.
+  const placeOf = ({ key, row }: StoredRun): string => `${jobKeyOf(key, row)} ${row.instance}`
+  const places = new Set(jobsOf(segment).map(placeOf))
+  const runs = await readableRunsAt(engine, keysOfJobs(segment))
+  return runs.filter(
+    (run) => places.has(placeOf(run)) && run.row.tail.length === 0 && run.row.losses === segment.row.losses,
+  )
 }
 
 /** Tries once. The caller reads again to see what it has achieved. */

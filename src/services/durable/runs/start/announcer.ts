@@ -1,0 +1,63 @@
+/**
+ * Tells the owner of a queue about jobs that were just stored, so that it need not wait for its watch, and their worker
+ * need not read them. It is only a short cut: an announcement may be lost.
+ */
+import { BoundedMap } from '../../../../base/bounded-map.ts'
+import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import type { Revision } from '../../../../base/identifiers.ts'
+import type { Operation } from '../../../../platform/engine.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import { holderOf } from '../code/duties.ts'
+import type { Runners } from '../code/runners.ts'
+import type { Announcement } from '../state/interface.ts'
+import { queuePrefixOf, runOfJobKey } from '../state/queue-rows.ts'
+import { runKeyOf } from '../state/rows.ts'
+
+const callOptions = { timeoutMs: 500 }
+const callsMax = 16
+const queuesMax = 4_096
+/** An owner that has not answered is told nothing for this long. */
+const pauseMs = 5_000
+
+export class Announcer {
+  readonly #member: Participant
+  readonly #runners: Runners
+  readonly #queues = new BoundedMap<string, { revision: number; pausedUntilMs: number }>(queuesMax)
+  #calls = 0
+
+  constructor(member: Participant, runners: Runners) {
+    this.#member = member
+    this.#runners = runners
+  }
+
+  onStored(queue: string, writes: readonly Operation[], revision: Revision): void {
+    const [{ address, clock }, runners] = [this.#member, this.#runners]
+    if (!runners.canCall) return
+    const prefix = queuePrefixOf(queue, 'ready')
+    const puts = writes.filter((write) => write.kind === 'put')
+    const ready = puts.filter(({ key }) => key.startsWith(prefix))
+    if (ready.length === 0) return
+    const known = this.#queues.get(queue) ?? { revision: 0, pausedUntilMs: 0 }
+    const after = known.revision
+    known.revision = revision
+    this.#queues.set(queue, known)
+    // A program that adds one job and ends has no use for the runners.
+    if (after > 0) runners.start().catch(ignoreCardumenError)
+    const owner = holderOf(queue, runners.all())
+    if (owner?.hasChannel !== true || clock.now() < known.pausedUntilMs) return
+    if (this.#calls >= callsMax) return
+    const rows = new Map(puts.map(({ key, value }) => [key, value]))
+    const jobs = ready.map(({ key, value }) => ({
+      key,
+      value,
+      row: rows.get(runKeyOf(runOfJobKey(key))) as Uint8Array,
+    }))
+    const message: Announcement = { to: 'owner', kind: 'added', queue, from: address, revision, after, jobs }
+    if (owner.address === address) return runners.onOwnAnnouncement?.(message)
+    this.#calls++
+    void owner.client
+      .announce(message, callOptions)
+      .catch((error: unknown) => ignoreCardumenError(error) ?? (known.pausedUntilMs = clock.now() + pauseMs))
+      .finally(() => this.#calls--)
+  }
+}

@@ -1,0 +1,94 @@
+/**
+ * Keeps a queued job, or all jobs of a queue, from beginning while something else decides about them.
+ *
+ * A job that is ready in the engine may be running, since its hand-out is not stored. So a process that cancels or
+ * replaces it first asks the queue's owner for a hold (`queues/holds.ts`). Once that is granted, the job's row tells the
+ * truth, and the job does not begin while the hold's row exists. The question goes through the engine, so that a thin
+ * client can ask too, and a new owner knows of it.
+ */
+import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import type { Address } from '../../../../base/identifiers.ts'
+import { linkedSignal, type Signal } from '../../../../base/signal.ts'
+import { fromUtf8 } from '../../../../base/text.ts'
+import { entriesBelow } from '../../../../kernel/engine-rows.ts'
+import { untilChanged } from '../../../../kernel/follow.ts'
+import { settlesWithin } from '../../../../kernel/sleep.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import { encodeRow } from '../../../../store/rows.ts'
+import { readRunnerRow } from '../code/runners.ts'
+import { noChange, type RunChange } from './changes.ts'
+import { type HoldRow, isUnpackedFrom, jobKeyOf, ownerKeyOf, queuePrefixOf, runnerOfMark } from './queue-rows.ts'
+import type { StoredRun } from './rows.ts'
+
+const checkEveryMs = 250
+const holdCounts = new WeakMap<object, number>()
+
+type Asker = Pick<Participant, 'engine' | 'clock' | 'address'>
+
+/** Commit this with the change, which ends the hold. The owner ends a hold that is left over after some seconds. */
+export interface Hold extends RunChange {
+  /** Unset if no owner had to answer. A worker that is blocked, or of an earlier release, may then have the job. */
+  readonly isGranted?: true
+  release(this: void): Promise<unknown>
+}
+
+interface Wait {
+  readonly signal?: Signal | undefined
+  readonly withinMs?: number | undefined
+}
+
+/** Resolves to undefined if the wait ends first. The run must not be in a segment, and may have changed afterwards. */
+export function holdJob(asker: Asker, { key, row }: StoredRun, wait: Wait): Promise<Hold | undefined> {
+  if (row.job === undefined || (row.state.kind !== 'ready' && row.state.kind !== 'running'))
+    return Promise.resolve({ ...noChange, release: () => Promise.resolve() })
+  return holdQueue(asker, row.job.queue, wait, jobKeyOf(key, row))
+}
+
+/**
+ * Resolves to undefined if the wait ends first. It does not wait for a worker whose event loop is blocked, which begins
+ * no further job, unless that has the one job that is asked for.
+ */
+export async function holdQueue(asker: Asker, queue: string, wait: Wait, job?: string): Promise<Hold | undefined> {
+  const { engine, clock, address } = asker
+  const count = (holdCounts.get(asker) ?? 0) + 1
+  holdCounts.set(asker, count)
+  const key = `${queuePrefixOf(queue, 'hold')}${address}.${count}`
+  const release = (): Promise<unknown> => engine.delete(key).catch(ignoreCardumenError)
+  const hold: Hold = { conditions: [{ kind: 'present', key }], then: [{ kind: 'delete', key }], release }
+  const askedAt = await engine.put(key, encodeRow({ job } satisfies HoldRow))
+  // An owner that opens a session after this listing sees the hold before it hands out a job.
+  if ((await runnersWithJobs(engine, queue)).length === 0) return hold
+  using watch = linkedSignal(wait.signal)
+  const granted = untilChanged(engine, key, askedAt, watch.signal)
+  for (const untilMs = clock.now() + (wait.withinMs ?? Infinity); clock.now() < untilMs; ) {
+    const isGranted = await settlesWithin(clock, checkEveryMs, granted)
+    if (watch.signal.aborted) break
+    if (isGranted) return await granted.then(() => ({ ...hold, isGranted: true }))
+    if (!(await needsGrant(engine, queue, job))) return hold
+  }
+  await release()
+  return undefined
+}
+
+/** The runners that have a session or a stored batch of the queue. */
+export async function runnersWithJobs(engine: Engine, queue: string): Promise<Address[]> {
+  return [...new Set((await entriesBelow(engine, queuePrefixOf(queue, 'batch'))).map(({ key }) => runnerOfMark(key)))]
+}
+
+/** An owner of an earlier release grants nothing, and a queue without live workers may have no owner. */
+async function needsGrant(engine: Engine, queue: string, job: string | undefined): Promise<boolean> {
+  const claim = await engine.get(ownerKeyOf(queue))
+  const owner = claim && (await readRunnerRow(engine, fromUtf8(claim.value) as Address))
+  if (owner !== undefined && owner.hasChannel !== true) return false
+  const workers = await Promise.all((await runnersWithJobs(engine, queue)).map((each) => readRunnerRow(engine, each)))
+  const isAskedFor = (held: string): boolean => job !== undefined && isUnpackedFrom(held, job)
+  return workers.some(
+    (row) =>
+      row !== undefined &&
+      (row.blockedAfter === undefined ||
+        Object.values(row.held ?? {})
+          .flat()
+          .some(isAskedFor)),
+  )
+}
