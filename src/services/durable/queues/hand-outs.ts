@@ -111,11 +111,11 @@ export class HandOuts {
   }
 
   /** A stored batch ends by itself within about a second. */
-  readonly recall = (name: string): void => {
+  readonly recall = (name: string, run?: string): void => {
     const handOut = this.#byName.get(name)
-    if (handOut?.session === undefined || handOut.isRecalled === true) return
+    if (handOut?.session === undefined || (handOut.isRecalled === true && run === undefined)) return
     handOut.isRecalled = true
-    this.#parts.sessions.send(handOut.session, { kind: 'recall', name })
+    this.#parts.sessions.send(handOut.session, { kind: 'recall', name, run })
   }
 
   readonly isBlocked = (name: string): boolean =>

@@ -73,7 +73,11 @@ export class Holds {
    * Lets the new holds take effect, and returns the writes that are due. Call it after a plan, so that a job can begin
    * between two holds.
    */
-  review(nowMs: number, recall: (batch: string) => void, isBlocked: (batch: string) => boolean): Transaction[] {
+  review(
+    nowMs: number,
+    recall: (batch: string, run?: string) => void,
+    isBlocked: (batch: string) => boolean,
+  ): Transaction[] {
     const { batches } = this.#state
     const writes: Transaction[] = []
     let byRun: Map<string, string[]> | undefined
@@ -82,7 +86,7 @@ export class Holds {
       if (hold.batches === undefined) {
         const names = job === undefined ? [...batches.keys()] : (byRun ??= this.#batchesByRun()).get(runOfJobKey(job))
         hold.batches = (names ?? []).filter((name) => name !== this.#prefix)
-        hold.batches.forEach(recall)
+        for (const name of hold.batches) recall(name, job && runOfJobKey(job))
         this.#heldJobs.add(job)
       }
       const isOver = (name: string): boolean => !batches.has(name) || (job === undefined && isBlocked(name))

@@ -181,8 +181,12 @@ export class JobBatch {
     else this.#execute(job, code)
   }
 
-  /** Ends the batch soon. Jobs for which the line has slots still begin, so that recalls cannot starve them. */
-  recall(): void {
+  /**
+   * Ends the batch soon. Jobs for which the line has slots still begin, so that recalls cannot starve them.
+   * @param run - is claimed even while its thread loads the module, so that a cancellation gets there first.
+   */
+  recall(run?: string): void {
+    for (const job of this.#jobs) job.needsClaim ||= job.key === run && job.state === 'executing'
     this.#isRecalled = true
     this.#line.onChanged()
   }
@@ -196,7 +200,7 @@ export class JobBatch {
       if (job.state !== 'executing') continue
       const execution = job.early?.execution
       if (execution?.withdraw() === true) this.#drop(job)
-      else if (execution?.hasBegun === true) this.#claim(job)
+      else if (job.needsClaim || execution?.hasBegun === true) this.#claim(job)
     }
     this.#review()
   }

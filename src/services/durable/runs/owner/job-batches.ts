@@ -115,7 +115,7 @@ export class JobBatches {
     if (message.kind === 'close' || this.#isLeaving || this.#context.offer.row.wasBlockedAfter(revision))
       this.#close(session)
     else if (message.kind === 'batch') this.#onBatch(session, message)
-    else if (message.kind === 'recall') session.batches.get(message.name)?.recall()
+    else if (message.kind === 'recall') session.batches.get(message.name)?.recall(message.run)
     else this.#lineOf(session, message.module).onAnswer(message.needsSlots)
   }
 

@@ -74,7 +74,7 @@ export type Order =
     }
   /** Frees the reserved slots that no batch has filled, and may ask for the next free ones. */
   | { readonly kind: 'answer'; readonly module: string; readonly needsSlots: boolean }
-  | { readonly kind: 'recall'; readonly name: string }
+  | { readonly kind: 'recall'; readonly name: string; readonly run: string | undefined }
   | { readonly kind: 'close' }
 
 /** What a worker tells the owner of a queue. Each batch is first idle, and has ended when its writes are committed. */
