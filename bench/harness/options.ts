@@ -26,6 +26,8 @@ export function parseOptions(argv: readonly string[]): Options {
     allowPositionals: true,
     options: {
       rounds: { type: 'string' },
+      only: { type: 'string' },
+      longer: { type: 'string', default: '1' },
       quick: { type: 'boolean', default: false },
       json: { type: 'string' },
       compare: { type: 'string' },
@@ -35,11 +37,14 @@ export function parseOptions(argv: readonly string[]): Options {
     },
   })
   if (values.quick && values.record) throw new TypeError('--record needs all rows and peers: leave out --quick')
+  const only = values.only?.split(',')
+  if (only && values.record) throw new TypeError('--record needs all rows and peers: leave out --only')
   const base = values.quick ? QUICK : FULL
-  const rounds = values.rounds === undefined ? base.rounds : parseRounds(values.rounds)
+  const rounds = values.rounds === undefined ? base.rounds : parseCount('--rounds', values.rounds)
+  const throughputMs = base.throughputMs * parseCount('--longer', values.longer)
   return {
     suites: values.quick && positionals.length === 0 ? QUICK_SUITES : positionals,
-    effort: { ...base, rounds },
+    effort: { ...base, rounds, throughputMs, ...(only && { only }) },
     jsonFile: values.json,
     earlierFile: values.compare,
     record: values.record,
@@ -48,11 +53,11 @@ export function parseOptions(argv: readonly string[]): Options {
   }
 }
 
-function parseRounds(text: string): number {
-  const rounds = Number(text)
-  if (!Number.isInteger(rounds) || rounds < 1)
-    throw new TypeError(`--rounds takes a whole number of at least 1, not "${text}"`)
-  return rounds
+function parseCount(flag: string, text: string): number {
+  const count = Number(text)
+  if (!Number.isInteger(count) || count < 1)
+    throw new TypeError(`${flag} takes a whole number of at least 1, not "${text}"`)
+  return count
 }
 
 export function helpText(suites: readonly Suite[]): string {
@@ -67,6 +72,8 @@ ${suites.map(suiteHelp).join('\n')}
 Options:
   --rounds N      interleaved rounds (default ${FULL.rounds}; ${QUICK.rounds} with --quick)
   --quick         short rounds of the main ratios; by default of ${QUICK_SUITES.join(', ')}
+  --only WORDS    in the parts named queue, only these rows and contenders, such as cardumen,plain,steady
+  --longer N      make the timed samples of throughput N times as long
   --json FILE     also write machine, options, rows and every round as JSON
   --compare FILE  report the ratios that got worse since the run that wrote FILE
   --record        rewrite the rows of the suites that ran in docs/reference/benchmarks.md

@@ -54,6 +54,8 @@ export interface Effort {
   readonly idleMs: number
   /** True: a suite leaves out long waits, and all contenders but one to compare with. */
   readonly isQuick: boolean
+  /** The rows and contenders to measure, in the parts that offer a choice. */
+  readonly only?: readonly string[]
 }
 
 export interface Context {

@@ -1,5 +1,6 @@
 /** Suite `postgres`: the engine on one PostgreSQL server with its default durability, beside its peers on the same server. */
 import { inParts, type Suite } from '../harness/suite.ts'
+import { measureQueue } from '../queue/parts.ts'
 import { measureCrowd } from './crowd.ts'
 import { measureFunctions } from './functions.ts'
 import { measureJobs } from './jobs.ts'
@@ -8,5 +9,11 @@ import { measureStored } from './stored.ts'
 export const postgresSuite: Suite = inParts(
   'postgres',
   'durable functions on PostgreSQL beside DBOS, jobs beside three queues, thirty members, and ten million stored runs',
-  { functions: measureFunctions, jobs: measureJobs, crowd: measureCrowd, stored: measureStored },
+  {
+    functions: measureFunctions,
+    queue: (context) => measureQueue(context, 'postgres'),
+    jobs: measureJobs,
+    crowd: measureCrowd,
+    stored: measureStored,
+  },
 )
