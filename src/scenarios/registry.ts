@@ -44,6 +44,7 @@ import { lendingScenario } from './compute/lending.ts'
 import { tuplesScenario } from './coordination/tuples.ts'
 import { connectionsScenario } from './network/connections.ts'
 import { segmentsScenario } from './durable/segments.ts'
+import { workersScenario } from './durable/workers.ts'
 
 /** Listed in this order: scenarios of machines, then of whole members. */
 export const productScenarios: readonly Scenario[] = [
@@ -75,6 +76,7 @@ export const productScenarios: readonly Scenario[] = [
   durableScenario(),
   queuesScenario(),
   segmentsScenario(),
+  workersScenario(),
   neighboursScenario(),
   deploymentsScenario(),
   movesScenario(),
