@@ -119,7 +119,46 @@ const segmentBugs: typeof bugs = [
   },
 ]
 
+const workerBugs: typeof bugs = [
+  {
+    name: 'workers-hold-granted-at-once',
+    breaks: 'A pause or a cancellation resolves while a worker still has the job.',
+    file: 'src/services/durable/queues/holds.ts',
+    find: ' && hold.batches.every(isOver)',
+    replace: '',
+  },
+  {
+    name: 'workers-held-job-handed-out',
+    breaks: 'A job is handed out between the grant of its hold and its cancellation.',
+    file: 'src/services/durable/queues/holds.ts',
+    find: 'this.#heldJobs.add(job)',
+    replace: '',
+  },
+  {
+    name: 'workers-width-ignored',
+    breaks: 'Jobs that are sent ahead exceed the concurrency of their queue.',
+    file: 'src/services/durable/runs/owner/job-batch.ts',
+    find: 'this.#source.width - this.executingCount',
+    replace: 'Infinity',
+  },
+  {
+    name: 'workers-packet-lost',
+    breaks: 'Messages between members that cannot dial each other are dropped.',
+    file: 'src/services/durable/runs/code/channels.ts',
+    find: 'if (packet !== undefined) this.onPacket(packet)',
+    replace: '',
+  },
+  {
+    name: 'workers-queue-keeps-turn',
+    breaks: 'One queue gets every free slot of a busy worker.',
+    file: 'src/services/durable/runs/owner/slots.ts',
+    find: 'waiters.size > 1',
+    replace: 'false',
+  },
+]
+
 export const queueMutants: readonly Mutant[] = [
   ...bugs.map((bug) => ({ ...bug, scenarios: ['queues'] })),
+  ...workerBugs.map((bug) => ({ ...bug, scenarios: ['workers'] })),
   ...segmentBugs.map((bug) => ({ ...bug, scenarios: ['segments'] })),
 ]

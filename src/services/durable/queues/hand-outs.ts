@@ -2,7 +2,7 @@
 import type { Address } from '../../../base/identifiers.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { WatchBatch } from '../../../platform/engine.ts'
-import { concurrencyOf, type KnownRunner, readRunnerRow, type Runners } from '../runs/client.ts'
+import { type Channels, concurrencyOf, type KnownRunner, readRunnerRow, type Runners } from '../runs/client.ts'
 import type { BatchEnd, BatchPace, SessionReport } from '../runs/state/interface.ts'
 import { queuePrefixOf, runnerJobsMax, runnerOfMark, sessionKeyOf } from '../runs/state/queue-rows.ts'
 import type { Feed } from './feed.ts'
@@ -33,6 +33,7 @@ interface Parts {
   readonly member: Member
   readonly id: string
   readonly runners: Runners
+  readonly channels: Channels
   readonly state: QueueState
   readonly feed: Feed
   readonly sessions: Sessions
@@ -77,12 +78,12 @@ export class HandOuts {
 
   /** The workers that can be given jobs. */
   workers(nowMs: number): KnownRunner[] {
-    const { member, runners, sessions } = this.#parts
+    const { channels, runners, sessions } = this.#parts
     const rests = this.restsUntilMs
     for (const [address, untilMs] of rests) if (untilMs <= nowMs) rests.delete(address)
     return runners.all().filter(({ address, blockedAfter }) => {
       if (blockedAfter !== undefined || (sessions.byRunner.get(address)?.state ?? 'open') !== 'open') return false
-      if (member.isSilent(address)) rests.set(address, nowMs + restMs)
+      if (!channels.isResponsive(address)) rests.set(address, nowMs + restMs)
       return !rests.has(address)
     })
   }

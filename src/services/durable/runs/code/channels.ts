@@ -18,10 +18,12 @@ import type { KnownRunner, Runners } from './runners.ts'
 
 const callOptions = { timeoutMs: 500 }
 const probeEveryMs = 1_000
+/** A silent runner counts as alive for this long after its last packet. */
+const trustedMs = 5_000
 /** A packet must fit into a row. It takes no further message once it lists this many jobs. */
 const packetJobsMax = 128
 
-type Message = ToOwner | ToWorker
+type Message = Packet['messages'][number]
 type OnMessage = (message: ToOwner, from: Address) => void
 
 interface Peer {
@@ -31,6 +33,8 @@ interface Peer {
   sentCount: number
   receivedCount: number
   isSending: boolean
+  heardAtMs?: number
+  isPinged?: boolean
   /** Set while calls fail. */
   probesAtMs: number | undefined
 }
@@ -81,8 +85,20 @@ export class Channels {
     if (!peer.isSending) this.#sendAll(to, peer).catch(ignoreCardumenError)
   }
 
+  /** A runner whose link is silent may be dead, or only out of reach. It is asked through the engine. */
+  isResponsive(address: Address): boolean {
+    if (!this.#member.isSilent(address)) return true
+    const peer = this.#peerOf(address)
+    if (this.#member.clock.now() - (peer.heardAtMs ?? -Infinity) < trustedMs) return true
+    if (peer.isPinged !== true) this.send(address, { to: 'channel', kind: 'ping' })
+    peer.isPinged = true
+    return false
+  }
+
   onPacket({ from, number, messages }: Packet): void {
     const peer = this.#peerOf(from)
+    if (this.#member.isSilent(from)) peer.heardAtMs = this.#member.clock.now()
+    peer.isPinged = false
     if (number >= peer.receivedCount) peer.early.set(number, messages)
     for (let next = peer.early.get(peer.receivedCount); next !== undefined; next = peer.early.get(peer.receivedCount)) {
       peer.early.delete(peer.receivedCount++)
@@ -92,7 +108,8 @@ export class Channels {
 
   deliver(message: Message, from: Address): void {
     if (message.to === 'owner') this.#owners.get(message.queue)?.(message, from)
-    else this.worker?.(message, from)
+    else if (message.to === 'worker') this.worker?.(message, from)
+    else if (message.kind === 'ping') this.send(from, { to: 'channel', kind: 'pong' })
   }
 
   #peerOf(address: Address): Peer {

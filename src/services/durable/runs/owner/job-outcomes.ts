@@ -32,41 +32,46 @@ export class JobOutcomes {
 
   /** Resolves to whether it was committed. */
   async ofJob(run: StoredRun, early: EarlyExecution, version: string): Promise<boolean> {
-    const { row, output } = this.#ended(run, early, version)
-    const then = [...writesOf(run.key, run.row, row), ...output]
+    const row = this.#ended(run, early, version)
+    const then = [...writesOf(run.key, run.row, row), ...outputOf(run, early)]
     const isCommitted = await this.#add({ conditions: [unchanged(run)], then })
     if (isCommitted) this.#meter(row, 1)
     return isCommitted
   }
 
   /**
-   * The segment ends like one job with an empty result, and has the real results in a column. Jobs that have failed or
-   * printed get rows of their own. Resolves to false if the segment must be unpacked.
+   * The segment ends like one job with an empty result, and has the real results in a column. If some jobs have failed or
+   * printed, those that are alike become another segment, and the others get rows of their own.
+   * Resolves to false if the segment must be unpacked.
    */
   async ofSegment(segment: Segment, executions: readonly EarlyExecution[], version: string): Promise<boolean> {
+    // The row of a job with output and an instance needs more than a segment has.
+    const printedCount = segment.row.jobs.instances ? 0 : executions.filter(({ output }) => output).length
+    const hasOutput = printedCount > executions.length / 2
     const results = executions.map(({ outcome, output }) =>
-      outcome?.kind === 'done' && !output ? outcome.value : undefined,
+      outcome?.kind === 'done' && (output !== undefined) === hasOutput ? outcome.value : undefined,
     )
     const shared = results.filter((result) => result !== undefined)
-    const isWhole = shared.length === results.length
+    const isWhole = shared.length === results.length && !hasOutput
     if (shared.reduce((sum, { length }) => sum + length, 0) > segmentBytesMax) return false
     if (!isWhole && shared.length < segmentJobsMin) return false
-    const done = this.#ended(segment, { outcome: noResult, output: undefined }, version).row
+    const done = this.#ended(segment, { outcome: noResult, output: undefined }, version)
     const others: RunRow[] = []
     let change: RunChange
     if (isWhole) change = updateOf(segment, { ...done, jobs: { ...segment.row.jobs, results: shared } })
     else {
       const then = removalOf(segment)
       const packed = jobsOf(segment).flatMap((job, index) => {
-        const result = results[index]
+        const [result, early] = [results[index], executions[index] as EarlyExecution]
+        then.push(...outputOf(job, early))
         if (result !== undefined) return { ...job.row, key: job.key, input: job.row.input as Uint8Array, result }
-        const { row, output } = this.#ended(job, executions[index] as EarlyExecution, version)
+        const row = this.#ended(job, early, version)
         others.push(row)
-        then.push(...writesOf(job.key, undefined, copied(row)), ...output)
+        then.push(...writesOf(job.key, undefined, copied(row)))
         return []
       })
       const key = segmentKeyOf(this.#context.starts.drawKey(), packed.length, false)
-      then.push(...packingOf(key, copied(done), packed, false))
+      then.push(...packingOf(key, copied(hasOutput ? { ...done, hasOutput } : done), packed, false))
       if (then.length > operationsPerTransactionMax || bytesOf(then) > commitBytesMax) return false
       change = { conditions: [unchanged(segment)], then }
     }
@@ -84,15 +89,13 @@ export class JobOutcomes {
   }
 
   #ended(
-    { key, row: before }: StoredRun,
+    { row: before }: StoredRun,
     { outcome = noResult, output }: Pick<EarlyExecution, 'outcome' | 'output'>,
     version: string,
-  ): { readonly row: RunRow; readonly output: readonly Operation[] } {
+  ): RunRow {
     const { fields } = afterExecution(before, outcome, false, this.#context.member.clock.wallMs())
     const row = { ...before, ...fields, versions: outcome.kind === 'done' ? [version] : before.versions }
-    if (output === undefined) return { row, output: [] }
-    const { writes } = withItems(key, inGeneration(firstHead, generationOf(before)), output.parts().flat(), [])
-    return { row: { ...row, hasOutput: true }, output: writes }
+    return output === undefined ? row : { ...row, hasOutput: true }
   }
 
   #meter(row: RunRow, count: number): void {
@@ -118,6 +121,10 @@ export class JobOutcomes {
       await Promise.all(changes.map((change) => this.#commit([change])))
     else for (const { resolve } of changes) resolve(result?.succeeded === true)
   }
+}
+
+function outputOf({ key, row }: StoredRun, { output }: EarlyExecution): readonly Operation[] {
+  return output ? withItems(key, inGeneration(firstHead, generationOf(row)), output.parts().flat(), []).writes : []
 }
 
 /** A row that leaves a segment has no stored predecessor against which its transition could be checked. */

@@ -109,7 +109,7 @@ export type ToOwner = SessionReport | Announcement
 export interface Packet {
   readonly from: Address
   readonly number: number
-  readonly messages: readonly (ToOwner | ToWorker)[]
+  readonly messages: readonly (ToOwner | ToWorker | { readonly to: 'channel'; readonly kind: 'ping' | 'pong' })[]
 }
 
 const packet = checked('a packet', (value): value is Packet =>

@@ -21,13 +21,15 @@ import {
   indexKeyOf,
   indexKeysOf,
   isSegment,
+  jobsOf,
   journalPrefixOf,
+  keysOfJobs,
   readableRunsAt,
   replacedPrefix,
   runKeyOf,
   type StoredRun,
 } from './rows.ts'
-import { unpack } from './segments.ts'
+import { unpackingOf } from './segments.ts'
 
 const retentionDaysDefault = 7
 export const retentionMsDefault = retentionDaysDefault * 86_400_000
@@ -48,6 +50,8 @@ interface Removal {
   /** The keys of all rows of the run. Its own row comes first. */
   readonly keys: readonly string[]
 }
+
+type OnFailed = (removals: readonly Removal[], error: unknown) => number | Promise<number>
 
 /** Resolves when the signal has aborted. What fails is left to the next sweep. Does not keep the process alive. */
 export async function removeExpiredRuns(
@@ -118,19 +122,15 @@ export function purgeRuns(engine: Engine, runs: readonly StoredRun[]): Promise<n
 }
 
 /** Most runs have no rows besides their own and those in indexes. Such runs share their reads and writes. */
-async function removeAll(
-  engine: Engine,
-  runs: readonly StoredRun[],
-  onFailed: (removals: readonly Removal[], error: unknown) => number | Promise<number>,
-): Promise<number> {
+async function removeAll(engine: Engine, runs: readonly StoredRun[], onFailed: OnFailed): Promise<number> {
   const found = await Promise.all(partPrefixesOf.map((prefixOf) => thoseWithRows(engine, runs, prefixOf)))
   const hasParts = new Set(found.flat())
   const withParts = new Set(
     runs.filter((run) => hasParts.has(run) || (run.row.tags ?? run.row.trigger ?? run.row.jobs?.keys) !== undefined),
   )
   const counts = [...withParts].map(async (run) => {
-    // A job may have got a message before it was merged. It is then removed by itself, in a later pass.
-    if (isSegment(run) && hasParts.has(run)) return await unpack(engine, run.key).then(() => 0)
+    // Its jobs may have printed, or have got a message before they were merged.
+    if (isSegment(run) && hasParts.has(run)) return await removeUnpacked(engine, run, onFailed)
     const removal = { run, keys: [...ownKeysOf(run), ...(isSegment(run) ? [] : await partKeysOf(engine, run.key))] }
     return await remove(engine, removal).then(
       (isRemoved) => (isRemoved ? countOfRuns([run]) : 0),
@@ -149,6 +149,17 @@ async function removeAll(
     )
   }
   return (await Promise.all(counts)).reduce((sum, count) => sum + count, 0)
+}
+
+async function removeUnpacked(engine: Engine, segment: StoredRun, onFailed: OnFailed): Promise<number> {
+  try {
+    const { succeeded, revision } = await engine.transact(unpackingOf(segment))
+    const jobs = jobsOf(segment).map(({ key, row }) => ({ key, row, revision }))
+    return succeeded ? await removeAll(engine, jobs, onFailed) : 0
+  } catch (error) {
+    const parts = await Promise.all(keysOfJobs(segment).map((key) => partKeysOf(engine, key)))
+    return await onFailed([{ run: segment, keys: [...ownKeysOf(segment), ...parts.flat()] }], error)
+  }
 }
 
 /** Each read finds the next row of any run, and so answers for all runs before that one. */

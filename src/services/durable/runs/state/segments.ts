@@ -129,7 +129,7 @@ export function removalOf({ key, row }: StoredRun): Operation[] {
 }
 
 /** Fails if the segment has changed since it was read. */
-function unpackingOf(segment: StoredRun): RunChange {
+export function unpackingOf(segment: StoredRun): RunChange {
   const writes = jobsOf(segment).flatMap((job) => writesOf(job.key, undefined, job.row))
   return { conditions: [unchanged(segment)], then: [...writes, ...removalOf(segment)] }
 }

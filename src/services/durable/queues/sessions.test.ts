@@ -1,0 +1,158 @@
+/** Workers with a concurrency in a simulated world. m3 only adds jobs. The scenario `workers` has the races. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { notQuick, slow } from '../../../../test/support/effort.ts'
+import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
+import type { World } from '../../../simulator/members/world.ts'
+import { decodeRow, encodeRow } from '../../../store/rows.ts'
+import type { System } from '../../system.ts'
+import type { RunHandle, StartOptions } from '../types.ts'
+import { defineWork, type ServedWork, type ServeWorkOptions } from '../work/interface.ts'
+
+const queue = '/queues/q'
+const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
+
+interface Bed {
+  readonly world: World
+  readonly system: System
+  readonly begun: { label: unknown; member: string }[]
+  readonly serve: (member: string, options?: ServeWorkOptions) => Promise<ServedWork>
+  readonly add: (label: unknown, ms?: number, options?: StartOptions) => Promise<RunHandle>
+  /** Runs so many quick jobs. */
+  readonly burst: (count: number) => Promise<unknown>
+}
+
+function play(director: (bed: Bed) => Promise<void>): Promise<void> {
+  const begun: Bed['begun'] = []
+  const workOn = (world: World, system: System) =>
+    defineWork('jobs', {
+      async job(label: unknown, ms: number) {
+        begun.push({ label, member: system.name })
+        if (label === 'fatal') world.crash(system.name)
+        await system.sleep(ms)
+        if (label === 'bad') throw new Error('It fails.')
+        return label
+      },
+    })
+  return playOnHosts(
+    (world) =>
+      world.on('m3', (system) => {
+        const { job } = system.open(workOn(world, system))
+        const add: Bed['add'] = (label, ms = 1, options) => job.with({ queue, ...options }).start(label, ms)
+        const serve: Bed['serve'] = (member, options) =>
+          world.on(member, (own) => own.serve(workOn(world, own), options))
+        const burst = (count: number) => Promise.all(range(count).map(async (n) => await (await add(n)).result()))
+        return director({ world, system, begun, serve, add, burst })
+      }),
+    { members: 3 },
+  )
+}
+
+describe('a worker with a concurrency', notQuick, () => {
+  it('writes only the outcome of a quick job', (context) =>
+    play(async ({ world, serve, burst }) => {
+      await serve('m1', { concurrency: 2 })
+      await burst(6)
+      const { mock } = context.mock.method(world.system('m1').internals.member.engine, 'transact')
+      for (const _ of range(5)) await burst(1)
+      assert.equal(mock.calls.filter(({ arguments: [{ then }] }) => then.some(({ kind }) => kind !== 'get')).length, 5)
+    }))
+
+  it('has slots for each serving, which can change while jobs run', () =>
+    play(async ({ world, begun, serve, add }) => {
+      const first = await serve('m1', { queues: [queue], concurrency: 2 })
+      await serve('m1', { queues: ['/queues/other'], concurrency: 1 })
+      await Promise.all(range(6).flatMap(() => [add('a', 10_000), add('b', 60_000, { queue: '/queues/other' })]))
+      const after = async (ms: number): Promise<string> => {
+        await world.sleep(ms)
+        return begun
+          .map(({ label }) => label as string)
+          .toSorted()
+          .join('')
+      }
+      assert.equal(await after(1_000), 'aab')
+      await world.on('m1', () => first.setConcurrency(4))
+      assert.equal(await after(1_000), 'aaaab')
+      await world.on('m1', () => first.setConcurrency(1))
+      assert.equal(await after(12_000), 'aaaaab')
+      await assert.rejects(first.setConcurrency(0), { code: 'option-invalid' })
+    }))
+
+  it('keeps segments whole, and lists a failed job in its place among the others', slow, () =>
+    play(async ({ system, begun, serve, add, burst }) => {
+      await serve('m1', { concurrency: 10 })
+      await burst(300)
+      begun.length = 0
+      const labels = range(80).map((n) => (n === 50 ? 'bad' : n))
+      const jobs = await Promise.all(labels.map((label) => add(label)))
+      assert.deepEqual(await Promise.all(jobs.map((job) => job.result().catch(() => 'bad'))), labels)
+      assert.deepEqual(
+        begun.map(({ label }) => label),
+        labels,
+      )
+      const keys = jobs.map(({ key }) => key)
+      const listed = await Array.fromAsync(
+        system.runs.list({ after: keys[0] as string, state: 'done' }),
+        ({ key }) => key,
+      )
+      assert.deepEqual(listed, keys.toSpliced(50, 1).slice(1))
+      const { entries } = await system.internals.member.engine.list('durable/ended/')
+      assert.deepEqual(
+        entries.flatMap(({ key }) => keys.filter((each) => key.endsWith(each))),
+        [keys[50]],
+      )
+    }),
+  )
+
+  it('gives back the jobs that wait behind one that has turned out slow', slow, () =>
+    play(async ({ serve, add, burst }) => {
+      await serve('m1', { concurrency: 1 })
+      await burst(40)
+      const [, ...others] = await Promise.all([add('slow', 600_000), ...range(5).map((n) => add(n))])
+      await serve('m2', { concurrency: 1 })
+      await Promise.all(others.map((job) => job.result({ timeoutMs: 2_000 })))
+    }),
+  )
+
+  it('gets jobs from an owner that it cannot dial', slow, () =>
+    play(async ({ world, begun, serve, add }) => {
+      for (const member of ['m1', 'm2']) await serve(member, { concurrency: 1 })
+      await (await add('creates the queue')).result()
+      world.partition(['m1'], ['m2'])
+      await world.sleep(20_000)
+      await Promise.all(range(20).map(async (n) => await (await add(n, 3_000)).result()))
+      assert.equal(begun.length, 21)
+      assert.equal(new Set(begun.slice(-4).map(({ member }) => member)).size, 2)
+    }),
+  )
+
+  it('gets stored batches while a runner of an earlier release lives', slow, () =>
+    play(async ({ world, system, begun, serve, burst }) => {
+      const { engine } = system.internals.member
+      await serve('m1', { concurrency: 2 })
+      await burst(10)
+      const [runner] = (await engine.list('durable/runner/')).entries
+      assert.ok(runner)
+      await engine.put(
+        'durable/runner/earlier#1',
+        encodeRow({ ...decodeRow(runner), hasChannel: undefined, modules: [], code: {} }),
+      )
+      await world.sleep(500)
+      await burst(10)
+      assert.equal(begun.length, 20)
+      assert.ok((await engine.list('queue/')).entries.every(({ key }) => !key.endsWith('/session')))
+    }),
+  )
+})
+
+it('a job that ends the only worker before any write is stopped in the end', slow, () =>
+  play(async ({ world, serve, add }) => {
+    const job = await add('fatal')
+    for (let lives = 0; (await job.describe()).state !== 'stopped'; lives++) {
+      assert.ok(lives < 14)
+      if (!world.isUp('m1')) await world.restart('m1')
+      await serve('m1').catch(() => undefined)
+      await world.sleep(20_000)
+    }
+  }),
+)
