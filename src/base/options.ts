@@ -39,11 +39,14 @@ export function warnOfUnknownOptions<Options extends object, const Names extends
   for (const name in options) {
     if (names.includes(name) || options[name] === undefined) continue
     const text = `${subject} has no option "${name}", and ignores it.`
-    if (warned.has(text) || warned.size >= warningsMax || typeof process === 'undefined') continue
-    warned.add(text)
-    const advice = guessFor(name, names) ?? `Its options are ${names.join(', ')}.`
-    process.emitWarning?.(safeLine(`${text} ${advice}`), { type: 'CardumenWarning', code: 'CARDUMEN_UNKNOWN_OPTION' })
+    warnOnce('CARDUMEN_UNKNOWN_OPTION', text, () => guessFor(name, names) ?? `Its options are ${names.join(', ')}.`)
   }
+}
+
+export function warnOnce(code: string, text: string, advice: () => string): void {
+  if (warned.has(text) || warned.size >= warningsMax || typeof process === 'undefined') return
+  warned.add(text)
+  process.emitWarning?.(safeLine(`${text} ${advice()}`), { type: 'CardumenWarning', code })
 }
 
 /** A name is near if it differs in at most a third of its letters, or if one contains the other, as `timeoutMs` does `timeout`. */

@@ -6,13 +6,14 @@
  *        <--------- entries ---------    a step has ended
  *        ---------- recorded ------->    the next step's body may begin
  *
- * A thread in an endless loop runs no timers, so the member watches too: `timing` must be followed by `timed`, and
- * `cancel` by `cancelling`.
+ * A thread in an endless loop runs no timers, so the member watches too: `timing` and `attempting` must be followed by
+ * `timed`, and `cancel` by `cancelling`.
  */
 import { CardumenError } from '../base/cardumen-error.ts'
 import { decode, encode } from '../base/codec/codec.ts'
 import type {
   Arrival,
+  AttemptLimit,
   CancelReason,
   Entry,
   ExecutionRequest,
@@ -48,8 +49,12 @@ export type FromReplayer =
   | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
   | { readonly kind: 'output'; readonly item: OutputItem }
   | Timing
+  | { readonly kind: 'attempting'; readonly limit: AttemptLimit }
   | { readonly kind: 'trouble'; readonly trouble: string | undefined }
   | { readonly kind: 'timed'; readonly id: string }
+
+/** The id in the `timed` that follows `attempting`. No step has it. */
+export const attemptTimerId = 'attempt'
 
 /** Every execution sends `begun`, and gets `recorded` for each step. These are a single byte, which is made once. */
 const frequent = [{ kind: 'begun' }, { kind: 'recorded' }] as const
@@ -92,6 +97,7 @@ export function jobRequestOf(run: ExecutionRequest, cancel: CancelReason | undef
     run.resumes,
     run.attempt,
     run.earlierEvents,
+    run.attemptLimit,
   ]
   while (args.at(-1) === undefined) args.pop()
   const job: JobRequest = terms === undefined ? [moduleUrl, functionName, args] : [moduleUrl, functionName, args, terms]
@@ -123,6 +129,7 @@ export function historyOf(args: readonly unknown[]): RunHistory {
     resumes: args[10],
     attempt: args[11],
     earlierEvents: args[12],
+    attemptLimit: args[13],
   } as RunHistory
 }
 
@@ -135,15 +142,34 @@ export function replayEndOf(sent: ReplayEnd | Uint8Array): ReplayEnd {
   return sent instanceof Uint8Array ? { kind: 'done', entries: nothing, value: sent } : sent
 }
 
-export function cancellationOf(key: string, reason: CancelReason, remark?: string): CardumenError {
-  const message = `The run "${key}" ${reason === 'cancelled' ? 'was cancelled' : 'has missed its deadline'}.`
+/** @param limit - the one that the run has exceeded, if that is not its deadline. */
+export function cancellationOf(
+  key: string,
+  reason: CancelReason,
+  remark?: string,
+  limit?: AttemptLimit,
+): CardumenError {
+  const message =
+    limit !== undefined
+      ? `Attempt ${limit.attempt} of the run "${key}" did not end within ${limit.timeoutMs} ms.`
+      : `The run "${key}" ${reason === 'cancelled' ? 'was cancelled' : 'has missed its deadline'}.`
   return new CardumenError(reason, remark === undefined ? message : `${message} ${remark}`, { executed: 'unknown' })
 }
 
 /** The end of a run that is cancelled or has missed its deadline. */
-export function outcomeOfCancellation(key: string, reason: CancelReason, remark?: string): Outcome {
-  const value = encode(cancellationOf(key, reason, remark))
+export function outcomeOfCancellation(
+  key: string,
+  reason: CancelReason,
+  remark?: string,
+  limit?: AttemptLimit,
+): Outcome {
+  const value = encode(cancellationOf(key, reason, remark, limit))
   return { kind: reason === 'cancelled' ? 'cancelled' : 'failed', entries: [], value }
+}
+
+/** The end of an attempt that was cut off without a cleanup, so that another can continue on its records. */
+export function outcomeOfTimeout(key: string, limit: AttemptLimit, remark?: string): Outcome {
+  return { ...outcomeOfCancellation(key, 'timed-out', remark, limit), mayRepeat: true, isCutOff: true }
 }
 
 export function attemptTimedOut({ step, attempt, timeoutMs }: Timing): CardumenError {

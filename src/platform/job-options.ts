@@ -24,6 +24,11 @@ export interface JobOptions {
   readonly delayMs?: number | undefined
   /** How often the function may throw before the run fails. Default 1; may be Infinity. */
   readonly attempts?: number | undefined
+  /**
+   * An attempt that works for this long is aborted, and fails with `timed-out`. The time starts again after each wait in
+   * which the run only sleeps, or awaits a message or a child. Default Infinity.
+   */
+  readonly attemptTimeoutMs?: number | undefined
   /** The pause between attempts. By default it starts at 100 ms and doubles up to a minute. */
   readonly backoff?: Backoff | undefined
   /** Up to 10 texts of 1 to 200 characters, such as "tenant:acme", by which `runs.list` finds the run. */
@@ -36,6 +41,7 @@ export const jobOptionNames: readonly string[] = [
   'priority',
   'delayMs',
   'attempts',
+  'attemptTimeoutMs',
   'backoff',
   'tags',
 ]
@@ -50,6 +56,7 @@ export interface JobSettings<Queue = string> {
   readonly job?: { readonly queue: Queue; readonly group: string; readonly priority: 0 | 1 | 2 | 3 } | undefined
   readonly delayMs?: number | undefined
   readonly retries?: Retries | undefined
+  readonly attemptTimeoutMs?: number | undefined
   readonly tags?: readonly string[] | undefined
 }
 
@@ -59,7 +66,7 @@ export function jobSettingsOf<Queue>(
   options: JobOptions & { readonly queue?: Queue | undefined },
   invalid: Refusal,
 ): JobSettings<Queue> {
-  const { queue, group, priority = 1, delayMs = 0 } = options
+  const { queue, group, priority = 1, delayMs = 0, attemptTimeoutMs = Infinity } = options
   if (queue === undefined)
     for (const option of ['group', 'priority'] as const)
       if (options[option] !== undefined) throw invalid(option, options[option], 'left out, or given with a queue')
@@ -67,10 +74,15 @@ export function jobSettingsOf<Queue>(
   if (![0, 1, 2, 3].includes(priority)) throw invalid('priority', priority, '0 (the highest), 1, 2 or 3')
   checkDelay('delayMs', delayMs, invalid)
   const retries = retriesOf(options, invalid)
-  const settings = {
+  let settings: JobSettings<Queue> = {
     job: queue === undefined ? undefined : { queue, group: group ?? '', priority },
     delayMs: delayMs > 0 ? delayMs : undefined,
     retries: retries.attempts > 1 ? retries : undefined,
+  }
+  if (attemptTimeoutMs !== Infinity) {
+    if (!Number.isFinite(attemptTimeoutMs) || attemptTimeoutMs <= 0)
+      throw invalid('attemptTimeoutMs', attemptTimeoutMs, 'a number of milliseconds above 0, or Infinity')
+    settings = { ...settings, attemptTimeoutMs }
   }
   const tags = options.tags === undefined ? [] : checkedTags(options.tags, invalid)
   return tags.length === 0 ? settings : { ...settings, tags }

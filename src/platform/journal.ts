@@ -12,6 +12,7 @@ import type { EarlierEvents, OutputItem } from './run-output.ts'
 import type { TraceContext } from './tracer.ts'
 import type { JobFailure } from './workers.ts'
 import type { JobSettings } from './job-options.ts'
+import type { Retention } from './run-retention.ts'
 
 /** A run fails when its journal has this many entries. */
 export const entriesMax = 100_000
@@ -87,6 +88,8 @@ export type StepEntry = StepIdentity &
         readonly value: Uint8Array
         /** The queue is named by its path. */
         readonly settings?: JobSettings
+        /** Default: that of the parent. */
+        readonly retention?: Retention
         /** The span of the execution that asked for the child. */
         readonly traceContext?: TraceContext
       }
@@ -106,7 +109,13 @@ export type StepEntry = StepIdentity &
 export type Entry =
   | StepEntry
   /** The pending steps were rejected here. The owner cancels `children`, the runs that were being awaited. */
-  | (EntryBase & { readonly kind: 'cancelled'; readonly reason: CancelReason; readonly children: readonly string[] })
+  | (EntryBase & {
+      readonly kind: 'cancelled'
+      readonly reason: CancelReason
+      readonly children: readonly string[]
+      /** Set if the time of the last attempt was up. */
+      readonly limit?: AttemptLimit
+    })
   /**
    * Appended to retry a run: the failure or cancellation that ended it no longer counts. With
    * `skipsUnasked`, the code need not ask for the steps that were recorded so far. `hasCleanup` says that some of
@@ -135,6 +144,13 @@ export interface RunOrigin {
  */
 export type CodeRelation = 'same' | 'unknown' | 'changed' | 'older'
 
+/** The time limit of one attempt of a run. */
+export interface AttemptLimit {
+  readonly attempt: number
+  readonly timeoutMs: number
+  readonly isLast: boolean
+}
+
 /** What a thread needs to know of a run. */
 export interface RunHistory {
   readonly key: string
@@ -161,6 +177,7 @@ export interface RunHistory {
   readonly isAwaited?: boolean | undefined
   /** Of a run with `attempts`, from the second on. */
   readonly attempt?: number | undefined
+  readonly attemptLimit?: AttemptLimit | undefined
   /** Part of the keys of its steps. It counts how often the run has continued, from 0 or from the run's instance. */
   readonly generation?: number | undefined
   /** The number under which a thread may keep the function when it only waits. */
@@ -197,6 +214,8 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly mayRepeat?: boolean
       /** A cleanup may have undone earlier steps. A parent's call does not retry the run, and after a failure a retry needs `force`. */
       readonly mayBeUndone?: true
+      /** The time of the attempt was up, so it may have begun a body that has no entry. */
+      readonly isCutOff?: true
       /** The error has asked for this pause before that attempt. */
       readonly pauseMs?: number | undefined
       /** The steps that the function has not awaited and that did not succeed, as a sentence. */

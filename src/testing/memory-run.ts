@@ -20,6 +20,7 @@ import { WarmRuns } from '../services/durable/replay/warm-runs.ts'
 import {
   afterExecution,
   arrivalOf,
+  attemptLimitOf,
   awaitsAny,
   type Outcome,
   type SavedRun,
@@ -211,6 +212,7 @@ export class MemoryRun {
       valueBytesMax: contentBytesMax,
       generation: this.#generation,
       attempt: this.#failures + 1,
+      attemptLimit: attemptLimitOf({ ...this.#start.settings, failures: { count: this.#failures, error: undefined } }),
       earlierEvents: this.events.length === 0 ? undefined : { open: 'all' as const, usedBytes: 0 },
       resumes: this.#warmLength === undefined ? undefined : this.#executionId,
       executionId: ++this.#executionId,
@@ -376,6 +378,7 @@ export class MemoryRun {
     this.journal.push(...entries.slice(end.entries.length))
     if (fields.state.kind === 'waiting') {
       this.#failures++
+      this.#wasCutOff = end.isCutOff === true
       return this.#wakeAt(fields.state.wakeAtMs ?? nowMs)
     }
     this.outcome = end

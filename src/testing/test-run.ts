@@ -3,6 +3,7 @@ import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { decode } from '../base/codec/codec.ts'
 import { checkDuration, checkOptionNames } from '../base/options.ts'
 import { type JobOptions, jobSettingsOf } from '../platform/job-options.ts'
+import { keyOfText } from '../platform/run-keys.ts'
 import { stepsOfJournal, unreadOf } from '../services/durable/runs/read/inspect.ts'
 import type { StepDescription } from '../services/durable/types.ts'
 import type { System } from '../services/system.ts'
@@ -29,7 +30,7 @@ const noSystem = new Proxy(
 )
 
 /** The options of `testRun`. */
-export interface TestRunOptions extends Pick<JobOptions, 'attempts' | 'backoff'> {
+export interface TestRunOptions extends Pick<JobOptions, 'attempts' | 'attemptTimeoutMs' | 'backoff'> {
   /**
    * Replaces the bodies and the children that have these names, also within children. A name may end in `*`. A replacement
    * gets what the body would get, or the child's arguments. One that matches no step is refused, unless it is `optional`.
@@ -42,7 +43,15 @@ export interface TestRunOptions extends Pick<JobOptions, 'attempts' | 'backoff'>
   readonly deadlineMs?: number | undefined
 }
 
-export const testRunOptionNames: readonly string[] = ['steps', 'system', 'key', 'deadlineMs', 'attempts', 'backoff']
+export const testRunOptionNames: readonly string[] = [
+  'steps',
+  'system',
+  'key',
+  'deadlineMs',
+  'attempts',
+  'attemptTimeoutMs',
+  'backoff',
+]
 
 /** A run under a test. Its time passes only in `result` and `skip`, and only while none of its code runs. */
 export interface TestRun<Result = unknown> {
@@ -97,7 +106,15 @@ export class FamilyRun implements TestRun {
   constructor(
     target: unknown,
     args: readonly unknown[] = [],
-    { steps, system = noSystem, key = 'test', deadlineMs = Infinity, attempts, backoff }: TestRunOptions,
+    {
+      steps,
+      system = noSystem,
+      key = 'test',
+      deadlineMs = Infinity,
+      attempts,
+      attemptTimeoutMs,
+      backoff,
+    }: TestRunOptions,
     hooks: Partial<Family> = {},
   ) {
     if (typeof target !== 'function' || 'start' in target)
@@ -111,8 +128,13 @@ export class FamilyRun implements TestRun {
     this.#startedAtMs = now()
     const time = new TestTime(this.#startedAtMs)
     this.#family = { mocks: new Mocks(steps), time, system: system as System, runs: new Map(), ...hooks }
-    const settings = jobSettingsOf<string>({ attempts, backoff }, invalidOption)
-    this.root = new MemoryRun(this.#family, { key, target: target as Target, input: encodeAs('args', args), settings })
+    const settings = jobSettingsOf<string>({ attempts, attemptTimeoutMs, backoff }, invalidOption)
+    this.root = new MemoryRun(this.#family, {
+      key: keyOfText(key),
+      target: target as Target,
+      input: encodeAs('args', args),
+      settings,
+    })
     if (deadlineMs === 0) this.root.cancel('timed-out')
     else if (deadlineMs !== Infinity) time.clock.after(deadlineMs, () => this.root.cancel('timed-out'))
   }
@@ -168,7 +190,7 @@ export class FamilyRun implements TestRun {
 
   send(name: string, value?: unknown, { to = this.key }: { readonly to?: string } = {}): void {
     const { runs, time } = this.#family
-    const run = runs.get(to)
+    const run = runs.get(keyOfText(to))
     if (run === undefined)
       throw new CardumenError(
         'run-unknown',

@@ -186,6 +186,15 @@ it('purges ended runs with all of their rows, and failed ones only on request', 
   )
 })
 
+it('finds a run by the text of its derived key', slow, async () => {
+  await using box = new Sandbox()
+  const shop = (await box.member('m1')).import<Shop>(writeShop(box))
+  const run = await shop.order.with({ key: '/pages/' }).start(1)
+  for (const key of ['/pages/', run.key]) assert.ok((await workRuns(box, key)).includes(run.key))
+  await workRuns(box, '/pages/ --cancel --force')
+  assert.match(await workRuns(box, '/pages/ --purge'), /^Purged 1 run/)
+})
+
 it('pages steps, and names and removes a damaged run', slow, async () => {
   await using box = new Sandbox()
   const system = await box.member('m1')

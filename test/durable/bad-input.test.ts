@@ -22,11 +22,16 @@ describe('a mistake around a run', () => {
     assert.rejects(orders.order(shop.folder), /\bstart\b/),
   )
 
-  it('a key of 64 KiB is refused in a short message', async () => {
+  it('a key of 64 KiB names a run, in a short message if that is unknown', async () => {
     const key = 'k'.repeat(65_536)
-    const refusal = { code: 'name-invalid', executed: 'no', message: /^.{1,500}$/ }
-    await assert.rejects(async () => await orders.order.with({ key }).start(shop.folder), refusal)
-    assert.throws(() => system.runs.get(key), refusal)
+    await assert.rejects(system.runs.get(key).result(), { code: 'run-unknown', message: /^.{1,500}$/ })
+    await orders.order.with({ key }).start(shop.folder)
+    await system.runs.get(key).result(longTimeout)
+  })
+
+  it('an endless loop uses up one attempt of a job that has a time limit', slow, async () => {
+    const job = await orders.blockFirstAttempt.with({ queue: '/queues/q', attempts: 2, attemptTimeoutMs: 200 }).start()
+    assert.equal(await job.result(longTimeout), 2)
   })
 
   it('a result that cannot be sent fails the run', async () => {

@@ -171,6 +171,20 @@ describe('with PostgreSQL', needsPostgres, () => {
       assert.equal(await system.runs.get('refused').result(), 1)
     })
 
+    it('yields to the run of its key, also from a thin client and if that run comes before the commit', async (test) => {
+      await using client = connect({ engine })
+      const echo = client.open(Shop).echo.with({ onConflict: 'use-existing', retentionMs: { failed: 0 } })
+      await echo.with({ key: '/before/' })('early')
+      const transaction = await begin(test)
+      const runs = []
+      for (const key of ['/before/', '/during/', '/never/'])
+        runs.push(await echo.with({ key, transaction }).start('late'))
+      await echo.with({ key: '/during/' })('early')
+      await transaction.query('commit')
+      assert.deepEqual(await Promise.all(runs.map((run) => run.result())), ['early', 'early', 'late'])
+      assert.equal(client.runs.get('/never/').key, runs[2]?.key)
+    })
+
     it('learns of a clash or a missing run at once if it can, and otherwise that is reported', async (test) => {
       const { echo, collect } = system.open(Shop)
       await echo.with({ key: 'taken' })(large)

@@ -22,6 +22,7 @@ import { note, outputDrained, print } from '../shell/terminal.ts'
 import { duration } from '../../admin/units.ts'
 import { change, changeSome } from './run-changes.ts'
 import { printEvents, printLog } from './run-output.ts'
+import { keyOfText } from '../../platform/run-keys.ts'
 
 type Options = OptionsOf<typeof inputs>
 
@@ -105,7 +106,8 @@ export const runsCommand = defineCommand({
     '0 done, 1 the run does not exist or its state does not allow the change, 2 wrong usage, 3 there is no system.',
   async run(options, key: string | undefined) {
     checkUsage(options, key)
-    if (options.purge) return await (await import('./purge-runs.ts')).purge(options, filterOf(options), key)
+    if (options.purge)
+      return await (await import('./purge-runs.ts')).purge(options, filterOf(options), key && keyOfText(key))
     if (key !== undefined && (options.events ?? options.logs)) {
       await using system = await joinExisting(options)
       return await (options.events ? printEvents : printLog)(system.runs.get(key), options)
@@ -134,7 +136,7 @@ async function readWhileFull(options: Options, key: string | undefined): Promise
   const { describeRun, listRuns } = await import('../../services/durable/runs/read/inspect.ts')
   await using engine = await openExisting(options)
   if (key === undefined) await list({ list: (filter = {}) => listRuns(engine, filter) }, options)
-  else await show((range) => describeRun(engine, key, range), options)
+  else await show((range) => describeRun(engine, keyOfText(key), range), options)
   note('The engine is out of space, so no run can continue. "cardumen work runs --purge" makes room.')
 }
 

@@ -8,6 +8,7 @@ import { findFiles } from './file-search.ts'
 import { rowsPerPage, type Scanned } from './listing.ts'
 import type { ResourceFinder } from './resources.ts'
 import type { RunFinder } from './runs.ts'
+import { keyOfText } from '../../platform/run-keys.ts'
 
 /** A run's key or tag is shorter, and the engine refuses a prefix that is much longer. */
 const keyCharactersMax = 256
@@ -52,6 +53,9 @@ export async function search(
     return { rows: [{ kind: resource.kind, id: text }], isCut: false }
   const keys = (listing?.entries ?? []).map(keyOfRun)
   if (keys.includes(text)) return { rows: [{ kind: 'run', id: text }], isCut: false }
+  const derived = text && keyOfText(text)
+  if (derived !== text && (await pageOfRuns(engine, { prefix: derived })).entries.map(keyOfRun).includes(derived))
+    return { rows: [{ kind: 'run', id: derived }], isCut: false }
   const [named, files, index, tagged] = await Promise.all([
     resources.all(),
     findFiles(context, text, signal),

@@ -7,6 +7,7 @@ import { checkOptionNames } from '../../base/options.ts'
 import { isPostgresAddress } from '../../engines/engine-address.ts'
 import { type Password, sharePassword } from '../../engines/shared-password.ts'
 import type { Engine } from '../../platform/engine.ts'
+import { keyOfText } from '../../platform/run-keys.ts'
 import type { RemoteTarget } from '../../services/compute/client.ts'
 import type { PublishOptions, Topic } from '../../services/coordination/topics/interface.ts'
 import type { RunCallOptions, RunHandle, Runs, StartedRun } from '../../services/durable/types.ts'
@@ -107,7 +108,9 @@ type Opened = (limits: RunCallOptions | undefined) => Promise<ThinClient>
 function handleOf(key: string, opened: Opened): RunHandle {
   const run = async (limits: RunCallOptions | undefined): Promise<RunHandle> => (await opened(limits)).runs.get(key)
   return {
-    key,
+    get key() {
+      return keyOfText(key)
+    },
     result: async (options) => await (await run(options)).result(options),
     send: async (name, value, options) => await (await run(options)).send(name, value, options),
     cancel: async (options) => await (await run(options)).cancel(options),

@@ -355,6 +355,7 @@ const withOptionNames = [
   ...callOptionNames,
   'key',
   'replace',
+  'onConflict',
   'deadlineMs',
   'retentionMs',
   'message',
@@ -387,7 +388,7 @@ class ModuleCaller implements FunctionCaller {
     this.#module = module
     this.#imported = imported
     this.#own = own
-    this.#startOption = ['message', 'debounce', 'throttle', 'transaction'].find(
+    this.#startOption = ['message', 'debounce', 'throttle', 'transaction', 'attemptTimeoutMs', 'onConflict'].find(
       (name) => Reflect.get(own, name) !== undefined,
     )
     this.#callOptions = callOptionsOf(this.#timeoutMs, own.signal)

@@ -5,6 +5,7 @@ import type { JobOptions } from '../../platform/job-options.ts'
 import type { StepType } from '../../platform/journal.ts'
 import type { LogLevel } from '../../platform/run-output.ts'
 import type { StartedMany } from '../../platform/start-many.ts'
+import type { RetentionByOutcome } from '../../platform/run-retention.ts'
 import type { Callable, Items, RemoteCallOptions, RemoteFunction, RemoteModule } from '../compute/client.ts'
 
 /**
@@ -24,7 +25,10 @@ export type QueueTarget = Queue | string
 export interface StartOptions extends JobOptions {
   /** The run waits in this queue, from `system.queue` or named by its path, and begins within its limits. */
   readonly queue?: QueueTarget | undefined
-  /** Names the run in the whole system: 1 to 255 characters, such as the key of a step. Default: a new key. */
+  /**
+   * Names the run in the whole system: any text that is not empty. A long or unusual one is stored under a derived key,
+   * which the handle shows; both find the run. Default: a new key.
+   */
   readonly key?: string | undefined
   /**
    * Takes the `key` from a run that is in this state, or in one of these, instead of returning that run. A run that has
@@ -34,10 +38,15 @@ export interface StartOptions extends JobOptions {
    * In every other respect a handle refers to the run that has the key now.
    */
   readonly replace?: Replaceable | readonly Replaceable[] | undefined
+  /**
+   * What happens if a run of this function with other arguments has the `key`, and is not replaced. `use-existing` returns
+   * that run, and drops these arguments. Default `fail`, with `run-exists`.
+   */
+  readonly onConflict?: 'fail' | 'use-existing' | undefined
   /** The run is cancelled, and fails with `timed-out`, this long after its start. Default Infinity. */
   readonly deadlineMs?: number | undefined
-  /** How long the run and its key are kept after its end. Default seven days; may be Infinity. */
-  readonly retentionMs?: number | undefined
+  /** How long the run and its key are kept after its end, or after each kind of end. Default seven days; may be Infinity. */
+  readonly retentionMs?: number | RetentionByOutcome | undefined
   /**
    * Goes to the run that has the `key`, whatever its arguments, or starts the run and is its first message. With it,
    * `replace` defaults to `'ended'`. With `replace: 'failed'`, a run that is done refuses it with `run-ended`. A run of
@@ -68,7 +77,7 @@ export interface StartMessage {
 
 /** Which starts are throttled together, and how. */
 export interface Throttle {
-  /** 1 to 255 characters. Each function has its own keys. */
+  /** Any text that is not empty. Each function has its own keys. */
   readonly key: string
   /** The least time between two runs. */
   readonly periodMs: number
@@ -76,7 +85,7 @@ export interface Throttle {
 
 /** Which starts are debounced together, and how. */
 export interface Debounce {
-  /** 1 to 255 characters. Each function has its own keys. */
+  /** Any text that is not empty. Each function has its own keys. */
   readonly key: string
   /** The run is due this long after the last start. */
   readonly periodMs: number

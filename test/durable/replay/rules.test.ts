@@ -279,6 +279,18 @@ describe('the rules of a run', () => {
       await assert.rejects(testRun(main, [], { attempts: 2 }).result(), /failed at step "both.a.a": away/)
     })
 
+    it('follows one whose time was up, which has undone nothing', async () => {
+      const slowAtFirst = () => step('b', (): unknown => (step.run.attempt === 1 ? hang() : log.push('b')))
+      const main = () =>
+        note('a')
+          .then(slowAtFirst)
+          .catch(() => note('undo'))
+      await testRun(main, [], { attempts: 2, attemptTimeoutMs: 100 }).result()
+      assert.deepEqual(log.splice(0), ['a', 'b'])
+      await assert.rejects(testRun(main, [], { attemptTimeoutMs: 100 }).result(), { code: 'timed-out' })
+      assert.deepEqual(log, ['a', 'undo'])
+    })
+
     const unsound: Record<string, () => Promise<unknown>> = {
       'a finally block': () =>
         note('b')

@@ -23,8 +23,10 @@ import type {
 } from '../../../platform/journal.ts'
 import {
   attemptTimedOut,
+  attemptTimerId,
   type FromReplayer,
   outcomeOfCancellation,
+  outcomeOfTimeout,
   replayEndOf,
   type Timing,
   type ToReplayer,
@@ -65,9 +67,10 @@ export class JobExecution implements Execution, PoolRun {
   readonly #events: ExecutionEvents
   readonly #job: RunJob
   readonly #deadlineAtMs: number | undefined
-  /** Set if the run has nothing to clean up. */
-  readonly #untouchedKey: string | undefined
-  /** By the id of a step, or `deadline` or `cancel`. */
+  readonly #key: string
+  /** The run has nothing to clean up. */
+  readonly #isUntouched: boolean
+  /** By the id of a step, or `attempt`, `deadline` or `cancel`. */
   #timers: Map<string, Cancel> | undefined
   /** Messages wait here until the job has begun. */
   #held: ToReplayer[] | undefined = []
@@ -83,7 +86,8 @@ export class JobExecution implements Execution, PoolRun {
     this.#clock = clock
     this.#events = events
     this.#deadlineAtMs = deadlineAtMs
-    this.#untouchedKey = request.untouched === undefined ? undefined : request.key
+    this.#key = request.key
+    this.#isUntouched = request.untouched !== undefined
     const leftMs = deadlineAtMs === undefined ? Infinity : deadlineAtMs - clock.wallMs()
     const cancel = request.cancel ?? (leftMs > 0 ? undefined : 'timed-out')
     this.#job = submit(this, cancel)
@@ -140,8 +144,7 @@ export class JobExecution implements Execution, PoolRun {
   }
 
   #endUnbegun(reason: CancelReason): void {
-    const key = this.#untouchedKey
-    this.#events.onEnd(key === undefined ? dueAtOnce([]) : outcomeOfCancellation(key, reason))
+    this.#events.onEnd(this.#isUntouched ? outcomeOfCancellation(this.#key, reason) : dueAtOnce([]))
   }
 
   drain(): void {
@@ -182,6 +185,12 @@ export class JobExecution implements Execution, PoolRun {
       case 'timing':
         return this.#after(message.id, message.timeoutMs, () =>
           this.#expect(message.id, overtimeMs, () => this.#timedOut(message)),
+        )
+      case 'attempting':
+        return this.#after(attemptTimerId, message.limit.timeoutMs, () =>
+          this.#expect(attemptTimerId, overtimeMs, () =>
+            this.#isCancelled ? dueAtOnce([]) : outcomeOfTimeout(this.#key, message.limit, 'It blocked its thread.'),
+          ),
         )
       case 'timed':
         return this.#clear(message.id)
@@ -227,8 +236,9 @@ export class JobExecution implements Execution, PoolRun {
       this.#job.onStuck(() => {
         if (this.#isEnded || this.#timers?.has(timer) !== true) return
         this.abandon()
-        // A cleanup must not overtake the code that is stuck, and its thread gets this long before it is ended.
-        if (timer === 'cancel') this.#clock.after(overtimeMs * 1.25, () => this.#events.onEnd(otherwise()))
+        // A cleanup or another attempt must not overtake the stuck code, whose thread gets this long before it is ended.
+        if (timer === 'cancel' || timer === attemptTimerId)
+          this.#clock.after(overtimeMs * 1.25, () => this.#events.onEnd(otherwise()))
         else this.#events.onEnd(otherwise())
       }),
     )

@@ -145,6 +145,8 @@ describe('a change', () => {
       const [send, once] = [mailOf(system), mailOf(system).with({ key: 'once' })]
       await Promise.all(range(3).map(() => change(({ start }) => start(once, 1) + start(once, 1))))
       await Promise.all(range(3).map(() => change(({ start }) => range(50).map((each) => start(send, each)))))
+      const yielding = once.with({ onConflict: 'use-existing' })
+      assert.equal(await change(({ start }) => start(yielding, 2) + start(yielding, 3)), 'onceonce')
       const twice = send.with({ key: 'twice' })
       await assert.rejects(
         change(({ start }) => start(once, 2)),

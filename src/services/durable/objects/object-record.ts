@@ -405,8 +405,8 @@ function oneForEachKey(plans: readonly PlannedStart[]): PlannedStart[] {
   return kept.filter((plan) => {
     const first = kept.find(({ key }) => key === plan.key) ?? plan
     if (first === plan) return true
-    if (first.url === plan.url && first.functionName === plan.functionName && equalBytes(first.input, plan.input))
-      return false
+    const isSameFunction = first.url === plan.url && first.functionName === plan.functionName
+    if (isSameFunction && (plan.onConflict === 'use-existing' || equalBytes(first.input, plan.input))) return false
     throw new CardumenError(
       'run-exists',
       `Two different runs have the key ${JSON.stringify(plan.key)}; give each its own.`,

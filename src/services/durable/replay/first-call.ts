@@ -1,12 +1,13 @@
 /**
  * Calls the function of a queued job that has no records. Most such jobs only return a result, which costs less than a
- * replayer does. So the job gets one only when it uses `step`, prints, throws, or is sent a message.
+ * replayer does. So the job gets one only when it uses `step`, prints, throws, times out, or is sent a message.
  */
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
 import { attempt } from '../../../base/thrown.ts'
 import type { ToReplayer } from '../../../platform/execution-messages.ts'
 import type { RunHistory } from '../../../platform/journal.ts'
+import { AttemptTimer } from './attempt-timer.ts'
 import type { DurableFunction, Returned } from './function-call.ts'
 import { isPinned } from './pinned.ts'
 import { wrapRaces } from './races.ts'
@@ -36,6 +37,7 @@ class FirstCall implements ThreadExecution {
   readonly #history: RunHistory
   readonly #thread: ReplayThread
   #replayer: Replayer | undefined
+  #timer: AttemptTimer | undefined
   #isCalled = false
   #returned: Returned | undefined
   #isEnded = false
@@ -59,6 +61,9 @@ class FirstCall implements ThreadExecution {
     this.#isCalled = true
     wrapRaces()
     this.#thread.send({ kind: 'begun' }, false)
+    const { attemptLimit: limit } = this.#history
+    this.#timer = limit && new AttemptTimer(limit, this.#thread, () => this.#needReplayer().onTimeout(limit))
+    this.#timer?.start()
     void this.#call(target)
   }
 
@@ -72,6 +77,7 @@ class FirstCall implements ThreadExecution {
 
   close(): void {
     this.#isEnded = true
+    this.#timer?.close()
     this.#replayer?.close()
   }
 
@@ -104,7 +110,7 @@ class FirstCall implements ThreadExecution {
     const returned = this.#returned as Returned
     const value = 'result' in returned ? attempt(() => encode(returned.result)) : undefined
     if (value === undefined || value.length > this.#history.valueBytesMax) return void this.#needReplayer()
-    this.#isEnded = true
+    this.close()
     this.#thread.onEnd({ kind: 'done', entries: [], value })
   }
 
@@ -112,7 +118,7 @@ class FirstCall implements ThreadExecution {
     if (this.#replayer !== undefined) return this.#replayer
     const replayer = (this.#replayer = Replayer.of(this.#history, this.#thread))
     if (this.#isEnded) replayer.close()
-    if (this.#isCalled) replayer.onCalled()
+    if (this.#isCalled) replayer.onCalled(this.#timer)
     if (this.#returned !== undefined) replayer.onReturned(this.#returned)
     return replayer
   }

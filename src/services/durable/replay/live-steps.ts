@@ -279,6 +279,12 @@ export class LiveSteps {
     }
   }
 
+  /** Aborts the bodies that are cancellable. As after a crash, their steps get no outcome in this execution. */
+  cutOff(reason: Error): void {
+    for (const [{ request }, activity] of this.running)
+      if (request.type === 'step' && request.cancellable) this.#abandon(activity, reason)
+  }
+
   /** Forgets all steps, and aborts the signals of those that run. */
   abort(reason: Error): void {
     this.waiting.clear()
@@ -448,7 +454,8 @@ export class LiveSteps {
     }
   }
 
-  #advanceChild(step: PendingStep, { type, module, functionName, value, settings }: ChildRequest, atMs: number): void {
+  #advanceChild(step: PendingStep, request: ChildRequest, atMs: number): void {
+    const { type, module, functionName, value, settings, retention } = request
     const key = step.latest?.kind === 'child' ? step.latest.key : stepKey(this.#key, step.identity, this.#generation)
     if (step.latest === undefined) {
       const traceContext = this.#context.traceContext()
@@ -460,6 +467,7 @@ export class LiveSteps {
         value,
         ...(module !== undefined && { module }),
         ...(settings && { settings }),
+        ...(retention && { retention }),
         ...(traceContext !== undefined && { traceContext }),
       })
       // An outcome that precedes the call is from before a retry. The owner delivers it again if it still counts.

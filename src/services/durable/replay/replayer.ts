@@ -19,9 +19,11 @@ import {
   cancellationOf,
   type FromReplayer,
   outcomeOfCancellation,
+  outcomeOfTimeout,
   type ToReplayer,
 } from '../../../platform/execution-messages.ts'
 import {
+  type AttemptLimit,
   type CancelReason,
   entriesMax,
   type ReplayEnd,
@@ -32,6 +34,7 @@ import { overtimeMs } from '../../../platform/running-job.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
 import type { System } from '../../system.ts'
 import { RecordedSteps, cancellationId, idOf, isCoveredByRetry } from './recorded-steps.ts'
+import { AttemptTimer } from './attempt-timer.ts'
 import { Cleanup, graceMs } from './cleanup.ts'
 import { type CallThread, type DurableFunction, FunctionCall, type Returned } from './function-call.ts'
 import { JournalWriter } from './journal-writer.ts'
@@ -98,6 +101,11 @@ export class Replayer {
   /** Set once the function has been cancelled. */
   #cleanup: Cleanup | undefined
   #cancelTimer: Cancel | undefined
+  #attemptTimer: AttemptTimer | undefined
+  /** Set once the time of the attempt is up. */
+  #exceeded: AttemptLimit | undefined
+  /** Set while a function without steps has its grace after that. */
+  #cancelGrace: Cancel | undefined
   #hasOnceSteps = false
   #isUnclaimed = false
   #origin: RunOrigin | undefined
@@ -195,6 +203,7 @@ export class Replayer {
     this.#cancelReason = history.cancel
     this.#isUnclaimed = history.untouched === 'unclaimed'
     this.#origin = history.origin
+    this.#exceeded = undefined
     this.#isEnded = false
     this.#writer.inherit(history.journal)
     this.#inheritedLength = this.#writer.length
@@ -210,6 +219,9 @@ export class Replayer {
     // A run with records is pinned only when they have been found to fit.
     if (this.#needsPin && this.#inheritedLength === 0) return this.#end({ kind: 'again', entries: [], needsPin: true })
     this.#send({ kind: 'begun' })
+    const limit = this.#thread.standIns === undefined ? this.#history.attemptLimit : undefined
+    this.#attemptTimer = limit && new AttemptTimer(limit, this.#thread, () => this.onTimeout(limit))
+    this.#attemptTimer?.start()
     this.#turnSoon()
     this.#rehearsals = this.#rehearsalsOf(target)
     if (this.#isCalled) return
@@ -244,6 +256,7 @@ export class Replayer {
         this.#live.onArrival(message.arrival)
         break
       case 'cancel':
+        if (this.#isCuttingOff) this.#exceeded = undefined
         this.#cancelReason ??= message.reason
         if (this.#cleanup !== undefined) this.#send({ kind: 'cancelling' })
         break
@@ -251,6 +264,39 @@ export class Replayer {
         this.#isDraining = true
     }
     this.#turnSoon()
+  }
+
+  /**
+   * The time of the attempt is up. If another follows, the steps are cut off as by a crash: the function sees no error, so it
+   * undoes nothing that the next attempt builds on. The last attempt cleans up, as after a deadline.
+   */
+  onTimeout(limit: AttemptLimit): void {
+    if (this.#cancelReason !== undefined || this.#isFinished) return
+    this.#exceeded = limit
+    if (this.#call.askedCount === 0) {
+      const remark = 'Its function was still running, and ignores jobSignal().'
+      this.#cancelGrace = this.#thread.clock.after(graceMs, () => this.#endTimedOut(remark))
+      this.#thread.abortJob()
+    } else if (limit.isLast) this.#cancelReason = 'timed-out'
+    else this.#isDraining = true
+    this.#turnSoon()
+  }
+
+  get #isCuttingOff(): boolean {
+    return this.#exceeded !== undefined && this.#cancelReason === undefined
+  }
+
+  /** Whatever the function does after its signal has aborted, the attempt has failed. */
+  #awaitAbortedFunction(): void {
+    if (this.#call.returned !== undefined || this.#call.askedCount > 0) this.#endTimedOut()
+    else if (this.#cancelReason !== undefined) this.#send({ kind: 'cancelling' })
+  }
+
+  #endTimedOut(remark?: string): void {
+    if (this.#cancelReason !== undefined)
+      return this.#inheritedLength === 0 && this.#call.askedCount === 0 ? this.#endCancelled(remark) : this.#suspend(0)
+    const outcome = outcomeOfTimeout(this.#history.key, this.#exceeded as AttemptLimit, remark)
+    this.#end({ ...outcome, entries: this.#writer.takeUnsent() })
   }
 
   /**
@@ -278,6 +324,8 @@ export class Replayer {
     this.#output?.flush()
     this.#isEnded = true
     this.#cancelTimer?.()
+    this.#attemptTimer?.close()
+    this.#cancelGrace?.()
     this.#cleanup?.close()
     if (!this.#live.isRunning) return
     const message = `The run "${this.#history.key}" has ended, or continues elsewhere.`
@@ -285,7 +333,8 @@ export class Replayer {
   }
 
   /** With `onReturned`, this takes the place of `start` if the caller has called the function. */
-  onCalled(): void {
+  onCalled(timer?: AttemptTimer): void {
+    this.#attemptTimer ??= timer
     this.#isCalled = true
     if (!this.#history.journal.some((entry) => 'type' in entry)) this.#moveTo('start')
   }
@@ -326,6 +375,9 @@ export class Replayer {
     this.#isTurnDue = false
     this.#cancelTimer?.()
     if (this.#isEnded || this.#rehearsals?.isUnderWay === true) return
+    if (this.#cancelGrace !== undefined) return this.#awaitAbortedFunction()
+    if (this.#cancelReason === undefined) this.#attemptTimer?.start()
+    else this.#attemptTimer?.reset()
     const asked = this.#call.locations.endTurn()
     this.#match?.onTurn(asked)
     if (this.#match?.mismatch !== undefined) return this.#diverge(this.#match.mismatch)
@@ -391,6 +443,7 @@ export class Replayer {
       if (entry === undefined) return false
       this.#position = undefined
       if (entry.kind === 'cancelled') {
+        this.#exceeded = entry.limit
         this.#rejectPending(entry.reason)
         return true
       }
@@ -443,6 +496,7 @@ export class Replayer {
       atMs: this.#thread.clock.wallMs(),
       reason,
       children: this.#awaitedChildren(),
+      ...(this.#exceeded && { limit: this.#exceeded }),
     })
     this.#moveTo('cancelled')
     this.#isPastRecords = true
@@ -452,7 +506,7 @@ export class Replayer {
 
   #rejectPending(reason: CancelReason): void {
     this.#cancelReason = reason
-    const error = cancellationOf(this.#history.key, reason)
+    const error = cancellationOf(this.#history.key, reason, undefined, this.#exceeded)
     const cleanup = this.#beginCleanup(Array.from(this.#pending.values(), ({ identity }) => identity.name))
     const children = this.#awaitedChildren()
     cleanup.mayHaveUndone = children.length > 0
@@ -535,6 +589,7 @@ export class Replayer {
       else wakeAtMs = Math.min(wakeAtMs, dueMsOf(step))
     }
     if (live.ended.size > endedBefore || this.#isFinished) this.#turnSoon()
+    if (this.#isCuttingOff) live.cutOff(cancellationOf(this.#history.key, 'timed-out', undefined, this.#exceeded))
     const isBusy = awaitsCommit || live.isRunning || this.#isTurnDue
     if (!isBusy && this.#isDraining) return this.#suspend(0)
     this.#waitUntil(wakeAtMs, nowMs, isBusy || live.ended.size > 0)
@@ -555,6 +610,7 @@ export class Replayer {
     const delayMs = wakeAtMs - nowMs
     if (!isBusy && length <= cheapReplayEntriesMax) return this.#suspend(wakeAtMs)
     this.#writer.flush()
+    if (!isBusy) this.#attemptTimer?.reset()
     const lingerMs = Math.min(length, lingerMsMax)
     if (!isBusy && delayMs > lingerMs)
       this.#cancelTimer = clock.after(lingerMs, () => this.#isTurnDue || this.#suspend(wakeAtMs))
@@ -563,6 +619,7 @@ export class Replayer {
   }
 
   #suspend(wakeAtMs: number): void {
+    if (this.#isCuttingOff) return this.#endTimedOut()
     const messages = [...this.#live.waiting].filter(this.#listenerTest()).flatMap(messagesOf)
     this.#end({
       kind: 'suspended',
@@ -667,8 +724,9 @@ export class Replayer {
   }
 
   #endCancelled(remark?: string): void {
-    const outcome = outcomeOfCancellation(this.#history.key, this.#cancelReason ?? 'cancelled', remark)
-    const mayBeUndone = outcome.kind === 'cancelled' && this.#cleanup?.mayHaveUndone === true
+    const outcome = outcomeOfCancellation(this.#history.key, this.#cancelReason ?? 'cancelled', remark, this.#exceeded)
+    const mayBeUndone =
+      (outcome.kind === 'cancelled' || this.#exceeded !== undefined) && this.#cleanup?.mayHaveUndone === true
     this.#end({ ...outcome, entries: this.#writer.takeUnsent(), ...(mayBeUndone && { mayBeUndone }) })
   }
 
@@ -679,6 +737,7 @@ export class Replayer {
   #end(end: ReplayEnd): void {
     const unfinished = 'value' in end && unfinishedOf(this.#call, end.kind === 'done' || end.kind === 'continued')
     this.close()
+    if (this.#exceeded !== undefined && end.kind === 'failed') this.#thread.abortJob()
     this.#thread.onEnd(unfinished ? { ...end, unfinished } : end, this)
   }
 

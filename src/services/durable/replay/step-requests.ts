@@ -20,6 +20,7 @@ import {
 import type { StepIdentity } from '../../../platform/journal.ts'
 import { transactOf } from '../../../platform/sql-libraries.ts'
 import { workTargetOf } from '../../../platform/work-targets.ts'
+import { checkedRetention, type Retention } from '../../../platform/run-retention.ts'
 import {
   bodySourceKey,
   type ChildOptions,
@@ -78,6 +79,7 @@ export interface ChildRequest extends Call {
   readonly target: unknown
   readonly module?: string
   readonly settings?: JobSettings
+  readonly retention?: Retention
 }
 
 export type StepRequest =
@@ -127,7 +129,7 @@ export function stepOver(taker: StepTaker): Step {
     (name: string, target: unknown, ...args: readonly unknown[]) =>
       ask(name, () => {
         const request = childRequest(type, name, target, args, taker)
-        return options === undefined ? request : { ...request, settings: settingsOf(name, options) }
+        return options === undefined ? request : { ...request, ...settingsOf(name, options) }
       })
   // It is async, so that its promise is rejected in the asynchronous context of the run, which can claim that.
   const scope = (kind: ScopeRequest['kind']) => async (name: string, branches: unknown) =>
@@ -345,13 +347,14 @@ function callOf(subject: string, target: unknown, args: readonly unknown[], take
   return { functionName, value: taker.encode(args, `The arguments of ${subject}`) }
 }
 
-function settingsOf(name: string, options: ChildOptions): JobSettings {
+function settingsOf(name: string, options: ChildOptions): Pick<ChildRequest, 'settings' | 'retention'> {
   const invalid = refusalOf(name)
-  checkOptions(options, jobOptionNames, invalid)
-  const { queue } = options
+  checkOptions(options, [...jobOptionNames, 'retentionMs'], invalid)
+  const { queue, retentionMs } = options
   if (queue !== undefined && !(typeof queue === 'string' && queue.startsWith('/')))
     throw invalid('queue', queue, 'a path, such as "/queues/mails"')
-  return jobSettingsOf(options, invalid)
+  const settings = jobSettingsOf(options, invalid)
+  return retentionMs === undefined ? { settings } : { settings, retention: checkedRetention(retentionMs, invalid) }
 }
 
 function timeoutOf(name: string, timeoutMs: number | undefined): number | undefined {

@@ -8,6 +8,7 @@ import type { SqlDatabase, TransactionOf } from '../../../platform/sql-libraries
 import type { HasOutput } from '../../../platform/run-output.ts'
 import type { Tracer } from '../../../platform/tracer.ts'
 import type { Backoff, JobOptions } from '../../../platform/job-options.ts'
+import type { RetentionByOutcome } from '../../../platform/run-retention.ts'
 import type { System } from '../../system.ts'
 
 /** What the body of a step gets. */
@@ -71,6 +72,8 @@ export type Received<Schemas extends Readonly<Record<string, StandardSchemaV1>>>
 export interface ChildOptions extends JobOptions {
   /** The path of the queue. If the member that executes the run may not use it, the run stops until it is retried. */
   readonly queue?: string | undefined
+  /** As for a start. Default: that of the parent. */
+  readonly retentionMs?: number | RetentionByOutcome | undefined
 }
 
 /** What a function can know of its own run. */

@@ -21,6 +21,7 @@ import type { Cancel } from '../../../platform/clock.ts'
 import { tagCharactersMax } from '../../../platform/job-options.ts'
 import { runSpan, type Span, within } from '../../../platform/tracer.ts'
 import { workNameOf } from '../../../platform/work-targets.ts'
+import { keyOfText } from '../../../platform/run-keys.ts'
 import type { Participant } from '../../../store/participant.ts'
 import type { Staged, StagedWrites } from '../../../store/staged-writes.ts'
 import type { RemoteTarget } from '../../compute/client.ts'
@@ -57,7 +58,7 @@ import {
   type StoredRun,
 } from './state/rows.ts'
 import { type FirstOwner, type Runners } from './code/runners.ts'
-import { checkNewKey, type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
+import { type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
 import { afterTrial, endsAsBefore, cancelRun, failsAgain, retryRun, unpinRun } from './cancel-and-retry.ts'
 import { dependsOnUndoneChild } from './state/children.ts'
 import { describeRun, type PageReader, readerOf, storedProblemOf, summariesOf } from './read/inspect.ts'
@@ -83,7 +84,7 @@ import {
   type StartOptions,
 } from '../types.ts'
 import { unpack } from './state/segments.ts'
-import { segmentOfDrawnKey } from './state/segment-keys.ts'
+import { isSegmentKey, segmentOfDrawnKey } from './state/segment-keys.ts'
 
 export { delayedState, noChange, type RunChange, together, updateOf } from './state/changes.ts'
 export { enter } from './state/transitions.ts'
@@ -115,7 +116,7 @@ export { concurrencyOf, type KnownRunner, readRunnerRow, runnerKeyOf, Runners } 
 export type { Destination, PlannedStart, RunTemplate, Starts } from './start/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
 
-/** The limit for the keys of children, and for the names and keys of messages. */
+/** The limit for the names of steps, and for the names and keys of messages. */
 const nameCharactersMax = 256
 /** Half of the calls that can be in flight to one member, so that waiting for results holds up no other call. */
 const outcomeCallsMax = 512
@@ -176,8 +177,11 @@ export class DurableClient implements Runs {
       })
     const message = options.message === undefined ? undefined : this.#firstMessageOf(plan, options.message)
     if (options.transaction !== undefined) return await this.#stageStart(plan, message, options.transaction)
-    // The short cut through a member knows nothing of tags.
-    const isStoredFirst = isJob(plan.settings) || plan.settings.tags !== undefined || !this.#parts.runners.canCall
+    // The short cut through a member knows nothing of tags, or of a retention by outcome.
+    const isStoredFirst =
+      isJob(plan.settings) ||
+      (plan.settings.tags ?? plan.retentionByOutcome) !== undefined ||
+      !this.#parts.runners.canCall
     let started: StartedOn
     if (message !== undefined) started = await this.#startWith(plan, message)
     else started = await (isStoredFirst ? this.#enqueuer.add(plan) : this.#startNow(plan))
@@ -246,8 +250,19 @@ export class DurableClient implements Runs {
   }
 
   get<Result = unknown>(key: string): RunHandle<Result> {
-    checkText('The key of the run', key, nameCharactersMax)
-    return this.#handleOf(key, undefined) as RunHandle<Result>
+    const run = this.#handleOf(keyOfText(key), undefined) as RunHandle<Result>
+    if (!isSegmentKey(key)) return run
+    // A damaged segment is listed under its own key, by which an operator inspects and removes it.
+    const orSegment = <Answer>(ask: (handle: RunHandle) => Promise<Answer>): Promise<Answer> =>
+      ask(run).catch((error: unknown) => {
+        if (!isCardumenError(error, 'run-unknown')) throw error
+        return ask(this.#handleOf(key, undefined))
+      })
+    return {
+      ...run,
+      describe: (options) => orSegment((handle) => handle.describe(options)),
+      cancel: (options) => orSegment((handle) => handle.cancel(options)),
+    }
   }
 
   async completeToken(text: string, value?: unknown, options: RunCallOptions = {}): Promise<void> {
@@ -451,8 +466,8 @@ export class DurableClient implements Runs {
     checkOptionNames('fork', options, ['key', 'occurrence', 'signal', 'timeoutMs'])
     checkText('The name of the step', step, nameCharactersMax)
     const startId = this.starts.drawKey()
-    const { key = startId, occurrence = 1 } = options
-    checkNewKey(key)
+    const { key: text = startId, occurrence = 1 } = options
+    const key = keyOfText(text)
     checkCount('occurrence', occurrence, 1)
     const fork = { key, startId, isKeyDrawn: key === startId, from: { key: source, step, occurrence: occurrence - 1 } }
     const { isNew, runId } = await request(this.#parts.member, about('fork', source, options), (guard) =>

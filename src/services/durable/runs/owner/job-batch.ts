@@ -18,6 +18,7 @@ import type { BatchEnd, BatchPace, BatchTerms } from '../state/interface.ts'
 import { jobKeyOf } from '../state/queue-rows.ts'
 import { generationOf, isSegment, keysOfJobs, type RunRow, type Segment, type StoredRun } from '../state/rows.ts'
 import { unpackedJobsOf } from '../state/segments.ts'
+import { attemptLimitOf } from '../state/decisions.ts'
 import { EarlyExecution } from './early-execution.ts'
 import { JobOutcomes } from './job-outcomes.ts'
 import type { RunContext } from './run-record.ts'
@@ -265,6 +266,7 @@ export class JobBatch {
       mayPin: true,
       generation: (jobs === undefined ? generationOf(row) : jobs.instances?.[index]) || undefined,
       attempt: failures && failures.count + 1,
+      attemptLimit: attemptLimitOf(row),
       valueBytesMax: contentBytesMax,
     }
     job.early = new EarlyExecution(code.execute, request, (end) => this.#onEvent(job, end))

@@ -10,7 +10,7 @@ import { type Code, compareCode, type OfferedCode } from '../code/code.ts'
 import { unpinnableProblemOf } from '../code/pins.ts'
 import { unreadStartsOf } from '../start/start-with-message.ts'
 import { noChange } from '../state/changes.ts'
-import { awaitsAny, lossesMax, memberLossesOf } from '../state/decisions.ts'
+import { attemptLimitOf, awaitsAny, lossesMax, memberLossesOf } from '../state/decisions.ts'
 import { unreadOf } from '../state/messages.ts'
 import { type EndedState, generationOf, hasEnded, isUntouched, type StoredRun } from '../state/rows.ts'
 import type { EarlyExecution } from './early-execution.ts'
@@ -156,6 +156,7 @@ export class OwnedRun {
       code: relation.code,
       wasCutOff: relation.wasCutOff,
       attempt: row.failures && row.failures.count + 1,
+      attemptLimit: attemptLimitOf(row),
       cancel: record.isCancelAsked ? 'cancelled' : undefined,
       valueBytesMax: contentBytesMax,
       untouched: isUntouched(row) ? 'unclaimed' : this.#isUntouched ? 'claimed' : undefined,
@@ -203,7 +204,12 @@ export class OwnedRun {
         return await this.#onDone(end, code)
       case 'failed':
       case 'cancelled':
-        return await this.#onFailed(end)
+        if (end.isCutOff !== true) return await this.#onFailed(end)
+        await record.write(end.entries)
+        record.onCutOff()
+        // A cancellation that has crossed the timeout still gets its cleanup.
+        if (!record.isCancelAsked) await this.#onFailed({ ...end, entries: [] })
+        return
       case 'suspended':
         await this.#suspend(end)
         if (end.isWarm === true) record.context.memory.onWarm(record.key, record.row, code, executionId)

@@ -58,7 +58,7 @@ export { candidatesOf, countOfRuns, drawnKeysOf, existingRun, isSegmentKey, read
 export type { StoredRun }
 export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './timeline.ts'
 export { Versions } from '../code/versions.ts'
-export { afterExecution, arrivalOf, awaitsAny } from '../state/decisions.ts'
+export { afterExecution, arrivalOf, attemptLimitOf, awaitsAny } from '../state/decisions.ts'
 export type { Outcome, Suspension } from '../../../../platform/journal.ts'
 export { stepsOfJournal } from './step-pages.ts'
 export { removeDamagedRow, type UnreadableRow, unreadableRows } from './damaged-rows.ts'

@@ -6,6 +6,7 @@ import { type CardumenError, isCardumenError } from '../../../../base/cardumen-e
 import { entriesAt } from '../../../../kernel/engine-rows.ts'
 import { type Entry, operationsPerTransactionMax } from '../../../../platform/engine.ts'
 import { tagsMax } from '../../../../platform/job-options.ts'
+import { haveSameRetention } from '../../../../platform/run-retention.ts'
 import { inlineBytesMax } from '../../../contents/interface.ts'
 import { firstRow, type RunChange, startOf, together } from '../state/changes.ts'
 import { commitBytesMax } from '../state/decisions.ts'
@@ -249,7 +250,7 @@ function fitsInto({ jobs, sizeBytes }: Unit, plan: PlannedStart): boolean {
     isPlainJob(first) &&
     isPlainJob(plan) &&
     plan.isKeyDrawn === first.isKeyDrawn &&
-    plan.retentionMs === first.retentionMs &&
+    haveSameRetention(plan, first) &&
     plan.settings.job?.priority === first.settings.job?.priority &&
     haveSameAttempts(plan.settings, first.settings)
   )

@@ -8,6 +8,7 @@ import { CardumenError } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
 import type { Operation } from '../../../../platform/engine.ts'
 import type { Entry } from '../../../../platform/journal.ts'
+import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
 import { recordsInForce } from '../../replay/recorded-steps.ts'
 import { firstRow, type RunChange, startOf, unchanged, writesOf } from '../state/changes.ts'
@@ -113,15 +114,17 @@ async function copy(
   guard: WriteGuard,
 ): Promise<boolean> {
   const { key, startId, from } = fork
-  const { module, retentionMs, retries, tags, deadlineAtMs, versions } = source
+  const { module, retries, attemptTimeoutMs, tags, deadlineAtMs, versions } = source
   const call = source.continuation ?? source
   const held = async (value: RunSpec['input']): Promise<RunSpec['input']> =>
     value instanceof Uint8Array ? value : await contents.store(await contents.load(value), holderKeyOf(key))
   const startedAtMs = clock.wallMs()
   const spec: RunSpec = {
-    ...{ module, functionName: call.functionName, input: await held(call.input), startedAtMs, retentionMs, startId },
+    ...{ module, functionName: call.functionName, input: await held(call.input), startedAtMs, startId },
+    ...retentionFor(retentionTimesOf(source)),
     ...(deadlineAtMs !== undefined && { deadlineAtMs: startedAtMs + deadlineAtMs - source.startedAtMs }),
     ...(retries !== undefined && { retries }),
+    ...(attemptTimeoutMs !== undefined && { attemptTimeoutMs }),
     ...(tags !== undefined && { tags }),
     job: source.job ?? source.formerJob,
     forkedFrom: from,
@@ -129,7 +132,13 @@ async function copy(
   const value = encode(new CardumenError('cancelled', 'The records of this fork have not all been copied.'))
   const state = enter.ended('reserve', startedAtMs, { kind: 'cancelled', value })
   const first = firstRow(withInstance(spec, fork))
-  const unfinished: RunRow = { ...first, state, retentionMs: unfinishedCopyKeptMs, isBeingRemoved: true }
+  const unfinished: RunRow = {
+    ...first,
+    state,
+    retentionMs: unfinishedCopyKeptMs,
+    retentionByOutcome: undefined,
+    isBeingRemoved: true,
+  }
   const { succeeded, revision } = await guard.transact(startOf(key, unfinished))
   if (!succeeded) return false
 

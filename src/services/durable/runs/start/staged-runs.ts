@@ -41,8 +41,8 @@ export async function stageStart(
   asked: Request,
 ): Promise<Staged & { readonly isNew: boolean }> {
   const { member, starts } = parts
-  const { key, isKeyDrawn, startId, replace } = plan
-  const claim = { key, isKeyDrawn, startId, replace, startedAtMs: member.clock.wallMs() }
+  const { key, isKeyDrawn, startId, replace, onConflict } = plan
+  const claim = { key, isKeyDrawn, startId, replace, onConflict, startedAtMs: member.clock.wallMs() }
   const lane = runLaneOf(key)
   let isNew = true
   checkValueSize(plan.input)
@@ -106,10 +106,11 @@ export function runAppliers(parts: Parts): { start: Applier<StagedStart>; send: 
 /** Tells what `Starts.resolveKeyConflict` would decide now, without its writes. @throws CardumenError `run-exists`. */
 async function wouldCreate(
   { member: { engine, clock, crypto }, starts }: Parts,
-  { key, replace }: Claim,
+  claim: Claim,
   template: RunTemplate,
   hasMessage: boolean,
 ): Promise<boolean> {
+  const { key, replace } = claim
   const run = await readRun(engine, key)
   if (run === undefined || isFree(run, clock.wallMs(), replace ?? (hasMessage ? ['ended'] : []))) return true
   if (replace?.includes('pending') === true && (await isPending(engine, run))) return true
@@ -117,6 +118,6 @@ async function wouldCreate(
   const input =
     bytes.length <= inlineBytesMax ? bytes : { digest: toHex(crypto.sha256(bytes)), sizeBytes: bytes.length }
   const spec = starts.specOf(template, hasMessage ? run.row.input : input)
-  checkSameCall(run.row, await underNameOf(engine, run.row, spec), key)
+  checkSameCall(run.row, await underNameOf(engine, run.row, spec), claim)
   return false
 }

@@ -6,20 +6,22 @@
  *     change      adds the key and the time
  */
 import { CardumenError, invalidOption, isCardumenError, restated } from '../../../../base/cardumen-error.ts'
-import { checkDuration } from '../../../../base/options.ts'
+import { checkDuration, checkOneOf, warnOnce } from '../../../../base/options.ts'
 import { incarnationOf } from '../../../../base/identifiers.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { jobOptionNames, type JobSettings, jobSettingsOf } from '../../../../platform/job-options.ts'
 import { runSpan, type TraceContext } from '../../../../platform/tracer.ts'
 import { targetKey, workNameOf } from '../../../../platform/work-targets.ts'
+import { keyOfText } from '../../../../platform/run-keys.ts'
+import { checkedRetention, type Retention } from '../../../../platform/run-retention.ts'
 import type { RemoteTarget } from '../../../compute/client.ts'
 import type { Values } from '../../../contents/client.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 import { firstRow, isSameCall, noChange, type RunChange, startOf, together } from '../state/changes.ts'
 import { holdJob } from '../state/holds.ts'
 import { refuseCopiedModule } from '../code/copied-modules.ts'
-import { checkText, encodeAs, keyCharactersMax } from '../../../../store/request.ts'
+import { encodeAs } from '../../../../store/request.ts'
 import {
   type Claim,
   isFree,
@@ -29,7 +31,6 @@ import {
   vacate,
   withInstance,
 } from '../state/key-reuse.ts'
-import { retentionMsDefault } from '../state/retention.ts'
 import { movesFeature, underNameOf } from '../code/module-moves.ts'
 import { deadlinePrefix, readRun, runIdOf, runKeyOf, type RunSpec, type StoredRun } from '../state/rows.ts'
 import type { QueueTarget, RunCallOptions, StartOptions } from '../../types.ts'
@@ -43,6 +44,7 @@ const ownStartOptions = ['message', 'debounce', 'throttle', 'transaction'] as co
 const optionNames = [
   'key',
   'replace',
+  'onConflict',
   'deadlineMs',
   'retentionMs',
   ...jobOptionNames,
@@ -52,13 +54,12 @@ const optionNames = [
 ]
 const optionsOfWith = new Set([...optionNames, 'idempotent', 'on', 'allocation', 'onProgress'])
 
-interface Call {
+interface Call extends Retention {
   readonly functionName: string
   /** The encoded list of arguments. */
   readonly input: Uint8Array
-  /** The deadline and the retention may be Infinity. */
+  /** The deadline may be Infinity. */
   readonly deadlineMs: number
-  readonly retentionMs: number
   /** The span under which the run is started. */
   readonly traceContext?: TraceContext | undefined
 }
@@ -87,6 +88,11 @@ export interface Destination {
   readonly queueId: string
 }
 
+interface CheckedOptions extends Pick<PlannedStart, 'settings' | 'replace'> {
+  readonly target: RemoteTarget
+  readonly retention: Retention
+}
+
 type DraftSpec = { -readonly [Field in keyof RunSpec]: RunSpec[Field] }
 
 export interface StartParts {
@@ -106,7 +112,7 @@ export class Starts {
   /** The parts that all keys of one millisecond share. */
   #keyParts: { readonly atMs: number; readonly time: string; readonly drawer: string } | undefined
   /** The options of the latest start, which the next one mostly has too. */
-  #checked: (Pick<PlannedStart, 'settings' | 'replace'> & { readonly target: RemoteTarget }) | undefined
+  #checked: CheckedOptions | undefined
   #keysDrawn = 0
   #jobsAdded = 0
   #startsWithKey = 0
@@ -134,12 +140,12 @@ export class Starts {
   }
 
   planOf(target: RemoteTarget, args: readonly unknown[]): PlannedStart {
-    const { settings, replace } = this.#checked?.target === target ? this.#checked : this.#check(target)
+    const { settings, replace, retention } = this.#checked?.target === target ? this.#checked : this.#check(target)
     const { url, functionName } = target
     const options: StartOptions & RunCallOptions = target.options
-    const { key = this.drawKey(), deadlineMs = Infinity, retentionMs = retentionMsDefault, signal, timeoutMs } = options
+    const { deadlineMs = Infinity, onConflict, signal, timeoutMs } = options
     const isKeyDrawn = options.key === undefined
-    if (!isKeyDrawn) checkNewKey(key)
+    const key = options.key === undefined ? this.drawKey() : keyOfText(options.key)
     const input = encodeAs(`${functionName}: args`, args)
     const traceContext = this.#parts.member.tracer?.activeContext()
     return {
@@ -150,8 +156,10 @@ export class Starts {
       isKeyDrawn,
       startId: isKeyDrawn ? undefined : this.#drawStartId(),
       replace,
+      onConflict,
       deadlineMs,
-      retentionMs,
+      retentionMs: retention.retentionMs,
+      retentionByOutcome: retention.retentionByOutcome,
       settings,
       signal,
       timeoutMs,
@@ -159,15 +167,24 @@ export class Starts {
     }
   }
 
-  #check(target: RemoteTarget): Pick<PlannedStart, 'settings' | 'replace'> {
+  #check(target: RemoteTarget): CheckedOptions {
     checkOptionNames(target)
     const options: StartOptions & RunCallOptions = target.options
-    const { deadlineMs = Infinity, retentionMs = retentionMsDefault } = options
+    const { deadlineMs = Infinity, retentionMs } = options
     checkDuration('deadlineMs', deadlineMs)
-    checkDuration('retentionMs', retentionMs)
-    const checked = { target, settings: jobSettingsOf(options, invalidOption), replace: replaceablesOf(options) }
+    checkOnConflict(options)
+    const retention = checkedRetention(retentionMs, invalidOption)
+    const checked = {
+      target,
+      retention,
+      settings: jobSettingsOf(options, invalidOption),
+      replace: replaceablesOf(options),
+    }
+    warnOfTimeout(target.functionName, options)
     // The program may change a list or an object between two starts.
-    this.#checked = (options.tags ?? options.backoff ?? options.replace) === undefined ? checked : undefined
+    const isFixed =
+      (options.tags ?? options.backoff ?? options.replace) === undefined && typeof retentionMs !== 'object'
+    this.#checked = isFixed ? checked : undefined
     return checked
   }
 
@@ -230,7 +247,7 @@ export class Starts {
   ): Promise<Started | { readonly change: RunChange } | undefined> {
     const { member, contents } = this.#parts
     const { engine, clock } = member
-    const { key, isKeyDrawn, startId, replace } = claim
+    const { isKeyDrawn, startId, replace } = claim
     const { row } = existing
     // An earlier attempt of this very start has succeeded without its knowledge.
     if (isKeyDrawn === true || (startId !== undefined && startId === row.startId))
@@ -245,7 +262,7 @@ export class Starts {
       if (hold !== undefined)
         return { change: together(replacementOf(existing, withInstance(spec, claim), clock.wallMs()), hold) }
     }
-    checkSameCall(row, await underNameOf(engine, row, spec), key)
+    checkSameCall(row, await underNameOf(engine, row, spec), claim)
     return { isNew: false, runId: runIdOf(row) }
   }
 
@@ -276,6 +293,8 @@ export class Starts {
       spec.job = { queue: job.queue, group: job.group, priority: job.priority, order: this.#jobsAdded++ }
     if (delayMs !== undefined) spec.delayMs = delayMs
     if (retries !== undefined) spec.retries = retries
+    if (template.attemptTimeoutMs !== undefined) spec.attemptTimeoutMs = template.attemptTimeoutMs
+    if (template.retentionByOutcome !== undefined) spec.retentionByOutcome = template.retentionByOutcome
     if (tags !== undefined) spec.tags = tags
     const traceContext = template.traceContext ?? this.#newTrace(template)
     if (traceContext !== undefined) spec.traceContext = traceContext
@@ -314,21 +333,24 @@ export class Starts {
 }
 
 export function templateFor(plan: PlannedStart, { module, queueId }: Destination): RunTemplate {
-  const { functionName, input, deadlineMs, retentionMs, traceContext } = plan
-  const { job, delayMs, retries, tags } = plan.settings
+  const { functionName, input, deadlineMs, retentionMs, retentionByOutcome, traceContext } = plan
+  const { job, delayMs, retries, attemptTimeoutMs, tags } = plan.settings
   const placed = job && { queue: queueId, group: job.group, priority: job.priority }
   const call = { module, functionName, input, deadlineMs, retentionMs, job: placed, delayMs, retries }
-  const template = tags === undefined ? call : { ...call, tags }
+  let template: RunTemplate = tags === undefined ? call : { ...call, tags }
+  if (attemptTimeoutMs !== undefined) template = { ...template, attemptTimeoutMs }
+  if (retentionByOutcome !== undefined) template = { ...template, retentionByOutcome }
   return traceContext === undefined ? template : { ...template, traceContext }
 }
 
 /** @throws CardumenError `run-exists`. */
-export function checkSameCall(existing: RunSpec, wanted: RunSpec, key: string): void {
+export function checkSameCall(existing: RunSpec, wanted: RunSpec, { key, onConflict }: Claim): void {
   if (isSameCall(existing, wanted)) return
   const isSameFunction = existing.module === wanted.module && existing.functionName === wanted.functionName
+  if (isSameFunction && onConflict === 'use-existing') return
   const other = isSameFunction ? 'with other arguments' : `of ${existing.functionName} in ${existing.module}`
   throw new CardumenError('run-exists', `The key ${JSON.stringify(key)} belongs to a run ${other}.`, {
-    hint: 'Choose another key, or reach that run with system.runs.get(key). The option "replace" takes the key of a run that has ended or not begun.',
+    hint: 'Choose another key, or reach that run with system.runs.get(key). The option "replace" takes the key of a run that has ended or not begun, and onConflict: "use-existing" returns a run of the same function.',
   })
 }
 
@@ -352,12 +374,19 @@ function checkOptionNames({ functionName, options }: RemoteTarget): void {
     )
 }
 
-/** A run `a/@2` would have the step keys of the second generation of `a`, and the key of a segment ends with "/". */
-export function checkNewKey(key: string): void {
-  checkText('The key of the run', key, keyCharactersMax)
-  if (!/\p{Cc}|^\/|\/(@\d+)?$/u.test(key)) return
-  throw new CardumenError(
-    'name-invalid',
-    `The key ${JSON.stringify(key)} is not valid: it must not have control characters, begin with "/", or end with "/" or with "/@" and a number.`,
+function checkOnConflict({ onConflict, key }: StartOptions): void {
+  if (onConflict === undefined) return
+  checkOneOf('onConflict', onConflict, ['fail', 'use-existing'])
+  if (key === undefined) throw new CardumenError('option-invalid', 'The option "onConflict" needs the option "key".')
+}
+
+/** Beside the `attempts` of a step, `timeoutMs` does limit each attempt. */
+function warnOfTimeout(functionName: string, options: StartOptions & RunCallOptions): void {
+  const { timeoutMs = Infinity, attempts, attemptTimeoutMs } = options
+  if (timeoutMs === Infinity || attempts === undefined || attemptTimeoutMs !== undefined) return
+  warnOnce(
+    'CARDUMEN_START_TIMEOUT',
+    `${functionName}: timeoutMs limits only how long the caller waits, not the attempts of the job.`,
+    () => 'Set attemptTimeoutMs to limit each attempt, or to Infinity if they need no limit.',
   )
 }

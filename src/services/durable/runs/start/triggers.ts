@@ -11,7 +11,9 @@ import { attempt } from '../../../../base/thrown.ts'
 import { asRead } from '../../../../kernel/engine-rows.ts'
 import type { Entry } from '../../../../platform/engine.ts'
 import { checkDelay } from '../../../../platform/job-options.ts'
-import { checkText, keyCharactersMax, type WriteGuard } from '../../../../store/request.ts'
+import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
+import { triggerKeyOfText } from '../../../../platform/run-keys.ts'
+import type { WriteGuard } from '../../../../store/request.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import { heldConditions } from '../../../contents/interface.ts'
 import type { StartOptions } from '../../types.ts'
@@ -55,9 +57,9 @@ export function triggerOf(options: StartOptions): Trigger | undefined {
     )
   if (Object(given) !== given) throw invalidOption(kind, given, '{ key, periodMs }')
   checkOptionNames(kind, given, ['key', 'periodMs', ...(kind === 'debounce' ? ['maxWaitMs'] : [])])
-  const { key, periodMs } = given
+  const { periodMs } = given
   const maxWaitMs = options.debounce?.maxWaitMs ?? Infinity
-  checkText(`${kind}.key`, key, keyCharactersMax)
+  const key = triggerKeyOfText(`${kind}.key`, given.key)
   checkDelay(`${kind}.periodMs`, periodMs, invalidOption)
   if (maxWaitMs !== Infinity) checkDelay('debounce.maxWaitMs', maxWaitMs, invalidOption)
   return { kind, key, periodMs, maxWaitMs }
@@ -118,8 +120,13 @@ function dueAtMsOf(
 /** A throttled run is kept for the period, since its key is forgotten with it. */
 function firstSpec(spec: RunSpec, { kind, periodMs }: Trigger, rowKey: string, dueAtMs: number): RunSpec {
   const delayMs = dueAtMs - spec.startedAtMs
-  const retentionMs = Math.max(spec.retentionMs, kind === 'throttle' ? periodMs : 0)
-  return { ...spec, retentionMs, trigger: rowKey, ...(delayMs > 0 && { delayMs }) }
+  const leastMs = kind === 'throttle' ? periodMs : 0
+  const { retentionMs, retentionByOutcome } = retentionFor(retentionTimesOf(spec), {
+    done: leastMs,
+    failed: leastMs,
+    cancelled: leastMs,
+  })
+  return { ...spec, retentionMs, retentionByOutcome, trigger: rowKey, ...(delayMs > 0 && { delayMs }) }
 }
 
 /** The run gets the deadline of the last start, with its arguments. One that stays due keeps its position in its queue. */

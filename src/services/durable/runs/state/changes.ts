@@ -33,6 +33,7 @@ import {
   tagKeysOf,
 } from './rows.ts'
 import { assert } from '../../../../base/assert.ts'
+import { retentionFor } from '../../../../platform/run-retention.ts'
 import { checkTransition, enter } from './transitions.ts'
 
 export interface RunChange {
@@ -88,7 +89,8 @@ export function isSameCall(left: RunSpec, right: RunSpec): boolean {
 }
 
 /** Writes a run's row and keeps its index rows in step. */
-export function writesOf(key: string, before: RunRow | undefined, after: RunRow): Operation[] {
+export function writesOf(key: string, before: RunRow | undefined, next: RunRow): Operation[] {
+  const after = before?.state === next.state ? next : withRetentionOfState(next)
   const writes: Operation[] = [{ kind: 'put', key: runKeyOf(key), value: encodeRun(after) }]
   if (before?.tags !== after.tags) {
     const [had, has] = [tagKeysOf(key, before), tagKeysOf(key, after)]
@@ -113,6 +115,13 @@ export function writesOf(key: string, before: RunRow | undefined, after: RunRow)
   if (from !== to && before?.state.kind === 'running')
     writes.push({ kind: 'delete', key: notificationPrefixOf(before.state.owner) + key })
   return writes
+}
+
+/** The index key follows from `retentionMs` alone, so members of all releases agree on it, whichever has ended the run. */
+function withRetentionOfState(row: RunRow): RunRow {
+  const { retentionByOutcome: times, state } = row
+  if (times === undefined) return row
+  return { ...row, retentionMs: hasEnded(state) ? times[state.kind] : retentionFor(times).retentionMs }
 }
 
 /** The row by which a member of an earlier release holds the large values of a run that it takes for continued. */

@@ -11,6 +11,7 @@ import { outcomeOfCancellation } from '../../../../platform/execution-messages.t
 import { idOf } from '../../replay/recorded-steps.ts'
 import type { Entry } from '../../../../platform/journal.ts'
 import type { Engine } from '../../../../platform/engine.ts'
+import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import {
   deliveryOf,
@@ -59,11 +60,17 @@ export async function startOfChild(
 ): Promise<RunChange> {
   const { key, functionName, value, type, atMs, settings } = entry
   const { module = parent.row.module, traceContext = parent.row.traceContext } = entry
-  const { retentionMs, pin } = parent.row
+  const { pin } = parent.row
+  // A retry of the parent must find a child that it awaited in vain, which may have undone its steps.
+  const leastMs = type === 'call' ? retentionTimesOf(parent.row).failed : 0
+  const retention = retentionFor(retentionTimesOf(entry.retention ?? parent.row), {
+    failed: leastMs,
+    cancelled: leastMs,
+  })
   const input = await stores.contents.store(value, runKeyOf(key))
   const link = { key: parent.key, awaits: type === 'call', id: runIdOf(parent.row) }
   const resolved = settings && (await stores.starts.resolve(settings, stores.closed))
-  const template = { module, functionName, input: value, deadlineMs: Infinity, retentionMs, traceContext, ...resolved }
+  const template = { module, functionName, input: value, deadlineMs: Infinity, ...retention, traceContext, ...resolved }
   const spec = { ...stores.starts.specOf(template, input, atMs), parent: link }
   const claim: Claim = { key }
   const child = await readRun(stores.engine, key)

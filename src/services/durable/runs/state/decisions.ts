@@ -2,8 +2,8 @@
 import { backoffMs } from '../../../../base/backoff.ts'
 import type { Random } from '../../../../base/random.ts'
 import { isError } from '../../../../base/thrown.ts'
-import { pauseMsAfter } from '../../../../platform/job-options.ts'
-import type { Entry, Outcome, Suspension } from '../../../../platform/journal.ts'
+import { type JobSettings, pauseMsAfter } from '../../../../platform/job-options.ts'
+import type { AttemptLimit, Entry, Outcome, Suspension } from '../../../../platform/journal.ts'
 import type { Operation } from '../../../../platform/engine.ts'
 import type { JobFailure } from '../../../../platform/workers.ts'
 import { encodeRow } from '../../../../store/rows.ts'
@@ -161,6 +161,15 @@ export function afterExecution(
     entries: entries.at(-1)?.kind === 'threw' ? [...entries, { kind: 'retried', atMs: nowMs }] : entries,
     fields: { state: delayedState(run, untilMs), failures, losses: 0 },
   }
+}
+
+/** The time limit of the run's current attempt, if it has one. */
+export function attemptLimitOf(
+  run: Pick<JobSettings, 'attemptTimeoutMs' | 'retries'> & Pick<RunRow, 'failures'>,
+): AttemptLimit | undefined {
+  if (run.attemptTimeoutMs === undefined) return undefined
+  const attempt = (run.failures?.count ?? 0) + 1
+  return { attempt, timeoutMs: run.attemptTimeoutMs, isLast: attempt >= (run.retries?.attempts ?? 1) }
 }
 
 function suspendedState({ wakeAtMs, messages, children }: Suspension, nowMs: number): StoredState {

@@ -14,12 +14,13 @@ import { encode } from '../../../../base/codec/codec.ts'
 import { toUtf8 } from '../../../../base/text.ts'
 import { pagesOf } from '../../../../kernel/engine-rows.ts'
 import type { Engine, Operation } from '../../../../platform/engine.ts'
+import { retentionMsDefault, shortestRetentionMs } from '../../../../platform/run-retention.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import type { Values } from '../../../contents/client.ts'
 import { heldConditions, holdKey, isSameValue, type StoredValue } from '../../../contents/interface.ts'
 import { firstRow, type RunChange, unchanged, writesOf } from './changes.ts'
 import { batchKeyOf, batchOf, isInBatch, isSessionKey, queuePrefixOf } from './queue-rows.ts'
-import { removeRun, type ReplacedRow, retentionMsDefault } from './retention.ts'
+import { removeRun, type ReplacedRow } from './retention.ts'
 import {
   cancelItem,
   type EndedState,
@@ -52,6 +53,7 @@ export interface Claim {
   /** Lets a repeated attempt recognise its own run, even if the retention of that is over. Undefined if the key is drawn. */
   readonly startId?: string | undefined
   readonly replace?: readonly Replaceable[] | undefined
+  readonly onConflict?: StartOptions['onConflict']
   /** Default: now. */
   readonly startedAtMs?: number
   /** Set by `vacate` when it has found an earlier run, for the following attempts of the start. */
@@ -59,10 +61,11 @@ export interface Claim {
 }
 
 /** An instance is a hash with 16 digits, since no counter outlives the runs of a key and clocks may disagree. */
-export function instanceOf({ startedAtMs, retentionMs }: RunSpec, claim: Claim): number | undefined {
-  const mayBeReused = claim.isKeyUsed === true || claim.replace !== undefined || retentionMs < retentionMsDefault
+export function instanceOf(spec: RunSpec, claim: Claim): number | undefined {
+  const mayBeReused =
+    claim.isKeyUsed === true || claim.replace !== undefined || shortestRetentionMs(spec) < retentionMsDefault
   if (claim.isKeyDrawn === true || !mayBeReused) return undefined
-  const hash = sha256(toUtf8(`${claim.startId} ${startedAtMs}`))
+  const hash = sha256(toUtf8(`${claim.startId} ${spec.startedAtMs}`))
   return 1e15 + Number(new DataView(hash.buffer).getBigUint64(0) % BigInt(8e15))
 }
 

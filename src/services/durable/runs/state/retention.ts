@@ -31,8 +31,6 @@ import {
 } from './rows.ts'
 import { unpackingOf } from './segments.ts'
 
-const retentionDaysDefault = 7
-export const retentionMsDefault = retentionDaysDefault * 86_400_000
 /** A run also stays this long beyond its retention, so that waiting callers can read its result. */
 export const sweepEveryMs = 10_000
 const replacedKeptMs = 60_000

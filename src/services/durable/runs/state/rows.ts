@@ -44,6 +44,7 @@ import { jobKeyOf, type JobPlacement, quotedAt } from './queue-rows.ts'
 import { type RunState, runStates } from '../../types.ts'
 import { decode, encode } from '../../../../base/codec/codec.ts'
 import { attempt } from '../../../../base/thrown.ts'
+import type { Retention } from '../../../../platform/run-retention.ts'
 import { drawnKeysOf, isSegmentKey, jobCountOf, segmentOfDrawnKey } from './segment-keys.ts'
 import { type SegmentJobs, segmentJobsOf, storedJobsOf } from './segment-columns.ts'
 
@@ -109,7 +110,7 @@ export type StoredState =
   | EndedState
 
 /** The fields of a run that its start decides. */
-export interface RunSpec {
+export interface RunSpec extends Retention {
   /** The module's identifier (`versions.ts`). */
   readonly module: string
   readonly functionName: string
@@ -117,8 +118,6 @@ export interface RunSpec {
   readonly input: StoredValue
   readonly startedAtMs: number
   readonly deadlineAtMs?: number | undefined
-  /** How long the run is kept after its end. May be Infinity. */
-  readonly retentionMs: number
   /** The key of the run that started this one, and whether it gets the outcome. */
   readonly parent?: { readonly key: string; readonly awaits: boolean; readonly id?: string } | undefined
   /** Tells this start from others with the same key. A run whose key was drawn needs none. */
@@ -129,6 +128,7 @@ export interface RunSpec {
   /** The delay is Infinity while the run is in the backlog of a schedule. */
   readonly delayMs?: number
   readonly retries?: Retries
+  readonly attemptTimeoutMs?: number | undefined
   readonly tags?: readonly string[]
   /** The key of the row that leads later triggers to this run (`triggers.ts`). */
   readonly trigger?: string
@@ -265,9 +265,9 @@ export function hasEnded(state: StoredState): state is EndedState {
   return state.kind === 'done' || state.kind === 'failed' || state.kind === 'cancelled'
 }
 
-/** Whether the run has a queue, a delay or further attempts. */
-export function isJob({ job, delayMs, retries }: JobSettings<unknown>): boolean {
-  return (job ?? delayMs ?? retries) !== undefined
+/** Whether the run has a queue, a delay, further attempts or a time limit for them. */
+export function isJob({ job, delayMs, retries, attemptTimeoutMs }: JobSettings<unknown>): boolean {
+  return (job ?? delayMs ?? retries ?? attemptTimeoutMs) !== undefined
 }
 
 /** Such a run has nothing to clean up, and calling its function might do its work. So it is ended without its code. */

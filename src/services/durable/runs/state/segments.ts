@@ -24,6 +24,7 @@ import {
   type StoredRun,
 } from './rows.ts'
 import { type JobSettings } from '../../../../platform/job-options.ts'
+import { haveSameRetention } from '../../../../platform/run-retention.ts'
 import { jobKeyOf } from './queue-rows.ts'
 import { isSegmentKey, segmentJobsMax, segmentKeyOf } from './segment-keys.ts'
 import type { SegmentJobs } from './segment-columns.ts'
@@ -34,7 +35,16 @@ export const segmentJobsMin = 8
 export const segmentBytesMax = 65_536
 
 const empty = new Uint8Array(0)
-const plainFields = new Set([...packedFields, 'startId', 'instance', 'traceContext', 'delayMs', 'retries'])
+const plainFields = new Set([
+  ...packedFields,
+  'startId',
+  'instance',
+  'traceContext',
+  'delayMs',
+  'retries',
+  'attemptTimeoutMs',
+  'retentionByOutcome',
+])
 /** The unpackings under way, by segment. Callers that cancel all jobs of one share a transaction. */
 const unpackings = new WeakMap<Engine, Map<string, Promise<TransactionResult | undefined>>>()
 
@@ -47,7 +57,7 @@ export interface SegmentJob extends Pick<RunRow, 'startId' | 'instance' | 'trace
 }
 
 export function haveSameAttempts(left: JobSettings<unknown>, right: JobSettings<unknown>): boolean {
-  if (left.delayMs !== right.delayMs) return false
+  if (left.delayMs !== right.delayMs || left.attemptTimeoutMs !== right.attemptTimeoutMs) return false
   const [one, other] = [left.retries, right.retries]
   if (one === undefined || other === undefined) return one === other
   return (['attempts', 'initialMs', 'factor', 'maxMs'] as const).every((field) => one[field] === other[field])
@@ -116,7 +126,7 @@ function areAlike(first: StoredRun | undefined, { row }: StoredRun): boolean {
   return (
     first?.row.module === row.module &&
     first.row.functionName === row.functionName &&
-    first.row.retentionMs === row.retentionMs &&
+    haveSameRetention(first.row, row) &&
     first.row.job?.group === row.job?.group &&
     first.row.job?.priority === row.job?.priority &&
     first.row.job?.queue === row.job?.queue &&

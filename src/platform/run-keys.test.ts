@@ -1,0 +1,49 @@
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { fc } from '../../test/support/seeded-properties.ts'
+import { stepKey } from '../services/durable/replay/step-requests.ts'
+import { keyOfText, triggerKeyOfText } from './run-keys.ts'
+
+const pieces = [
+  '/',
+  '/@',
+  '0',
+  '2',
+  '_',
+  'a',
+  '\n',
+  '\0',
+  '\ud800',
+  '\udc00',
+  '\ufffd',
+  '🐟',
+  'x'.repeat(99),
+  'x'.repeat(254),
+]
+const texts = fc.oneof(
+  fc.array(fc.constantFrom(...pieces), { minLength: 1, maxLength: 5 }).map((parts) => parts.join('')),
+  fc.string({ unit: 'binary', minLength: 1 }),
+)
+const isStorable = (key: string): boolean => key.length <= 255 && key.isWellFormed() && !/\p{Cc}|^\/|\/$/u.test(key)
+const isPlain = (key: string): boolean => isStorable(key) && !/\/@\d+$/.test(key)
+
+it('a plain text is its own key, and any other gets one that no plain text or step has', () =>
+  fc.assert(
+    fc.property(texts, fc.nat(2), (text, generation) => {
+      const key = keyOfText(text)
+      assert.ok(isPlain(text) ? key === text : isStorable(key) && !isPlain(key))
+      assert.equal(keyOfText(key), key)
+      assert.ok(isPlain(stepKey(key, { type: 'call', name: '@0', occurrence: 0 }, generation)))
+    }),
+    { numRuns: 1_000 },
+  ))
+
+it('different texts get different keys', () => {
+  const all = [...new Set(fc.sample(texts, 2_000))]
+  for (const keyOf of [keyOfText, (text: string) => triggerKeyOfText('key', text)])
+    assert.equal(new Set(all.map(keyOf)).size, all.length)
+})
+
+it('a derived key keeps its stored form', () => {
+  assert.equal(keyOfText('/a\n'), '_a_/@00348607222364720007052205625613631837914827034274')
+})

@@ -1,0 +1,67 @@
+/** How long a run is kept after its end: the option `retentionMs`, and its stored form. */
+import { checkOptions, type Refusal } from './job-options.ts'
+
+const retentionDaysDefault = 7
+export const retentionMsDefault = retentionDaysDefault * 86_400_000
+const outcomes = ['done', 'failed', 'cancelled'] as const
+
+/** The milliseconds for which a run is kept, by the way in which it has ended. Each may be Infinity. */
+export interface RetentionByOutcome {
+  /** Default seven days. */
+  readonly done?: number | undefined
+  /** Default seven days. */
+  readonly failed?: number | undefined
+  /** Default: the same as `failed`. */
+  readonly cancelled?: number | undefined
+}
+
+type Times = Readonly<Record<(typeof outcomes)[number], number>>
+
+export interface Retention {
+  /**
+   * The time that counts, and the only one that earlier releases know. It is the longest of the times until the run ends,
+   * and then that of its outcome (`writesOf`). May be Infinity.
+   */
+  readonly retentionMs: number
+  /** Set only if the times differ. */
+  readonly retentionByOutcome?: Times | undefined
+}
+
+export function checkedRetention(given: number | RetentionByOutcome | undefined, invalid: Refusal): Retention {
+  const checked = (option: string, valueMs: unknown = retentionMsDefault): number => {
+    if (typeof valueMs === 'number' && valueMs >= 0) return valueMs
+    throw invalid(option, valueMs, 'a number of milliseconds, 0 or more, or Infinity')
+  }
+  if (typeof given !== 'object' || Object.prototype.toString.call(given) !== '[object Object]')
+    return { retentionMs: checked('retentionMs', given) }
+  checkOptions(given, outcomes, (_, name, expected) => invalid('An outcome in retentionMs', name, expected))
+  const { done, failed, cancelled = failed } = given
+  return retentionFor({
+    done: checked('retentionMs.done', done),
+    failed: checked('retentionMs.failed', failed),
+    cancelled: checked('retentionMs.cancelled', cancelled),
+  })
+}
+
+export function retentionTimesOf({ retentionMs, retentionByOutcome }: Retention): Times {
+  return retentionByOutcome ?? { done: retentionMs, failed: retentionMs, cancelled: retentionMs }
+}
+
+/** The retention of a run that has not ended. @param least - raises these times. */
+export function retentionFor(given: Times, least: RetentionByOutcome = {}): Retention {
+  const times = { ...given }
+  for (const outcome of outcomes) times[outcome] = Math.max(given[outcome], least[outcome] ?? 0)
+  const retentionMs = Math.max(times.done, times.failed, times.cancelled)
+  const isUniform = outcomes.every((outcome) => times[outcome] === retentionMs)
+  return isUniform ? { retentionMs } : { retentionMs, retentionByOutcome: times }
+}
+
+export function shortestRetentionMs({ retentionMs, retentionByOutcome: times }: Retention): number {
+  return times === undefined ? retentionMs : Math.min(times.done, times.failed, times.cancelled)
+}
+
+export function haveSameRetention(left: Retention, right: Retention): boolean {
+  const [one, other] = [left.retentionByOutcome, right.retentionByOutcome]
+  if (one === other) return left.retentionMs === right.retentionMs
+  return outcomes.every((outcome) => one?.[outcome] === other?.[outcome])
+}
