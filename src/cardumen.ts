@@ -99,7 +99,18 @@ export type {
   SystemLock,
   SystemSemaphore,
 } from './services/coordination/locks/interface.ts'
-export type { FailedJob, Queue, QueueCounts, QueueDescription, QueueOptions } from './services/durable/types.ts'
+export type {
+  EndedJob,
+  FailedJob,
+  Queue,
+  QueueCleanOptions,
+  QueueCounts,
+  QueueDescribeOptions,
+  QueueDescription,
+  QueueEmptyOptions,
+  QueueOptions,
+  QueuePauseOptions,
+} from './services/durable/types.ts'
 export { CardumenError, isCardumenError } from './base/cardumen-error.ts'
 export { errorCodes } from './base/error-codes.ts'
 export type { Executed } from './base/cardumen-error.ts'

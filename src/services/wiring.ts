@@ -258,6 +258,7 @@ export class Wiring {
     const scheduleServer = new ScheduleServer(timed)
     this.queues = new Queues({
       member,
+      contents: this.contents,
       resources: this.resources,
       runs: this.runs,
       latest: () => system.internals.queues,

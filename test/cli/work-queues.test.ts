@@ -36,6 +36,14 @@ it('lists, shows, pauses and resumes queues, and retries and cancels their jobs'
     waiting: 0,
     owner: 'm1',
   })
+  await queues('/q --pause --for 1h')
+  assert.match(await queues('/q --count-done'), /^done +0\nresumes +\S+Z$/m)
+  await send.with({ queue, key: 'next' }).start('ana')
+  assert.equal(await queues('/q --empty --json'), '{"key":"next","cancelled":true}\n')
+  assert.equal(await queues('/q --remove bad --remove unknown'), '/q: 1 removed\n')
+  assert.equal(await queues('/q --clean cancelled --older-than 1h'), '/q: 0 removed\n')
+  assert.equal(await queues('/q --clean cancelled'), '/q: 2 removed\n')
+  assert.match(await queues('/q --for 1h', 2), /needs --pause/)
   assert.match(await queues('--pause', 2), /needs the path/)
   assert.match(await queues('/q --pause --cancel', 2), /not both/)
 })

@@ -27,8 +27,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'standstill-deadline-not-indexed',
     breaks: 'A job in a paused queue outlives its deadline.',
     file: 'src/services/durable/runs/state/changes.ts',
-    find: '[deadlineKeyOf, incompatibleKeyOf, stateKeyOf]',
-    replace: '[incompatibleKeyOf, stateKeyOf]',
+    find: '[deadlineKeyOf, incompatibleKeyOf]',
+    replace: '[incompatibleKeyOf]',
   },
   {
     name: 'standstill-cleanup-waits-in-queue',

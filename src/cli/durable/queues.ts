@@ -1,7 +1,11 @@
-/** `cardumen work queues`: lists queues, shows one or its failed jobs, and steers it. It asks no owner. */
+/** `cardumen work queues`: lists queues, shows one or its failed jobs, and steers it. */
+import { InvalidArgumentError } from 'commander'
+import { parseDuration } from '../../admin/units.ts'
+import { usageError } from '../../admin/errors.ts'
 import { oneLine } from '../../base/safe-text.ts'
-import type { FailedJob, Queue, QueueDescription } from '../../services/durable/types.ts'
-import { argument, chosenAction, defineCommand, option } from '../shell/command.ts'
+import type { EmptiedJob } from '../../services/durable/queues/client.ts'
+import type { EndedJob, FailedJob, Queue, QueueDescription } from '../../services/durable/types.ts'
+import { argument, chosenAction, defineCommand, option, repeated } from '../shell/command.ts'
 import { countColumn, errorFacts, printByPath, printFacts, timeText, valueText } from '../shell/facts.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { checkedPath } from '../../admin/path-text.ts'
@@ -10,9 +14,21 @@ import { ProgressBar } from '../shell/progress-bar.ts'
 import type { Column } from '../shell/table.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { unlessRemoved } from '../../admin/run-changes.ts'
-import { changeEach, noteIfUnreadable } from './run-changes.ts'
+import { changeEach, noteIfUnreadable, printChange } from './run-changes.ts'
 
-const actions = ['pause', 'resume', 'failed', 'retry', 'cancel'] as const
+const actions = [
+  'pause',
+  'resume',
+  'failed',
+  'retry',
+  'cancel',
+  'empty',
+  'remove',
+  'clean',
+  'follow',
+  'countDone',
+] as const
+const cleaned = ['done', 'failed', 'cancelled'] as const
 const counted = ['ready', 'running', 'waiting', 'failed'] as const
 
 export const queuesCommand = defineCommand({
@@ -23,36 +39,96 @@ export const queuesCommand = defineCommand({
   inputs: [
     argument('[path]', 'the path of one queue'),
     option('--pause', 'start no more jobs; running ones continue'),
+    option('--for <time>', 'with --pause: resume after this long, such as 30s or 2h', durationArgument),
     option('--resume', 'start jobs again'),
     option('--failed', 'list its failed jobs with their errors, oldest first'),
     option('--retry', 'retry all of its failed jobs'),
     option('--cancel', 'cancel all of its jobs that have not ended'),
+    option('--empty', 'cancel only the jobs that are not running and have no steps yet'),
+    option('--remove <key>', 'delete a job that is queued or has finished; may be repeated', repeated),
+    option('--clean <state>', 'delete its jobs that are done, failed or cancelled', cleanedState),
+    option('--older-than <time>', 'with --clean: only those that ended this long ago, such as 1d', durationArgument),
+    option('--count-done', 'also count its done jobs, which takes longer'),
+    option('--follow', 'print each job that ends from now on'),
     option('--json', 'print JSON, one line per queue or job'),
   ],
   examples: [
     ['cardumen work queues', 'all queues'],
     ['cardumen work queues /queues/mails --failed', 'what has failed, and why'],
     ['cardumen work queues /queues/mails --retry', 'try those again'],
+    ['cardumen work queues /queues/mails --pause --for 10m', 'start no jobs for ten minutes'],
   ],
   exitCodes: '0 done, 1 there is no such queue, 2 wrong usage, 3 there is no system.',
   async run(options, path: string | undefined) {
     const action = chosenAction(options, actions, path === undefined && 'the path of a queue')
     const isJson = options.json === true
+    if (options.for !== undefined && action !== 'pause') throw usageError('--for needs --pause.')
+    if (options.olderThan !== undefined && action !== 'clean') throw usageError('--older-than needs --clean.')
     if (path !== undefined) checkedPath(path)
     await using system = await joinExisting(options)
     if (path === undefined) return await list(await system.internals.queues.all(), isJson)
     const { capability } = await system.internals.resources.existing(path, ['queue'])
     const queue = system.queue(capability)
-    if (action === undefined) return show(await queue.describe(), isJson)
-    if (action === 'failed') return await listFailed(queue.failed(), isJson)
-    if (action === 'pause' || action === 'resume') {
-      await queue[action]()
-      return print(isJson ? JSON.stringify({ path, isPaused: action === 'pause' }) : `${path}: ${action}d`)
+    switch (action) {
+      case undefined:
+      case 'countDone':
+        return show(await queue.describe({ countDone: options.countDone }), isJson)
+      case 'failed':
+        return await listFailed(queue.failed(), isJson)
+      case 'follow':
+        return await follow(await queue.endings(), isJson)
+      case 'pause':
+      case 'resume':
+        await (action === 'pause' ? queue.pause({ forMs: options.for }) : queue.resume())
+        return print(isJson ? JSON.stringify({ path, isPaused: action === 'pause' }) : `${path}: ${action}d`)
+      case 'remove':
+      case 'clean': {
+        const { remove, clean: state, olderThan: olderThanMs } = options
+        const removed = await (remove === undefined ? queue.clean({ state, olderThanMs }) : queue.remove(remove))
+        return print(isJson ? JSON.stringify({ path, removed }) : `${path}: ${removed} removed`)
+      }
+      case 'retry':
+        if ((await changeEach(system.runs, queue.failed(), options)) === 0 && !isJson)
+          note('There are no jobs to retry.')
+        return
+      case 'cancel':
+      case 'empty':
+        return await listCancelled(system.internals.queues.emptying(capability, { all: action === 'cancel' }), isJson)
     }
-    const jobs = action === 'retry' ? queue.failed() : system.internals.queues.unfinished(capability)
-    if ((await changeEach(system.runs, jobs, options)) === 0 && !isJson) note(`There are no jobs to ${action}.`)
   },
 })
+
+function durationArgument(text: string): number {
+  const ms = parseDuration(text)
+  if (ms === undefined) throw new InvalidArgumentError('Give a duration such as 30s, 10m or 2h.')
+  return ms
+}
+
+function cleanedState(text: string): (typeof cleaned)[number] {
+  const state = cleaned.find((each) => each === text)
+  if (state === undefined) throw new InvalidArgumentError(`It must be one of ${cleaned.join(', ')}.`)
+  return state
+}
+
+async function listCancelled(pages: AsyncIterable<readonly EmptiedJob[]>, isJson: boolean): Promise<void> {
+  let count = 0
+  for await (const jobs of pages) {
+    count += jobs.length
+    for (const { key, outcome } of jobs)
+      if (typeof outcome === 'boolean') printChange(key, outcome, { json: isJson })
+      else noteIfUnreadable(outcome)
+    await outputDrained()
+  }
+  if (count === 0 && !isJson) note('There are no jobs to cancel.')
+}
+
+async function follow(jobs: AsyncIterable<EndedJob>, isJson: boolean): Promise<void> {
+  if (!isJson) note('Waiting for jobs to end; stop with Ctrl-C.')
+  for await (const { key, state, endedAtMs } of jobs) {
+    print(isJson ? JSON.stringify({ key, state, endedAtMs }) : oneLine(`${timeText(endedAtMs)}  ${key}  ${state}`))
+    await outputDrained()
+  }
+}
 
 async function list(queues: readonly Queue[], isJson: boolean): Promise<void> {
   const rows: QueueDescription[] = []
@@ -67,6 +143,8 @@ function show(queue: QueueDescription, isJson: boolean): void {
   if (isJson) return print(JSON.stringify(queue))
   printFacts([
     ...columns.map((column) => [column.title.toLowerCase(), column.cell(queue)] as const),
+    ['done', queue.done?.toString()],
+    ['resumes', queue.pausedUntilMs === undefined ? undefined : timeText(queue.pausedUntilMs)],
     ['owner', queue.owner],
     ['problem', queue.problem],
   ])

@@ -36,12 +36,15 @@ export function noteIfUnreadable(error: unknown): undefined {
 }
 
 export async function change(runs: Runs, key: string, options: Options): Promise<boolean> {
-  const { retry, unpin, force, json } = options
   const isChanged = await changeQuietly(runs, key, options)
+  printChange(key, isChanged, options)
+  return isChanged
+}
+
+export function printChange(key: string, isChanged: boolean, { retry, unpin, force, json }: Options): void {
   if (json === true) print(JSON.stringify({ key, [retry ? 'retried' : unpin ? 'unpinned' : 'cancelled']: isChanged }))
   else if (unpin && isChanged) print(`${oneLine(key)}: unpinned`)
   else if (unpin) note(`${oneLine(key)}: not unpinned, since it is done or has no pin`)
   else if (isChanged) print(`${oneLine(key)}: ${retry ? 'retried' : force ? 'cancelled' : 'asked to cancel'}`)
   else note(`${oneLine(key)}: ${retry ? notRetried : 'not cancelled, since it has ended'}`)
-  return isChanged
 }

@@ -327,6 +327,10 @@ export interface QueueCounts {
 export interface QueueDescription extends QueueOptions, QueueCounts {
   readonly path: string
   readonly isPaused: boolean
+  /** The time at which the pause ends by itself, if it has one. */
+  readonly pausedUntilMs?: number
+  /** The done jobs that are still kept. Only with `countDone`. */
+  readonly done?: number
   /** The member that hands out its jobs. There is none while no member runs durable functions. */
   readonly owner?: string
   /** Why it starts no jobs although it is not paused, as text for people. */
@@ -338,20 +342,68 @@ export interface FailedJob extends RunHandle {
   readonly failedAtMs: number
 }
 
+/** A job of a queue that has just ended or stopped. */
+export interface EndedJob extends RunHandle {
+  readonly state: 'done' | 'failed' | 'cancelled' | 'stopped'
+  readonly endedAtMs: number
+}
+
+/** The options of `Queue.pause`. Without a time, the pause lasts until `resume`. */
+export interface QueuePauseOptions extends RunCallOptions {
+  /** The pause ends after this long. */
+  readonly forMs?: number | undefined
+  /** The pause ends at this time, in milliseconds since 1970. */
+  readonly untilMs?: number | undefined
+}
+
+/** The options of `Queue.describe`. */
+export interface QueueDescribeOptions extends RunCallOptions {
+  /** Also counts the done jobs. This reads an index row for each done run or segment of the whole system. */
+  readonly countDone?: boolean | undefined
+}
+
+/** The options of `Queue.empty`. */
+export interface QueueEmptyOptions extends RunCallOptions {
+  /** Also cancels the jobs that are running or have steps. It does not wait for their cleanup. */
+  readonly all?: boolean | undefined
+}
+
+/** The options of `Queue.clean`. */
+export interface QueueCleanOptions extends RunCallOptions {
+  /** Default `done`. */
+  readonly state?: 'done' | 'failed' | 'cancelled' | undefined
+  /** Only the jobs that ended at least this long ago. Default 0. */
+  readonly olderThanMs?: number | undefined
+}
+
 /** In methods that read many jobs, `timeoutMs` applies to each page. */
 export interface Queue {
-  /** Hands out no more jobs. Running jobs continue, and new ones can be added. */
-  pause(options?: RunCallOptions): Promise<void>
+  /** Hands out no more jobs. Running jobs continue, and new ones can be added. It never shortens an earlier pause. */
+  pause(options?: QueuePauseOptions): Promise<void>
   resume(options?: RunCallOptions): Promise<void>
   /**
    * Reads up to 2,000 rows, and asks the queue's owner for the numbers of a larger queue. While jobs move, one may be
    * missed or counted twice.
    */
-  describe(options?: RunCallOptions): Promise<QueueDescription>
+  describe(options?: QueueDescribeOptions): Promise<QueueDescription>
   /** The jobs that had failed or stopped when the listing began, oldest first. */
   failed(options?: RunCallOptions): AsyncIterable<FailedJob>
   /** Retries all that `failed` lists, and resolves to their number. */
   retryFailed(options?: RunCallOptions): Promise<number>
+  /** Cancels the jobs that wait for an attempt and have no steps yet, and resolves to their number. */
+  empty(options?: QueueEmptyOptions): Promise<number>
+  /**
+   * Deletes jobs of this queue, which frees their keys, and resolves to their number. It skips unknown keys, and jobs that
+   * are running or between two steps: cancel those first.
+   */
+  remove(keys: string | Items<string>, options?: RunCallOptions): Promise<number>
+  /** Deletes finished jobs before their retention is over, and resolves to their number. */
+  clean(options?: QueueCleanOptions): Promise<number>
+  /**
+   * Resolves to a stream of the jobs that end or stop from then on, on any member. `timeoutMs` limits only its opening.
+   * @throws CardumenError from the stream: `cancelled` when the signal aborts, `compacted` if its reader falls too far behind.
+   */
+  endings(options?: RunCallOptions): Promise<AsyncIterable<EndedJob>>
 }
 
 /** What `system.import` returns. The functions of the module, other than generators, can also be started as durable runs. */

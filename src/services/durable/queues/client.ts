@@ -2,25 +2,48 @@
 import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, ignoreCardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
-import { checkCount, checkDuration, checkFlag, checkOptionNames } from '../../../base/options.ts'
+import {
+  checkCount,
+  checkDuration,
+  checkFlag,
+  checkOneOf,
+  checkOptionNames,
+  warnOfUnknownOptions,
+} from '../../../base/options.ts'
 import { fromUtf8 } from '../../../base/text.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { inUseMark } from '../../../kernel/ports/server-rows.ts'
-import type { Engine, Listing, Operation } from '../../../platform/engine.ts'
+import type { Engine, Listing } from '../../../platform/engine.ts'
 import { parseTimedKey } from '../../../store/due-index.ts'
 import { request, warnOfRequestOptions, type WriteGuard } from '../../../store/request.ts'
 import { decodeRow, encodeRow, pathOf } from '../../../store/rows.ts'
-import { flawOf, holdQueue, runnersWithJobs, type RunCallOptions, type Runs } from '../runs/client.ts'
+import type { Values } from '../../contents/client.ts'
+import { flawOf, holdQueue, isUnreadable, runnersWithJobs, type RunCallOptions, type Runs } from '../runs/client.ts'
 import { checkTarget, type Resources, type ResourceTarget, type ResourceUse } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
 import { isSessionKey, queuePrefixOf } from '../runs/state/queue-rows.ts'
-import type { FailedJob, Queue, QueueCounts, QueueDescription, QueueOptions } from '../types.ts'
+import type {
+  EndedJob,
+  FailedJob,
+  Queue,
+  QueueCleanOptions,
+  QueueCounts,
+  QueueDescribeOptions,
+  QueueDescription,
+  QueueEmptyOptions,
+  QueueOptions,
+  QueuePauseOptions,
+} from '../types.ts'
+import { type Ask, currentRevision, endingsAfter, finishedJobs } from './finished-jobs.ts'
+import { endOfPause, storePause } from './pauses.ts'
+import { Removal } from './removal.ts'
 import { forgetGroupStarts } from './group-rates.ts'
 import type { Rate } from './rate.ts'
 import {
   countOfJobs,
   ownerKeyOf,
+  pauseOf,
   queuesFeature,
   readBatch,
   registryPrefix,
@@ -35,19 +58,29 @@ import { entriesBelow, pagesOf } from '../../../kernel/engine-rows.ts'
 const enqueue = { rights: rights.create, operation: 'enqueue' }
 const steer = { rights: rights.modify, operation: 'steer' }
 const observe = { rights: rights.read, operation: 'observe' }
+const anyMethod = 'A method of a queue'
 const lookUpMsDefault = 30_000
 const entriesPerPage = 2_000
-const retriesAtOnce = 128
+const changesAtOnce = 128
+const keysPerPage = 1_000
 const limitsAwaitedMs = 1_000
 
 export type ListedQueue = Pick<Resource, 'id' | 'path'>
 
 interface Parts {
   readonly member: Member
+  readonly contents: Values
   readonly resources: Resources
   readonly runs: Runs
   /** The queues of the system's current member, which also serve the handles that were opened on an earlier one. */
   latest(this: void): Queues
+}
+
+/** What has become of a job when its queue was emptied. */
+export interface EmptiedJob {
+  readonly key: string
+  /** Whether it was cancelled, or why its row cannot be read. */
+  readonly outcome: boolean | CardumenError
 }
 
 interface Declaration {
@@ -114,11 +147,12 @@ export class Queues {
     )
   }
 
-  /** For the command line: the jobs that have not ended. */
-  async *unfinished(target: ResourceTarget): AsyncGenerator<{ readonly key: string }> {
-    const { id } = await this.#find(target, steer, {})
-    for (const state of unfinishedStates)
-      for await (const key of runsUnder(this.#parts.member.engine, queuePrefixOf(id, state))) yield { key }
+  /** For the command line: `Queue.empty`, with the jobs of each page. */
+  emptying(target: ResourceTarget, options: QueueEmptyOptions): AsyncIterable<readonly EmptiedJob[]> {
+    return new QueueClient(
+      () => this.#parts,
+      (use, given) => this.#find(target, use, given),
+    ).emptying(options)
   }
 
   /** Jobs are runs that callers may be waiting for, so they are not removed with their queue. */
@@ -137,7 +171,7 @@ export class Queues {
   async #findDeclared(target: ResourceTarget, use: ResourceUse, options: RunCallOptions): Promise<Resource> {
     const declaration = this.#declaring.get(target)
     const resource = await this.#find(target, use, options)
-    if (declaration !== undefined) await ask(this.#parts.member, resource, options, () => declaration.isStored)
+    if (declaration !== undefined) await askAbout(this.#parts.member, resource, options, () => declaration.isStored)
     return resource
   }
 
@@ -151,7 +185,7 @@ export class Queues {
     const { member, resources } = this.#parts
     const resource = resources.cached(target, 'queue', use) ?? (await resources.open(target, 'queue', use, options))
     if (this.#entered.has(resource)) return resource
-    await ask(member, resource, options, () => enterQueue(member.engine, resource))
+    await askAbout(member, resource, options, () => enterQueue(member.engine, resource))
     this.#entered.add(resource)
     return resource
   }
@@ -174,7 +208,7 @@ export class Queues {
     const { member } = this.#parts
     const resource = await this.#find(target, steer, options)
     const key = settingKeyOf(resource.id, 'limits')
-    await ask(member, resource, options, async () => {
+    await askAbout(member, resource, options, async () => {
       const stored = await member.engine.get(key)
       if (stored !== undefined && equalBytes(stored.value, value)) return
       await member.engine.put(key, value)
@@ -192,23 +226,45 @@ class QueueClient implements Queue {
   constructor(parts: () => Parts, find: Finder) {
     this.#parts = parts
     this.#find = (use, options) => {
-      warnOfRequestOptions('A method of a queue', options)
+      warnOfRequestOptions(anyMethod, options)
       return find(use, options)
     }
   }
 
-  pause(options: RunCallOptions = {}): Promise<void> {
-    return this.#setPaused(true, options)
+  async pause(given: QueuePauseOptions = {}): Promise<void> {
+    warnOfUnknownOptions(anyMethod, given, ['forMs', 'untilMs', 'signal', 'timeoutMs'])
+    const untilMs = endOfPause(given, this.#parts().member.clock.wallMs())
+    const { id, ask } = await this.#open(steer, given)
+    const { member } = this.#parts()
+    await ask(async (guard) => {
+      if (untilMs <= member.clock.wallMs()) return
+      await storePause(member.engine, id, untilMs, guard)
+      guard.obstacle = 'The pause is stored, but a worker has not confirmed it: see "cardumen status".'
+      await untilInForce(member, id, { signal: guard.signal })
+    })
   }
 
-  resume(options: RunCallOptions = {}): Promise<void> {
-    return this.#setPaused(false, options)
+  async resume(options: RunCallOptions = {}): Promise<void> {
+    warnOfRequestOptions(anyMethod, options)
+    const { id, ask } = await this.#open(steer, options)
+    await ask((guard) => guard.transact({ then: [{ kind: 'delete', key: settingKeyOf(id, 'paused') }] }))
   }
 
-  async describe(options: RunCallOptions = {}): Promise<QueueDescription> {
+  async describe(options: QueueDescribeOptions = {}): Promise<QueueDescription> {
+    warnOfUnknownOptions(anyMethod, options, ['countDone', 'signal', 'timeoutMs'])
+    checkFlag('countDone', options.countDone)
+    const queue = await this.#open(observe, options)
+    const description = await this.#describe(queue, options)
+    if (options.countDone !== true) return description
+    let done = 0
+    for await (const ends of finishedJobs(this.#parts().member.engine, queue.id, 'done', queue.ask))
+      for (const { jobKeys } of ends) done += jobKeys.length
+    return { ...description, done }
+  }
+
+  async #describe(queue: ListedQueue, options: RunCallOptions): Promise<QueueDescription> {
     const { member } = this.#parts()
     const { engine } = member
-    const queue = await this.#find(observe, options)
     const counts = noJobs()
     const marks: string[] = []
     let isAsked = false
@@ -227,7 +283,7 @@ class QueueClient implements Queue {
     // Only the owner knows which of the ready jobs have begun.
     if (!isAsked && counts.ready > 0 && marks.some(isSessionKey))
       tally = await askForTally(member, queue.id, options.signal)
-    return await ask(member, queue, options, async () => {
+    return await askAbout(member, queue, options, async () => {
       const batches = await Promise.all(marks.map((mark) => readBatch(engine, mark)))
       return await describeQueue(engine, queue, tally ?? counts, countOfJobs(batches.flat()))
     })
@@ -249,33 +305,105 @@ class QueueClient implements Queue {
 
   async retryFailed(options: RunCallOptions = {}): Promise<number> {
     await this.#find(steer, options)
-    const jobs: FailedJob[] = []
-    const retry = async (): Promise<number> =>
-      (await Promise.all(jobs.splice(0).map((job) => job.retry(options).catch(unlessRemoved)))).filter(Boolean).length
     let count = 0
-    for await (const job of this.failed(options)) if (jobs.push(job) === retriesAtOnce) count += await retry()
-    return count + (await retry())
+    for await (const jobs of inPages(this.failed(options), changesAtOnce))
+      count += (await Promise.all(jobs.map((job) => job.retry(options).catch(unlessRemoved)))).filter(Boolean).length
+    return count
   }
 
-  async #setPaused(isPaused: boolean, options: RunCallOptions): Promise<void> {
-    const queue = await this.#find(steer, options)
-    const key = settingKeyOf(queue.id, 'paused')
-    const write: Operation = isPaused ? { kind: 'put', key, value: new Uint8Array(0) } : { kind: 'delete', key }
-    const { member } = this.#parts()
-    await ask(member, queue, options, async (guard) => {
-      await guard.transact({ then: [write] })
-      if (!isPaused) return
-      guard.obstacle = 'The pause is stored, but a worker has not confirmed it: see "cardumen status".'
-      await untilInForce(member, queue.id, { signal: guard.signal })
-    })
+  async empty(options: QueueEmptyOptions = {}): Promise<number> {
+    let count = 0
+    for await (const jobs of this.emptying(options)) count += jobs.filter(({ outcome }) => outcome === true).length
+    return count
+  }
+
+  async *emptying(options: QueueEmptyOptions): AsyncGenerator<readonly EmptiedJob[]> {
+    checkOptionNames('empty', options, ['all', 'signal', 'timeoutMs'])
+    const { all = false, ...wait } = options
+    checkFlag('all', all)
+    const { id, ask } = await this.#open(steer, wait)
+    const parts = this.#parts()
+    // A parent that is to be cancelled goes before its children, or it would take their end for a failure.
+    for await (const keys of new Removal(parts, id, ask).empty(({ parent }) => !all || parent?.awaits !== true))
+      yield keys.map((key) => ({ key, outcome: true }))
+    if (!all) return
+    const cancel = async (key: string): Promise<EmptiedJob> => {
+      const isCancelled = parts.runs.get(key).cancel(wait).catch(recoverWith(false, 'run-unknown'))
+      return { key, outcome: await isCancelled.catch(ifUnreadable) }
+    }
+    for await (const keys of inPages(unfinishedJobs(parts.member.engine, id), changesAtOnce))
+      yield await Promise.all(keys.map(cancel))
+  }
+
+  async remove(keys: Parameters<Queue['remove']>[0], options: RunCallOptions = {}): Promise<number> {
+    checkOptionNames('remove', options, ['signal', 'timeoutMs'])
+    if (!(Symbol.iterator in Object(keys) || Symbol.asyncIterator in Object(keys)))
+      throw invalidOption('The first argument of remove', keys, 'the key of a job, or an iterable of keys')
+    const { id, ask } = await this.#open(steer, options)
+    let count = 0
+    for await (const page of inPages(typeof keys === 'string' ? [keys] : keys, keysPerPage)) {
+      const parts = this.#parts()
+      count += await new Removal(parts, id, ask).remove(new Set(page.map((key) => parts.runs.get(key).key)))
+    }
+    return count
+  }
+
+  async clean(options: QueueCleanOptions = {}): Promise<number> {
+    checkOptionNames('clean', options, ['state', 'olderThanMs', 'signal', 'timeoutMs'])
+    const { state = 'done', olderThanMs = 0 } = options
+    checkOneOf('state', state, ['done', 'failed', 'cancelled'])
+    checkDuration('olderThanMs', olderThanMs)
+    const { id, ask } = await this.#open(steer, options)
+    const parts = this.#parts()
+    // Without an age, it must not matter whether this clock is behind those of the workers.
+    const untilMs = olderThanMs === 0 ? Infinity : parts.member.clock.wallMs() - olderThanMs
+    return await new Removal(parts, id, ask).clean(state, untilMs)
+  }
+
+  async endings(options: RunCallOptions = {}): Promise<AsyncIterable<EndedJob>> {
+    checkOptionNames('endings', options, ['signal', 'timeoutMs'])
+    const queue = await this.#open(observe, options)
+    return this.#endingsAfter(await queue.ask(() => currentRevision(this.#parts().member.engine)), queue, options)
+  }
+
+  async *#endingsAfter(after: number, queue: ListedQueue, { signal }: RunCallOptions): AsyncGenerator<EndedJob> {
+    const untilAvailable = async (): Promise<Member> => {
+      const { member } = this.#parts()
+      await askAbout(member, queue, { signal, timeoutMs: Infinity }, () => currentRevision(member.engine))
+      return member
+    }
+    for await (const { jobKeys, state, atMs } of endingsAfter(after, queue.id, untilAvailable, signal))
+      for (const key of jobKeys) yield Object.assign(this.#parts().runs.get(key), { state, endedAtMs: atMs })
+  }
+
+  async #open(use: ResourceUse, { signal, timeoutMs }: RunCallOptions): Promise<ListedQueue & { readonly ask: Ask }> {
+    const wait = { signal, timeoutMs }
+    const queue = await this.#find(use, wait)
+    return { id: queue.id, path: queue.path, ask: (attempt) => askAbout(this.#parts().member, queue, wait, attempt) }
   }
 
   #pages(queue: ListedQueue, prefix: string, options: RunCallOptions): AsyncGenerator<Listing> {
     const { member } = this.#parts()
     const list: Engine['list'] = (_, range) =>
-      ask(member, queue, options, () => member.engine.list(prefix, { ...range, entriesMax: entriesPerPage }))
+      askAbout(member, queue, options, () => member.engine.list(prefix, { ...range, entriesMax: entriesPerPage }))
     return pagesOf({ list }, prefix, prefix)
   }
+}
+
+/** The keys of the jobs that have not ended. */
+export async function* unfinishedJobs(engine: Engine, id: string): AsyncGenerator<string> {
+  for (const state of unfinishedStates) yield* runsUnder(engine, queuePrefixOf(id, state))
+}
+
+async function* inPages<Item>(items: Iterable<Item> | AsyncIterable<Item>, itemsMax: number): AsyncGenerator<Item[]> {
+  const page: Item[] = []
+  for await (const item of items) if (page.push(item) === itemsMax) yield page.splice(0)
+  if (page.length > 0) yield page
+}
+
+function ifUnreadable(error: unknown): CardumenError {
+  if (isUnreadable(error)) return error
+  throw error
 }
 
 /** Waits until the queue's owner knows of a new setting, and no job is left on its way to a worker. */
@@ -293,9 +421,11 @@ export async function describeQueue(
   const keys = [settingKeyOf(id, 'limits'), settingKeyOf(id, 'paused'), ownerKeyOf(id)]
   const [limits, paused, owner] = await Promise.all(keys.map((key) => engine.get(key)))
   const flaw = limits && flawOf(() => decodeRow(limits))
+  const pausedUntilMs = paused === undefined ? Infinity : pauseOf(paused).untilMs
   return {
     path,
     isPaused: paused !== undefined,
+    ...(pausedUntilMs < Infinity && { pausedUntilMs }),
     ...withRunning(counts, jobsInBatches),
     ...(flaw === undefined
       ? limits && decodeRow(limits)
@@ -304,7 +434,7 @@ export async function describeQueue(
   }
 }
 
-function ask<Answer>(
+function askAbout<Answer>(
   member: Member,
   { path }: ListedQueue,
   { signal, timeoutMs }: RunCallOptions,

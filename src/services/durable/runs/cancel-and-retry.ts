@@ -153,6 +153,10 @@ export async function retryRun(
   const { engine, clock } = member
   const { state, isBeingRemoved } = run.row
   if (isBeingRemoved === true) throw unknownRun()
+  if (state.kind === 'cancelled' && run.segment !== undefined) {
+    const job = await unpackedRun(engine, run.key)
+    if (job.row.state.kind === 'cancelled') await retryRun(member, endings, job, skipsUnasked, guard)
+  }
   if (state.kind === 'running' || state.kind === 'ready' || run.segment !== undefined) return
   // A replay would continue a sleep, but nothing would continue a delay.
   if (state.kind === 'waiting' && state.trouble === undefined && isJob(run.row)) return

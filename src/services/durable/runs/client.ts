@@ -93,13 +93,17 @@ export { repairIndexRows } from './state/index-repair.ts'
 export { dutySetter, seniorAmong, shareOf } from './code/duties.ts'
 export {
   flawOf,
+  hasEnded,
   isUnreadable,
   keysOfJobs,
   readableRunOf,
   readableRunsAt,
   readRun,
   runKeyOf,
+  type RunRow,
   scoped,
+  statePrefix,
+  statePrefixOf,
   type StoredRun,
   unlessUnreadable,
 } from './state/rows.ts'
@@ -111,7 +115,11 @@ export { drawnKeysOf, segmentJobsMax } from './state/segment-keys.ts'
 export { mergingOf, unpack } from './state/segments.ts'
 export { Slots } from './owner/slots.ts'
 export type { Channels } from './code/channels.ts'
-export { holdQueue, runnersWithJobs } from './state/holds.ts'
+export { cancelQueued, isQueued, keepCancellations, wholeRunsAt } from './bulk-changes.ts'
+export { cancelRun } from './cancel-and-retry.ts'
+export { endsAmong, type MarkedEnd, queueOf } from './state/end-marks.ts'
+export { purgeRuns } from './state/retention.ts'
+export { type Hold, holdQueue, runnersWithJobs } from './state/holds.ts'
 export { concurrencyOf, type KnownRunner, readRunnerRow, runnerKeyOf, Runners } from './code/runners.ts'
 export type { Destination, PlannedStart, RunTemplate, Starts } from './start/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'

@@ -7,6 +7,7 @@ import { toUtf8 } from '../../../../base/text.ts'
 import type { Condition, Operation } from '../../../../platform/engine.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import { heldConditions, isSameValue } from '../../../contents/interface.ts'
+import { endMarkOf } from './end-marks.ts'
 import { jobKeyOf, jobRowOf } from './queue-rows.ts'
 import {
   notificationPrefixOf,
@@ -43,7 +44,7 @@ export interface RunChange {
 
 export const noChange: RunChange = { conditions: [], then: [] }
 const empty = new Uint8Array(0)
-const secondIndexes = [deadlineKeyOf, incompatibleKeyOf, stateKeyOf]
+const secondIndexes = [deadlineKeyOf, incompatibleKeyOf]
 
 export function together(...changes: readonly RunChange[]): RunChange {
   const conditions: Condition[] = []
@@ -88,8 +89,11 @@ export function isSameCall(left: RunSpec, right: RunSpec): boolean {
   return isSameFunction && isSameValue(left.input, right.input)
 }
 
-/** Writes a run's row and keeps its index rows in step. */
-export function writesOf(key: string, before: RunRow | undefined, next: RunRow): Operation[] {
+/**
+ * Writes a run's row and keeps its index rows in step.
+ * @param isUnpacked - the run has had this state before, in a segment.
+ */
+export function writesOf(key: string, before: RunRow | undefined, next: RunRow, isUnpacked = false): Operation[] {
   const after = before?.state === next.state ? next : withRetentionOfState(next)
   const writes: Operation[] = [{ kind: 'put', key: runKeyOf(key), value: encodeRun(after) }]
   if (before?.tags !== after.tags) {
@@ -110,6 +114,7 @@ export function writesOf(key: string, before: RunRow | undefined, next: RunRow):
   if (left !== undefined && left !== entered) writes.push({ kind: 'delete', key: left })
   if (entered !== undefined) writes.push({ kind: 'put', key: entered, value: jobRowOf(after, left === entered) })
   for (const keyOf of secondIndexes) moveRow(writes, before && keyOf(key, before), keyOf(key, after))
+  moveRow(writes, before && stateKeyOf(key, before), stateKeyOf(key, after), endMarkOf(after, !isUnpacked))
   const [from, to] = [before && indexKeyOf(key, before), indexKeyOf(key, after)]
   moveRow(writes, from, to, after.state.kind === 'running' && from !== to ? toUtf8(after.module) : empty)
   if (from !== to && before?.state.kind === 'running')

@@ -153,7 +153,7 @@ export function replacementOf(run: StoredRun, spec: RunSpec, nowMs: number): Run
   }
 }
 
-function keptOutcome({ key, row }: StoredRun, state: EndedState, replacedAtMs: number): Operation {
+export function keptOutcome({ key, row }: StoredRun, state: EndedState, replacedAtMs: number): Operation {
   const value = encodeRow({ state, replacedAtMs } satisfies ReplacedRow)
   return { kind: 'put', key: replacedKeyOf(key, runIdOf(row)), value }
 }

@@ -17,7 +17,7 @@
  *
  *     durable/deadline/TIME/KEY         a second index row, for a run that may wait beyond its deadline (`deadlines.ts`)
  *     durable/misfit/KEY                a second index row, for a run that waits for other code (`incompatible-runs.ts`)
- *     durable/state/STATE/"FUNCTION"/KEY  empty; for listing a run that has ended, is stopped, or waits without a time
+ *     durable/state/STATE/"FUNCTION"/KEY  lists a run that has ended, is stopped (`end-marks.ts`), or waits without a time
  *     durable/pin/"MODULE"/"VERSION"/KEY  empty; keeps the bundle of the version that the run is pinned to (`bundle-rows.ts`)
  *     durable/tag/"TAG"/KEY             empty; one for each tag, for as long as the run exists
  *     durable/ended/~aside/KEY          takes the place of the index rows of a run that cannot be read (`index-repair.ts`)

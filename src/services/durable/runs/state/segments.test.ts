@@ -13,6 +13,7 @@ import type { Queue, QueueOptions, RunFilter, StartedRun, StartOptions } from '.
 import { purgeMatching, unreadableRows } from '../read/inspect.ts'
 import { readRun, runKeyOf } from './rows.ts'
 import { batchKeyOf, queuePrefixOf, runOfJobKey } from './queue-rows.ts'
+import { unfinishedJobs } from '../../queues/client.ts'
 import { countOfJobs, readBatch, runsUnder } from '../../queues/rows.ts'
 import { mergingOf } from './segments.ts'
 
@@ -127,11 +128,11 @@ for (const [keying, optionsOf] of Object.entries(keyings))
       }))
 
     it('are all listed as unfinished if their segment is unpacked during the listing', () =>
-      play({}, async ({ system, add }) => {
+      play({}, async ({ system, engine, add }) => {
         const delayed = (item: number): StartOptions => ({ ...optionsOf(item), delayMs: 60_000 })
         const [ready, waiting] = [await add(range(80), optionsOf), await add(range(160).slice(80), delayed)]
         const listed = new Set<string>()
-        for await (const { key } of system.internals.queues.unfinished('/queues/mails')) {
+        for await (const key of unfinishedJobs(engine, await system.internals.queues.idOf('/queues/mails'))) {
           listed.add(key)
           if (listed.size % 80 !== 1) continue
           // A message unpacks the segment of its job.

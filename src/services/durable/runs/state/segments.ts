@@ -1,6 +1,6 @@
 /**
  * Segments: queued jobs that share one run row and one index row. The jobs have the same function, queue, group,
- * priority and options, and none has begun; or all are done.
+ * priority and options, and none has begun; or all are done, or all cancelled.
  *
  * A segment changes state like a run, as a whole. Readers see each of its jobs as a run (`readRun`). Whatever concerns one
  * job alone, such as a step, a failure or a cancellation, first unpacks the segment: one transaction replaces it with the
@@ -140,7 +140,7 @@ export function removalOf({ key, row }: StoredRun): Operation[] {
 
 /** Fails if the segment has changed since it was read. */
 export function unpackingOf(segment: StoredRun): RunChange {
-  const writes = jobsOf(segment).flatMap((job) => writesOf(job.key, undefined, job.row))
+  const writes = jobsOf(segment).flatMap((job) => writesOf(job.key, undefined, job.row, true))
   return { conditions: [unchanged(segment)], then: [...writes, ...removalOf(segment)] }
 }
 

@@ -1,0 +1,197 @@
+/**
+ * Takes jobs out of a queue, a page at a time: one call of `empty`, `remove` or `clean`.
+ *
+ * A job is always cancelled before it is deleted, so that its callers, its parent and the stream of endings learn of it.
+ * A ready job may be running, so it is cancelled only under a hold of the queue (`../runs/state/holds.ts`).
+ */
+import { chunksBySize } from '../../../base/chunks.ts'
+import { entriesAt, entriesBelow } from '../../../kernel/engine-rows.ts'
+import type { Member } from '../../../kernel/member.ts'
+import type { Entry } from '../../../platform/engine.ts'
+import type { WriteGuard } from '../../../store/request.ts'
+import type { Values } from '../../contents/client.ts'
+import {
+  cancelQueued,
+  cancelRun,
+  hasEnded,
+  type Hold,
+  holdQueue,
+  isQueued,
+  keepCancellations,
+  keysOfJobs,
+  noChange,
+  purgeRuns,
+  queueOf,
+  readableRunsAt,
+  readRunnerRow,
+  type RunRow,
+  type StoredRun,
+  wholeRunsAt,
+} from '../runs/client.ts'
+import { isUnpackedFrom, jobCountAt, jobKeyOf, queuePrefixOf, runnerOfMark } from '../runs/state/queue-rows.ts'
+import { type Ask, finishedJobs } from './finished-jobs.ts'
+import { readBatch, runOfJobKey } from './rows.ts'
+
+/** A row may be a segment with 64 KiB of inputs. */
+const rowsPerPage = 256
+/** Each job may have a log or a journal to delete, also in a segment. */
+const jobsPerPurge = 1_000
+/** The owner ends a hold after 10 s, so a page does not begin under one that is older than this. */
+const holdAgeMsMax = 2_000
+
+interface Parts {
+  readonly member: Member
+  readonly contents: Values
+}
+
+export class Removal {
+  readonly #parts: Parts
+  readonly #id: string
+  readonly #ask: Ask
+  #hold: Hold | undefined
+  #heldAtMs = -Infinity
+
+  constructor(parts: Parts, id: string, ask: Ask) {
+    this.#parts = parts
+    this.#id = id
+    this.#ask = ask
+  }
+
+  /** Cancels the chosen ones among the jobs that were queued when it began, and yields their keys. No job begins meanwhile. */
+  async *empty(isChosen: (row: RunRow) => boolean): AsyncGenerator<readonly string[]> {
+    const { engine, clock } = this.#parts.member
+    const beganAtMs = clock.wallMs()
+    let beganAt: number | undefined
+    // Neither test is enough alone: clocks differ, and an old job is written again when it comes due.
+    const isNew = ({ revision, row }: StoredRun): boolean => revision > (beganAt ?? 0) && row.startedAtMs > beganAtMs
+    try {
+      // Waiting jobs come first, since they may become ready.
+      for (const prefix of [queuePrefixOf(this.#id, 'waiting'), queuePrefixOf(this.#id, 'ready')])
+        for (let next: string | undefined = prefix; next !== undefined; ) {
+          const after: string = next
+          const keys: string[] = []
+          next = await this.#ask(async (guard): Promise<string | undefined> => {
+            await this.#renewHold(guard)
+            const { entries, more, revision } = await engine.list(prefix, { after, entriesMax: rowsPerPage })
+            beganAt ??= revision
+            const { runs, isAnyMoved } = await this.#runsOf(entries)
+            const chosen = await this.#queuedAmong(runs.filter((run) => isChosen(run.row) && !isNew(run)))
+            const cancelled = await this.#cancel(chosen, guard)
+            keys.push(...cancelled.flatMap(keysOfJobs))
+            if (isAnyMoved || cancelled.length < chosen.length) return after
+            return more ? entries.at(-1)?.key : undefined
+          })
+          yield keys
+        }
+    } finally {
+      this.#release()
+    }
+  }
+
+  /** Deletes those of the jobs that are queued, stopped or have ended. Resolves to their number. */
+  async remove(keys: ReadonlySet<string>): Promise<number> {
+    const { engine, clock } = this.#parts.member
+    const mustEnd = (row: RunRow): boolean => this.#isOwn(row) && (isQueued(row) || row.state.kind === 'stopped')
+    await this.#ask(async (guard) => {
+      for (;;) {
+        const runs = await wholeRunsAt(engine, keys, mustEnd)
+        const stopped = runs.filter(({ row }) => row.state.kind === 'stopped')
+        await Promise.all(stopped.map(({ key }) => cancelRun(this.#parts, key, false, guard)))
+        if (runs.some(({ row }) => row.state.kind === 'ready')) await this.#renewHold(guard)
+        else this.#release()
+        const chosen = await this.#queuedAmong(runs)
+        const cancelled = await this.#cancel(chosen, guard)
+        await keepCancellations(cancelled, guard, clock.wallMs())
+        if (cancelled.length === chosen.length) return
+      }
+    }).finally(() => this.#release())
+    return await this.#purge(keys, ({ state }) => hasEnded(state))
+  }
+
+  /** Deletes the jobs that have ended in this state by this time. Resolves to their number. */
+  async clean(kind: 'done' | 'failed' | 'cancelled', untilMs: number): Promise<number> {
+    let count = 0
+    for await (const ends of finishedJobs(this.#parts.member.engine, this.#id, kind, this.#ask)) {
+      const due = ends.filter(({ atMs }) => atMs <= untilMs)
+      for (const some of chunksBySize(due, ({ jobKeys }) => jobKeys.length, jobsPerPurge)) {
+        const keys = new Set(some.flatMap(({ jobKeys }) => jobKeys))
+        count += await this.#purge(keys, ({ state }) => state.kind === kind && state.atMs <= untilMs)
+      }
+    }
+    return count
+  }
+
+  #purge(keys: ReadonlySet<string>, isChosen: (row: RunRow) => boolean): Promise<number> {
+    const { engine } = this.#parts.member
+    let count = 0
+    return this.#ask(async (guard) => {
+      for (;;) {
+        const runs = await wholeRunsAt(engine, keys, (row) => this.#isOwn(row) && isChosen(row))
+        const purged = runs.length === 0 ? 0 : await guard.write(() => purgeRuns(engine, runs))
+        count += purged
+        if (purged === runs.flatMap(keysOfJobs).length) return count
+      }
+    })
+  }
+
+  #isOwn(row: RunRow): boolean {
+    return queueOf(row) === this.#id
+  }
+
+  /** An index row without a run was just merged or unpacked, unless it is still there: its run is damaged then. */
+  async #runsOf(entries: readonly Entry[]): Promise<{ runs: StoredRun[]; isAnyMoved: boolean }> {
+    const { engine } = this.#parts.member
+    const jobKeys = entries.map(({ key }) => key)
+    const runs = await readableRunsAt(engine, [...new Set(jobKeys.map(runOfJobKey))])
+    const found = new Set(runs.map(({ key }) => key))
+    const lacking = jobKeys.filter((key) => !found.has(runOfJobKey(key)))
+    const isAnyMoved = (await entriesAt(engine, lacking)).length < lacking.length
+    return { runs: runs.filter(({ row }) => this.#isOwn(row)), isAnyMoved }
+  }
+
+  /** A hold does not wait for a worker that is blocked or of an earlier release, so the jobs that those have count as running. */
+  async #queuedAmong(runs: readonly StoredRun[]): Promise<StoredRun[]> {
+    const { engine } = this.#parts.member
+    const queued = runs.filter(({ row }) => isQueued(row))
+    if (queued.every(({ row }) => row.state.kind !== 'ready')) return queued
+    const reads = (await entriesBelow(engine, queuePrefixOf(this.#id, 'batch'))).map(async ({ key: mark }) => {
+      const [batch, runner] = await Promise.all([readBatch(engine, mark), readRunnerRow(engine, runnerOfMark(mark))])
+      return runner === undefined ? [] : [...batch.map(({ key }) => key), ...Object.values(runner.held ?? {}).flat()]
+    })
+    const handedOut = new Set((await Promise.all(reads)).flat())
+    const segments = [...handedOut].filter((key) => jobCountAt(key) > 1)
+    return queued.filter(({ key, row }) => {
+      const jobKey = jobKeyOf(key, row) ?? ''
+      return !handedOut.has(jobKey) && !segments.some((segment) => isUnpackedFrom(segment, jobKey))
+    })
+  }
+
+  #cancel(runs: readonly StoredRun[], guard: WriteGuard): Promise<StoredRun[]> {
+    const { member, contents } = this.#parts
+    return cancelQueued({ engine: member.engine, contents }, runs, this.#hold ?? noChange, guard, member.clock.wallMs())
+  }
+
+  /** The new hold overlaps the old one, or the owner would hand out jobs in between. */
+  async #renewHold(guard: WriteGuard): Promise<void> {
+    const { member } = this.#parts
+    const { signal } = guard
+    if (member.clock.now() - this.#heldAtMs < holdAgeMsMax) return
+    guard.obstacle = 'A worker that may have begun some of the jobs does not answer: see "cardumen status".'
+    const hold = await holdQueue(member, this.#id, { signal })
+    guard.obstacle = undefined
+    if (signal.aborted) {
+      await hold?.release()
+      throw signal.reason
+    }
+    this.#release()
+    this.#hold = hold
+    this.#heldAtMs = member.clock.now()
+  }
+
+  /** Does not wait, since the caller may have given up on an absent engine. Its later writes come after this one. */
+  #release(): void {
+    void this.#hold?.release()
+    this.#hold = undefined
+    this.#heldAtMs = -Infinity
+  }
+}
