@@ -73,10 +73,18 @@ export interface News {
   readonly topics?: readonly string[]
   /** Says more about them (`postgres/key-marks.ts`). */
   readonly marks?: string
+  /** These revisions have no other changes. */
+  readonly span?: Span | undefined
   /** News will come from now on, or no longer. */
   readonly isListening?: boolean
   /** Why a renewal of the leases has failed; null for the first that succeeds after that. */
   readonly trouble?: Failure | null
+}
+
+/** Consecutive revisions. */
+export interface Span {
+  readonly after: number
+  readonly upTo: number
 }
 
 /** Becomes a CardumenError on the main thread. */

@@ -140,7 +140,17 @@ export type Condition =
   | { readonly kind: 'value'; readonly key: string; readonly equals: Uint8Array }
 
 export type Operation =
-  | { readonly kind: 'put'; readonly key: string; readonly value: Uint8Array; readonly lease?: LeaseId }
+  | {
+      readonly kind: 'put'
+      readonly key: string
+      readonly value: Uint8Array
+      readonly lease?: LeaseId
+      /**
+       * Watches may report this instead of `value`, which saves the engine a copy in its log. It must serve every watcher of the
+       * key, also those of earlier releases. The collection of files watches all keys for capabilities.
+       */
+      readonly summary?: Uint8Array
+    }
   | { readonly kind: 'delete'; readonly key: string }
   | { readonly kind: 'get'; readonly key: string }
 

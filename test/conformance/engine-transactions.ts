@@ -20,6 +20,28 @@ import type { MakeEngines } from './engine.ts'
 
 export function describeTransactions(makeEngines: MakeEngines): void {
   describe('transactions', () => {
+    it('stores a large value whole, however it differs from the one before', async () => {
+      await using engines = await makeEngines()
+      const [engine, other] = [await engines.open(), await engines.open()]
+      const large = Array.from({ length: 2_000 }, (_, index) => index).join()
+      const replace = (equals: number, text: string) =>
+        engine.transact({
+          conditions: [{ kind: 'revision', key: 'k', equals: revision(equals) }],
+          then: [{ kind: 'put', key: 'k', value: bytes(text), summary: bytes('short') }],
+          otherwise: [{ kind: 'put', key: 'k', value: bytes(`${text} otherwise`) }],
+        })
+      let at = await engine.put('k', bytes(large))
+      for (const text of [large, `${large} end`, `start ${large} later`, `s${large}`, large + large, large]) {
+        at = (await replace(at, text)).revision
+        assert.equal(await textOf(other, 'k'), text)
+      }
+      await other.delete('k')
+      await replace(at, large)
+      assert.equal(await textOf(other, 'k'), `${large} otherwise`)
+      await replace(await other.put('k', bytes('x'.repeat(9_000))), large)
+      assert.equal(await textOf(other, 'k'), large)
+    })
+
     it('runs "then" if all conditions hold, and the other branch if not', async () => {
       await using engines = await makeEngines()
       const engine = await engines.open()

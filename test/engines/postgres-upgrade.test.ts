@@ -25,7 +25,7 @@ it('the version of the procedures changes with their text', () => {
   const digest = createHash('sha256').update(routinesSql.replaceAll(/--.*/g, '').replaceAll(/\s+/g, ' ')).digest('hex')
   assert.deepEqual(
     [routinesVersion, digest.slice(0, 12)],
-    [2, 'dc564dfdc49b'],
+    [3, '2f4d2cbec746'],
     'Raise routinesVersion, unless it is not released yet.',
   )
 })

@@ -18,7 +18,7 @@ import { isPassing, Obstacle, postgresFailure, stillWaiting } from './postgres-f
 import { parseBytea } from './wire.ts'
 
 /** Raise it with any change of a function or procedure. `schema.ts` installs each version beside the earlier ones. */
-export const routinesVersion = 2
+export const routinesVersion = 3
 /** As a value of a statement: the process id that its connection was told. */
 export const ownPid: unique symbol = Symbol('own pid')
 export const requestTimeoutMs = 15_000

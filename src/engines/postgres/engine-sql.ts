@@ -8,6 +8,10 @@
  * A commit whose wait for the synchronous standby is cancelled becomes visible all the same, and only its client is told. So
  * clients keep the sequence `settled` at a revision that they know the standby to have, and use nothing above it unchecked.
  *
+ * Starting a statement or a procedure costs the server more than writing a row. So a write uses few and simple statements,
+ * and plain expressions where it can. Statements take values from the arrays by index, which copies none. A loop over a
+ * query would copy the arrays into a form in which each index is a search.
+ *
  * Every table needs a primary key, or a publication of all tables forbids its updates. No literal may have a backslash,
  * whose meaning depends on a setting.
  */
@@ -34,7 +38,7 @@ export const hasStandbySql = `current_setting('synchronous_standby_names') <> ''
 
 /** Tables are tiny when their plans are made, and must be read by index when they are large. */
 const byIndex = `set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
-  set jit = off set plan_cache_mode = force_generic_plan`
+  set enable_memoize = off set jit = off set plan_cache_mode = force_generic_plan`
 const vacuumed = `autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_cost_delay = 0, vacuum_truncate = false,
   toast.autovacuum_vacuum_scale_factor = 0.02, toast.autovacuum_vacuum_cost_delay = 0, toast.vacuum_truncate = false`
 
@@ -65,6 +69,33 @@ exception when feature_not_supported then null;
 end $$;
 `
 
+/** Sets `head`, and `known` to the recorded incarnation. */
+const findHead = `declare found_id text; reason text; lost_after bigint;
+begin
+  select id, closed, incarnation, (select max(revision) from @.commits), (select after from @.gaps where before > seen order by before limit 1)
+    into found_id, reason, known, head, lost_after from @.system;
+  if pg_is_in_recovery() then raise 'it is a standby' using errcode = '25006'; end if;
+  if reason is not null then raise '%', reason using errcode = 'CD002'; end if;
+  if found_id is distinct from system_id then raise 'it was replaced' using errcode = 'CD001'; end if;
+  if seen > head or seen > lost_after then raise 'revision % was lost in a failover or a restore', seen using errcode = 'CD001'; end if;
+end;`
+
+/**
+ * Commits, and tells the listeners which `topics` have changed after the revision `first` and up to `head`. NOTIFY holds a lock
+ * of the whole server until its commit ends, so it gets a transaction of its own, which waits for no disk. Any role may send
+ * a notification, so ours end with a hash that needs the system's identifier.
+ */
+const commitAndRing = (writer: string, marks: string): string => `commit;
+declare said text; topic bytea; ignored text;
+begin
+  if topics is null or pg_notification_queue_usage() >= 0.5 then return; end if;
+  foreach topic in array topics loop said := concat_ws(',', said, encode(topic, 'hex')); end loop;
+  said := concat_ws(':', ${writer}, case when length(said || ${marks}) < 7800 then said else '' end, ${marks}, first, head, '');
+  ignored := set_config('synchronous_commit', 'off', true)
+    || pg_notify(trim('"' from '@'), said || encode(sha256(convert_to(said || system_id, 'UTF8')), 'base64'));
+end;
+commit;`
+
 const basics = `
 create sequence if not exists @.settled minvalue 0;
 grant select on @.settled to public;
@@ -78,14 +109,9 @@ create function @.topic(k bytea) returns bytea language sql immutable
 
 -- Returns the latest revision. It fails unless this is the client's system, with the greatest revision that the client has seen.
 create function @.head(system_id text, seen bigint) returns bigint language plpgsql stable set enable_seqscan = off set jit = off as $$
-declare found_id text; reason text; head bigint; lost_after bigint;
+declare head bigint; known text;
 begin
-  select id, closed, (select max(revision) from @.commits), (select after from @.gaps where before > seen order by before limit 1)
-    into found_id, reason, head, lost_after from @.system;
-  if pg_is_in_recovery() then raise 'it is a standby' using errcode = '25006'; end if;
-  if reason is not null then raise '%', reason using errcode = 'CD002'; end if;
-  if found_id is distinct from system_id then raise 'it was replaced' using errcode = 'CD001'; end if;
-  if seen > head or seen > lost_after then raise 'revision % was lost in a failover or a restore', seen using errcode = 'CD001'; end if;
+  ${findHead}
   return head;
 end $$;
 
@@ -133,12 +159,12 @@ create function @.incarnation() returns text language sql stable
   return extract(epoch from pg_postmaster_start_time())::text || ' ' || pg_relation_filepath('@.system');
 
 -- Takes the writers' turn, and returns the latest revision.
-create function @.turn(system_id text, seen bigint) returns bigint language plpgsql as $$
-declare head bigint; idle_seconds float8; later bigint;
+create function @.turn(system_id text, seen bigint) returns bigint language plpgsql set enable_seqscan = off set jit = off as $$
+declare head bigint; known text; idle_seconds float8; later bigint;
+  ignored text := pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int);
 begin
-  perform pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int);
-  head := @.head(system_id, seen);
-  if (select incarnation from @.system) = @.incarnation() then return head; end if;
+  ${findHead}
+  if known = @.incarnation() then return head; end if;
   idle_seconds := extract(epoch from clock_timestamp() - (select max(at) from @.commits where revision = head));
   later := head + least(${skippedMax}, ${skippedPerSecond} * (60 + greatest(0, idle_seconds)))::bigint;
   insert into @.gaps values (head, later);
@@ -146,81 +172,82 @@ begin
   update @.system set incarnation = @.incarnation();
   return later;
 end $$;
-
--- Commits, and tells the listeners which topics have changed. NOTIFY holds a lock of the whole server until its commit
--- ends, so it gets a transaction of its own, which waits for no disk. It passes the client's "marks" on.
-create procedure @.commit_and_ring(me bigint, topics bytea[], marks text) language plpgsql as $$
-declare said text;
-begin
-  commit;
-  if topics is null then return; end if;
-  set local synchronous_commit = off;
-  said := (select string_agg(distinct encode(t, 'hex'), ',') from unnest(topics) t);
-  if pg_notification_queue_usage() < 0.5 then
-    perform pg_notify(trim('"' from '@'), me || ':' || case when length(said) < 6000 then said else '' end || ':' || marks);
-  end if;
-  commit;
-end $$;
 `
+
+/** Whether the branch `t` is the one that its transaction's conditions have chosen. */
+const isChosen = (t: string): string => `(${t} > 0) <> (abs(${t}) = any(failed))`
 
 const writing = `
 -- A request has rounds, each with one revision; no transaction of a round touches what an earlier one of it writes.
 -- "ends" has, for each round, the last index of its conditions (c), gets (g) and writes (w). "t" is a transaction's number in
 -- its round, negative in its "otherwise". A write without a value is a deletion. "attempt" is 2 if this request may have
 -- run before, 1 if an earlier one may still run, and otherwise 0.
+-- "patches" has four numbers for each value that lacks a part of the stored one: the write's index, where the part belongs,
+-- where it is in the stored value, and its length. The log gets a write's summary, if it has one, instead of its value.
 create function @.apply(system_id text, seen bigint, me bigint, number bigint, attempt int, ends int[],
   ct int[], ck bytea[], crev bigint[], cval bytea[], gk bytea[],
-  wt int[], wk bytea[], wlong bytea[], wval bytea[], wlease bigint[], wfresh int[], out answer bytea, out topics bytea[])
+  wt int[], wk bytea[], wlong bytea[], wval bytea[], wlease bigint[], wfresh int[], gt int[], patches int[], wsummary bytea[],
+  out answer bytea, out topics bytea[], out first bigint, out head bigint)
 language plpgsql ${byIndex} as $$
 declare
-  head bigint := @.turn(system_id, seen); first bigint := head; earlier record;
-  c0 int := 1; g0 int := 1; w0 int := 1; c1 int; g1 int; w1 int;
-  failed int[]; lost int[]; wrote int[]; reads bytea; touched bytea[];
+  earlier record; c0 int := 1; g0 int := 1; w0 int := 1; c1 int; g1 int; w1 int; w int; last int;
+  failed int[]; lost int[]; wrote int[]; changed int[]; deletions int[]; reads bytea;
 begin
+  head := @.turn(system_id, seen); first := head;
   select c.seq, c.answer into earlier from @.commits c where writer = me and seq >= number order by seq limit 1;
   if found then
     if earlier.seq > number then raise 'a later request has overtaken it' using errcode = 'CD003'; end if;
     answer := earlier.answer; topics := array[''::bytea]; return;
   end if;
-  if attempt = 2 and seen < (select compacted from @.system) then
-    raise 'its answer was lost, and is no longer kept' using errcode = 'CD003';
+  if attempt = 2 then
+    if seen < (select compacted from @.system) then raise 'its answer was lost, and is no longer kept' using errcode = 'CD003'; end if;
   end if;
+  -- If the stored value is not the one that the client knows, the write's condition fails.
+  for p in 1 .. cardinality(patches) by 4 loop
+    w := patches[p];
+    wval[w] := (select overlay(wval[w] placing substring(value, patches[p + 2] + 1, patches[p + 3]) from patches[p + 1] + 1 for 0)
+      from @.kv where k = wk[w]);
+  end loop;
   answer := '';
-  for round in 0 .. cardinality(ends) / 3 - 1 loop
-    c1 := ends[3 * round + 1]; g1 := ends[3 * round + 2]; w1 := ends[3 * round + 3];
-    failed := '{}'; lost := '{}'; wrote := '{}'; reads := '';
+  for round in 1 .. cardinality(ends) by 3 loop
+    c1 := ends[round]; g1 := ends[round + 1]; w1 := ends[round + 2];
+    failed := '{}'; lost := '{}'; wrote := '{}'; changed := '{}'; deletions := '{}'; reads := ''; last := 0;
     if c1 >= c0 then  -- rev: 0 absent, -1 present, -2 this value
-      failed := array(select distinct c.t from unnest(ct[c0:c1], ck[c0:c1], crev[c0:c1], cval[c0:c1]) c(t, k, rev, val)
-        left join @.kv e on e.k = c.k
-        where (case c.rev when 0 then e.k is null when -1 then e.k is not null when -2 then e.value = c.val else e.revision = c.rev end) is not true);
+      failed := array(select ct[n] from (select generate_series(c0, c1) n) c left join @.kv e on e.k = ck[n]
+        where (case crev[n] when 0 then e.k is null when -1 then e.k is not null when -2 then e.value = cval[n] else e.revision = crev[n] end) is not true);
     end if;
-    if g1 >= g0 then
-      select coalesce(string_agg(@.entry(e), ''), '') into reads from @.kv e where e.k = any(gk[g0:g1]);
+    if g1 >= g0 and (gt is null or failed <> '{}' or 0 < any(gt[g0:g1])) then
+      select coalesce(string_agg(@.entry(e), ''), '') into reads from @.kv e
+        where e.k = any(array(select gk[n] from generate_series(g0, g1) n where gt is null or ${isChosen('gt[n]')}));
     end if;
-    if w1 >= w0 then
-      if 0 <> any(wlease[w0:w1]) then
-        lost := array(select distinct abs(t) from unnest(wt[w0:w1], wlease[w0:w1]) w(t, lease)
-          where lease <> 0 and (t > 0) <> (abs(t) = any(failed)) and not exists (select from @.leases where id = w.lease));
-      end if;
-      with w as materialized (
-        select * from unnest(wt[w0:w1], wk[w0:w1], wlong[w0:w1], wval[w0:w1], wlease[w0:w1]) with ordinality w(t, k, long, value, lease, n)
-        where (t > 0) <> (abs(t) = any(failed)) and abs(t) <> all(lost)
-      ), removed as (
-        delete from @.kv e using w where w.value is null and e.k = w.k returning w.*
-      ), put as (
-        insert into @.kv as e select head + 1, head + 1, nullif(lease, 0), k, long, value from w where value is not null
-        on conflict (k) do update set revision = excluded.revision, lease = excluded.lease, value = excluded.value
-      ), changed as materialized (
-        select * from w where value is not null union all select * from removed
-      ), logged as (
-        insert into @.log select head + 1, sum(length(k) + coalesce(length(value), 0)), @.topic(k), array_agg(coalesce(long, k)),
-          array_agg(int4send(n::int) || @.num(lease) || @.sized(value)) from changed group by 3 returning topic
-      ) select array(select distinct abs(t) from changed), array(select topic from logged) into wrote, touched;
-      if cardinality(wrote) > 0 then head := head + 1; topics := topics || touched; end if;
+    if 0 <> any(wlease[w0:w1]) then
+      lost := array(select abs(wt[n]) from generate_series(w0, w1) n
+        where wlease[n] <> 0 and ${isChosen('wt[n]')} and not exists (select from @.leases where id = wlease[n]));
+    end if;
+    for i in w0 .. w1 loop
+      continue when not (${isChosen('wt[i]')}) or abs(wt[i]) = any(lost);
+      if wval[i] is null then deletions := deletions || i; continue; end if;
+      changed := changed || i;
+      if wt[i] <> last then last := wt[i]; wrote := wrote || abs(last); end if;
+    end loop;
+    if last <> 0 then
+      insert into @.kv select head + 1, head + 1, nullif(wlease[n], 0), wk[n], wlong[n], wval[n] from (select unnest(changed) n) c
+        on conflict (k) do update set revision = excluded.revision, lease = excluded.lease, value = excluded.value;
       if 1 = any(wfresh[w0:w1]) then  -- deleted and put again by one transaction
-        update @.kv e set created = head from unnest(wt[w0:w1], wk[w0:w1], wfresh[w0:w1]) w(t, k, fresh)
-          where fresh = 1 and (t > 0) <> (abs(t) = any(failed)) and abs(t) <> all(lost) and e.k = w.k;
+        update @.kv set created = head + 1 from unnest(changed) n where wfresh[n] = 1 and k = wk[n];
       end if;
+    end if;
+    if cardinality(deletions) > 0 then
+      with removed as (delete from @.kv using unnest(deletions) n where k = wk[n] returning n) select array(select n from removed) into deletions;
+      foreach w in array deletions loop changed := changed || w; wrote := wrote || abs(wt[w]); end loop;
+    end if;
+    if cardinality(changed) > 0 then
+      head := head + 1;
+      with logged as (
+        insert into @.log select head, sum(length(k) + size), @.topic(k), array_agg(coalesce(wlong[n], k)),
+          array_agg(int4send(n) || @.num(wlease[n]) || int4send(size) || coalesce(wsummary[n], wval[n], ''))
+        from (select n, wk[n] k, coalesce(length(wsummary[n]), length(wval[n]), -1) size from unnest(changed) n offset 0) c group by 3 returning topic
+      ) select topics || array(select topic from logged where (topic = any(topics)) is not true) into topics;
     end if;
     answer := answer || @.num(head) || @.sized(array_send(failed)) || @.sized(array_send(lost)) || @.sized(array_send(wrote)) || @.sized(reads);
     c0 := c1 + 1; g0 := g1 + 1; w0 := w1 + 1;
@@ -232,15 +259,19 @@ end $$;
 create procedure @.write(system_id text, seen bigint, me bigint, number bigint, attempt int, ends int[],
   ct int[], ck bytea[], crev bigint[], cval bytea[], gk bytea[],
   wt int[], wk bytea[], wlong bytea[], wval bytea[], wlease bigint[], wfresh int[], marks text, replicated bigint default 0,
+  gt int[] default null, patches int[] default '{}', wsummary bytea[] default null,
   inout answer bytea default null, inout has_standby bool default null)
 language plpgsql as $$
-declare topics bytea[];
+declare applied record; topics bytea[]; touched bytea; first bigint; head bigint;
 begin
-  call @.begin_write(replicated);
+  if ${hasStandbySql} or current_setting('synchronous_commit') <> 'on' or current_setting('transaction_isolation') <> 'read committed' then
+    call @.begin_write(replicated);
+  end if;
   has_standby := ${hasStandbySql};
-  select * into answer, topics from @.apply(system_id, seen, me, number, attempt, ends, ct, ck, crev, cval, gk, wt, wk, wlong, wval, wlease, wfresh);
-  answer := answer || coalesce((select string_agg(distinct @.sized(t), '') from unnest(topics) t), '');
-  call @.commit_and_ring(me, topics, marks);
+  applied := @.apply(system_id, seen, me, number, attempt, ends, ct, ck, crev, cval, gk, wt, wk, wlong, wval, wlease, wfresh, gt, patches, wsummary);
+  answer := applied.answer; topics := applied.topics; first := applied.first; head := applied.head;
+  foreach touched in array coalesce(topics, '{}') loop answer := answer || @.sized(touched); end loop;
+  ${commitAndRing('me', 'marks')}
 end $$;
 
 -- Removes a part of the log that is older than "kept_ms", but not the last revisions. It needs no turn. Returns whether more is left.
@@ -336,10 +367,10 @@ end $$;
 
 -- Ends each lease that still has this beat, or any if that is -1. The lock of its row decides between this and a renewal.
 create procedure @.end_leases(system_id text, seen bigint, ids bigint[], beats bigint[]) language plpgsql as $$
-declare head bigint; ended bigint; topics bytea[]; touched bytea[];
+declare first bigint; head bigint; ended bigint; topics bytea[]; touched bytea[];
 begin
   call @.begin_write();
-  head := @.turn(system_id, seen);
+  head := @.turn(system_id, seen); first := head;
   for ended in delete from @.leases l using unnest(ids, beats) u(id, beat) where l.id = u.id and u.beat in (l.beat, -1) returning l.id loop
     with removed as (delete from @.kv where lease = ended returning coalesce(long, k) k), logged as (
       insert into @.log select head + 1, sum(length(k)), @.topic(k), array_agg(k), array_agg(int4send(0) || @.num(0) || @.sized(null))
@@ -348,7 +379,7 @@ begin
     if touched is not null then head := head + 1; topics := topics || touched; end if;
   end loop;
   if topics is not null then insert into @.commits (revision, seq) values (head, head); end if;
-  call @.commit_and_ring(0, topics, '');
+  ${commitAndRing('0', "''")}
 end $$;
 `
 

@@ -7,8 +7,8 @@
 import type { Transaction } from '../../platform/engine.ts'
 import { hashOf, segmentsLength } from '../key-hash.ts'
 
-/** With more, a notification has none. A request of that size is worth a read. */
-const marksMax = 512
+/** With more, a notification has none, since it holds only 8,000 characters. */
+const marksMax = 2_048
 const markedSegments = 3
 
 /** The mark that every change for this watch has. Undefined if the prefix is too short. */

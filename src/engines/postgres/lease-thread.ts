@@ -65,7 +65,7 @@ class LeaseThread {
 
   constructor(port: MessagePort, { address, systemId, seen, writer }: LeaseThreadData) {
     this.#port = port
-    this.#listener = new Listener(address, writer, (news) => this.#report({ kind: 'news', ...news }))
+    this.#listener = new Listener(address, systemId, writer, (news) => this.#report({ kind: 'news', ...news }))
     const onConnect: DatabaseOptions['onConnect'] = (client) => this.#listener.onConnect(client, this.#database)
     this.#database = new Database(address, { role: 'leases', connectionsMax: 1, onConnect })
     this.#system = new StoredSystem(systemId, (error) => this.#giveUp(error), seen)
@@ -97,7 +97,7 @@ class LeaseThread {
 
   async #write(transaction: Transaction): Promise<void> {
     const { WriteQueue } = await import('./write-queue.ts')
-    this.#writes ??= new WriteQueue(this.#system, this.#database, (topics) => this.#report({ kind: 'news', topics }))
+    this.#writes ??= new WriteQueue(this.#system, this.#database, (news) => this.#report({ kind: 'news', ...news }))
     await this.#writes.add({ transaction, sizeBytes: 0 }, () => undefined)
   }
 

@@ -4,6 +4,7 @@
  * A pooler in transaction mode accepts LISTEN, and then gives the session to others. So where the connection does not end
  * at the server itself, a notification on another channel is tried first.
  */
+import { createHash } from 'node:crypto'
 import type pg from 'pg'
 import { ignoreCardumenError } from '../../base/cardumen-error.ts'
 import type { News } from '../engine-thread.ts'
@@ -15,13 +16,15 @@ const probeChannel = 'cardumen_probe'
 
 export class Listener {
   readonly #address: PostgresAddress
+  readonly #systemId: string
   readonly #writer: string
   readonly #onNews: (news: News) => void
   #connection: { readonly client: pg.ClientBase; state: 'new' | 'probed' | 'heard' | 'listening' } | undefined
 
   /** @param writer - its notifications are not passed on. */
-  constructor(address: PostgresAddress, writer: number, onNews: (news: News) => void) {
+  constructor(address: PostgresAddress, systemId: string, writer: number, onNews: (news: News) => void) {
     this.#address = address
+    this.#systemId = systemId
     this.#writer = String(writer)
     this.#onNews = onNews
   }
@@ -33,13 +36,23 @@ export class Listener {
     client.once('end', () => this.#connection === connection && this.#onNews({ isListening: false }))
     client.on('notification', ({ channel, payload = '' }) => {
       if (channel === probeChannel) return void this.#onProbe(payload, database)
-      const [writer, topics = '', marks = ''] = payload.split(':')
-      if (writer !== this.#writer)
-        this.#onNews({ topics: topics.split(',').map((hex) => uncut(Buffer.from(hex, 'hex').toString())), marks })
+      this.#onCommit(payload)
     })
     this.#onNews({ isListening: false })
     // The statement for which the connection was made goes first.
     setImmediate(() => void this.#start(database).catch(ignoreCardumenError))
+  }
+
+  #onCommit(payload: string): void {
+    const [writer, topics = '', marks = '', after, upTo, hash = ''] = payload.split(':')
+    if (writer === this.#writer) return
+    const isOurs =
+      hash ===
+      createHash('sha256')
+        .update(payload.slice(0, -hash.length) + this.#systemId)
+        .digest('base64')
+    const span = isOurs && after !== upTo ? { after: Number(after), upTo: Number(upTo) } : undefined
+    this.#onNews({ topics: topics.split(',').map((hex) => uncut(Buffer.from(hex, 'hex').toString())), marks, span })
   }
 
   async #start(database: Database): Promise<void> {

@@ -96,9 +96,9 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
     this.#system = new StoredSystem(systemId, (error) => this.fail(error))
     this.#reads = new Reads(this.#system, database)
     this.#watches = new Watches(this.#system, database, this.staging)
-    this.#writes = new WriteQueue(this.#system, this.#writing, (topics, marks, isUnconfirmed) => {
+    this.#writes = new WriteQueue(this.#system, this.#writing, (news, isUnconfirmed) => {
       if (isUnconfirmed) void this.#system.confirm(database)
-      this.#watches.onWritten(topics, marks)
+      this.#watches.onWritten(news)
     })
   }
 
@@ -146,10 +146,11 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
     await super.revoke(id)
   }
 
-  protected override onCommitted({ topics, marks, isListening, trouble }: News = {}): void {
+  protected override onCommitted(news: News = {}): void {
+    const { topics, isListening, trouble } = news
     if (trouble !== undefined) this.#outages.onOutcome('renewals', trouble ?? undefined)
     if (isListening !== undefined) this.#watches.setListening(isListening)
-    if (topics !== undefined) this.#watches.ring(topics, marks)
+    if (topics !== undefined) this.#watches.ring(news)
   }
 
   protected async finish(): Promise<void> {

@@ -1,13 +1,17 @@
 /**
- * The watches of one engine object. One read of the log serves all that wait; a watch that is not being read costs nothing.
+ * The watches of one engine object. One read of the log serves all that are due; a watch that is not being read costs nothing.
  *
  * A notification is only a hint that some topics have changed, so the log is also read every few seconds. Without
  * notifications, as behind a pooler, it is polled: soon after news, and ever more slowly while there is none.
+ *
+ * A notification also names its revisions. A watch that it does not concern passes over them without a read, provided that
+ * they are the next ones for that watch. So a notification that is lost or late makes no watch miss a change.
  */
 import { CardumenError, ignoreCardumenError } from '../../base/cardumen-error.ts'
 import { type Revision, revision } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { Change, WatchBatch } from '../../platform/engine.ts'
+import type { News } from '../engine-thread.ts'
 import { topicOf } from '../key-hash.ts'
 import type { Database } from './database.ts'
 import { logKeptMs, logRowsPerRead, revisionsKeptMin, topicBytesMax } from './engine-sql.ts'
@@ -21,6 +25,8 @@ const pollMsMin = 2
 const pollMsMax = 100
 /** Watches pass over other changes before these fill a read, so that their own next change takes only one. */
 const passedRowsMax = 0.8 * logRowsPerRead
+/** Spans are kept for watches that were being read, and because notifications may overtake each other. */
+const spansMax = 256
 const changesSql = '@.changes($1,$2,$3,$4,$5,$6,$7,$8) answer, (select last_value from @.staged_position_seq) drawn'
 
 interface Watch {
@@ -32,6 +38,9 @@ interface Watch {
   next: number
   /** The log may have something for it. */
   isDue: boolean
+  isBeingRead: boolean
+  /** About this many rows were added to the log since `next` has last moved. */
+  passedRows: number
   /** Set while its reader waits. */
   wake?: (() => void) | undefined
   end?: { readonly error?: unknown }
@@ -50,8 +59,8 @@ export class Watches {
   readonly #watches = new Set<Watch>()
   #timer: NodeJS.Timeout | undefined
   #pollMs = pollMsMin
-  /** At least this many rows were added to the log since the last read. */
-  #passedRows = 0
+  /** The latest notified spans: from the first revision of each to the first after it. */
+  readonly #spans = new Map<number, number>()
   #isListening = false
   #isReading = false
   #isTrimming = false
@@ -65,7 +74,16 @@ export class Watches {
 
   /** @param start - the first revision. */
   add(prefix: string, isExact: boolean, start: Promise<number>, signal: Signal | undefined): AsyncIterable<WatchBatch> {
-    const watch: Watch = { prefix, isExact, mark: markOf(prefix, isExact), batches: [], next: 0, isDue: true }
+    const watch: Watch = {
+      prefix,
+      isExact,
+      mark: markOf(prefix, isExact),
+      batches: [],
+      next: 0,
+      isDue: true,
+      isBeingRead: false,
+      passedRows: 0,
+    }
     const stop = (): IteratorResult<WatchBatch> => {
       signal?.removeEventListener('abort', stop)
       watch.batches.length = 0
@@ -97,38 +115,50 @@ export class Watches {
   }
 
   /** Keys that begin with these texts, and have these marks, may have changed. */
-  ring(topics: readonly string[], packedMarks = ''): void {
-    const marks = unpackMarks(packedMarks)
-    this.#passedRows += topics.length
+  ring({ topics = [''], marks: packedMarks = '', span }: News = {}): void {
+    let marks: ReadonlySet<number> | undefined
+    const isConcerned = ({ prefix, mark }: Watch): boolean =>
+      topics.some((topic) => topic.startsWith(prefix) || prefix.startsWith(topic)) &&
+      (mark === undefined || (marks ??= unpackMarks(packedMarks))?.has(mark) !== false)
     let isAnyDue = false
     for (const watch of this.#watches) {
-      const { prefix, mark } = watch
-      if (this.#passedRows > passedRowsMax) watch.isDue = true
-      else if (mark === undefined || marks === undefined || marks.has(mark))
-        watch.isDue ||= topics.some((topic) => topic.startsWith(prefix) || prefix.startsWith(topic))
+      this.#passOver(watch)
+      watch.passedRows += topics.length
+      watch.isDue ||= watch.passedRows > passedRowsMax || isConcerned(watch)
       isAnyDue ||= watch.isDue
     }
+    if (span !== undefined) this.#spans.set(span.after + 1, span.upTo + 1)
+    if (this.#spans.size > spansMax) this.#spans.delete(this.#spans.keys().next().value as number)
     if (isAnyDue) void this.#readWhileDue()
   }
 
   /** This engine object has written, so answers of others are likely. */
-  onWritten(topics: readonly string[], marks: string): void {
+  onWritten(news: News): void {
     const wasSlow = !this.#isListening && this.#pollMs > pollMsMin
     this.#pollMs = pollMsMin
     if (wasSlow) this.#lookLater(true)
-    this.ring(topics, marks)
+    this.ring(news)
   }
 
   /** Notifications begin or cease to arrive. Some may have been missed. */
   setListening(isListening: boolean): void {
     this.#isListening = isListening
-    this.ring([''])
+    this.ring()
     if (!isListening) this.#lookLater(true)
   }
 
   close(error?: CardumenError): void {
     clearTimeout(this.#timer)
     for (const watch of this.#watches) this.#end(watch, error)
+  }
+
+  /** A span that concerns a watch makes it due, and it stays due or is being read until it is past that span. */
+  #passOver(watch: Watch): void {
+    if (watch.isDue || watch.isBeingRead) return
+    while (this.#spans.has(watch.next)) {
+      watch.next = this.#spans.get(watch.next) as number
+      watch.passedRows = 0
+    }
   }
 
   #end(watch: Watch, error?: unknown): void {
@@ -146,7 +176,7 @@ export class Watches {
     clearTimeout(this.#timer)
     const look = (): void => {
       this.#timer = undefined
-      this.ring([''])
+      this.ring()
     }
     this.#timer = setTimeout(look, this.#isListening ? lookMs : this.#pollMs)
   }
@@ -159,15 +189,19 @@ export class Watches {
       await new Promise((resolve) => setImmediate(resolve))
       const waiting = [...this.#watches].filter((watch) => watch.wake !== undefined)
       if (!waiting.some(({ isDue }) => isDue)) break
-      for (const watch of waiting) watch.isDue = false
-      this.#passedRows = 0
+      // Without notifications, each read is also a poll.
+      const due = this.#isListening ? waiting.filter(({ isDue }) => isDue) : waiting
+      for (const watch of due) Object.assign(watch, { isDue: false, isBeingRead: true, passedRows: 0 })
       try {
-        await this.#read(waiting)
+        await this.#read(due)
       } catch (error) {
+        for (const watch of due) watch.isDue = true
         // Watches wait while the server is away.
         ignoreCardumenError(error)
         this.#pollMs = pollMsMax
         break
+      } finally {
+        for (const watch of due) watch.isBeingRead = false
       }
     }
     this.#isReading = false

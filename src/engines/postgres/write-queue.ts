@@ -11,13 +11,14 @@ import type { Revision } from '../../base/identifiers.ts'
 import { type Done, SharedRevision } from '../../platform/apply-transaction.ts'
 import type { CheckedTransaction } from '../../platform/checked-transaction.ts'
 import type { Transaction } from '../../platform/engine.ts'
-import { overloadOf } from '../engine-thread.ts'
+import { type News, overloadOf, type Span } from '../engine-thread.ts'
 import type { Database } from './database.ts'
 import { packMarks } from './key-marks.ts'
 import { isPassing } from './postgres-failure.ts'
 import type { StoredSystem } from './stored-system.ts'
 import { Answer, uncut } from './wire.ts'
 import { parametersOf, resultsOf, writeSql } from './write-request.ts'
+import { WrittenValues } from './written-values.ts'
 
 /** These bound how long a request keeps the writers' turn. */
 const roundsMax = 64
@@ -32,7 +33,7 @@ interface Waiting extends CheckedTransaction {
 }
 
 /** @param isUnconfirmed - other processes do not know yet that the standby has the commit. */
-type OnWritten = (topics: readonly string[], marks: string, isUnconfirmed: boolean) => void
+type OnWritten = (news: News, isUnconfirmed: boolean) => void
 
 /** @returns a positive number that a float8 holds exactly. */
 export function drawId(): number {
@@ -45,6 +46,7 @@ export class WriteQueue {
   readonly #database: Database
   readonly #onWritten: OnWritten
   readonly #waiting: Waiting[] = []
+  readonly #written = new WrittenValues()
   #waitingBytes = 0
   #requestCount = 0
   #isEarlierOpen = false
@@ -114,20 +116,25 @@ export class WriteQueue {
   }
 
   async #write(rounds: readonly Transaction[][], taken: readonly Waiting[]): Promise<void> {
-    const [number, parameters, marks] = [++this.#requestCount, parametersOf(rounds), packMarks(taken)]
+    const [number, marks] = [++this.#requestCount, packMarks(taken)]
+    const parameters = parametersOf(rounds, marks, this.#written)
     const row = await this.#system.call(this.#database, writeSql, (isRepeat) => [
       ...[this.writer, number, isRepeat ? 2 : this.#isEarlierOpen ? 1 : 0],
       ...parameters,
-      marks,
     ])
     const answer = new Answer(row.answer)
     this.#isEarlierOpen = false
     let index = 0
+    let span: Span | undefined
     for (const round of rounds) {
       const { revision, results } = resultsOf(round, answer)
       this.#system.see(revision)
       for (const done of results) {
-        const { onDone, reject } = taken[index++] as Waiting
+        const { transaction, onDone, reject } = taken[index++] as Waiting
+        if (done?.wrote === true) {
+          span = { after: span?.after ?? revision - 1, upTo: revision }
+          this.#written.add(done.succeeded ? transaction.then : (transaction.otherwise ?? []), revision)
+        }
         if (done === undefined) reject(new CardumenError('lease-lost', 'the lease of a key has ended'))
         else onDone(done)
       }
@@ -135,7 +142,10 @@ export class WriteQueue {
     const topics: string[] = []
     while (answer.hasMore) topics.push(uncut(answer.text()))
     // The next request would confirm this one.
-    this.#onWritten(topics, marks, row.has_standby === true && topics.length > 0 && this.#waiting.length === 0)
+    this.#onWritten(
+      { topics, marks, span },
+      row.has_standby === true && topics.length > 0 && this.#waiting.length === 0,
+    )
   }
 
   #onFailed(taken: readonly Waiting[], error: unknown): void {

@@ -3,38 +3,50 @@ import { type Revision, revision } from '../../base/identifiers.ts'
 import { applyTransaction, type Done, type TransactionTable } from '../../platform/apply-transaction.ts'
 import type { Condition, Entry, LeaseId, Operation, Transaction } from '../../platform/engine.ts'
 import { type Answer, type Bytes, byteas, indexed, ints } from './wire.ts'
+import type { WrittenValues } from './written-values.ts'
 
-/** The revision that the process has seen is also one that the standby has. */
-export const writeSql = `call @.write(${Array.from({ length: 18 }, (_, index) => `$${index + 1}`).join()},$2)`
+/** The revision that the process has seen is also one that the standby has. Leaving out a parameter would cost the server its default. */
+export const writeSql = `call @.write(${Array.from({ length: 18 }, (_, index) => `$${index + 1}`).join()},$2,$19,$20,$21,null,null)`
 
 const conditionCodes = { absent: 0, present: -1, value: -2, impossible: -3 }
 
 /** The arrays are the columns of three tables; `engine-sql.ts` describes them. */
-export function parametersOf(rounds: readonly (readonly Transaction[])[]): Buffer[] {
+export function parametersOf(
+  rounds: readonly (readonly Transaction[])[],
+  marks: string,
+  written: WrittenValues,
+): Bytes[] {
   const ends: number[] = []
   const conditions = { owners: [] as number[], keys: [] as Bytes[], codes: [] as number[], values: [] as Bytes[] }
-  const gets: Bytes[] = []
+  const gets = { owners: [] as number[], keys: [] as Bytes[] }
+  const patches: number[] = []
   const writes = {
     ...{ owners: [] as number[], keys: [] as Bytes[], longKeys: [] as Bytes[], values: [] as Bytes[] },
-    ...{ leases: [] as number[], areFresh: [] as number[] },
+    ...{ leases: [] as number[], areFresh: [] as number[], summaries: [] as Bytes[] },
   }
-  const addBranch = (branch: readonly Operation[], owner: number): void => {
+  const addBranch = (branch: readonly Operation[], owner: number, holding: readonly Condition[] = []): void => {
     // One statement may write a row only once.
     const lastWrites = new Map<string, number>()
     let deleted: Set<string> | undefined
     for (const [index, { kind, key }] of branch.entries()) if (kind !== 'get') lastWrites.set(key, index)
     for (const [index, operation] of branch.entries()) {
       const { kind, key } = operation
-      if (kind === 'get') gets.push(indexed(key))
-      else if (lastWrites.get(key) !== index) {
+      if (kind === 'get') {
+        gets.owners.push(owner)
+        gets.keys.push(indexed(key))
+      } else if (lastWrites.get(key) !== index) {
         if (kind === 'delete') (deleted ??= new Set()).add(key)
       } else {
         const short = indexed(key)
         writes.owners.push(owner)
         writes.keys.push(short)
         writes.longKeys.push(short === key ? null : key)
-        writes.values.push(kind === 'put' ? operation.value : null)
-        writes.leases.push(kind === 'put' ? leaseNumberOf(operation.lease) : 0)
+        const put = kind === 'put' ? operation : undefined
+        const patch = put && written.patchOf(put, holding)
+        if (patch !== undefined) patches.push(writes.owners.length, patch.at, patch.from, patch.length)
+        writes.values.push(patch?.rest ?? put?.value ?? null)
+        writes.summaries.push(put?.summary ?? null)
+        writes.leases.push(leaseNumberOf(put?.lease))
         writes.areFresh.push(kind === 'put' && deleted?.has(key) === true ? 1 : 0)
       }
     }
@@ -47,15 +59,22 @@ export function parametersOf(rounds: readonly (readonly Transaction[])[]): Buffe
         conditions.codes.push(codeOf(condition))
         conditions.values.push(condition.kind === 'value' ? condition.equals : null)
       }
-      addBranch(transaction.then, index + 1)
+      addBranch(transaction.then, index + 1, transaction.conditions)
       if (transaction.otherwise !== undefined) addBranch(transaction.otherwise, -index - 1)
     }
-    ends.push(conditions.owners.length, gets.length, writes.owners.length)
+    ends.push(conditions.owners.length, gets.keys.length, writes.owners.length)
   }
   return [
     ...[ints(ends), ints(conditions.owners), byteas(conditions.keys), ints(conditions.codes, 'int8')],
-    ...[byteas(conditions.values), byteas(gets), ints(writes.owners), byteas(writes.keys), byteas(writes.longKeys)],
-    ...[byteas(writes.values), ints(writes.leases, 'int8'), ints(writes.areFresh)],
+    ...[
+      byteas(conditions.values),
+      byteas(gets.keys),
+      ints(writes.owners),
+      byteas(writes.keys),
+      byteas(writes.longKeys),
+    ],
+    ...[byteas(writes.values), ints(writes.leases, 'int8'), ints(writes.areFresh), marks],
+    ...[ints(gets.owners), ints(patches), byteas(writes.summaries)],
   ]
 }
 

@@ -44,6 +44,8 @@ export interface RunChange {
 
 export const noChange: RunChange = { conditions: [], then: [] }
 const empty = new Uint8Array(0)
+/** Smaller arguments are not worth encoding the row twice. */
+const omittedBytesMin = 512
 const secondIndexes = [deadlineKeyOf, incompatibleKeyOf]
 
 export function together(...changes: readonly RunChange[]): RunChange {
@@ -91,11 +93,12 @@ export function isSameCall(left: RunSpec, right: RunSpec): boolean {
 
 /**
  * Writes a run's row and keeps its index rows in step.
+ * @param before - what is stored under this key.
  * @param isUnpacked - the run has had this state before, in a segment.
  */
 export function writesOf(key: string, before: RunRow | undefined, next: RunRow, isUnpacked = false): Operation[] {
   const after = before?.state === next.state ? next : withRetentionOfState(next)
-  const writes: Operation[] = [{ kind: 'put', key: runKeyOf(key), value: encodeRun(after) }]
+  const writes: Operation[] = [putOf(key, before, after)]
   if (before?.tags !== after.tags) {
     const [had, has] = [tagKeysOf(key, before), tagKeysOf(key, after)]
     for (const each of had) if (!has.includes(each)) writes.push({ kind: 'delete', key: each })
@@ -127,6 +130,19 @@ function withRetentionOfState(row: RunRow): RunRow {
   const { retentionByOutcome: times, state } = row
   if (times === undefined) return row
   return { ...row, retentionMs: hasEnded(state) ? times[state.kind] : retentionFor(times).retentionMs }
+}
+
+/**
+ * Watchers are not given the same arguments again. The console does not read them, and the collection of files has found their
+ * capabilities in the row or in the write that brought them.
+ */
+function putOf(key: string, before: RunRow | undefined, after: RunRow): Operation {
+  const put = { kind: 'put', key: runKeyOf(key), value: encodeRun(after) } as const
+  const { input, jobs } = after
+  if (before?.input !== input || before.jobs?.inputs !== jobs?.inputs || !(input instanceof Uint8Array)) return put
+  if ((jobs?.inputs ?? [input]).reduce((sum, { length }) => sum + length, 0) < omittedBytesMin) return put
+  const summary = { ...after, input: empty, ...(jobs && { jobs: { ...jobs, inputs: jobs.inputs.map(() => empty) } }) }
+  return { ...put, summary: encodeRun(summary) }
 }
 
 /** The row by which a member of an earlier release holds the large values of a run that it takes for continued. */

@@ -1,0 +1,92 @@
+/**
+ * The large values that an engine object has written last. A put on the condition that its key still has such a value travels
+ * without a part that both share, which the server takes from the stored row. So a step does not send its run's argument again.
+ */
+import type { Revision } from '../../base/identifiers.ts'
+import type { Condition, Entry, Operation } from '../../platform/engine.ts'
+
+/** Sending fewer bytes costs the server less than reading them from the row. */
+const sharedBytesMin = 2_048
+const keptBytesMax = 8 * 1_048_576
+const sampleBytes = 64
+
+/** `length` bytes that begin at `from` in the old value, and at `at` in the new one. */
+interface SharedPart {
+  readonly at: number
+  readonly from: number
+  readonly length: number
+}
+
+export class WrittenValues {
+  /** The oldest is first. */
+  readonly #values = new Map<string, { readonly revision: Revision; readonly value: Buffer }>()
+  #keptBytes = 0
+
+  /** Takes over the values of a branch that was committed. */
+  add(branch: readonly Operation[], revision: Revision): void {
+    for (const operation of branch) {
+      // A get may hand the bytes of an earlier put to the caller, who may change them.
+      this.#forget(operation.key)
+      if (operation.kind !== 'put' || operation.value.length < sharedBytesMin) continue
+      this.#values.set(operation.key, { revision, value: viewOf(operation.value) })
+      this.#keptBytes += operation.value.length
+      while (this.#keptBytes > keptBytesMax) this.#forget(this.#values.keys().next().value as string)
+    }
+  }
+
+  /** @param holding - the conditions that hold if the put is executed. @returns the part, and the value without it. */
+  patchOf(
+    { key, value }: Pick<Entry, 'key' | 'value'>,
+    holding: readonly Condition[],
+  ): (SharedPart & { readonly rest: Buffer }) | undefined {
+    const old = value.length < sharedBytesMin ? undefined : this.#values.get(key)
+    if (old === undefined) return undefined
+    if (!holding.some((each) => each.kind === 'revision' && each.key === key && each.equals === old.revision))
+      return undefined
+    const part = sharedPartOf(old.value, viewOf(value))
+    if (part.length < sharedBytesMin) return undefined
+    return { ...part, rest: Buffer.concat([value.subarray(0, part.at), value.subarray(part.at + part.length)]) }
+  }
+
+  #forget(key: string): void {
+    this.#keptBytes -= this.#values.get(key)?.value.length ?? 0
+    this.#values.delete(key)
+  }
+}
+
+/** The common beginning, or the part around the middle of the old value if that is longer. */
+function sharedPartOf(old: Buffer, value: Buffer): SharedPart {
+  const lengthAt = (from: number, at: number): number =>
+    longest(
+      Math.min(old.length - from, value.length - at),
+      (start, end) => old.compare(value, at + start, at + end, from + start, from + end) === 0,
+    )
+  const beginning = { at: 0, from: 0, length: lengthAt(0, 0) }
+  const from = old.length >> 1
+  const at =
+    beginning.length > from
+      ? -1
+      : value.indexOf(old.subarray(from, from + sampleBytes), Math.max(0, from - sampleBytes))
+  if (at < 0) return beginning
+  const before = longest(
+    Math.min(from, at),
+    (start, end) => old.compare(value, at - end, at - start, from - end, from - start) === 0,
+  )
+  const length = before + lengthAt(from, at)
+  return length > beginning.length ? { at: at - before, from: from - before, length } : beginning
+}
+
+/** The length up to which everything is equal, by bisection. */
+function longest(lengthMax: number, isEqual: (start: number, end: number) => boolean): number {
+  let [low, high] = [0, lengthMax]
+  while (low < high) {
+    const middle = (low + high + 1) >> 1
+    if (isEqual(low, middle)) low = middle
+    else high = middle - 1
+  }
+  return low
+}
+
+function viewOf(bytes: Uint8Array): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+}

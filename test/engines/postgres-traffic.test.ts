@@ -1,0 +1,106 @@
+/** What the PostgreSQL engine leaves out of its requests, its answers and its log. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { after, before, describe, it, type TestContext } from 'node:test'
+import { revision } from '../../src/base/identifiers.ts'
+import { openPostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
+import { StoredSystem } from '../../src/engines/postgres/stored-system.ts'
+import { Watches } from '../../src/engines/postgres/watches.ts'
+import { bytes, described, WatchReader } from '../conformance/engine-assertions.ts'
+import { needsPostgres, TestPostgres } from '../support/postgres.ts'
+import { until } from '../support/until.ts'
+
+describe('the traffic with PostgreSQL', needsPostgres, () => {
+  let server: TestPostgres
+  before(async () => void (server = await TestPostgres.start()))
+  after(() => server.close())
+  const open = () => openPostgresEngine({ address: server.newSystem() })
+
+  it('the unchanged part of a value is not sent, returned or logged', async (t) => {
+    await using engine = await open()
+    const large = randomBytes(50_000)
+    let equals = await engine.put('k', large)
+    const watch = new WatchReader(engine.watch('k', { from: revision(equals + 1) }))
+    const { mock } = t.mock.method(StoredSystem.prototype, 'call')
+    for (const parts of [
+      [large, bytes('end')],
+      [bytes('start'), large],
+    ]) {
+      const done = await engine.transact({
+        conditions: [{ kind: 'revision', key: 'k', equals }],
+        then: [{ kind: 'put', key: 'k', value: Buffer.concat(parts), summary: bytes('short') }],
+        otherwise: [{ kind: 'get', key: 'k' }],
+      })
+      equals = done.revision
+      const call = mock.calls.at(-1)
+      const values = call?.arguments[2] as (isRepeat: boolean) => unknown[]
+      const moved = [...values(false), (await call?.result)?.answer].filter((each) => each instanceof Uint8Array)
+      assert(Buffer.concat(moved).length < 1_000)
+    }
+    assert.deepEqual(described(await watch.take(2)), [['put k=short'], ['put k=short']])
+  })
+
+  /** A watch that has read the log, and hears only the notifications that the test passes on. */
+  async function watchByHand(t: TestContext) {
+    const engine = await open()
+    const system = new StoredSystem(engine.systemId, assert.ifError)
+    const watches = new Watches(system, engine.database, engine.staging)
+    const write = async (key: string) => {
+      const upTo = await engine.put(key, bytes(''))
+      return { topics: [key], span: { after: upTo - 1, upTo } }
+    }
+    const readers = ['a/', 'idle/'].map(
+      (prefix) => new WatchReader(watches.add(prefix, false, Promise.resolve(1), undefined)),
+    )
+    await Promise.all([write('a/'), write('idle/')])
+    // The periodic read must not interfere.
+    t.mock.timers.enable({ apis: ['setTimeout'] })
+    watches.setListening(true)
+    await Promise.all(readers.map((reader) => reader.take(1)))
+    const [next] = readers.map((reader) => reader.next())
+    t.after(() => {
+      watches.close()
+      t.mock.timers.reset()
+      return engine.close()
+    })
+    return { watches, write, next, reads: t.mock.method(system, 'read').mock }
+  }
+
+  it('a read of the log has only the watches and revisions that were notified', async (t) => {
+    const { watches, write, next, reads } = await watchByHand(t)
+    const [first, second, own] = [await write('b/'), await write('c/'), await write('a/')]
+    for (const news of [second, first, own]) watches.ring(news)
+    assert.equal((await next)?.value.revision, own.span.upTo)
+    const asked = reads.calls.map((call) => call.arguments[2] as [number, Buffer, Buffer])
+    assert.deepEqual(
+      asked.map(([since, , prefixes]) => [since, prefixes.includes('idle/')]),
+      [[own.span.upTo, false]],
+    )
+  })
+
+  it('a watch does not pass over a change whose notification was lost', async (t) => {
+    const { watches, write, next } = await watchByHand(t)
+    const lost = await write('a/')
+    for (const key of ['b/', 'c/', 'a/']) watches.ring(await write(key))
+    assert.equal((await next)?.value.revision, lost.span.upTo)
+  })
+
+  it('the revisions of a notification count only if the system has sent it', async (t) => {
+    const address = server.newSystem()
+    await using engine = await openPostgresEngine({ address })
+    await using other = await openPostgresEngine({ address })
+    const listening = t.mock.method(Watches.prototype, 'setListening').mock
+    const rings = t.mock.method(Watches.prototype, 'ring').mock
+    await engine.grantLease({ ttlMs: 60_000 })
+    await until(() => listening.calls.some((call) => call.arguments[0]))
+    await server.sql(`notify ${engine.database.address.schema}, '7:622f::1:99:wrong'`)
+    const upTo = await other.put('b/', bytes(''))
+    const heard = () =>
+      rings.calls.filter((call) => call.this === listening.calls[0]?.this).flatMap((call) => call.arguments[0] ?? [])
+    await until(() => heard().length === 2)
+    assert.deepEqual(
+      heard().map(({ span }) => span),
+      [undefined, { after: upTo - 1, upTo }],
+    )
+  })
+})
