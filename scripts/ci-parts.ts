@@ -131,9 +131,12 @@ export const parts: Readonly<Record<string, Part>> = {
         name: 'the engine on the newest PostgreSQL',
         npm: thorough,
         programs: 'build/newest-postgres/bin',
-        files: ['conformance/postgres', 'engines/postgres-operation', 'engines/postgres-upgrade'].map(
-          (name) => `test/${name}.test.ts`,
-        ),
+        files: [
+          'conformance/postgres',
+          'engines/postgres-operation',
+          'engines/postgres-traffic',
+          'engines/postgres-upgrade',
+        ].map((name) => `test/${name}.test.ts`),
       },
     ],
   },

@@ -6,6 +6,7 @@ import { after, before, describe, it } from 'node:test'
 import pg from 'pg'
 import type { CardumenError } from '../../src/base/cardumen-error.ts'
 import { revision } from '../../src/base/identifiers.ts'
+import { routinesVersion } from '../../src/engines/postgres/database.ts'
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { bytes, textOf, WatchReader } from '../conformance/engine-assertions.ts'
 import { eventually } from '../support/eventually.ts'
@@ -291,7 +292,7 @@ describe('PostgreSQL in operation', { ...needsPooler, concurrency: 4 }, () => {
         () => '',
         (error: CardumenError) => error.hint,
       )
-      await transaction.query(`select ${schema}.confirm_2(${2 ** 40}); commit`)
+      await transaction.query(`select ${schema}.confirm_${routinesVersion}(${2 ** 40}); commit`)
       assert.equal(await engine.staging.count(), Number(mayStage))
       assert.match(hint ?? '', mayStage ? /^$/ : /grant insert on ".+".staged to "reader_/)
       const raised = await shared.sql(`select from ${schema}.settled where last_value > 1000`)
