@@ -41,7 +41,7 @@ import {
   unpack,
 } from '../runs/client.ts'
 
-export { ownerKeyOf, quotedAt, runOfJobKey } from '../runs/state/queue-rows.ts'
+export { ownerKeyOf, quotedAt, runOfJobKey, settingKeyOf } from '../runs/state/queue-rows.ts'
 
 /** Members look for queues once this is marked as in use (`inUseMark`). */
 export const queuesFeature = 'queues'
@@ -60,10 +60,6 @@ export function readyJobOf({ key, value }: Pick<Entry, 'key' | 'value'>, revisio
 
 export function pauseOf(row: Row): { readonly untilMs: number; readonly value: Uint8Array } {
   return { untilMs: attempt(() => (decodeRow(row) as { untilMs?: number }).untilMs) ?? Infinity, value: row.value }
-}
-
-export function settingKeyOf(id: string, name: 'limits' | 'paused' | 'starts' | 'count'): string {
-  return queuePrefixOf(id) + name
 }
 
 /** @param group - with its quotes. */

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { notQuick, slow } from '../../../../test/support/effort.ts'
+import type { VirtualEngine } from '../../../simulator/engine/virtual-engine.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../simulator/members/world.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
@@ -77,6 +78,62 @@ describe('a worker with a concurrency', notQuick, () => {
       assert.equal(await after(12_000), 'aaaaab')
       await assert.rejects(first.setConcurrency(0), { code: 'option-invalid' })
     }))
+
+  it('fills the slots of a new serving while those of the former are busy', () =>
+    play(async ({ world, begun, serve, add }) => {
+      await serve('m1', { concurrency: 1 })
+      await add('slow', 600_000)
+      await world.until(() => begun.length === 1, { withinMs: 5_000 })
+      for (const options of [{ concurrency: 1 }, {}, { concurrency: 2 }]) {
+        await world.sleep(500)
+        await serve('m1', { queues: [queue], ...options })
+        await (await add('quick')).result({ timeoutMs: 5_000 })
+      }
+    }))
+
+  it('runs a throttled job that has waited for a slot once, with its last arguments', slow, () =>
+    play(async ({ world, begun, serve, add, burst }) => {
+      await serve('m1', { concurrency: 1 })
+      await burst(6)
+      await burst(1)
+      await add('slow', 3_000)
+      await add('next')
+      await world.sleep(500)
+      const options = { throttle: { key: 'k', periodMs: 100 } }
+      await add('first', 1, options)
+      await (await add('last', 1, options)).result()
+      assert.deepEqual(
+        begun.slice(7).map(({ label }) => label),
+        ['slow', 'next', 'last'],
+      )
+    }),
+  )
+
+  for (const stop of ['pause', 'cancel'])
+    it(`does not begin a claimed job after a ${stop} that came while its event loop was blocked`, (context) =>
+      play(async ({ world, system, begun, serve, add }) => {
+        await serve('m1', { concurrency: 1 })
+        const engine = world.system('m1').internals.member.engine as VirtualEngine
+        const list = engine.list.bind(engine)
+        let wasBlocked = false
+        context.mock.method(engine, 'list', (...args: Parameters<typeof list>) => {
+          const listing = list(...args)
+          if (wasBlocked || !args[0].startsWith('durable/inbox/')) return listing
+          wasBlocked = true
+          engine.onBlocked()
+          world.pause('m1')
+          return listing
+        })
+        const [first, second] = [await add('first'), await add('second')]
+        await world.until(() => wasBlocked, { withinMs: 5_000 })
+        await (stop === 'pause' ? system.queue(queue).pause() : first.cancel())
+        world.resume('m1')
+        await world.sleep(1_000)
+        assert.ok(begun.every(({ label }) => label !== 'first'))
+        await system.queue(queue).resume()
+        await second.result()
+        assert.equal(begun[0]?.label, stop === 'pause' ? 'first' : 'second')
+      }))
 
   it('keeps segments whole, and lists a failed job in its place among the others', slow, () =>
     play(async ({ system, begun, serve, add, burst }) => {

@@ -4,7 +4,7 @@ import { encode } from '../../../base/codec/codec.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Participant } from '../../../store/participant.ts'
 import { sleep } from '../../../kernel/sleep.ts'
-import type { Engine } from '../../../platform/engine.ts'
+import { blockedMsMin, type Engine } from '../../../platform/engine.ts'
 import { deliveryOf, noChange, retryOf, together, updateOf } from './state/changes.ts'
 import type { Endings } from './read/endings.ts'
 import { awaitedChildren, reportToParent, withdrawalFromParent } from './state/children.ts'
@@ -30,8 +30,10 @@ import {
 import { unpackedRun } from './state/segments.ts'
 import { enter } from './state/transitions.ts'
 
-/** A cancellation waits this long for a worker if it is forced, or has been stored already. */
+/** A cancellation waits this long for a worker if it is forced. */
 const workerAwaitedMs = 1_000
+/** By this time, a worker that is alive has either answered or is marked as blocked. */
+const answerMsMax = 2 * blockedMsMin
 const notificationsMax = 64
 const trialMsMax = 10_000
 const replayMsMax = 3_000
@@ -53,7 +55,7 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, gu
     else if ((await guard.transact(deliveryOf(run, cancelItem, clock.wallMs()))).succeeded) {
       // A job that was just claimed may be about to begin.
       if (state.kind === 'running' && !hasRecords(run.row))
-        await (await holdJob(parts.member, run, { withinMs: workerAwaitedMs }))?.release()
+        await (await holdJob(parts.member, run, { signal: guard.signal, withinMs: answerMsMax }))?.release()
       return true
     }
   }

@@ -99,6 +99,12 @@ export class OwnRow {
     return this.isMarked || revision <= this.#clearedRevision
   }
 
+  /** Names the latest block, also one in this very turn of the event loop. Undefined after the probation. */
+  recentBlock(): number | undefined {
+    if (this.#marks.some(({ isMade }) => isMade)) this.#renewMarks()
+    return this.probationLeftMs > 0 ? this.#markedAtMs : undefined
+  }
+
   close(): void {
     this.#isClosed = true
     for (const mark of this.#marks.splice(0)) mark.cancel()

@@ -376,7 +376,9 @@ export class JobBatch {
     })
     // The end of the batch tells a pause that none of its jobs is still to begin.
     if (early !== undefined || this.#code?.kind !== 'work') return
-    while (table.isAboutToBegin(key) && clock.now() - claimedAtMs < waitMsMax) await sleep(clock, beginPollMs, closed)
+    // Polls are counted, since another job may take all of the time.
+    for (let polls = waitMsMax / beginPollMs; polls > 0 && table.isAboutToBegin(key); polls--)
+      await sleep(clock, beginPollMs, closed)
   }
 
   #onGone({ key, row }: StoredRun): void {

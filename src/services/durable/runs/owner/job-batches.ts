@@ -70,6 +70,9 @@ export class JobBatches {
     channels.worker = (message, from) => this.#onMessage(message, from)
     context.offer.row.marked.add(() => this.#closeSessions())
     context.member.left.add(({ address }) => this.#closeSessions(address))
+    context.runners.changed.add(() => {
+      for (const session of this.#sessions.values()) if (this.#hasOtherSlots(session)) this.#close(session)
+    })
   }
 
   /** May be called again after it has failed. */
@@ -112,8 +115,8 @@ export class JobBatches {
       session = { queue, revision, owner, lines: new Map(), batches: new Map() }
       this.#sessions.set(queue, session)
     }
-    if (message.kind === 'close' || this.#isLeaving || this.#context.offer.row.wasBlockedAfter(revision))
-      this.#close(session)
+    const isOutdated = this.#context.offer.row.wasBlockedAfter(revision) || this.#hasOtherSlots(session)
+    if (message.kind === 'close' || this.#isLeaving || isOutdated) this.#close(session)
     else if (message.kind === 'batch') this.#onBatch(session, message)
     else if (message.kind === 'recall') session.batches.get(message.name)?.recall(message.run)
     else this.#lineOf(session, message.module).onAnswer(message.needsSlots)
@@ -156,20 +159,27 @@ export class JobBatches {
 
   #lineOf(session: Session, module: string): JobLine {
     const { queue, lines, revision } = session
-    return this.#lineIn(lines, module, queue, {
+    return this.#lineIn(lines, module, this.#slotsOf(module, queue), {
       mayBegin: () => !this.#context.offer.row.wasBlockedAfter(revision) && this.#sessions.get(queue) === session,
       onReserved: (count) => this.#report(session, { kind: 'slots', module, count }),
     })
   }
 
+  #slotsOf(module: string, queue: string): Slots {
+    return this.#context.offer.workOf(module, queue)?.slots ?? this.#unlimited
+  }
+
+  /** Whether its jobs now go to another serving. The owner would otherwise keep waiting for a slot of the former. */
+  #hasOtherSlots({ queue, lines }: Session): boolean {
+    return [...lines].some(([module, { slots }]) => slots !== this.#slotsOf(module, queue))
+  }
+
   /** A work that is served again has other slots, and so gets another line. */
-  #lineIn(lines: Map<string, JobLine>, module: string, queue: string, events: LineEvents): JobLine {
-    const slots = this.#context.offer.workOf(module, queue)?.slots ?? this.#unlimited
-    let line = lines.get(queue + module)
+  #lineIn(lines: Map<string, JobLine>, key: string, slots: Slots, events: LineEvents): JobLine {
+    let line = lines.get(key)
     if (line?.slots !== slots) {
-      line?.onAnswer(false)
       line = new JobLine(this.#context, slots, events)
-      lines.set(queue + module, line)
+      lines.set(key, line)
     }
     return line
   }
@@ -228,7 +238,9 @@ export class JobBatches {
       const isHanded = (run: StoredRun): boolean => run.revision < row.revision && run.row.state.kind === 'ready'
       const load = async (): Promise<StoredRun[]> => (await readableRunsAt(engine, all)).filter(isHanded)
       const terms = { module, priority: 0, width: jobCount, mayWait: isRated !== true, claimsFirst: false }
-      const line = this.#lineIn(this.#storedLines, module, queue, { mayBegin: () => true })
+      const line = this.#lineIn(this.#storedLines, queue + module, this.#slotsOf(module, queue), {
+        mayBegin: () => true,
+      })
       const { hasRefused } = await this.#add(line, { ...terms, queue, jobCount, load }).ended
       if (line.batches.length === 0) this.#storedLines.delete(queue + module)
       if (hasRefused) await sleep(member.clock, refusalMs, closed)

@@ -12,7 +12,9 @@ import { unreadStartsOf } from '../start/start-with-message.ts'
 import { noChange } from '../state/changes.ts'
 import { attemptLimitOf, awaitsAny, lossesMax, memberLossesOf } from '../state/decisions.ts'
 import { unreadOf } from '../state/messages.ts'
+import { settingKeyOf } from '../state/queue-rows.ts'
 import { type EndedState, generationOf, hasEnded, isUntouched, type StoredRun } from '../state/rows.ts'
+import { enter } from '../state/transitions.ts'
 import type { EarlyExecution } from './early-execution.ts'
 import { bundleOrSetAside, onLost, onIncompatible, postpone, stop } from './obstacles.ts'
 import { Relay } from './relay.ts'
@@ -31,6 +33,8 @@ export class OwnedRun {
   /** Whether the latest execution knew of a cancellation from its beginning. */
   #knewOfCancel = false
   #differences = 0
+  /** The block of the event loop after which the job was last checked. */
+  #checkedBlock: number | undefined
   /** No step can have begun, although the row may have `hasSteps` already. */
   #isUntouched: boolean
 
@@ -113,15 +117,31 @@ export class OwnedRun {
     const executionId = ++context.memory.executionCount
     const request = await this.#requestFor(code, executionId)
     await context.member.ownership.whenHeld(context.closed)
+    const queue = (this.#early ?? this.#execution) === undefined ? row.job?.queue : undefined
+    const block = queue === undefined ? undefined : context.offer.row.recentBlock()
+    if (queue !== undefined && block !== this.#checkedBlock) return await this.#checkAfter(block, queue)
     const relay = new Relay(record)
     this.#execution = this.#begin(request, code, relay)
     if (this.#execution === undefined) return await record.release()
+    // No other job may block the event loop between the check and the first line.
+    if (queue !== undefined) this.#execution.begin()
     const end = await relay.run(this.#execution, code, this.#trial)
     if (end?.kind === 'again' && end.needsPin === true) return await this.#pin(code)
     this.#isUntouched = false
     // The ownership is lost or in doubt. This write fails unless the run is still this member's.
     if (end === undefined) await record.refreshInbox()
     else await this.#onEnd(end, code, executionId)
+  }
+
+  /** A pause or a cancellation does not wait for a blocked worker, so a claimed job looks for them before it begins. */
+  async #checkAfter(block: number | undefined, queue: string): Promise<void> {
+    const record = this.#record
+    const { engine, retry } = record.context
+    this.#checkedBlock = block
+    const [pause] = await Promise.all([retry(() => engine.get(settingKeyOf(queue, 'paused'))), record.readInbox()])
+    if (pause === undefined || record.cancelReason !== undefined) return
+    // The job must not fall behind those that were added after it.
+    await record.write([], { state: enter.ready('release', record.row.startedAtMs) })
   }
 
   async #requestFor(code: Code, executionId: number): Promise<ExecutionRequest> {

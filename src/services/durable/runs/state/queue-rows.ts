@@ -80,6 +80,10 @@ export function ownerKeyOf(id: string): string {
   return `queue-owner/${id}`
 }
 
+export function settingKeyOf(id: string, name: 'limits' | 'paused' | 'starts' | 'count'): string {
+  return queuePrefixOf(id) + name
+}
+
 export function queuePrefixOf(
   id: string,
   part?: 'ready' | 'waiting' | 'running' | 'failed' | 'batch' | 'kept' | 'hold',
