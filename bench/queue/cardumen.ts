@@ -14,9 +14,8 @@ export async function open({ home, url }: Address): Promise<Contender> {
         ...(feature === 'rate' && { rate: UNREACHED_RATE }),
       })
       queued = run.with({ queue, attempts: ATTEMPTS, ...(feature === 'failures' && { backoff: { initialMs: 1 } }) })
-      return queue.pause()
+      return queue.describe()
     },
-    resume: () => queue.resume(),
     add: (job) => queued.start(job),
     async serve({ concurrency, feature }, handle) {
       const work = defineWork('bench', {

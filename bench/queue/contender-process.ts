@@ -36,9 +36,6 @@ const methods = {
   async configure(setup: Setup) {
     await queue.configure(setup)
   },
-  async resume(_: null) {
-    await queue.resume?.()
-  },
   addFor: ({ durationMs, inFlight = ADDS_IN_FLIGHT }: { durationMs: number; inFlight?: number }) =>
     measureThroughput(
       () => queue.add(newJob()),

@@ -21,9 +21,8 @@ export interface Address {
 }
 
 export interface Contender {
-  /** Sets the queue up for a sample. A queue that has `resume` is paused afterwards. */
+  /** Sets the queue up for a sample. */
   configure(setup: Setup): Promise<unknown>
-  resume?(): Promise<unknown>
   add(job: Job): Promise<unknown>
   /** Only for a queue that stores the same rows as with `add`. */
   addBulk?(jobs: readonly Job[]): Promise<unknown>

@@ -37,21 +37,16 @@ export class Deployment {
   /** Adds a backlog that takes about `durationMs` to drain, and drains it. */
   async drain(setup: Setup, durationMs: number, addingMs = 0): Promise<Sample> {
     const workers = await this.#configure(setup)
-    const serve = (): Promise<unknown> => Promise.all(workers.map((worker) => worker.request('serve', setup)))
-    // Our workers are up while jobs are added, so that the web process pays for telling the queue's owner.
-    const isPaused = this.#name === 'Cardumen'
-    if (isPaused) await serve()
     const isSerial = setup.feature === 'serial'
     const adding = isSerial ? { durationMs: SERIAL_FACTOR * durationMs, inFlight: 1 } : { durationMs: addingMs }
     const added = await this.web.request('addFor', adding)
     const expected = Math.round(((this.#rates.get(setup) ?? 0) * durationMs) / 1_000)
     const count = isSerial ? added.calls : Math.max(added.calls, expected, BACKLOG_MIN)
     await this.web.request('addBacklog', count - added.calls)
-    const resumedAtMs = monotonicMs()
-    await (isPaused ? this.web.request('resume', null) : serve())
+    await Promise.all(workers.map((worker) => worker.request('serve', setup)))
     const endMs = await this.#settledAtMs(workers, count)
     const reports = await Promise.all(workers.map((worker) => worker.request('stop', null)))
-    const startMs = isPaused ? resumedAtMs : Math.min(...reports.map((report) => report.firstLineAtMs))
+    const startMs = Math.min(...reports.map((report) => report.firstLineAtMs))
     const perSecond = (1_000 * count) / (endMs - startMs)
     this.#rates.set(setup, perSecond)
     return { perSecond, addedPerSecond: added.callsPerSecond }
@@ -61,7 +56,6 @@ export class Deployment {
   async steady(setup: Setup, count: number, readCosts?: () => Promise<Costs>): Promise<Sample> {
     const [worker] = (await this.#configure(setup)) as [Process]
     await worker.request('serve', setup)
-    await this.web.request('resume', null)
     await this.web.request('addSteadily', LEAD_IN_JOBS)
     await this.#settledAtMs([worker], LEAD_IN_JOBS)
     const before = await readCosts?.()

@@ -40,7 +40,9 @@ const CASES = {
 } satisfies Record<string, Setup & { peers: ContenderName[] }>
 type Case = keyof typeof CASES
 
-/** A round has over forty samples, so each gets only this share of the usual time. */
+/** These hand out hundreds of jobs at a time, so a short sample would mostly measure its first and last batch. */
+const FASTEST: readonly ContenderName[] = ['Cardumen', 'Graphile Worker with batching']
+/** A round has over forty samples, so each of the others gets only this share of the usual time. */
 const SAMPLE_SHARE = 0.3
 const STEADY_JOBS_PER_MS = 0.15
 const FLOOR_COMMITS = 31
@@ -50,7 +52,6 @@ const SETTINGS = { max_connections: 400, max_wal_size: '8GB', shared_preload_lib
 export async function measureQueue(context: Context, engine: 'sqlite' | 'postgres'): Promise<SuiteResult> {
   const { effort, progress, folder, diskFolder } = context
   const { cases, names } = select(effort.only ?? [])
-  const durationMs = effort.throughputMs * SAMPLE_SHARE
   const steadyJobs = Math.ceil(effort.throughputMs * STEADY_JOBS_PER_MS)
   const isOnPostgres = (name: ContenderName): boolean =>
     name === 'Cardumen' ? engine === 'postgres' : name !== 'BullMQ on Redis'
@@ -77,6 +78,7 @@ export async function measureQueue(context: Context, engine: 'sqlite' | 'postgre
     const setup = CASES[key]
     for (const name of ['Cardumen' as const, ...setup.peers]) {
       if (!names.includes(name) || missing.includes(name)) continue
+      const durationMs = effort.throughputMs * (FASTEST.includes(name) ? 1 : SAMPLE_SHARE)
       // Idle members still follow the engine, so our four workers have a system of their own.
       const database = name === 'Cardumen' && key === 'workers' ? 'four' : `queue${names.indexOf(name)}`
       const isCold = !deployments.has(database) || key === 'workers'
