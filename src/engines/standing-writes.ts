@@ -5,10 +5,12 @@
  * stopped as a whole blames nothing. Each write has a state in shared memory, which decides a race between the two threads.
  */
 import { ignoreCardumenError } from '../base/cardumen-error.ts'
-import { blockedMsMin, type StandingWrite, type Transaction } from '../platform/engine.ts'
+import { blockedMsMin, type StandingWrite, type Transaction, withLastValue } from '../platform/engine.ts'
 
 const ticksUntilBlocked = 4
 const [standing, suspended, made, cancelled] = [0, 1, 2, 3]
+/** The state is followed by the length of the value that was set, or -1, and by that value. */
+const valueAt = 2 * Int32Array.BYTES_PER_ELEMENT
 
 export type StandingRequest =
   | { readonly kind: 'stand'; readonly transaction: Transaction; readonly state: Int32Array }
@@ -22,10 +24,11 @@ export interface StandingReport {
 
 /** The main thread's side of one write. */
 export class SharedStandingWrite implements StandingWrite {
-  readonly state: Int32Array = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
+  readonly state: Int32Array
   readonly #onCancelled: () => void
 
-  constructor(onCancelled: () => void) {
+  constructor(onCancelled: () => void, roomBytes: number) {
+    this.state = new Int32Array(new SharedArrayBuffer(valueAt + roomBytes), 0, 2).fill(-1, 1)
     this.#onCancelled = onCancelled
   }
 
@@ -39,6 +42,14 @@ export class SharedStandingWrite implements StandingWrite {
 
   resume(): void {
     Atomics.compareExchange(this.state, 0, suspended, standing)
+  }
+
+  setValue(value: Uint8Array): boolean {
+    if (!this.suspend()) return false
+    new Uint8Array(this.state.buffer, valueAt).set(value)
+    Atomics.store(this.state, 1, value.length)
+    this.resume()
+    return true
   }
 
   cancel(): boolean {
@@ -79,7 +90,9 @@ export class StandingWrites {
       this.#writes.delete(state)
       if (before === cancelled || !isBlocked) continue
       hasMade = true
-      this.#write(transaction).catch((error: unknown) => {
+      const length = Atomics.load(state, 1)
+      const value = length < 0 ? undefined : new Uint8Array(state.buffer, valueAt, length).slice()
+      this.#write(value === undefined ? transaction : withLastValue(transaction, value)).catch((error: unknown) => {
         ignoreCardumenError(error)
         this.onRequest({ kind: 'stand', state, transaction })
       })

@@ -113,7 +113,9 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   async getMany(keys: readonly string[]): Promise<readonly Entry[]> {
     this.checkOpen()
     for (const key of keys) checkKey(key)
-    return await this.#reads.getMany(keys)
+    const entries = await this.#reads.getMany(keys)
+    for (const entry of entries) this.#writes.values.addRead(entry)
+    return entries
   }
 
   async list(prefix: string, options: ListOptions = {}): Promise<Listing> {

@@ -18,7 +18,7 @@ import { isPassing } from './postgres-failure.ts'
 import type { StoredSystem } from './stored-system.ts'
 import { Answer, uncut } from './wire.ts'
 import { parametersOf, resultsOf, writeSql } from './write-request.ts'
-import { WrittenValues } from './written-values.ts'
+import { KnownValues } from './known-values.ts'
 
 /** These bound how long a request keeps the writers' turn. */
 const roundsMax = 64
@@ -46,7 +46,7 @@ export class WriteQueue {
   readonly #database: Database
   readonly #onWritten: OnWritten
   readonly #waiting: Waiting[] = []
-  readonly #written = new WrittenValues()
+  readonly values: KnownValues = new KnownValues()
   #waitingBytes = 0
   #requestCount = 0
   #isEarlierOpen = false
@@ -117,7 +117,7 @@ export class WriteQueue {
 
   async #write(rounds: readonly Transaction[][], taken: readonly Waiting[]): Promise<void> {
     const [number, marks] = [++this.#requestCount, packMarks(taken)]
-    const parameters = parametersOf(rounds, marks, this.#written)
+    const parameters = parametersOf(rounds, marks, this.values)
     const row = await this.#system.call(this.#database, writeSql, (isRepeat) => [
       ...[this.writer, number, isRepeat ? 2 : this.#isEarlierOpen ? 1 : 0],
       ...parameters,
@@ -133,7 +133,7 @@ export class WriteQueue {
         const { transaction, onDone, reject } = taken[index++] as Waiting
         if (done?.wrote === true) {
           span = { after: span?.after ?? revision - 1, upTo: revision }
-          this.#written.add(done.succeeded ? transaction.then : (transaction.otherwise ?? []), revision)
+          this.values.add(done.succeeded ? transaction.then : (transaction.otherwise ?? []), revision)
         }
         if (done === undefined) reject(new CardumenError('lease-lost', 'the lease of a key has ended'))
         else onDone(done)

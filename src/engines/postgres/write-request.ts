@@ -3,7 +3,7 @@ import { type Revision, revision } from '../../base/identifiers.ts'
 import { applyTransaction, type Done, type TransactionTable } from '../../platform/apply-transaction.ts'
 import type { Condition, Entry, LeaseId, Operation, Transaction } from '../../platform/engine.ts'
 import { type Answer, type Bytes, byteas, indexed, ints } from './wire.ts'
-import type { WrittenValues } from './written-values.ts'
+import type { KnownValues } from './known-values.ts'
 
 /** The revision that the process has seen is also one that the standby has. Leaving out a parameter would cost the server its default. */
 export const writeSql = `call @.write(${Array.from({ length: 18 }, (_, index) => `$${index + 1}`).join()},$2,$19,$20,$21,null,null)`
@@ -11,11 +11,7 @@ export const writeSql = `call @.write(${Array.from({ length: 18 }, (_, index) =>
 const conditionCodes = { absent: 0, present: -1, value: -2, impossible: -3 }
 
 /** The arrays are the columns of three tables; `engine-sql.ts` describes them. */
-export function parametersOf(
-  rounds: readonly (readonly Transaction[])[],
-  marks: string,
-  written: WrittenValues,
-): Bytes[] {
+export function parametersOf(rounds: readonly (readonly Transaction[])[], marks: string, known: KnownValues): Bytes[] {
   const ends: number[] = []
   const conditions = { owners: [] as number[], keys: [] as Bytes[], codes: [] as number[], values: [] as Bytes[] }
   const gets = { owners: [] as number[], keys: [] as Bytes[] }
@@ -42,7 +38,7 @@ export function parametersOf(
         writes.keys.push(short)
         writes.longKeys.push(short === key ? null : key)
         const put = kind === 'put' ? operation : undefined
-        const patch = put && written.patchOf(put, holding)
+        const patch = put && known.patchOf(put, holding)
         if (patch !== undefined) patches.push(writes.owners.length, patch.at, patch.from, patch.length)
         writes.values.push(patch?.rest ?? put?.value ?? null)
         writes.summaries.push(put?.summary ?? null)

@@ -14,12 +14,12 @@ import { readyJobOf } from './rows.ts'
 
 /** The watch is not read further while this many changes wait for the owner. */
 const backlogChangesMax = 8_192
-const announcedBytesMax = 2 * 1_048_576
+const announcedBytesMax = 131_072
 const producersMax = 256
 /** While only announced jobs come and go, the watch is read this often, instead of twice for each job. */
 const restMs = 40
 /** After any other change, it does not rest for this long. */
-const alertMs = 1_000
+const alertMs = 100
 
 export class Feed {
   readonly #member: Member
@@ -71,12 +71,16 @@ export class Feed {
     this.#pause?.end()
   }
 
-  onAnnounced(announcement: Announcement): void {
-    const sizeBytes = announcement.jobs.reduce((sum, { row }) => sum + row.length, 0)
-    if (this.#announcedBytes + sizeBytes > announcedBytesMax) return
-    this.#announcedBytes += sizeBytes
+  /** Returns false if the jobs would wait anyway. */
+  onAnnounced(announcement: Announcement): boolean {
+    if (this.#announcedBytes > announcedBytesMax || this.#state.pause !== undefined) {
+      this.hurry()
+      return false
+    }
+    this.#announcedBytes += announcement.jobs.reduce((sum, { row }) => sum + row.length, 0)
     this.#announcements.push(announcement)
     this.#onNews()
+    return true
   }
 
   /** Passes the changes on, and then adds the announced jobs to the state. */
@@ -91,7 +95,7 @@ export class Feed {
     for (const announcement of this.#announcements.splice(0)) this.#add(announcement)
   }
 
-  /** Each row is given out once, since a job that comes back may have changed. */
+  /** Each row is given out once, since a job that comes back may have changed. Before that, only its index row tells of a change. */
   takeRow(key: string): SentRow | undefined {
     const row = this.#rows.get(key)
     if (this.#rows.delete(key)) this.#announcedBytes -= row?.value.length ?? 0

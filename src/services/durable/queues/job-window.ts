@@ -72,6 +72,10 @@ export class JobWindow {
     return [...this.#lines.values()].reduce((sum, line) => sum + line.jobs.length, 0)
   }
 
+  get isEmpty(): boolean {
+    return this.#lines.size === 0 && !this.#lacksGroups
+  }
+
   /** Jobs that are not in memory count as many. */
   hasAtLeast(count: number): boolean {
     let left = count

@@ -160,6 +160,7 @@ class Owner {
       if (message.kind === 'added') return this.#feed.onAnnounced(message)
       this.#reports.push([message, from])
       this.#onNews()
+      return true
     })
     signal.addEventListener('abort', this.#onNews)
     try {
@@ -316,6 +317,10 @@ class Owner {
     state.resumeGroups(nowMs)
     const sessions = this.#storesBatches ? undefined : this.#sessions.byRunner
     if (sessions === undefined) this.#sessions.closeAll()
+    if (state.isEmpty) {
+      handOuts.restsUntilMs.clear()
+      return { batches: [], segments: [] }
+    }
     const workers = handOuts.workers(nowMs)
     workers.unshift(...workers.splice(this.#rotation % workers.length))
     // The revision only makes the name unique while the worker lives.

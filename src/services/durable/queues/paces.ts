@@ -9,7 +9,10 @@ import type { BatchPace } from '../runs/state/interface.ts'
 const turnMs = 100
 const turnJobsMax = 1_024
 /** A slot has about this much work waiting for it. */
-const aheadMs = 25
+const aheadMs = 50
+/** Jobs are quick if they take less than this, plus the time of the jobs with which they share their thread. */
+const quickMs = 10
+const quickMsPerSlot = 0.5
 const functionsMax = 256
 
 export interface Pace {
@@ -24,7 +27,8 @@ const unknown: Pace = { jobsPerTurn: 1, isSlow: false, jobMs: Infinity }
 
 /** How many jobs may be handed out for so many slots, whether or not these are free. */
 export function jobsAheadOf({ jobsPerTurn, jobMs }: Pace, slots: number): number {
-  return jobMs > aheadMs / 2 || slots <= 0 ? 0 : Math.min(2 * jobsPerTurn, Math.floor((slots * aheadMs) / jobMs))
+  if (slots <= 0 || jobMs > Math.min(turnMs, quickMs + slots * quickMsPerSlot)) return 0
+  return Math.min(2 * jobsPerTurn, Math.floor(slots * (1 + aheadMs / jobMs)))
 }
 
 export class Paces {
@@ -34,7 +38,7 @@ export class Paces {
     return this.#paces.get(functionName) ?? unknown
   }
 
-  /** A small batch mostly measures the engine, so only a late one lowers the pace. Each quick job raises it by at most one. */
+  /** A small batch mostly measures the engine, so only a late one lowers the pace. Each quick job raises it by at most three. */
   onBatch(
     functionNames: Iterable<string>,
     { claimed, returned, busyMs, isGivingBack }: BatchPace,
@@ -48,7 +52,7 @@ export class Paces {
     for (const name of functionNames) {
       const { jobsPerTurn, jobMs } = this.of(name)
       const kept = Math.ceil(jobsPerTurn / (isSlow || elapsedMs > turnMs ? 4 : 1))
-      const raised = Math.min(turnJobsMax, measured, jobsPerTurn + jobs)
+      const raised = Math.min(turnJobsMax, measured, jobsPerTurn + 3 * jobs)
       const meanMs = jobMs === Infinity ? latestMs : (3 * jobMs + latestMs) / 4
       this.#paces.set(name, { jobsPerTurn: Math.max(kept, raised), isSlow, jobMs: meanMs })
     }

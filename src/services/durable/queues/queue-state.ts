@@ -106,6 +106,11 @@ export class QueueState {
     return this.#sources.reduce((sum, { window }) => sum + window.size, 0)
   }
 
+  /** Whether no job is ready. */
+  get isEmpty(): boolean {
+    return this.#kept.ready.size === 0 && this.#sources.every(({ window }) => window.isEmpty)
+  }
+
   get freeSlots(): number {
     const { concurrency } = this.limits
     if (concurrency === undefined) return Infinity

@@ -13,7 +13,7 @@ import { follow, type Following } from '../../../../kernel/follow.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Retry } from '../../../../store/retry.ts'
 import { decodeRow, encodeRow, type Row } from '../../../../store/rows.ts'
-import type { Packet, ToOwner, ToWorker } from '../state/interface.ts'
+import type { Announcement, Packet, ToOwner, ToWorker } from '../state/interface.ts'
 import type { KnownRunner, Runners } from './runners.ts'
 
 const callOptions = { timeoutMs: 500 }
@@ -24,7 +24,8 @@ const trustedMs = 5_000
 const packetJobsMax = 128
 
 type Message = Packet['messages'][number]
-type OnMessage = (message: ToOwner, from: Address) => void
+/** Returns false for an announcement that is of no use now. */
+type OnMessage = (message: ToOwner, from: Address) => boolean
 
 interface Peer {
   readonly unsent: Message[]
@@ -102,11 +103,15 @@ export class Channels {
     if (number >= peer.receivedCount) peer.early.set(number, messages)
     for (let next = peer.early.get(peer.receivedCount); next !== undefined; next = peer.early.get(peer.receivedCount)) {
       peer.early.delete(peer.receivedCount++)
-      for (const message of next) this.deliver(message, from)
+      for (const message of next) this.#deliver(message, from)
     }
   }
 
-  deliver(message: Message, from: Address): void {
+  onAnnounced(message: Announcement): boolean {
+    return this.#owners.get(message.queue)?.(message, message.from) === true
+  }
+
+  #deliver(message: Message, from: Address): void {
     if (message.to === 'owner') this.#owners.get(message.queue)?.(message, from)
     else if (message.to === 'worker') this.worker?.(message, from)
     else if (message.kind === 'ping') this.send(from, { to: 'channel', kind: 'pong' })

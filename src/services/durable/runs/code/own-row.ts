@@ -6,14 +6,17 @@
  * Its condition is the row's value, which is never the same
  * twice: a late mark cannot replace a later row.
  */
+import { toUtf8 } from '../../../../base/text.ts'
 import { Listeners } from '../../../../kernel/listeners.ts'
 import type { Member } from '../../../../kernel/member.ts'
-import { type Entry, type StandingWrite, valueBytesMax } from '../../../../platform/engine.ts'
+import type { Entry, StandingWrite } from '../../../../platform/engine.ts'
 import { encodeRow } from '../../../../store/rows.ts'
-import { runnerKeyOf, type RunnerRow } from './runners.ts'
+import { heldKeyOf, runnerKeyOf, type RunnerRow } from './runners.ts'
 
 /** After a block, others have the duties for this long, so that a member which blocks often does not stall them each time. */
 const probationMs = 30_000
+/** A longer list of batches is left out. Their jobs then stay with this member until it continues. */
+const heldBytesMax = 524_288
 
 export class OwnRow {
   /** Tells that the row may have been marked, and must be written again. */
@@ -23,7 +26,9 @@ export class OwnRow {
   /** The rows that the engine may have: the latest acknowledged row, and those sent since. */
   #candidates: { readonly row: RunnerRow; readonly value: Uint8Array }[] = []
   #marks: StandingWrite[] = []
-  readonly #held = new Map<string, readonly string[]>()
+  /** The batches of the sessions by their names, each as a member of a JSON object. */
+  readonly #held = new Map<string, string>()
+  #roomBytes = 0
   #hasNewBatch = false
   #edition = 0
   /** The edition that was the latest when a mark was last noticed. */
@@ -89,13 +94,16 @@ export class OwnRow {
   /** Notes a batch of a session, or without jobs its end. */
   onBatch(name: string, jobs: readonly string[] | undefined): void {
     if (jobs === undefined) return void this.#held.delete(name)
-    this.#held.set(name, jobs)
+    this.#held.set(name, `${JSON.stringify(name)}:${JSON.stringify(jobs)}`)
     this.#hasNewBatch = true
   }
 
   /** Call this before each job of a session begins. If it returns false, any mark has the job's batch. */
   wasBlockedAfter(revision: number): boolean {
-    if (this.#hasNewBatch || this.#marks.some(({ isMade }) => isMade)) this.#renewMarks()
+    const held = this.#hasNewBatch ? this.#takeHeld() : undefined
+    const isCurrent = (mark: StandingWrite): boolean =>
+      held === undefined ? !mark.isMade : held.length <= this.#roomBytes && mark.setValue(held)
+    if (!this.#marks.every(isCurrent)) this.#renewMarks()
     return this.isMarked || revision <= this.#clearedRevision
   }
 
@@ -111,25 +119,31 @@ export class OwnRow {
     this.#clearing?.resolve()
   }
 
+  #takeHeld(): Uint8Array {
+    const held = toUtf8(`{${[...this.#held.values()].join()}}`)
+    this.#hasNewBatch = false
+    return held.length <= heldBytesMax ? held : new Uint8Array(0)
+  }
+
   #renewMarks(): void {
     if (this.#isClosed) return
     const { engine, ownership } = this.#member
     const wereMade = this.#marks.filter((mark) => !mark.cancel()).length > 0
     const [key, blockedAfter] = [this.#key, this.#hasPeers ? this.#begunRevision : Number.MAX_SAFE_INTEGER]
-    const markOf = (row: RunnerRow): Uint8Array => {
-      const mark = encodeRow({ ...row, blockedAfter, held: Object.fromEntries(this.#held) })
-      // Without the list, the jobs of the sessions stay with this member until it continues.
-      return mark.length <= valueBytesMax / 2 ? mark : encodeRow({ ...row, blockedAfter })
-    }
-    this.#hasNewBatch = false
+    const [held, lease] = [this.#takeHeld(), ownership.leaseId]
+    this.#roomBytes = 2 * held.length
     this.#marks = this.#candidates.flatMap(
       ({ row, value }) =>
         engine.whenBlocked?.(
           {
             conditions: [{ kind: 'value', key, equals: value }],
-            then: [{ kind: 'put', key, value: markOf(row), lease: ownership.leaseId }],
+            then: [
+              { kind: 'put', key, value: encodeRow({ ...row, blockedAfter }), lease },
+              { kind: 'put', key: heldKeyOf(this.#member.address), value: held, lease },
+            ],
           },
           () => this.#renewMarks(),
+          this.#roomBytes,
         ) ?? [],
     )
     if (!wereMade) return

@@ -7,6 +7,7 @@
 import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import { type Address, incarnationOf } from '../../../../base/identifiers.ts'
 import { Lazy } from '../../../../base/lazy.ts'
+import { fromUtf8 } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import type { Capability } from '../../../../kernel/capabilities/capability.ts'
 import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
@@ -60,8 +61,6 @@ export interface RunnerRow {
   readonly edition?: number
   /** Set while its event loop is blocked: it has begun no batch of jobs with a later revision (`own-row.ts`). */
   readonly blockedAfter?: number
-  /** Set with `blockedAfter`: by name, the index keys of the batches that it has got in sessions. */
-  readonly held?: Readonly<Record<string, readonly string[]>>
   /** It takes part in sessions. Earlier releases leave it out. */
   readonly hasChannel?: boolean
   /** Its event loop was blocked a short while ago. */
@@ -94,14 +93,25 @@ export function runnerKeyOf(address: Address): string {
   return runnerPrefix + address
 }
 
+/** The row that is written with the mark of a blocked runner. It has `StoredRunner.held` as JSON. */
+export function heldKeyOf(address: Address): string {
+  return `durable/held/${address}`
+}
+
+interface StoredRunner extends RunnerRow {
+  readonly isUnchanged: Condition
+  /** While it is blocked: by name, the index keys of the batches that it has got in sessions. */
+  readonly held: Readonly<Record<string, readonly string[]>> | undefined
+}
+
 /** The row of a runner as the engine has it now. */
-export async function readRunnerRow(
-  engine: Engine,
-  address: Address,
-): Promise<(RunnerRow & { readonly isUnchanged: Condition }) | undefined> {
+export async function readRunnerRow(engine: Engine, address: Address): Promise<StoredRunner | undefined> {
   const entry = await engine.get(runnerKeyOf(address))
-  const isUnchanged = asRead(runnerKeyOf(address), entry)
-  return entry && attempt(() => ({ ...(decodeRow(entry) as RunnerRow), isUnchanged }))
+  const row = entry && attempt(() => decodeRow(entry) as RunnerRow)
+  // A later mark lists fewer batches, but only those that have ended are missing.
+  const list = row?.blockedAfter === undefined ? undefined : await engine.get(heldKeyOf(address))
+  const held = list && attempt(() => JSON.parse(fromUtf8(list.value) ?? '') as StoredRunner['held'])
+  return row && { ...row, held, isUnchanged: asRead(runnerKeyOf(address), entry) }
 }
 
 /** The serving that gets a job: the latest that names its queue, or else the latest that names none, or else the latest. */
@@ -123,7 +133,7 @@ export class Runners {
   readonly changed: Listeners<void>
   /** This member's own runs, which need no call. */
   own: (FirstOwner & { readonly size: number }) | undefined
-  onOwnAnnouncement: ((announcement: Announcement) => void) | undefined
+  onOwnAnnouncement: ((announcement: Announcement) => boolean) | undefined
   readonly #member: Participant
   /** Undefined for a thin client, which calls no runner and follows none. */
   readonly #caller: Member | undefined

@@ -15,6 +15,7 @@ import { PendingOutput } from './pending-output.ts'
 export class EarlyExecution implements ExecutionEvents {
   /** Undefined if the member had no room. */
   readonly execution: Execution | undefined
+  readonly beganAtMs: number
   /** Undefined if the function has sent no output. */
   output: PendingOutput | undefined
   #end: ExecutionEnd | undefined
@@ -23,7 +24,8 @@ export class EarlyExecution implements ExecutionEvents {
   readonly #onEvent: (end?: ExecutionEnd) => void
 
   /** @param onEvent - called when the function reaches its first step, and with its end. */
-  constructor(execute: Execute, request: ExecutionRequest, onEvent: (end?: ExecutionEnd) => void) {
+  constructor(execute: Execute, request: ExecutionRequest, nowMs: number, onEvent: (end?: ExecutionEnd) => void) {
+    this.beganAtMs = nowMs
     this.#onEvent = onEvent
     this.execution = execute(request, this)
   }

@@ -269,7 +269,7 @@ export class JobBatch {
       attemptLimit: attemptLimitOf(row),
       valueBytesMax: contentBytesMax,
     }
-    job.early = new EarlyExecution(code.execute, request, (end) => this.#onEvent(job, end))
+    job.early = new EarlyExecution(code.execute, request, job.beganAtMs, (end) => this.#onEvent(job, end))
     if (job.early.execution !== undefined) return job.early.execution.begin()
     this.#refuse()
     this.#drop(job)
@@ -356,24 +356,21 @@ export class JobBatch {
     job.needsClaim = true
     if (job.segment !== undefined) return this.#unpack(job.segment)
     this.#claimedCount++
-    this.#track(this.#handToTable(job, this.#leave(job, 'settled')))
+    this.#leave(job, 'settled')
+    this.#track(this.#handToTable(job))
   }
 
   /** The job keeps its slot until this member gives it up. */
-  async #handToTable({ key, run, early }: Job, spentMs: number): Promise<void> {
+  async #handToTable({ key, run, early }: Job): Promise<void> {
     const { member, closed } = this.#context
-    const [{ clock }, table, { slots }, quick] = [member, this.#table, this.#line, this.#quickFunctions]
+    const [{ clock }, table, { slots }] = [member, this.#table, this.#line]
     if (!(await table.takeJob(run, this.#code as OfferedCode, early))) {
       this.#hasRefused = true
       this.#hasLostWork ||= early !== undefined
       return slots.release()
     }
     this.#onGone(run)
-    const claimedAtMs = clock.now()
-    void Promise.resolve(table.outcome(key)).then(() => {
-      quick?.[spentMs + clock.now() - claimedAtMs < unclaimedMsMin ? 'add' : 'delete'](run.row.functionName)
-      slots.release()
-    })
+    void Promise.resolve(table.outcome(key)).then(() => slots.release())
     // The end of the batch tells a pause that none of its jobs is still to begin.
     if (early !== undefined || this.#code?.kind !== 'work') return
     // Polls are counted, since another job may take all of the time.

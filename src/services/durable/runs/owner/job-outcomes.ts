@@ -14,7 +14,7 @@ import type { EarlyExecution } from './early-execution.ts'
 import type { RunContext } from './run-record.ts'
 
 /** An outcome waits this long for those of the other jobs of its batch. */
-const sharedMsMax = 5
+const sharedMsMax = 25
 const noResult: Outcome = { kind: 'done', entries: [], value: new Uint8Array(0) }
 
 interface Waiting extends RunChange {
@@ -103,7 +103,7 @@ export class JobOutcomes {
   }
 
   #add({ conditions, then }: RunChange): Promise<boolean> {
-    if (this.#next.operations + then.length > operationsPerTransactionMax || this.#next.sizeBytes > commitBytesMax)
+    if (this.#next.operations + then.length > operationsPerTransactionMax || this.#next.sizeBytes > 2 * commitBytesMax)
       this.flush()
     const next = this.#next
     next.operations += then.length

@@ -121,11 +121,13 @@ export class OwnedRun {
     const block = queue === undefined ? undefined : context.offer.row.recentBlock()
     if (queue !== undefined && block !== this.#checkedBlock) return await this.#checkAfter(block, queue)
     const relay = new Relay(record)
+    const beganAtMs = this.#early?.beganAtMs ?? context.member.clock.now()
     this.#execution = this.#begin(request, code, relay)
     if (this.#execution === undefined) return await record.release()
     // No other job may block the event loop between the check and the first line.
     if (queue !== undefined) this.#execution.begin()
     const end = await relay.run(this.#execution, code, this.#trial)
+    if (row.job !== undefined) context.memory.onJobExecuted(row, code, context.member.clock.now() - beganAtMs)
     if (end?.kind === 'again' && end.needsPin === true) return await this.#pin(code)
     this.#isUntouched = false
     // The ownership is lost or in doubt. This write fails unless the run is still this member's.

@@ -1,9 +1,10 @@
 /** What a runner remembers from one execution to the next. It only saves work: a runner that forgets it is still right. */
 import { BoundedMap } from '../../../../base/bounded-map.ts'
-import type { OfferedCode } from '../code/code.ts'
+import type { Code, OfferedCode } from '../code/code.ts'
 import { journalIdOf, type RunRow } from '../state/rows.ts'
 
 const functionsMax = 1_024
+const quickMsMax = 100
 const warmRunsMax = 4_096
 
 /** The end of a run's journal at the time when a thread kept its function. */
@@ -17,14 +18,19 @@ export interface WarmPosition {
 export class RunnerMemory {
   executionCount = 0
   readonly #withSteps = new BoundedMap<string, true>(functionsMax)
-  readonly #quickFunctions = new WeakMap<OfferedCode, Set<string>>()
+  readonly #quickFunctions = new BoundedMap<string, Set<string>>(functionsMax)
   readonly #positions = new BoundedMap<string, WarmPosition>(warmRunsMax)
 
   /** The names of the functions whose latest job has taken only a moment. */
-  quickFunctionsOf(code: OfferedCode): Set<string> {
+  quickFunctionsOf({ url, version }: Code): Set<string> {
+    const code = `${version} ${url}`
     const names = this.#quickFunctions.get(code) ?? new Set()
     this.#quickFunctions.set(code, names)
     return names
+  }
+
+  onJobExecuted({ functionName }: RunRow, code: Code, tookMs: number): void {
+    this.quickFunctionsOf(code)[tookMs < quickMsMax ? 'add' : 'delete'](functionName)
   }
 
   onStepReached(row: RunRow, code: OfferedCode): void {

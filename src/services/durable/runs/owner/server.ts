@@ -57,7 +57,7 @@ export class DurableServer {
     this.#table = new RunTable(this.#context)
     this.channels = new Channels(member, options.runners, parts.retry)
     this.#batches = new JobBatches(this.#context, this.#table, this.channels)
-    options.runners.onOwnAnnouncement = (message) => this.channels.deliver(message, message.from)
+    options.runners.onOwnAnnouncement = (message) => this.channels.onAnnounced(message)
     this.#dispatcher = new Dispatcher(this.#context)
     options.runners.own = this.#table
   }
@@ -93,10 +93,7 @@ export class DurableServer {
           this.channels.onPacket(packet)
           return true
         },
-        announce: (message) => {
-          this.channels.deliver(message, message.from)
-          return true
-        },
+        announce: (message) => this.channels.onAnnounced(message),
         takeOver: (key) => table.takeOver(key),
         take: async (keys) => (await Promise.all(keys.map((key) => table.take(key)))).filter(Boolean).length,
       },

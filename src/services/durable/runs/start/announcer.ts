@@ -16,8 +16,8 @@ import { runKeyOf } from '../state/rows.ts'
 const callOptions = { timeoutMs: 500 }
 const callsMax = 16
 const queuesMax = 4_096
-/** An owner that has not answered is told nothing for this long. */
-const pauseMs = 5_000
+/** An owner is told nothing for this long after it had no use for an announcement, or has not answered. */
+const [declinedMs, unansweredMs] = [200, 5_000]
 
 export class Announcer {
   readonly #member: Participant
@@ -53,11 +53,15 @@ export class Announcer {
       row: rows.get(runKeyOf(runOfJobKey(key))) as Uint8Array,
     }))
     const message: Announcement = { to: 'owner', kind: 'added', queue, from: address, revision, after, jobs }
-    if (owner.address === address) return runners.onOwnAnnouncement?.(message)
+    const onAnswer = (isWanted: boolean | undefined): void => {
+      if (isWanted !== true) known.pausedUntilMs = clock.now() + (isWanted === false ? declinedMs : unansweredMs)
+    }
+    if (owner.address === address) return onAnswer(runners.onOwnAnnouncement?.(message))
     this.#calls++
     void owner.client
       .announce(message, callOptions)
-      .catch((error: unknown) => ignoreCardumenError(error) ?? (known.pausedUntilMs = clock.now() + pauseMs))
+      .catch(ignoreCardumenError)
+      .then(onAnswer)
       .finally(() => this.#calls--)
   }
 }

@@ -160,5 +160,6 @@ export const Runner = defineService('runner', {
   takeOver: { right: 'create', input: name, output: truth() },
   /** Takes the messages of sessions (`channels.ts`). */
   tell: { right: 'create', input: packet, output: truth() },
+  /** Returns false if the queue has a backlog, or another owner. */
   announce: { right: 'create', input: announcement, output: truth() },
 })

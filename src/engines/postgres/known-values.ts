@@ -1,6 +1,6 @@
 /**
- * The large values that an engine object has written last. A put on the condition that its key still has such a value travels
- * without a part that both share, which the server takes from the stored row. So a step does not send its run's argument again.
+ * The large values that an engine object has last written, or read by their keys. A put on the condition that its key still has such a value travels
+ * without a part that both share, which the server takes from the stored row. So a step or an outcome does not send its argument again.
  */
 import type { Revision } from '../../base/identifiers.ts'
 import type { Condition, Entry, Operation } from '../../platform/engine.ts'
@@ -17,7 +17,7 @@ interface SharedPart {
   readonly length: number
 }
 
-export class WrittenValues {
+export class KnownValues {
   /** The oldest is first. */
   readonly #values = new Map<string, { readonly revision: Revision; readonly value: Buffer }>()
   #keptBytes = 0
@@ -27,11 +27,15 @@ export class WrittenValues {
     for (const operation of branch) {
       // A get may hand the bytes of an earlier put to the caller, who may change them.
       this.#forget(operation.key)
-      if (operation.kind !== 'put' || operation.value.length < sharedBytesMin) continue
-      this.#values.set(operation.key, { revision, value: viewOf(operation.value) })
-      this.#keptBytes += operation.value.length
-      while (this.#keptBytes > keptBytesMax) this.#forget(this.#values.keys().next().value as string)
+      if (operation.kind === 'put' && operation.value.length >= sharedBytesMin)
+        this.#keep(operation.key, revision, viewOf(operation.value))
     }
+  }
+
+  addRead({ key, revision, value }: Entry): void {
+    if (value.length < sharedBytesMin || revision <= (this.#values.get(key)?.revision ?? 0)) return
+    this.#forget(key)
+    this.#keep(key, revision, Buffer.from(value))
   }
 
   /** @param holding - the conditions that hold if the put is executed. @returns the part, and the value without it. */
@@ -46,6 +50,12 @@ export class WrittenValues {
     const part = sharedPartOf(old.value, viewOf(value))
     if (part.length < sharedBytesMin) return undefined
     return { ...part, rest: Buffer.concat([value.subarray(0, part.at), value.subarray(part.at + part.length)]) }
+  }
+
+  #keep(key: string, revision: Revision, value: Buffer): void {
+    this.#values.set(key, { revision, value })
+    this.#keptBytes += value.length
+    while (this.#keptBytes > keptBytesMax) this.#forget(this.#values.keys().next().value as string)
   }
 
   #forget(key: string): void {
