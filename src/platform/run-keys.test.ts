@@ -1,3 +1,4 @@
+/** The keys that stand for any text, with generated texts. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { fc } from '../../test/support/seeded-properties.ts'

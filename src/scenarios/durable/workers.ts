@@ -51,7 +51,10 @@ class WorkersRun extends SystemRun {
   #jobs = 0
 
   protected override async program(system: System): Promise<void> {
-    const work = defineWork('jobs', { quick: (job: Job) => this.#execute(system, job), slow: (job: Job) => this.#execute(system, job) })
+    const work = defineWork('jobs', {
+      quick: (job: Job) => this.#execute(system, job),
+      slow: (job: Job) => this.#execute(system, job),
+    })
     this.#servings.set(system, await persistently(system, () => system.serve(work, { concurrency: 2 })))
   }
 
@@ -85,10 +88,18 @@ class WorkersRun extends SystemRun {
     const beside = `${key} began on ${system.name} beside ${running.map((each) => each.key).join(', ')}`
     world.expect(!this.#paused.has(path), 'paused', `${key} began after the pause of ${path} had resolved`)
     world.expect(!this.#cancelled.has(key), 'cancelled', `${key} began after its cancellation had resolved`)
-    world.expect(earlier.every((each) => each.key !== key), 'once-while-live', `${key} began twice`)
+    world.expect(
+      earlier.every((each) => each.key !== key),
+      'once-while-live',
+      `${key} began twice`,
+    )
     world.expect(running.filter((each) => each.system === system).length < concurrencyMax, 'worker-slots', beside)
     if (path === '/queues/limited')
-      world.expect(running.filter((each) => each.path === path).length < queues[path].concurrency, 'concurrency', beside)
+      world.expect(
+        running.filter((each) => each.path === path).length < queues[path].concurrency,
+        'concurrency',
+        beside,
+      )
   }
 
   async #race(): Promise<void> {
@@ -135,13 +146,21 @@ class WorkersRun extends SystemRun {
   }
 
   #start(system: System, name: keyof Functions, job: Job, options: StartOptions = { key: job.key }) {
-    return system.open(named)[name].with({ queue: job.path, ...options }).start(job)
+    return system
+      .open(named)
+      [name].with({ queue: job.path, ...options })
+      .start(job)
   }
 
   /** Now and then a job of the quick function is slow. */
   async #burst(path: Path, cancelsOne: boolean): Promise<void> {
     const { world } = this
-    const [name, length] = this.pick([['quick', 1], ['quick', 6], ['quick', 12], ['slow', 2]])
+    const [name, length] = this.pick([
+      ['quick', 1],
+      ['quick', 6],
+      ['quick', 12],
+      ['slow', 2],
+    ])
     const durationMs = (): number => (name === 'slow' || world.random.below(40) === 0 ? this.pick([40, 300]) : 3)
     const jobs = Array.from({ length }, () => this.#drawJob(path, durationMs()))
     await this.insist((system) => Promise.all(jobs.map((job) => this.#start(system, name, job))))
@@ -149,7 +168,11 @@ class WorkersRun extends SystemRun {
     if (cancelsOne) await this.#cancel(this.pick(jobs).key)
     for (const [index, isDone] of (await ends).entries()) {
       const { key } = jobs[index] as Job
-      world.expect(isDone ? this.#hasReturned(key) : this.#cancelled.has(key), 'own-result', `${key} has a wrong outcome`)
+      world.expect(
+        isDone ? this.#hasReturned(key) : this.#cancelled.has(key),
+        'own-result',
+        `${key} has a wrong outcome`,
+      )
     }
   }
 
@@ -159,7 +182,12 @@ class WorkersRun extends SystemRun {
 
   async #isDone(key: string): Promise<boolean> {
     this.#open.add(key)
-    const isDone = await this.insist(({ runs }) => runs.get(key).result().then(() => true, recoverWith(false, 'cancelled')))
+    const isDone = await this.insist(({ runs }) =>
+      runs
+        .get(key)
+        .result()
+        .then(() => true, recoverWith(false, 'cancelled')),
+    )
     this.#open.delete(key)
     return isDone
   }
@@ -222,19 +250,31 @@ class WorkersRun extends SystemRun {
       priority: this.pick([0, 1, 3]),
     }))
     for (const job of jobs)
-      await world.on(worker.name, (system) => this.#start(system, 'slow', job, { key: job.key, priority: job.priority }))
+      await world.on(worker.name, (system) =>
+        this.#start(system, 'slow', job, { key: job.key, priority: job.priority }),
+      )
     if (!(await this.#expectEnd(jobs.map(({ key }) => this.#isDone(key))))) return
     const begun = this.#executions.slice(first)
     const text = `the jobs began in this order: ${begun.map(({ key }) => key).join(', ')}`
     const byUrgency = jobs.toSorted((left, right) => left.priority - right.priority)
-    const keysIn = (some: readonly Job[], path: Path): string => some.flatMap((job) => (job.path === path ? job.key : [])).join()
-    world.expect(paths.every((path) => keysIn(begun, path) === keysIn(byUrgency, path)), 'urgency', text)
-    world.expect(begun.every(({ path }, index) => path !== begun[index - 1]?.path), 'turns', text)
+    const keysIn = (some: readonly Job[], path: Path): string =>
+      some.flatMap((job) => (job.path === path ? job.key : [])).join()
+    world.expect(
+      paths.every((path) => keysIn(begun, path) === keysIn(byUrgency, path)),
+      'urgency',
+      text,
+    )
+    world.expect(
+      begun.every(({ path }, index) => path !== begun[index - 1]?.path),
+      'turns',
+      text,
+    )
   }
 
   async #expectEnd(clients: readonly Promise<unknown>[]): Promise<boolean> {
     const { world } = this
-    const hasEnded = (await Promise.race([Promise.all(clients), world.sleep(finishMsMax + this.clockJumpsMs)])) !== undefined
+    const hasEnded =
+      (await Promise.race([Promise.all(clients), world.sleep(finishMsMax + this.clockJumpsMs)])) !== undefined
     world.expect(hasEnded, 'job-kept', `these have no result: ${[...this.#open].join(', ')}`)
     return hasEnded
   }

@@ -1,3 +1,4 @@
+/** What the write of a run gives to watchers. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { revision } from '../../../../base/identifiers.ts'
