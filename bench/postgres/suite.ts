@@ -4,6 +4,7 @@ import { measureQueue } from '../queue/parts.ts'
 import { measureCrowd } from './crowd.ts'
 import { measureFunctions } from './functions.ts'
 import { measureJobs } from './jobs.ts'
+import { measureMembers } from './members.ts'
 import { measureStored } from './stored.ts'
 
 export const postgresSuite: Suite = inParts(
@@ -13,6 +14,7 @@ export const postgresSuite: Suite = inParts(
     functions: measureFunctions,
     queue: (context) => measureQueue(context, 'postgres'),
     jobs: measureJobs,
+    members: measureMembers,
     crowd: measureCrowd,
     stored: measureStored,
   },
