@@ -12,12 +12,15 @@ for (const engine of ['SQLite', 'etcd'] as const)
       const victim = await shop.addMember({ env: { DIE_AT: 'job-300' } })
       const system = await shop.join()
       const queue = system.queue('/queues/parcels', { concurrency: 150 })
-      await queue.pause()
       const { withoutSteps } = system.import<Orders>(ordersUrl)
       const keys = Array.from({ length: 400 }, (_, index) => `job-${index}`)
-      const jobs = await Promise.all(keys.map((key) => withoutSteps.with({ queue, key }).start(shop.folder, key)))
-      await queue.resume()
-      const pids = await Promise.all(jobs.map((job) => job.result(longTimeout)))
+      const runTogether = async (some: string[]): Promise<number[]> => {
+        await queue.pause()
+        const jobs = await Promise.all(some.map((key) => withoutSteps.with({ queue, key }).start(shop.folder, key)))
+        await queue.resume()
+        return await Promise.all(jobs.map((job) => job.result(longTimeout)))
+      }
+      const pids = [...(await runTogether(keys.slice(0, 150))), ...(await runTogether(keys.slice(150)))]
       assert.deepEqual(
         pids,
         keys.map((key) => shop.pidsOf(key).at(-1)),

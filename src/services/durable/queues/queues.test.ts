@@ -283,9 +283,10 @@ describe('counting a large queue', () => {
   ): Promise<void> {
     return play({}, async (bed) => {
       const { world, system, queue, add } = bed
-      await ends([add('gives the queue an owner')])
       await queue.pause()
-      await system.sleep(20_000)
+      const first = await add('gives the queue an owner')
+      await system.sleep(1_000)
+      await first.cancel()
       // A tag keeps a job out of segments.
       const jobs = await Promise.all(range(backlog).map((n) => add(String(n), { key: `job-${n}`, tags: ['t'] })))
       await system.sleep(1_000)
