@@ -9,7 +9,8 @@ import type { BatchPace } from '../runs/state/interface.ts'
 const turnMs = 100
 const turnJobsMax = 1_024
 /** A slot has about this much work waiting for it. */
-const aheadMs = 50
+const aheadMs = 100
+const aheadJobsMax = 1_440
 /** Jobs are quick if they take less than this, plus the time of the jobs with which they share their thread. */
 const quickMs = 10
 const quickMsPerSlot = 0.5
@@ -21,14 +22,16 @@ export interface Pace {
   readonly isSlow: boolean
   /** The time for which a job has its slot. */
   readonly jobMs: number
+  /** The number of jobs on which that time rests. */
+  readonly sampleCount: number
 }
 
-const unknown: Pace = { jobsPerTurn: 1, isSlow: false, jobMs: Infinity }
+const unknown: Pace = { jobsPerTurn: 1, isSlow: false, jobMs: Infinity, sampleCount: 0 }
 
 /** How many jobs may be handed out for so many slots, whether or not these are free. */
-export function jobsAheadOf({ jobsPerTurn, jobMs }: Pace, slots: number): number {
+export function jobsAheadOf({ sampleCount, jobMs }: Pace, slots: number): number {
   if (slots <= 0 || jobMs > Math.min(turnMs, quickMs + slots * quickMsPerSlot)) return 0
-  return Math.min(2 * jobsPerTurn, Math.floor(slots * (1 + aheadMs / jobMs)))
+  return Math.min(aheadJobsMax, 4 * sampleCount, Math.floor(slots * (1 + aheadMs / jobMs)))
 }
 
 export class Paces {
@@ -50,11 +53,16 @@ export class Paces {
     const measured = isSlow ? 1 : Math.floor((turnMs * jobs) / Math.max(1, elapsedMs))
     const latestMs = isSlow || (isGivingBack && claimed > 0) ? Infinity : busyMs / returned
     for (const name of functionNames) {
-      const { jobsPerTurn, jobMs } = this.of(name)
+      const { jobsPerTurn, jobMs, sampleCount } = this.of(name)
       const kept = Math.ceil(jobsPerTurn / (isSlow || elapsedMs > turnMs ? 4 : 1))
       const raised = Math.min(turnJobsMax, measured, jobsPerTurn + 3 * jobs)
       const meanMs = jobMs === Infinity ? latestMs : (3 * jobMs + latestMs) / 4
-      this.#paces.set(name, { jobsPerTurn: Math.max(kept, raised), isSlow, jobMs: meanMs })
+      this.#paces.set(name, {
+        jobsPerTurn: Math.max(kept, raised),
+        isSlow,
+        jobMs: meanMs,
+        sampleCount: meanMs === Infinity ? 0 : sampleCount + returned,
+      })
     }
   }
 }

@@ -122,7 +122,9 @@ export class Plan {
       taker.batches.push(batch)
       this.batches.push(batch)
     }
-    const load = count > 1 && paces.of(job.functionName).jobsPerTurn >= batchJobsMax ? count * quickJobLoad : count
+    const isBounded = taker.concurrency < Infinity && sessions !== undefined
+    const load =
+      count > 1 && (isBounded || paces.of(job.functionName).jobsPerTurn >= batchJobsMax) ? count * quickJobLoad : count
     const width = Math.max(0, Math.min(count, state.freeSlots))
     batch.isAhead ||= count > Math.min(width, taker.room.free)
     batch.jobs.push(job)
