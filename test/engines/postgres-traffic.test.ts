@@ -1,6 +1,7 @@
 /** What the PostgreSQL engine leaves out of its requests, its answers and its log. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import { Socket } from 'node:net'
 import { after, before, describe, it, type TestContext } from 'node:test'
 import { revision } from '../../src/base/identifiers.ts'
 import { openPostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
@@ -38,6 +39,32 @@ describe('the traffic with PostgreSQL', needsPostgres, () => {
       assert(Buffer.concat(moved).length < 1_000)
     }
     assert.deepEqual(described(await watch.take(2)), [['put k=short'], ['put k=short']])
+  })
+
+  it('values and files arrive in binary', async (t) => {
+    await using engine = await open()
+    const large = new Uint8Array(randomBytes(300_000))
+    await Promise.all([engine.put('k', large), engine.objectStore.put('o', large)])
+    const { mock } = t.mock.method(Socket.prototype, 'push')
+    assert.deepEqual((await engine.get('k'))?.value, large)
+    assert.deepEqual(await engine.objectStore.read('o', 0, large.length), large)
+    const received = Buffer.concat(mock.calls.flatMap((call) => (call.arguments[0] as Buffer | null) ?? []))
+    assert.equal(Math.round(received.length / large.length), 2)
+  })
+
+  it('a binary result equals its text, wherever the stream is cut', async (t) => {
+    await using engine = await open()
+    const sql = `select $1::bytea a, ''::bytea b, null::bytea c, n = 1 d, -n e, n::int8 << 60 f, 'é' g, 0.1::float8 h, pg_sleep(0)
+      from generate_series(1, 2) n`
+    const rowsOf = async (isBinary: boolean) =>
+      (await engine.database.query(sql, [Buffer.of(0, 0xff)], { isBinary })).rows
+    const expected = await rowsOf(false)
+    t.mock.method(Socket.prototype, 'push', function (this: Socket, chunk: Buffer | null) {
+      for (const byte of chunk ?? []) this.emit('data', Buffer.of(byte))
+      return true
+    })
+    assert.deepEqual(await rowsOf(true), expected)
+    t.mock.restoreAll()
   })
 
   /** A watch that has read the log, and hears only the notifications that the test passes on. */

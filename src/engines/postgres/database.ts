@@ -13,6 +13,7 @@ import type { Signal } from '../../base/signal.ts'
 import { monotonicMs } from '../monotonic.ts'
 import { Abandoned } from './abandoned.ts'
 import type { PostgresAddress } from './address.ts'
+import { acceptBinaryRows, binaryParserOf } from './binary-rows.ts'
 import { Connector } from './connector.ts'
 import { isPassing, Obstacle, postgresFailure, stillWaiting } from './postgres-failure.ts'
 import { parseBytea } from './wire.ts'
@@ -44,6 +45,8 @@ export interface QueryOptions {
   readonly isRepeatable?: boolean
   /** A failure then has `executed: 'no'`. */
   readonly isRead?: boolean
+  /** Asks for the result in binary. Its columns must have the types of `binary-rows.ts`. */
+  readonly isBinary?: boolean
   /** Ends the repetitions. */
   readonly signal?: Signal | undefined
 }
@@ -61,7 +64,10 @@ const parsers: Readonly<Record<number, (text: string) => unknown>> = {
   701: Number,
 }
 const types: pg.CustomTypesConfig = {
-  getTypeParser: ((oid: number) => parsers[oid] ?? pg.types.getTypeParser(oid)) as typeof pg.types.getTypeParser,
+  getTypeParser: ((oid: number, format?: string) =>
+    format === 'binary'
+      ? binaryParserOf(oid)
+      : (parsers[oid] ?? pg.types.getTypeParser(oid))) as typeof pg.types.getTypeParser,
 }
 
 /** In `sql`, `@` stands for the schema, and `@.name(` for this version of a routine. The first version has no suffix. */
@@ -76,11 +82,13 @@ class NamedClient extends pg.Client {
   declare readonly processID: number
   /** Set by the warning that a commit no longer waits for the standby, which may never get it. */
   isUnreplicated = false
+  readsBinary = false
 
   constructor(config: pg.ClientConfig = {}) {
     const name = `${config.application_name} ${randomBytes(6).toString('hex')}`
     super({ ...config, application_name: name })
     this.name = name
+    acceptBinaryRows(this, () => (this.readsBinary = true))
     this.on('notice', ({ routine }) => (this.isUnreplicated ||= routine === 'SyncRepWaitForLSN'))
   }
 }
@@ -135,7 +143,7 @@ export class Database {
   async query<Row extends pg.QueryResultRow = Record<string, unknown>>(
     sql: string,
     values: Values = [],
-    { timeoutMs = requestTimeoutMs, isRepeatable = true, isRead = false, signal }: QueryOptions = {},
+    { timeoutMs = requestTimeoutMs, isRepeatable = true, isRead = false, isBinary = false, signal }: QueryOptions = {},
   ): Promise<pg.QueryResult<Row>> {
     const text = expanded(sql, this.address.schema)
     const endMs = monotonicMs() + timeoutMs
@@ -150,7 +158,7 @@ export class Database {
       const sending = { isSent: false }
       try {
         const given = typeof values === 'function' ? values(mayHaveRun) : values
-        const result = await this.#attempt<Row>(text, given, limitMs, sending)
+        const result = await this.#attempt<Row>(text, given, isBinary, limitMs, sending)
         this.#onOutcome?.(isRead)
         return result
       } catch (error) {
@@ -197,6 +205,7 @@ export class Database {
   async #attempt<Row extends pg.QueryResultRow>(
     text: string,
     values: readonly unknown[],
+    isBinary: boolean,
     limitMs: number,
     sending: { isSent: boolean },
   ): Promise<pg.QueryResult<Row>> {
@@ -211,8 +220,9 @@ export class Database {
       if (this.#abandoned.count > 0) await this.#abandoned.check(client, client.processID, text, this.#connectionsMax)
       sending.isSent = true
       client.isUnreplicated = false
+      const statement = { text, binary: isBinary && client.readsBinary }
       const result = await client.query<Row>(
-        text,
+        statement,
         values.map((value) => (value === ownPid ? client.processID : value)),
       )
       if (client.isUnreplicated) throw stillWaiting('standby')

@@ -60,7 +60,7 @@ export class ObjectTable implements ObjectStore {
     const { rows } = await this.#database.query<{ bytes: Buffer }>(
       'select substr(bytes, $3, $4) as bytes from @.content_parts where object = $1 and part = $2',
       [object, Math.floor(offset / this.partBytes), 1 + (offset % this.partBytes), sizeBytes],
-      { signal, isRead: true },
+      { signal, isRead: true, isBinary: true },
     )
     const bytes = rows[0]?.bytes
     // A small buffer is part of a pool, which its reader must not see or transfer.

@@ -146,7 +146,7 @@ export class StagingTable implements Staging {
   }
 
   async #read<Row extends object>(sql: string, values: readonly unknown[] = []): Promise<Row[]> {
-    return (await this.#database.query(sql, values, { isRead: true })).rows as Row[]
+    return (await this.#database.query(sql, values, { isRead: true, isBinary: true })).rows as Row[]
   }
 
   #queryIn(transaction: unknown): Query {

@@ -93,7 +93,7 @@ export class StoredSystem {
     const own = [this.id, String(Atomics.load(this.seen, 0))]
     const all: Values = (isRepeat) => [...own, ...(typeof values === 'function' ? values(isRepeat) : values)]
     try {
-      return (await database.query<Row>(sql, all, options)).rows[0] ?? {}
+      return (await database.query<Row>(sql, all, { ...options, isBinary: true })).rows[0] ?? {}
     } catch (error) {
       if (!isCardumenError(error)) throw error
       const isRemoved = ['3F000', '42P01', '42883'].includes(sqlStateOf(error) ?? '')

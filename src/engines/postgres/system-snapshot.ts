@@ -54,7 +54,8 @@ export async function openSnapshot(
   if (found?.isHeld !== true || found.transfer !== transfer) throw interrupted()
 
   const read = async (sql: string, ...values: readonly unknown[]): Promise<SnapshotRow[]> => {
-    const [row] = (await database.query<{ began: string; answer: Buffer }>(sql, values, options)).rows
+    const [row] = (await database.query<{ began: string; answer: Buffer }>(sql, values, { ...options, isBinary: true }))
+      .rows
     if (row?.began !== found.began) throw interrupted()
     return new Answer(row.answer).entries()
   }

@@ -1,8 +1,8 @@
 /**
  * The binary forms of parameters and results.
  *
- * `pg` sends a Buffer as a binary parameter, so arrays are written in PostgreSQL's binary form. It corrupts binary
- * results, so a function returns one `bytea` of numbers (float8) and sized bytes (a length, -1 for none).
+ * `pg` sends a Buffer as a binary parameter, so arrays are written in PostgreSQL's binary form. A function
+ * returns one `bytea` of numbers (float8) and sized bytes (a length, -1 for none).
  */
 import { createHash } from 'node:crypto'
 import { revision } from '../../base/identifiers.ts'

@@ -1,0 +1,78 @@
+/**
+ * Results in PostgreSQL's binary form, in which bytes take half the room of hexadecimal text.
+ *
+ * `pg` can ask for that form, but its parser decodes every field as UTF-8. So binary rows are taken out of a
+ * connection's stream before that parser, which gets all other messages.
+ */
+import { EventEmitter } from 'node:events'
+import type pg from 'pg'
+
+/** A message begins with its kind and its length. The length counts itself, but not the kind. */
+const headBytes = 5
+const dataRowKind = 0x44
+
+/** By type: bool, bytea, int8, int4, text, float8 and void. Each returns what the parser of its text returns. */
+const parsers: Readonly<Record<number, (field: Buffer) => unknown>> = {
+  16: (field) => field[0] === 1,
+  17: (field) => field,
+  20: (field) => String(field.readBigInt64BE()),
+  23: (field) => field.readInt32BE(),
+  25: String,
+  701: (field) => field.readDoubleBE(),
+  2278: String,
+}
+
+export function binaryParserOf(oid: number): (field: Buffer) => unknown {
+  const refuse = (): never => {
+    throw new TypeError(`A binary result has a column of type ${oid}, which has no parser.`)
+  }
+  return parsers[oid] ?? refuse
+}
+
+/**
+ * Call this before the client connects.
+ * @param onReady - is not called by a version of `pg` that reads its stream in another way. Ask that for text.
+ */
+export function acceptBinaryRows(client: pg.Client, onReady: () => void): void {
+  const connection = client.connection as pg.Connection & { attachListeners?(stream: EventEmitter): void }
+  const attach = connection.attachListeners?.bind(connection)
+  let isBinary = false
+  connection.on('rowDescription', ({ fields }: pg.QueryResult) => (isBinary = fields[0]?.format === 'binary'))
+  connection.attachListeners = (stream) => {
+    const others = new EventEmitter()
+    attach?.(others)
+    splitMessages(stream, (message) => {
+      if (isBinary && message[0] === dataRowKind) connection.emit('dataRow', { fields: fieldsOf(message) })
+      else others.emit('data', message)
+    })
+    onReady()
+  }
+}
+
+function splitMessages(stream: EventEmitter, onMessage: (message: Buffer) => void): void {
+  let chunks: Buffer[] = []
+  let missingBytes = headBytes
+  stream.on('data', (chunk: Buffer) => {
+    chunks.push(chunk)
+    missingBytes -= chunk.length
+    if (missingBytes > 0) return
+    const bytes = chunks.length === 1 ? chunk : Buffer.concat(chunks)
+    const endOf = (start: number): number =>
+      start + (start + headBytes > bytes.length ? headBytes : 1 + bytes.readUInt32BE(start + 1))
+    let at = 0
+    for (; endOf(at) <= bytes.length; at = endOf(at)) onMessage(bytes.subarray(at, endOf(at)))
+    chunks = at === bytes.length ? [] : [bytes.subarray(at)]
+    missingBytes = endOf(at) - bytes.length
+  })
+}
+
+/** After their number, each field has its length, or -1 for null. */
+function fieldsOf(row: Buffer): (Buffer | null)[] {
+  const fields: (Buffer | null)[] = []
+  for (let at = headBytes + 2; at < row.length; ) {
+    const length = row.readInt32BE(at)
+    fields.push(length < 0 ? null : row.subarray(at + 4, at + 4 + length))
+    at += 4 + Math.max(0, length)
+  }
+  return fields
+}
