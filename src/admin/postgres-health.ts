@@ -67,10 +67,7 @@ export async function flushTime(inspector: PostgresInspector): Promise<Result> {
   const { roundTripMs, flushMs } = measured
   const detail = `a commit takes ${flushMs.toFixed(1)} ms, and a round trip ${roundTripMs.toFixed(1)} ms more`
   if (flushMs > flushMsMax)
-    return warn(
-      detail,
-      'Every step waits for a commit, and members take turns. Use a faster disk, or a nearer standby.',
-    )
+    return warn(detail, 'Every step waits for a commit. Use a faster disk, or a nearer standby.')
   return roundTripMs > roundTripMsMax ? warn(detail, 'Run the members in the region of the database.') : ok(detail)
 }
 

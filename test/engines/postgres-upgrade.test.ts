@@ -18,6 +18,7 @@ import { bytes, textOf, WatchReader } from '../conformance/engine-assertions.ts'
 import { onlyIf } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
+import { countFlushes, putWithoutFlush } from './fixtures/routines.ts'
 
 const release = '8aeaee55'
 
@@ -25,7 +26,7 @@ it('the version of the procedures changes with their text', () => {
   const digest = createHash('sha256').update(routinesSql.replaceAll(/--.*/g, '').replaceAll(/\s+/g, ' ')).digest('hex')
   assert.deepEqual(
     [routinesVersion, digest.slice(0, 12)],
-    [3, '2f4d2cbec746'],
+    [3, '0dd9fcf192a3'],
     'Raise routinesVersion, unless it is not released yet.',
   )
 })
@@ -87,6 +88,16 @@ describe(
         `set role auditor; select ${schema}.stage('${old.systemId}', pg_current_xact_id()::text, 'id', '', '')`,
       )
       assert.equal(await old.staging.count(), 2)
+    })
+
+    it('an old member learns of no commit before it is durable', async () => {
+      const address = server.newSystem()
+      await using old = await openOld({ address })
+      await old.get('k')
+      await using engine = await openPostgresEngine({ address })
+      const flushes = await countFlushes(server, engine)
+      const written = await putWithoutFlush(server, engine, 'k')
+      assert.deepEqual([(await old.get('k'))?.revision, await flushes()], [written, 1])
     })
 
     it('an old member joins a system that this version has created', async () => {

@@ -1,9 +1,9 @@
 /**
  * The tables and functions of the engine. `@` stands for the schema. `docs/explanation/decisions/0026-postgres-engine.md` has the reasons.
  *
- * Writers take turns under one lock that lasts until their commit, so revisions are in the order of the commits and no
- * watch waits at a gap. Whatever takes that lock is a procedure that commits before it sends a byte: a client that has
- * stopped reading cannot keep the turn. Results are packed into one `bytea`, which `wire.ts` reads.
+ * Revisions are in the order of the commits (`commit-order-sql.ts`), so no watch waits at a gap. Whatever takes a lock is a
+ * procedure that commits before it sends a byte: a client that has stopped reading cannot hold up the others.
+ * Results are packed into one `bytea`, which `wire.ts` reads.
  *
  * A commit whose wait for the synchronous standby is cancelled becomes visible all the same, and only its client is told. So
  * clients keep the sequence `settled` at a revision that they know the standby to have, and use nothing above it unchecked.
@@ -15,6 +15,7 @@
  * Every table needs a primary key, or a publication of all tables forbids its updates. No literal may have a backslash,
  * whose meaning depends on a setting.
  */
+import { asOwner, callerSql, commitOrderRoutines, trimLock, turnLock } from './commit-order-sql.ts'
 
 /** A B-tree entry holds at most 2,704 bytes, so a longer key is indexed by this many bytes and its SHA-256. */
 export const indexedBytesMax = 2_048
@@ -32,8 +33,6 @@ const skippedMax = 2 ** 28
 /** After a failed login at the server, PgBouncer refuses its clients for this long (`server_login_retry`). */
 const poolerRetryMs = 15_000
 
-/** The role that has called a function with its owner's rights. */
-export const callerSql = `coalesce(nullif(current_setting('role'), 'none'), session_user)`
 export const hasStandbySql = `current_setting('synchronous_standby_names') <> ''`
 
 /** Tables are tiny when their plans are made, and must be read by index when they are large. */
@@ -81,14 +80,14 @@ begin
 end;`
 
 /**
- * Commits, and tells the listeners which `topics` have changed after the revision `first` and up to `head`. NOTIFY holds a lock
+ * Tells the listeners which `topics` have changed after the revision `first` and up to `head`. NOTIFY holds a lock
  * of the whole server until its commit ends, so it gets a transaction of its own, which waits for no disk. Any role may send
  * a notification, so ours end with a hash that needs the system's identifier.
  */
-const commitAndRing = (writer: string, marks: string): string => `commit;
+const ring = (writer: string, marks: string): string => `
 declare said text; topic bytea; ignored text;
 begin
-  if topics is null or pg_notification_queue_usage() >= 0.5 then return; end if;
+  if topics is null or pg_notification_queue_usage() >= 0.5 then commit; return; end if;
   foreach topic in array topics loop said := concat_ws(',', said, encode(topic, 'hex')); end loop;
   said := concat_ws(':', ${writer}, case when length(said || ${marks}) < 7800 then said else '' end, ${marks}, first, head, '');
   ignored := set_config('synchronous_commit', 'off', true)
@@ -108,15 +107,23 @@ create function @.topic(k bytea) returns bytea language sql immutable
   return substring(k, 1, least(${topicBytesMax}, position('/' in k) + position('/' in substring(k, position('/' in k) + 1))));
 
 -- Returns the latest revision. It fails unless this is the client's system, with the greatest revision that the client has seen.
-create function @.head(system_id text, seen bigint) returns bigint language plpgsql stable set enable_seqscan = off set jit = off as $$
+create function @.visible_head(system_id text, seen bigint) returns bigint language plpgsql stable set enable_seqscan = off set jit = off as $$
 declare head bigint; known text;
 begin
   ${findHead}
   return head;
 end $$;
 
+-- The same, for a transaction whose client may learn of all commits so far. It then ends only when they are durable.
+create function @.head(system_id text, seen bigint) returns bigint language plpgsql stable as $$
+declare head bigint := @.visible_head(system_id, seen);
+begin
+  if @.durable(head, seen) < head then perform @.flush(); end if;
+  return head;
+end $$;
+
 -- Records that the standby has this revision. Of two at once the lower may win, which only costs a reader a commit.
-create function @.confirm(replicated bigint) returns bigint language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+create function @.confirm(replicated bigint) returns bigint ${asOwner} as $$
 begin
   if not has_table_privilege(${callerSql}, '@.kv', 'update') then replicated := 0; end if;
   return setval('@.settled', greatest(replicated, (select last_value from @.settled)));
@@ -132,11 +139,17 @@ begin
   return @.confirm(replicated) >= 0;
 end $$;
 
--- The latest revision if the standby may lack it, and otherwise 0.
+-- Makes this transaction write, so that its commit proves all earlier ones also without a standby.
+create function @.flush() returns bool language plpgsql as $$
+begin
+  return @.durably() or @.confirm(0) >= 0;
+end $$;
+
+-- The latest revision that was flushed if the standby may lack it, and otherwise 0.
 create function @.unsettled() returns bigint language plpgsql stable set enable_seqscan = off set jit = off as $$
 begin
   if not ${hasStandbySql} then return 0; end if;
-  return coalesce((select revision from (select max(revision) revision from @.commits) c where revision > (select last_value from @.settled)), 0);
+  return coalesce((select revision from (select @.durable(max(revision), 0) revision from @.commits) c where revision > (select last_value from @.settled)), 0);
 end $$;
 
 -- When this has committed undisturbed, the standby has the revision "needed". Returns false if a failover has lost it.
@@ -161,7 +174,7 @@ create function @.incarnation() returns text language sql stable
 -- Takes the writers' turn, and returns the latest revision.
 create function @.turn(system_id text, seen bigint) returns bigint language plpgsql set enable_seqscan = off set jit = off as $$
 declare head bigint; known text; idle_seconds float8; later bigint;
-  ignored text := pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int);
+  ignored text := pg_advisory_xact_lock(${turnLock});
 begin
   ${findHead}
   if known = @.incarnation() then return head; end if;
@@ -187,13 +200,14 @@ const writing = `
 create function @.apply(system_id text, seen bigint, me bigint, number bigint, attempt int, ends int[],
   ct int[], ck bytea[], crev bigint[], cval bytea[], gk bytea[],
   wt int[], wk bytea[], wlong bytea[], wval bytea[], wlease bigint[], wfresh int[], gt int[], patches int[], wsummary bytea[],
-  out answer bytea, out topics bytea[], out first bigint, out head bigint)
+  out answer bytea, out topics bytea[], out first bigint, out head bigint, out is_async bool)
 language plpgsql ${byIndex} as $$
 declare
+  admitted record := @.admit(system_id, seen, cardinality(ends) / 3, attempt > 0, ck || gk, wk); fresh bigint := admitted.base + 1;
   earlier record; c0 int := 1; g0 int := 1; w0 int := 1; c1 int; g1 int; w1 int; w int; last int;
   failed int[]; lost int[]; wrote int[]; changed int[]; deletions int[]; reads bytea;
 begin
-  head := @.turn(system_id, seen); first := head;
+  head := admitted.head; first := head; is_async := admitted.is_async;
   select c.seq, c.answer into earlier from @.commits c where writer = me and seq >= number order by seq limit 1;
   if found then
     if earlier.seq > number then raise 'a later request has overtaken it' using errcode = 'CD003'; end if;
@@ -231,10 +245,10 @@ begin
       if wt[i] <> last then last := wt[i]; wrote := wrote || abs(last); end if;
     end loop;
     if last <> 0 then
-      insert into @.kv select head + 1, head + 1, nullif(wlease[n], 0), wk[n], wlong[n], wval[n] from (select unnest(changed) n) c
+      insert into @.kv select fresh, fresh, nullif(wlease[n], 0), wk[n], wlong[n], wval[n] from (select unnest(changed) n) c
         on conflict (k) do update set revision = excluded.revision, lease = excluded.lease, value = excluded.value;
       if 1 = any(wfresh[w0:w1]) then  -- deleted and put again by one transaction
-        update @.kv set created = head + 1 from unnest(changed) n where wfresh[n] = 1 and k = wk[n];
+        update @.kv set created = fresh from unnest(changed) n where wfresh[n] = 1 and k = wk[n];
       end if;
     end if;
     if cardinality(deletions) > 0 then
@@ -242,7 +256,7 @@ begin
       foreach w in array deletions loop changed := changed || w; wrote := wrote || abs(wt[w]); end loop;
     end if;
     if cardinality(changed) > 0 then
-      head := head + 1;
+      head := fresh; fresh := fresh + 1;
       with logged as (
         insert into @.log select head, sum(length(k) + size), @.topic(k), array_agg(coalesce(wlong[n], k)),
           array_agg(int4send(n) || @.num(wlease[n]) || int4send(size) || coalesce(wsummary[n], wval[n], ''))
@@ -253,16 +267,18 @@ begin
     c0 := c1 + 1; g0 := g1 + 1; w0 := w1 + 1;
   end loop;
   if head > first or attempt > 0 then insert into @.commits (revision, writer, seq, answer) values (head, me, number, answer); end if;
+  if is_async and head > first then first := @.take_place(first, admitted.base, head); end if;
 end $$;
 
--- Answers with the results of the rounds, and the topics that have changed. The client knows that the standby has "replicated".
+-- Answers with the results of the rounds, the topics that have changed, and the revision "first" that its own follow.
+-- The client knows that the standby has "replicated".
 create procedure @.write(system_id text, seen bigint, me bigint, number bigint, attempt int, ends int[],
   ct int[], ck bytea[], crev bigint[], cval bytea[], gk bytea[],
   wt int[], wk bytea[], wlong bytea[], wval bytea[], wlease bigint[], wfresh int[], marks text, replicated bigint default 0,
   gt int[] default null, patches int[] default '{}', wsummary bytea[] default null,
-  inout answer bytea default null, inout has_standby bool default null)
+  inout answer bytea default null, inout has_standby bool default null, inout first bigint default null)
 language plpgsql as $$
-declare applied record; topics bytea[]; touched bytea; first bigint; head bigint;
+declare applied record; topics bytea[]; touched bytea; head bigint; ignored text;
 begin
   if ${hasStandbySql} or current_setting('synchronous_commit') <> 'on' or current_setting('transaction_isolation') <> 'read committed' then
     call @.begin_write(replicated);
@@ -271,14 +287,24 @@ begin
   applied := @.apply(system_id, seen, me, number, attempt, ends, ct, ck, crev, cval, gk, wt, wk, wlong, wval, wlease, wfresh, gt, patches, wsummary);
   answer := applied.answer; topics := applied.topics; first := applied.first; head := applied.head;
   foreach touched in array coalesce(topics, '{}') loop answer := answer || @.sized(touched); end loop;
-  ${commitAndRing('me', 'marks')}
+  if applied.is_async then
+    ignored := set_config('synchronous_commit', 'off', true);
+    commit;
+    ignored := @.flush();
+    commit;
+    has_standby := ${hasStandbySql};
+    ignored := set_config('synchronous_commit', 'off', true) || @.mark(head, null);
+  else
+    commit;
+  end if;
+  ${ring('me', 'marks')}
 end $$;
 
 -- Removes a part of the log that is older than "kept_ms", but not the last revisions. It needs no turn. Returns whether more is left.
 create function @.trim(kept_ms int, kept_revisions int) returns bool language plpgsql ${byIndex} as $$
 declare upto bigint; taken int; done bigint;
 begin
-  if not pg_try_advisory_xact_lock(1128354373, '@.kv'::regclass::oid::int) then return false; end if;
+  if not pg_try_advisory_xact_lock(${trimLock}) then return false; end if;
   done := (select compacted from @.system);
   select max(revision), count(*) into upto, taken from (select revision, at from @.commits where revision > done order by revision limit 200) c
     where abs(extract(epoch from clock_timestamp() - at)) * 1000 >= kept_ms and revision <= (select max(revision) from @.commits) - kept_revisions;
@@ -311,12 +337,18 @@ begin
   return coalesce(page, '');
 end $$;
 
--- The head, the entries of the keys, and a page for each range.
+-- A revision, and at that revision the entries of the keys and a page for each range. It waits for the disk only if a commit that
+-- is not durable yet has changed one of them.
 create function @.read(system_id text, seen bigint, keys bytea[], los bytea[], his bytea[], mosts bigint[]) returns bytea
 language plpgsql stable ${byIndex} as $$
-declare answer bytea := @.num(@.head(system_id, seen));
+declare head bigint := @.visible_head(system_id, seen); shown bigint := @.durable(head, seen); answer bytea;
 begin
-  answer := answer || @.sized(coalesce((select string_agg(@.entry(e), '') from @.kv e where k = any(keys)), ''));
+  if shown < head then
+    if shown < (select compacted from @.system) or exists (select from @.log l, unnest(l.keys) u(k) where revision > shown
+      and (length(k) > ${indexedBytesMax} or k in (select unnest($3)) or exists (select from unnest(los, his) r(lo, hi) where k >= lo and k < hi)))
+    then shown := @.head(system_id, seen); end if;
+  end if;
+  answer := @.num(shown) || @.sized(coalesce((select string_agg(@.entry(e), '') from @.kv e where k = any(keys)), ''));
   for n in 1 .. cardinality(los) loop answer := answer || @.sized(@.page(los[n], his[n], mosts[n])); end loop;
   return answer;
 end $$;
@@ -327,10 +359,11 @@ end $$;
 create function @.changes(system_id text, seen bigint, since bigint, exact bytea[], prefixes bytea[], wanted bytea[], wide bytea[],
   staged_after bigint default 0) returns bytea
 language plpgsql stable ${byIndex} as $$
-declare head bigint := @.head(system_id, seen); done bigint := (select compacted from @.system); upto bigint; is_trim_due bool;
+declare head bigint := @.durable(@.visible_head(system_id, seen), seen); done bigint := (select compacted from @.system);
+  upto bigint; is_trim_due bool;
 begin
   since := greatest(since, done + 1);
-  upto := coalesce((select revision from (select revision, row_number() over w n, sum(size) over w total from @.log where revision >= since
+  upto := coalesce((select revision from (select revision, row_number() over w n, sum(size) over w total from @.log where revision between since and head
     window w as (order by revision rows unbounded preceding)) l where n > ${logRowsPerRead} or total > 8388608 limit 1), head);
   select revision <= head - ${revisionsKeptMin} and abs(extract(epoch from clock_timestamp() - at)) * 1000 > ${logKeptMs} * 1.05
     into is_trim_due from @.commits where revision > done order by revision limit 1;
@@ -348,14 +381,17 @@ const leases = `
 -- Grants a lease if "new_ttl_ms" is given, and renews these. Answers with every lease: its id, its beat, its time to live, and
 -- whether it has been overdue for that time. Since it must first be found overdue, one jump of the clock ends no lease.
 --
+-- It also lets watches see a commit whose writer has died before it could mark it as flushed.
+--
 -- A holder is behind a pooler if the "pid" that it was told is not the server's. The upper half of its beat then has a stamp of the
 -- server's incarnation. Once that is out of date, the lease gets the time for which the pooler may keep its holder out.
 create procedure @.renew(system_id text, seen bigint, ids bigint[], new_ttl_ms int, pid int default null, inout answer bytea default null)
 language plpgsql as $$
 declare stamp bigint := 1 + (hashtext(@.incarnation()) & 524287); upper_half bigint := case when pid <> pg_backend_pid() then stamp << 32 else 0 end;
+  head bigint;
 begin
   call @.begin_write();
-  perform @.head(system_id, seen);
+  head := @.head(system_id, seen);
   if new_ttl_ms is not null then insert into @.leases (id, ttl_ms) values (ids[1], new_ttl_ms) on conflict do nothing; end if;
   update @.leases set beat = upper_half | ((beat + 1) & 4294967295), renewed = clock_timestamp(), overdue = null where id = any(ids);
   update @.leases set overdue = clock_timestamp() where id = any(array(select id from @.leases
@@ -363,6 +399,7 @@ begin
   select coalesce(string_agg(@.num(id) || @.num(beat) || @.num(ms) || @.num((overdue + ms * interval '1 ms' < clock_timestamp())::int), ''), '')
     into answer from @.leases, lateral (select ttl_ms::bigint + case when beat >> 32 in (0, stamp) then 0 else ${poolerRetryMs} end) t(ms);
   commit;
+  if @.durable(head, 0) < head then perform set_config('synchronous_commit', 'off', true), @.mark(head, null); commit; end if;
 end $$;
 
 -- Ends each lease that still has this beat, or any if that is -1. The lock of its row decides between this and a renewal.
@@ -379,8 +416,9 @@ begin
     if touched is not null then head := head + 1; topics := topics || touched; end if;
   end loop;
   if topics is not null then insert into @.commits (revision, seq) values (head, head); end if;
-  ${commitAndRing('0', "''")}
+  commit;
+  ${ring('0', "''")}
 end $$;
 `
 
-export const engineRoutines: string = basics + writing + reading + leases
+export const engineRoutines: string = basics + commitOrderRoutines + writing + reading + leases

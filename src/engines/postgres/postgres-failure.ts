@@ -4,8 +4,8 @@ import type { ErrorCode } from '../../base/error-codes.ts'
 import { messageOf } from '../../base/thrown.ts'
 import type { PostgresAddress } from './address.ts'
 
-/** A broken connection, a shutdown, a deadlock, too many connections, a standby, a time limit, a closed database, an internal error. */
-const passingStates = /^(?:08|57P0[1-35]|57014|40001|40P01|53300|53400|25006|55P03|55000|XX000)/
+/** A broken connection, a shutdown, a deadlock, too many locks or connections, a standby, a time limit, a closed database, an internal error. */
+const passingStates = /^(?:08|57P0[1-35]|57014|40001|40P01|53[2-4]00|25006|55P03|55000|XX000)/
 const tlsCodes = /CERT|^ERR_(?:TLS|OSSL|SSL)|^UNABLE_TO_/
 /** `pg` and PgBouncer have no codes for these. */
 const noTls = /does not support SSL/
@@ -64,8 +64,8 @@ export function isPassing(error: unknown): boolean {
     return false
   const state = sqlStateOf(error)
   // The commit may have succeeded before this failure. Only a repetition can tell.
-  const { where, routine } = Object(error) as { where?: string; routine?: string }
-  const isAfterCommit = where?.includes('commit_and_ring') === true
+  const { where = '', routine } = Object(error) as { where?: string; routine?: string }
+  const isAfterCommit = /\bwrite_\d+\(/.test(where) && !/\b(?:apply|begin_write)_\d+\(/.test(where)
   // The server names the routine that has raised each of its errors. Poolers and proxies do not, and choose their codes freely.
   const isOfPooler = routine === undefined && state !== '28P01'
   return state === undefined || passingStates.test(state) || isAfterCommit || isOfPooler

@@ -2,7 +2,7 @@
  * Finds the system in its schema, creates it if there is none, and installs this version's functions and procedures.
  *
  * Creation is one transaction. Of several first joins one succeeds; the others fail at a name that exists, and look again.
- * The same holds for an upgrade, which changes no table and leaves earlier routines alone, so running members continue.
+ * The same holds for an upgrade, which changes no table and removes no routine, so running members continue.
  */
 import { randomBytes } from 'node:crypto'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -21,10 +21,17 @@ const openTimeoutMs = 30_000
 
 const tablesSql = engineTables + objectTable + stagingTable
 export const routinesSql: string = engineRoutines + transferRoutines + stagingRoutines
+/** All earlier routines call their `head` first. With ours, they tell their clients of no commit before it is durable. */
+const earlierHeadsSql = ['head', 'head_2'].map(
+  (
+    name,
+  ) => `create or replace function @."${name}"(system_id text, seen bigint) returns bigint language plpgsql stable as $$
+begin return @.head(system_id, seen); end $$;`,
+)
 /** The routines belong to the owner of the tables, whichever of its members installs them. */
 const upgradeSql = `do $$ begin
   perform set_config('role', pg_get_userbyid(relowner), true) from pg_class where oid = '@.system'::regclass;
-end $$;${routinesSql}`
+end $$;${routinesSql}${earlierHeadsSql.join('\n')}`
 
 /** The tables belong to the owner of the schema, so that all its members can use them, whichever came first. */
 const asOwnerSql = `do $$ begin

@@ -9,7 +9,8 @@ import { messageOf } from '../../base/thrown.ts'
 import { type Query, queryOf, sqlStateOf, transactOf } from '../../platform/sql-libraries.ts'
 import type { Lanes, StagedRow, Staging } from '../../platform/staging.ts'
 import type { Database } from './database.ts'
-import { callerSql, hasStandbySql } from './engine-sql.ts'
+import { asOwner, callerSql } from './commit-order-sql.ts'
+import { hasStandbySql } from './engine-sql.ts'
 import { StagedFloor } from './staged-floor.ts'
 
 const rowsPerRead = 256
@@ -33,7 +34,7 @@ export const stagingRoutines: string = `
 grant select on @.staged_position_seq to public;
 
 create or replace function @."stage"(system_id text, in_transaction text, new_id text, new_lane text, new_value text) returns text
-language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+${asOwner} as $$
 declare caller text := ${callerSql};
 begin
   if pg_current_xact_id()::text <> in_transaction then return 'outside'; end if;

@@ -17,6 +17,7 @@ export interface Row {
   readonly unsettled?: string
   readonly kept?: boolean
   readonly has_standby?: boolean
+  readonly first?: string
   readonly drawn?: string
 }
 

@@ -1,10 +1,11 @@
 /** The procedures behind `system-transfer.ts`. Each is one transaction, and does nothing when it is repeated. */
 import { carriedMarkKey, carriedPrefix } from '../../platform/staging.ts'
+import { turnLock } from './commit-order-sql.ts'
 
 /** How long a freeze waits for the transactions that have staged a row. */
 const stagedWaitSeconds = 10
 
-export const transferRoutines = `
+export const transferRoutines: string = `
 -- A constraint also stops a transaction whose snapshot still shows an open system. Adding it waits for those that have staged a row.
 create function @.close_staging() returns void language plpgsql set lock_timeout = '${stagedWaitSeconds}s' as $$
 begin
@@ -28,7 +29,7 @@ end $$;
 -- Takes the writers' turn and replaces the record, unless it has changed. Returns whether it has done so.
 create function @.transfer_step(expected text, next text, reason text) returns bool language plpgsql as $$
 begin
-  perform pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int);
+  perform pg_advisory_xact_lock(${turnLock});
   update @.system set transfer = next, closed = reason where transfer is not distinct from expected;
   return found;
 end $$;
@@ -77,7 +78,7 @@ create procedure @.transfer_add(expected text, revisions bigint[], createds bigi
   inout is_ours bool default null) language plpgsql as $$
 begin
   call @.begin_write();
-  perform pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int);
+  perform pg_advisory_xact_lock(${turnLock});
   is_ours := exists (select from @.system where transfer = expected);
   insert into @.kv (revision, created, k, long, value) select * from unnest(revisions, createds, keys, longs, vals) where is_ours
     on conflict do nothing;

@@ -20,7 +20,7 @@ import { Answer, uncut } from './wire.ts'
 import { parametersOf, resultsOf, writeSql } from './write-request.ts'
 import { KnownValues } from './known-values.ts'
 
-/** These bound how long a request keeps the writers' turn. */
+/** These bound how long a request keeps its locks. */
 const roundsMax = 64
 const itemsMax = 4_096
 const requestBytesMax = 4 * 1_048_576
@@ -132,7 +132,7 @@ export class WriteQueue {
       for (const done of results) {
         const { transaction, onDone, reject } = taken[index++] as Waiting
         if (done?.wrote === true) {
-          span = { after: span?.after ?? revision - 1, upTo: revision }
+          span = { after: span?.after ?? Math.min(Number(row.first), revision - 1), upTo: revision }
           this.values.add(done.succeeded ? transaction.then : (transaction.otherwise ?? []), revision)
         }
         if (done === undefined) reject(new CardumenError('lease-lost', 'the lease of a key has ended'))

@@ -1,0 +1,104 @@
+/**
+ * How writers work and flush at the same time, and still commit in the order of their revisions.
+ *
+ * A writer that finds the system idle takes its *turn*, a lock of the whole system, until its commit is on disk. Writers
+ * that meet share that lock. Each locks its keys, reserves revisions, and works. Then it waits for all lower revisions,
+ * commits *asynchronously*, and waits for the disk in a further transaction, which holds no lock. So every snapshot, and
+ * whatever a crash or a failover leaves, has all revisions up to one and none above.
+ *
+ * An asynchronous commit is visible before it is durable, and no client may learn of it meanwhile. The sequence `pending`
+ * has the latest such revision, and `flushed` one that is known to be durable. A head above `pending` is durable too.
+ */
+
+/** The role that has called a function with its owner's rights. */
+export const callerSql = `coalesce(nullif(current_setting('role'), 'none'), session_user)`
+export const asOwner = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
+
+const space = `'@.kv'::regclass::oid::int`
+export const turnLock: string = `1128354372, ${space}`
+export const trimLock: string = `1128354373, ${space}`
+const flushedLock = `1128354374, ${space}`
+const revisionLock = (revision: string): string => `-${space}, (${revision} % 2147483647)::int`
+
+/** The server has one table of locks for all its users. A request that needs more than this part of it takes the turn. */
+const keyLocksMax = `current_setting('max_locks_per_transaction')::bigint * current_setting('max_connections')::int / 16`
+
+/** `pg_sequence_last_value`, which the view `pg_sequences` is made of, needs no statement. */
+const valueOf = (sequence: string): string => `coalesce(pg_sequence_last_value('@.${sequence}'), 0)`
+
+export const commitOrderRoutines: string = `
+create sequence if not exists @.pending minvalue 0;
+create sequence if not exists @.flushed minvalue 0;
+grant select on @.pending, @.flushed to public;
+
+-- The latest revision up to "head" that is known to be durable, as "seen" is. It reads the sequences in the reverse order of their changes.
+create function @.durable(head bigint, seen bigint) returns bigint language plpgsql as $$
+begin
+  if head > ${valueOf('pending')} then return head; end if;
+  return least(head, greatest(seen, ${valueOf('flushed')}));
+end $$;
+
+-- Raises "flushed", and sets "pending", unless they are null.
+create function @.mark(flushed bigint, pending bigint) returns bigint ${asOwner} as $$
+begin
+  if not has_table_privilege(${callerSql}, '@.kv', 'update') then raise insufficient_privilege; end if;
+  if flushed > ${valueOf('flushed')} then
+    perform pg_advisory_xact_lock(${flushedLock});
+    flushed := setval('@.flushed', greatest(flushed, ${valueOf('flushed')}));
+  end if;
+  return setval('@.pending', pending);
+end $$;
+
+-- Lets a request begin. "head" is the latest revision, and the request may use one for each round after "base".
+-- A request that may meet an earlier one of its writer needs the turn, and so does the first after a restart.
+create function @.admit(system_id text, seen bigint, rounds int, needs_turn bool, read_keys bytea[], written_keys bytea[],
+  out head bigint, out base bigint, out is_async bool)
+language plpgsql set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan as $$
+declare locks bigint[]; lock bigint; ignored text;
+begin
+  is_async := not pg_try_advisory_xact_lock(${turnLock});
+  if is_async then is_async := (select incarnation from @.system) = @.incarnation(); end if;
+  if is_async and not needs_turn and cardinality(written_keys) <= ${keyLocksMax} then
+    -- The lowest bit tells a write. All requests lock in the same order.
+    locks := array(select (hashtextextended(encode(k, 'hex'), ${space}) & -2) + max(writes)
+      from (select unnest(read_keys), 0 union all select unnest(written_keys), 1) u(k, writes) group by k order by 1);
+  end if;
+  if locks is null or cardinality(locks) > ${keyLocksMax} then
+    head := @.turn(system_id, seen); base := head;
+    is_async := is_async or ${valueOf('pending')} > greatest(head - 1, ${valueOf('flushed')});
+    return;
+  end if;
+  ignored := pg_advisory_xact_lock_shared(${turnLock});
+  foreach lock in array locks loop
+    ignored := case lock & 1 when 1 then pg_advisory_xact_lock(lock - 1) else pg_advisory_xact_lock_shared(lock) end;
+  end loop;
+  base := (select max(revision) from @.commits);
+  loop
+    begin
+      while not pg_try_advisory_xact_lock(${revisionLock('(base + 1)')}) loop base := base + 1; end loop;
+      for n in 2 .. rounds loop
+        if not pg_try_advisory_xact_lock(${revisionLock('(base + n)')}) then base := base + n; raise sqlstate 'CD004'; end if;
+      end loop;
+      select @.visible_head(system_id, seen) into head;
+      if head <= base then return; end if;
+      base := head; raise sqlstate 'CD004';
+    -- This releases the locks of the attempt.
+    exception when sqlstate 'CD004' then null;
+    end;
+  end loop;
+end $$;
+
+-- Prepares the asynchronous commit of the revisions after "base" and up to "last". Returns the revision that they follow.
+-- It keeps the locks that it has waited for, so nobody reserves a lower revision that was not used.
+create function @.take_place(head bigint, base bigint, last bigint) returns bigint
+language plpgsql set enable_seqscan = off set jit = off as $$
+declare ignored text;
+begin
+  if base > head then
+    for n in 0 .. base - head - 1 loop ignored := pg_advisory_xact_lock_shared(${revisionLock('(base - n)')}); end loop;
+    head := (select max(revision) from @.commits);
+  end if;
+  ignored := @.mark(case when head > ${valueOf('pending')} then head end, last);
+  return head;
+end $$;
+`
