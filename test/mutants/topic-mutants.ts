@@ -2,7 +2,7 @@
 import type { Mutant } from './mutant.ts'
 
 const cursor = 'src/services/coordination/topics/cursor.ts'
-const log = 'src/services/coordination/topics/log.ts'
+const appender = 'src/services/coordination/topics/appender.ts'
 
 const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
@@ -15,21 +15,21 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'topics-doubt-appends-again',
     breaks: 'A commit whose answer was lost is appended a second time.',
-    file: log,
+    file: appender,
     find: '.token === token',
     replace: ".token === ''",
   },
   {
     name: 'topics-doubt-takes-any-segment',
     breaks: "A publisher in doubt takes another's commit for its own.",
-    file: log,
+    file: appender,
     find: '.token === token',
     replace: ".token !== ''",
   },
   {
     name: 'topics-id-ignored',
     breaks: 'A message is stored again although its id is known.',
-    file: log,
+    file: appender,
     find: 'rows[index] === undefined',
     replace: 'true',
   },

@@ -13,6 +13,7 @@ const systemServices: ReadonlySet<string> = new Set([
   'process',
   'run',
   'runner',
+  'topic-combiner',
   'standard',
   'supervisor',
 ])

@@ -12,8 +12,10 @@ import type { Applier } from '../../../store/absorber.ts'
 import type { RequestOptions } from '../../../store/request.ts'
 import type { StagedWrites } from '../../../store/staged-writes.ts'
 import type { Resources, ResourceTarget } from '../../naming/resources/client.ts'
+import { Appender } from './appender.ts'
 import { Consumer, type ConsumerParts, consumerEndMsMax } from './consumer.ts'
 import { Feed } from './feed.ts'
+import { Forwarding } from './forwarding.ts'
 import type {
   PublishOptions,
   ReadTopicOptions,
@@ -24,8 +26,8 @@ import type {
   TopicMessage,
 } from './interface.ts'
 import { Log } from './log.ts'
-import { batchBytes, Outbox } from './outbox.ts'
-import { checkTopic, outgoingOf, type StagedPublish, stagedPublishOf } from './publishing.ts'
+import { Outbox } from './outbox.ts'
+import { batchBytes, checkTopic, outgoingOf, type StagedPublish, stagedPublishOf } from './publishing.ts'
 import { readTopic } from './reader.ts'
 import type { TopicLocation } from './rows.ts'
 import { checkTime, SubscriptionClient } from './subscription.ts'
@@ -46,7 +48,8 @@ export class Topics {
   readonly #member: Member
   readonly #resources: Resources
   readonly #staged: () => Promise<StagedWrites>
-  readonly #logs = new BoundedMap<number, Log>(topicsKnownMax)
+  readonly #forwarding: Forwarding
+  readonly #appenders = new BoundedMap<number, Appender>(topicsKnownMax)
   readonly #outboxes = new Map<ResourceTarget, Outbox>()
   readonly #feeds = new Map<string, Feed>()
   readonly #consumers = new Set<Consumer>()
@@ -58,6 +61,10 @@ export class Topics {
     this.#staged = staged
     this.#member = member
     this.#resources = resources
+    this.#forwarding = new Forwarding(
+      member,
+      (topic, batch, term) => this.#appenders.get(topic)?.onForwarded(batch, term) ?? false,
+    )
   }
 
   async publish(topic: Topic, message: unknown, options: PublishOptions = {}): Promise<void> {
@@ -90,11 +97,14 @@ export class Topics {
       },
       apply: async (writes, writer) => {
         const [{ topic }] = writes
-        const log =
-          typeof topic === 'string' ? await this.#open(topic, 'publish', { timeoutMs: lookUpMs }) : this.#logOf(topic)
+        const appender = typeof topic === 'string' ? await this.#openAppender(topic) : this.#appenderOf(topic)
         const retentionMs = writes.findLast((write) => write.retentionMs !== undefined)?.retentionMs
-        await log.appender(retentionMs, writer)(writes.map(({ key, id, bytes }) => ({ key, id, value: bytes })))
-        void log.sweepIfDue()
+        await appender.appendWith(
+          writer,
+          retentionMs,
+          writes.map(({ key, id, bytes }) => ({ key, id, value: bytes })),
+        )
+        void appender.log.sweepIfDue()
       },
     }
   }
@@ -208,7 +218,7 @@ export class Topics {
     if (known !== undefined) return known
     if (this.#outboxes.size % topicsKnownMax === 0)
       for (const [each, { isIdle }] of this.#outboxes) if (isIdle) this.#outboxes.delete(each)
-    const outbox = new Outbox(this.#member, () => this.#open(target, 'publish', { timeoutMs: lookUpMs }))
+    const outbox = new Outbox(this.#member, () => this.#openAppender(target))
     this.#outboxes.set(target, outbox)
     return outbox
   }
@@ -217,13 +227,19 @@ export class Topics {
     const use = { rights: rightsOf[operation], operation }
     const resource =
       this.#resources.cached(target, 'topic', use) ?? (await this.#resources.open(target, 'topic', use, options))
-    return this.#logOf(resource)
+    return this.#appenderOf(resource).log
   }
 
-  #logOf(resource: TopicLocation): Log {
-    const log = this.#logs.get(resource.object) ?? new Log(this.#member, resource)
-    this.#logs.set(resource.object, log)
-    return log
+  async #openAppender(target: ResourceTarget): Promise<Appender> {
+    return this.#appenderOf((await this.#open(target, 'publish', { timeoutMs: lookUpMs })).resource)
+  }
+
+  #appenderOf(resource: TopicLocation): Appender {
+    const member = this.#member
+    const appender =
+      this.#appenders.get(resource.object) ?? new Appender(member, new Log(member, resource), this.#forwarding)
+    this.#appenders.set(resource.object, appender)
+    return appender
   }
 
   #check(subject: string, topic: Topic): void {

@@ -182,7 +182,8 @@ export function outputOf<Output>(
   number: number,
   bytes: Uint8Array | null,
 ): Output | Promise<Output> {
-  const decoded = bytes && attempt(() => [decode(bytes)])
+  // The value may have views of these bytes, which other readers get too.
+  const decoded = bytes && attempt(() => [decode(bytes.slice())])
   if (!decoded) throw new CardumenError('state-damaged', `Message ${number} of ${name} is damaged or missing.`)
   const refusal: Refusal = { code: 'output-refused', executed: 'no', subject: `subscribe(${name}), message ${number},` }
   return checked(schema, decoded[0], refusal, (output) => output as Output)

@@ -6,7 +6,6 @@ import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { crc32 } from '../../../base/crc32.ts'
 import { toUtf8 } from '../../../base/text.ts'
-import type { Following } from '../../../kernel/follow.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { encodeCursor } from './rows.ts'
 import {
@@ -64,7 +63,7 @@ export class Feed {
   readonly #log: Log
   readonly #name: string
   readonly #row: SharedRow
-  readonly #following = new Map<SharedRow, Promise<Following>>()
+  #isClosed = false
   readonly #stopListening: () => void
   /** Lanes are kept longer than values, so that looking past large messages does not read them again each time. */
   readonly #lanes = new Map<number, number>()
@@ -91,7 +90,7 @@ export class Feed {
   /** Creates the subscription if it does not exist. Safe to repeat. */
   async open(fromMs: number): Promise<void> {
     const log = this.#log
-    await Promise.all([log.row, this.#row].flatMap((row) => [this.#follow(row), row.read()]))
+    await Promise.all([log.row, this.#row].flatMap((row) => [row.follow(this.#onChanged), row.read()]))
     await log.create()
     await this.#row.update(async (row) => ({
       result: undefined,
@@ -149,11 +148,9 @@ export class Feed {
 
   close(): void {
     this.#stopListening()
-    for (const following of this.#following.values())
-      void following.then(
-        (each) => each.close(),
-        () => undefined,
-      )
+    this.#isClosed = true
+    this.#log.readers.leave(this)
+    for (const row of [this.#log.row, this.#row]) row.unfollow(this.#onChanged)
   }
 
   #expiredReportedOf({ round, expiredReported }: Cursor): number {
@@ -170,18 +167,10 @@ export class Feed {
     )
   }
 
-  async #follow(row: SharedRow): Promise<void> {
-    const following = this.#following.get(row) ?? row.follow(this.#onChanged)
-    this.#following.set(row, following)
-    await following.catch((error: unknown) => {
-      this.#following.delete(row)
-      throw error
-    })
-  }
-
   /** A new round may belong to a topic that was destroyed and created again, which uses the same numbers. */
   async #refresh(round: string): Promise<void> {
     await this.#log.row.read()
+    if (!this.#isClosed) this.#log.readers.join(this)
     this.#cachedRound = round
     this.#lanes.clear()
     this.#values.clear()
@@ -246,7 +235,7 @@ export class Feed {
       this.#cachedBytes = 0
     }
     const end = this.#log.head.next
-    const segments = await this.#log.segmentsFrom(number)
+    const segments = await this.#log.sharedSegmentsFrom(this, number)
     for (const { first, messages } of segments)
       messages.forEach(([key, value], index) => {
         this.#lanes.set(first + index, this.#laneOf(key))

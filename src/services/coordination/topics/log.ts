@@ -1,17 +1,18 @@
-/** The messages of one topic in the engine: appends them, finds them by number or time, and removes expired ones. */
+/** The messages of one topic in the engine: finds them by number or time, and removes expired ones. */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { toHex } from '../../../base/bytes.ts'
 import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { attempt } from '../../../base/thrown.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
-import type { Operation } from '../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
+import { SharedReads } from '../../../store/shared-reads.ts'
 import { prune } from './cursor.ts'
 import { expiredText } from './description.ts'
 import {
   cursorOf,
   type Head,
+  idKeyOf,
   prefixOf,
   type Row,
   type Segment,
@@ -21,7 +22,7 @@ import {
   subscriptionKeyOf,
   type TopicLocation,
 } from './rows.ts'
-import { SharedRow, type Writer } from './shared-row.ts'
+import { SharedRow } from './shared-row.ts'
 
 const retentionMsDefault = 7 * 86_400_000
 const sweepEveryMs = 10_000
@@ -29,12 +30,6 @@ const segmentsPerRead = 32
 const tokenBytes = 8
 const warnEveryMs = 600_000
 const warningsKeptMax = 1_024
-
-export interface NewMessage {
-  readonly key: string
-  readonly id: string | undefined
-  readonly value: Uint8Array
-}
 
 export function drawToken({ crypto }: Member): string {
   return toHex(crypto.randomBytes(tokenBytes))
@@ -45,6 +40,9 @@ export class Log {
   readonly path: string
   readonly resource: TopicLocation
   readonly row: SharedRow
+  readonly readers: SharedReads<readonly Segment[]> = new SharedReads((segments) =>
+    segments.flatMap(({ messages }) => messages).reduce((sum, [key, value]) => sum + key.length + value.length, 0),
+  )
   readonly #member: Member
   readonly #warnedAt = new BoundedMap<string, number>(warningsKeptMax)
   #sweepAt = -Infinity
@@ -61,7 +59,7 @@ export class Log {
 
   /** As last seen. */
   get head(): Head {
-    return this.#headOf(this.row.known)
+    return this.headOf(this.row.known)
   }
 
   subscriptionRow(name: string): SharedRow {
@@ -88,41 +86,10 @@ export class Log {
     return this.row.update((row) => ({ result: undefined, value: row?.value ?? encodeRow(this.head) }))
   }
 
-  /** Returns a function that appends the messages. After a failure it can be called again, and appends none twice. */
-  appender(retentionMs: number | undefined, writer?: Writer): (messages: readonly NewMessage[]) => Promise<void> {
-    const { engine, clock } = this.#member
-    const token = drawToken(this.#member)
-    const inDoubt = new Set<string>()
-    let lastKey: string | undefined
-    return (messages) => {
-      if (lastKey !== undefined) inDoubt.add(lastKey)
-      return this.row.update(async (row) => {
-        for (const key of inDoubt) {
-          const found = await engine.get(key)
-          if (found !== undefined && (decodeRow(found) as Segment).token === token) return { result: undefined }
-        }
-        const fresh = await this.#withoutDuplicates(messages)
-        if (fresh.length === 0) return { result: undefined }
-        const head = this.#headOf(row)
-        const next = head.next + fresh.length
-        const atMs = Math.max(head.atMs, clock.wallMs())
-        const ids = fresh.flatMap(({ id }) => id ?? [])
-        const segment: Segment = {
-          first: head.next,
-          atMs,
-          token,
-          ids,
-          messages: fresh.map(({ key, value }) => [key, value]),
-        }
-        lastKey = segmentKeyOf(this.id, next - 1)
-        const marks = ids.map((id): Operation => ({ kind: 'put', key: this.#idKeyOf(id), value: new Uint8Array(0) }))
-        return {
-          result: undefined,
-          value: encodeRow({ ...head, next, atMs, retentionMs: retentionMs ?? head.retentionMs }),
-          also: [{ kind: 'put', key: lastKey, value: encodeRow(segment) }, ...marks],
-        }
-      }, writer)
-    }
+  /** Like `segmentsFrom`, for one of `readers`. A gap is read again, since an old page proves none. */
+  async sharedSegmentsFrom(reader: object, number: number): Promise<readonly Segment[]> {
+    const segments = await this.readers.read(reader, number, () => this.segmentsFrom(number))
+    return (segments[0]?.first ?? Infinity) <= number ? segments : await this.segmentsFrom(number)
   }
 
   segmentsFrom(number: number, entriesMax = segmentsPerRead): Promise<Segment[]> {
@@ -155,11 +122,11 @@ export class Log {
   /** The head moves first, so that it never promises a message that is gone. */
   async #sweep(): Promise<void> {
     const { engine, clock } = this.#member
-    const { retentionMs } = this.#headOf(await this.row.read())
+    const { retentionMs } = this.headOf(await this.row.read())
     const first = await this.numberAt(clock.wallMs() - retentionMs)
     // At every await the retention may change, or the topic may be destroyed and created again.
     const movedFrom = await this.row.update(async (row) => {
-      const head = this.#headOf(row)
+      const head = this.headOf(row)
       const [last] = first > head.first ? await this.segmentsFrom(first - 1, 1) : []
       const moves =
         last !== undefined &&
@@ -170,11 +137,11 @@ export class Log {
     if (movedFrom !== undefined) await this.#warnOfLosses(movedFrom, first)
     for (let count = 1; ; count = segmentsPerRead) {
       const { entries: oldest } = await engine.list(prefixOf('log', this.id), { entriesMax: count })
-      const head = this.#headOf(await this.row.read())
+      const head = this.headOf(await this.row.read())
       const expired = oldest.filter(({ key }) => key < segmentKeyOf(this.id, head.first))
       await Promise.all(
         expired.map((row) => {
-          const keys = [row.key, ...(segmentOf(row)?.ids ?? []).map((id) => this.#idKeyOf(id))]
+          const keys = [row.key, ...(segmentOf(row)?.ids ?? []).map((id) => idKeyOf(this.id, id))]
           return engine.transact({
             conditions: [{ kind: 'revision', key: row.key, equals: row.revision }],
             then: keys.map((key) => ({ kind: 'delete', key })),
@@ -201,20 +168,7 @@ export class Log {
       }
   }
 
-  /** Needs no condition of its own: a commit that adds an id also changes the head. */
-  async #withoutDuplicates(messages: readonly NewMessage[]): Promise<readonly NewMessage[]> {
-    const ids = messages.flatMap(({ id }) => id ?? [])
-    if (ids.length === 0) return messages
-    const rows = await Promise.all(ids.map((id) => this.#member.engine.get(this.#idKeyOf(id))))
-    const unused = new Set(ids.filter((_, index) => rows[index] === undefined))
-    return messages.filter(({ id }) => id === undefined || unused.delete(id))
-  }
-
-  #idKeyOf(id: string): string {
-    return prefixOf('id', this.id) + id
-  }
-
-  #headOf(row: Row | undefined): Head {
+  headOf(row: Row | undefined): Head {
     if (row !== undefined) return decodeRow(row) as Head
     return { path: this.path, first: 1, next: 1, atMs: 0, retentionMs: retentionMsDefault }
   }

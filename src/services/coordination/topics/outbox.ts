@@ -4,13 +4,9 @@ import { isTemporaryFor } from '../../../base/temporary-errors.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin, sleep } from '../../../kernel/sleep.ts'
 import type { RequestOptions } from '../../../store/request.ts'
-import type { Log } from './log.ts'
-import type { Outgoing } from './publishing.ts'
+import type { Appender } from './appender.ts'
+import { batchBytes, batchIds, batchMessages, type Outgoing, sizeBytesOf } from './publishing.ts'
 
-/** A batch ends with the message that reaches one of these bounds. Each id is an operation of the transaction. */
-export const batchBytes = 131_072
-const batchMessages = 512
-const batchIds = 100
 const timeoutMsDefault = 30_000
 const retryDelayMs = 100
 
@@ -25,7 +21,7 @@ interface Waiting {
 
 export class Outbox {
   readonly #member: Member
-  readonly #open: () => Promise<Log>
+  readonly #open: () => Promise<Appender>
   readonly #waiting = new Set<Waiting>()
   #flushing: Promise<void> | undefined
   #sweeping: Promise<unknown> | undefined
@@ -33,7 +29,7 @@ export class Outbox {
   #lastError: CardumenError | undefined
 
   /** @param open - checks the right to publish. It is called again if it times out. */
-  constructor(member: Member, open: () => Promise<Log>) {
+  constructor(member: Member, open: () => Promise<Appender>) {
     this.#member = member
     this.#open = open
   }
@@ -100,11 +96,10 @@ export class Outbox {
     let sizeBytes = 0
     let ids = 0
     for (const waiting of this.#waiting) {
-      const { key, id, value } = waiting.message
       this.#waiting.delete(waiting)
       batch.push(waiting)
-      sizeBytes += value.length + key.length + (id?.length ?? 0)
-      if (id !== undefined) ids++
+      sizeBytes += sizeBytesOf(waiting.message)
+      if (waiting.message.id !== undefined) ids++
       if (batch.length === batchMessages || sizeBytes >= batchBytes || ids === batchIds) break
     }
     return batch
@@ -114,16 +109,16 @@ export class Outbox {
   async #store(batch: readonly Waiting[]): Promise<void> {
     const member = this.#member
     const retentionMs = batch.findLast(({ message }) => message.retentionMs !== undefined)?.message.retentionMs
-    let append: ReturnType<Log['appender']> | undefined
+    let append: ReturnType<Appender['begin']> | undefined
     let isInDoubt = false
     while (batch.some(({ isOver }) => !isOver)) {
       try {
-        const log = await this.#open()
+        const appender = await this.#open()
         const wanted = batch.filter(({ isOver }) => !isOver)
         for (const waiting of wanted) waiting.mayBeStored = true
-        append ??= log.appender(retentionMs)
+        append ??= appender.begin(retentionMs)
         await append(wanted.map(({ message }) => message))
-        this.#sweeping = log.sweepIfDue()
+        if (!appender.isForwarding) this.#sweeping = appender.log.sweepIfDue()
         return
       } catch (error) {
         if (!isCardumenError(error)) throw error

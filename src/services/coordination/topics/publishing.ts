@@ -1,4 +1,4 @@
-/** What members and thin clients share of `publish`: its checks, and the form of a message that is staged. */
+/** What members and thin clients share of `publish`: its checks and bounds, and the form of a message that is staged. */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { checkOptionNames, checkWait } from '../../../base/options.ts'
@@ -8,13 +8,28 @@ import type { StagedWrite } from '../../../store/staged-rows.ts'
 import type { PublishOptions, Topic } from './interface.ts'
 import type { TopicLocation } from './rows.ts'
 
-const messageBytesMax = 262_144
-const keyCharactersMax = 512
+export const messageBytesMax = 262_144
+export const keyCharactersMax = 512
+/** A batch ends with the message that reaches one of these bounds. Each id is an operation of the transaction. */
+export const batchBytes = 131_072
+export const batchMessages = 512
+export const batchIds = 100
 
-export interface Outgoing {
+export interface NewMessage {
   readonly key: string
-  readonly id: string | undefined
+  readonly id?: string | undefined
   readonly value: Uint8Array
+}
+
+/** Messages of one publisher that are stored together. */
+export interface Batch {
+  /** See `Segment.token`. */
+  readonly token: string
+  readonly retentionMs?: number | undefined
+  readonly messages: readonly NewMessage[]
+}
+
+export interface Outgoing extends NewMessage {
   readonly retentionMs: number | undefined
   /** An asynchronous schema's check. The message keeps its position meanwhile. */
   readonly checking: Promise<unknown> | undefined
@@ -24,6 +39,10 @@ export interface StagedPublish extends StagedWrite, Pick<Outgoing, 'key' | 'id' 
   readonly kind: 'publish'
   /** A thin client cannot create a topic, so it gives the path, from the system's root. */
   readonly topic: TopicLocation | string
+}
+
+export function sizeBytesOf({ key, id, value }: NewMessage): number {
+  return value.length + key.length + (id?.length ?? 0)
 }
 
 export function checkTopic(subject: string, topic: Topic): void {

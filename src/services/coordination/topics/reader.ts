@@ -2,7 +2,6 @@
 import { CardumenError, ignoreCardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { forwardAbort, type Signal, signalSource, type SignalSource } from '../../../base/signal.ts'
 import { messageOf } from '../../../base/thrown.ts'
-import type { Following } from '../../../kernel/follow.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
 import { outputOf, untilStopped } from './consumer.ts'
@@ -62,21 +61,23 @@ async function* messagesOf<Output>(
 ): AsyncGenerator<TopicMessage<Output>, void> {
   const { clock, left } = parts.member
   let changed = Promise.withResolvers<void>()
-  const stopListening = left.add(() => changed.resolve())
-  let following: Promise<Following> | undefined
+  const onChanged = (): void => changed.resolve()
+  const stopListening = left.add(onChanged)
+  log.readers.join(signal)
   const warnOfSkipped = (text: string): void => void log.warn('reader', `A reader of ${log.path} skipped ${text}`)
   try {
-    await untilStopped(clock, signal, () => (following = log.row.follow(() => changed.resolve())))
-    for (let next = from; !signal.aborted; ) {
+    await untilStopped(clock, signal, () => log.row.follow(onChanged))
+    for (let [next, end] = [from, from]; !signal.aborted; ) {
       changed = Promise.withResolvers()
-      if ((await parts.open(signal)).id !== log.id || log.head.next < next)
+      if ((await parts.open(signal)).id !== log.id || log.head.next < end)
         throw new CardumenError('object-unknown', `${log.path} was destroyed.`)
-      const end = log.head.next
-      if (next === end) {
+      end = log.head.next
+      // A read may have found messages that the watch has yet to tell of.
+      if (next >= end) {
         await settlesWithin(clock, idleMsMax, changed.promise, signal)
         continue
       }
-      const segments = await untilStopped(clock, signal, () => log.segmentsFrom(next))
+      const segments = await untilStopped(clock, signal, () => log.sharedSegmentsFrom(signal, next))
       if (segments === undefined) return
       const resumesAt = segments[0]?.first ?? end
       if (resumesAt > next) {
@@ -106,9 +107,7 @@ async function* messagesOf<Output>(
     }
   } finally {
     stopListening()
-    void following?.then(
-      (each) => each.close(),
-      () => undefined,
-    )
+    log.readers.leave(signal)
+    log.row.unfollow(onChanged)
   }
 }

@@ -1,7 +1,7 @@
 /**
  * The rows of a topic. Messages are numbered from 1, without gaps.
  *
- *     topic/head/ID/                  which numbers are kept
+ *     topic/head/ID/                  which numbers are kept, and which member combines the publishers' batches (`appender.ts`)
  *     topic/log/ID/LAST               the messages of one commit, under the number of the last; never rewritten
  *     topic/id/ID/TEXT                empty; exists as long as the message that was published with this id
  *     topic/subscription/ID/NAME/     how far a subscription has come (`cursor.ts`)
@@ -11,8 +11,10 @@
  * Keys that are watched end with a slash, so that none is a prefix of another.
  */
 import { isCardumenError } from '../../../base/cardumen-error.ts'
+import type { Address } from '../../../base/identifiers.ts'
 import { sortableNumber } from '../../../base/sortable-number.ts'
 import { attempt } from '../../../base/thrown.ts'
+import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import { malformed, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Engine, Entry } from '../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
@@ -31,6 +33,15 @@ export interface Head {
   /** The time of the last segment. Times never decrease along the log, whatever the publishers' clocks say. */
   readonly atMs: number
   readonly retentionMs: number
+  /** Members of earlier releases keep this field, and write for themselves. */
+  readonly combiner?: Combiner | undefined
+}
+
+export interface Combiner {
+  readonly address: Address
+  readonly capability: Capability
+  /** Random, so a term that has ended never returns. */
+  readonly term: string
 }
 
 export interface Segment {
@@ -38,6 +49,8 @@ export interface Segment {
   readonly atMs: number
   /** Random. A publisher recognises its segment by it if the engine's answer was lost. */
   readonly token: string
+  /** The tokens of further publishers, whose batches were combined with the first. */
+  readonly otherTokens?: readonly string[]
   readonly ids: readonly string[]
   /** The key is empty if there is none. */
   readonly messages: readonly (readonly [key: string, value: Uint8Array])[]
@@ -62,6 +75,10 @@ export function prefixOf(part: 'head' | 'log' | 'id' | 'subscription' | 'failed'
 
 export function segmentKeyOf(id: string, last: number): string {
   return prefixOf('log', id) + sortableNumber(last)
+}
+
+export function idKeyOf(id: string, messageId: string): string {
+  return prefixOf('id', id) + messageId
 }
 
 export function subscriptionKeyOf(id: string, name: string): string {

@@ -6,6 +6,7 @@
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import { Lazy } from '../../../base/lazy.ts'
 import { follow, type Following } from '../../../kernel/follow.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { sleep } from '../../../kernel/sleep.ts'
@@ -30,12 +31,19 @@ export type Writer = Pick<Engine, 'transact'>
 
 export class SharedRow {
   readonly key: string
+  /** When a write last found that another member had changed the row. */
+  lostAtMs = Number.NEGATIVE_INFINITY
+  /** How long the last write took. */
+  commitMs = 0
   readonly #member: Member
   readonly #resource: TopicLocation
   readonly #noteKey: string
   /** The row as it was at the revision `#knownAt`. */
   #row: Row | undefined
   #knownAt = -1
+  #learntAtMs = -Infinity
+  readonly #listeners = new Set<() => void>()
+  readonly #following = new Lazy(() => this.#follow())
   #isInDoubt = false
   #pausedUntil = -Infinity
   #lastUpdate: Promise<unknown> = Promise.resolve()
@@ -52,20 +60,42 @@ export class SharedRow {
     return this.#row
   }
 
+  /** The time since `known` was last confirmed. */
+  get ageMs(): number {
+    return this.#member.clock.now() - this.#learntAtMs
+  }
+
   async read(): Promise<Row | undefined> {
     const { entries, revision } = await this.#member.engine.list(this.key, { entriesMax: 1 })
     this.#learn(entries[0], revision)
     return this.#row
   }
 
-  follow(onChanged: () => void): Promise<Following> {
+  /** All listeners share one watch. Safe to repeat; call `unfollow` even if it fails. */
+  async follow(onChanged: () => void): Promise<void> {
+    this.#listeners.add(onChanged)
+    await this.#following.get()
+  }
+
+  unfollow(onChanged: () => void): void {
+    this.#listeners.delete(onChanged)
+    const { started } = this.#following
+    const closeIfUnused = async (following: Following): Promise<void> => {
+      if (this.#listeners.size > 0 || this.#following.started !== started) return
+      this.#following.reset()
+      await following.close()
+    }
+    void started?.then(closeIfUnused, () => undefined)
+  }
+
+  #follow(): Promise<Following> {
     let row: Row | undefined
     return follow(this.#member, this.key, {
       onListing: (entries) => ([row] = entries),
       onChange: (change, revision) => (row = change.kind === 'put' ? { ...change, revision } : undefined),
       onRevision: (reached) => {
         this.#learn(row, reached)
-        onChanged()
+        for (const listener of this.#listeners) listener()
       },
     })
   }
@@ -97,6 +127,7 @@ export class SharedRow {
       if (losses >= quietLosses)
         otherwise.push({ kind: 'put', key: this.#noteKey, value: encodeRow({ address, pauseMs }) })
       this.#isInDoubt = true
+      const sentAtMs = clock.now()
       const { succeeded, revision, reads } = await writer.transact({
         conditions: [
           row === undefined ? { kind: 'absent', key } : { kind: 'revision', key, equals: row.revision },
@@ -111,12 +142,14 @@ export class SharedRow {
         otherwise,
       })
       this.#isInDoubt = false
+      this.commitMs = clock.now() - sentAtMs
       if (succeeded) {
         this.#learn({ key, value, revision }, revision)
         const note = reads[0] && (decodeRow(reads[0]) as { address: string; pauseMs: number })
         if (note !== undefined && note.address !== address) this.#pausedUntil = clock.now() + note.pauseMs
         return result
       }
+      this.lostAtMs = clock.now()
       this.#learn(reads[0], reads[0]?.revision ?? revision)
       if (reads[1] === undefined) throw new CardumenError('object-unknown', `${this.#resource.path} was destroyed.`)
     }
@@ -126,5 +159,6 @@ export class SharedRow {
     if (at < this.#knownAt) return
     this.#row = row
     this.#knownAt = at
+    this.#learntAtMs = this.#member.clock.now()
   }
 }

@@ -22,10 +22,9 @@ import { tagCharactersMax } from '../../../platform/job-options.ts'
 import { runSpan, type Span, within } from '../../../platform/tracer.ts'
 import { workNameOf } from '../../../platform/work-targets.ts'
 import { keyOfText } from '../../../platform/run-keys.ts'
-import type { Participant } from '../../../store/participant.ts'
 import type { Staged, StagedWrites } from '../../../store/staged-writes.ts'
 import type { RemoteTarget } from '../../compute/client.ts'
-import { readEvents, readLog } from './read/output-reader.ts'
+import { type OutputSource, readEvents, readLog } from './read/output-reader.ts'
 import { firstRow, startOf } from './state/changes.ts'
 import { removeDamagedRun } from './read/damaged-rows.ts'
 import { Endings, type FinalState } from './read/endings.ts'
@@ -373,20 +372,19 @@ export class DurableClient implements Runs {
 
   /** Reads a run's events or log through the current member, once a staged start has taken effect. */
   #stream<Options extends EventsOptions, Item>(
-    read: (member: Participant, endings: Endings, key: string, options: Options) => AsyncIterable<Item>,
+    read: (source: OutputSource, options: Options) => AsyncIterable<Item>,
     key: string,
     start: Staged | undefined,
     options: Options,
   ): AsyncIterable<Item> {
     const runs = this.#latest
     const { member } = runs.#parts
-    const items = read(member, runs.#endings, key, options)
-    if (member.engine.staging === undefined) return items
-    const isThere = (guard: WriteGuard): Promise<unknown> =>
-      runs === this && start ? start.settled(guard) : runs.#withStaged(key, () => existingRun(member.engine, key))
+    const find: OutputSource['find'] = () => runs.#withStaged(key, () => existingRun(member.engine, key))
+    const items = read({ member, endings: runs.#endings, key, find }, options)
+    if (runs !== this || start === undefined) return items
     return (async function* (): AsyncGenerator<Item> {
       const timeoutMs = options.follow === false ? undefined : Infinity
-      await request(member, about('read', key, { signal: options.signal, timeoutMs }), isThere)
+      await request(member, about('read', key, { signal: options.signal, timeoutMs }), (guard) => start.settled(guard))
       yield* items
     })()
   }

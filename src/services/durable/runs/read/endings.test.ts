@@ -14,13 +14,17 @@ import { livePrefix, runKeyOf } from '../state/rows.ts'
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
 
-type Name = 'echo' | 'receive' | 'steps'
+type Name = 'echo' | 'receive' | 'steps' | 'emits'
 
 const work: ModuleFactory = ({ clock, durableStep }) => {
   const currentStep = durableStep as () => Step
   return {
     echo: (input: number) => input,
     receive: () => currentStep().receive('number', wholeNumber()),
+    async emits(count: number) {
+      const step = currentStep()
+      for (const n of range(count)) await step('step', ({ emit }) => sleep(clock, 300, undefined).then(() => emit(n)))
+    },
     async steps(count: number) {
       const step = currentStep()
       for (const n of range(count)) await step('step', () => sleep(clock, 100, undefined).then(() => n))
@@ -98,6 +102,23 @@ function observe(engine: Engine): Stage['watches'] {
   )
   return watches
 }
+
+describe('the readers of the events of one run', () => {
+  it("read each event once, and the run's row a few times in all", () =>
+    play(async ({ world, engine, start, untilOpen }) => {
+      const run = await start('emits', 'k', 20)
+      const [gets, lists] = [mock.method(engine, 'get').mock, mock.method(engine, 'list').mock]
+      const readers = range(10).map((n) =>
+        Array.fromAsync(run.events(), (event) => world.sleep(100 * n).then(() => 'value' in event && event.value)),
+      )
+      for (const values of await Promise.all(readers)) assert.deepEqual(values, range(20))
+      const listings = await Promise.all(lists.calls.flatMap(({ result }) => result ?? []))
+      assert.equal(listings.flatMap(({ entries }) => entries).filter(({ key }) => key.includes('/events/')).length, 20)
+      const rowReads = gets.calls.filter((call) => call.arguments[0] === runKeyOf('k')).length
+      assert.ok(rowReads <= 8, `${rowReads} reads`)
+      await untilOpen(0)
+    }))
+})
 
 describe('a process that awaits one run', () => {
   for (const [route, options] of Object.entries({ 'a run': {}, 'a queued job': { queue: '/queues/q' } }))

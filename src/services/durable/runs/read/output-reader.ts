@@ -1,25 +1,26 @@
 /**
  * Reads the events or the log of a run, in any process. It needs only the engine, and holds one page at a time, so a
  * slow reader delays nothing but itself. Once it has caught up, it watches the head and waits for the run's end.
+ * The readers of one stream share their pages. The run's row has its arguments, so it is read only at the start and the end.
  *
  * Stored offsets count from 1. Callers get them with the run's instance added, so one of another run is out of range.
  */
-import { CardumenError, ignoreCardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
+import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
 import { decode } from '../../../../base/codec/codec.ts'
 import { withColours } from '../../../../base/colours.ts'
 import { checkFlag, checkOptionNames, checkWait } from '../../../../base/options.ts'
 import { safeText } from '../../../../base/safe-text.ts'
 import { linkedSignal, type Signal } from '../../../../base/signal.ts'
 import { attempt } from '../../../../base/thrown.ts'
-import { watchFromNow } from '../../../../kernel/follow.ts'
 import type { Participant } from '../../../../store/participant.ts'
-import { sleep } from '../../../../kernel/sleep.ts'
 import type { Engine, Entry } from '../../../../platform/engine.ts'
 import { type EventItem, isOfStep, type LineItem, shownTagOf } from '../../../../platform/run-output.ts'
 import { throwIfCancelled } from '../../../../platform/running-job.ts'
 import { request } from '../../../../store/request.ts'
+import { SharedReads } from '../../../../store/shared-reads.ts'
 import type { Endings } from './endings.ts'
-import { existingRun, hasEnded, missingRow, runIdOf, type RunRow, stoppedRun, unknownRun } from '../state/rows.ts'
+import { OutputWatch } from './output-watch.ts'
+import { existingRun, hasEnded, missingRow, runIdOf, stoppedRun, type StoredRun, unknownRun } from '../state/rows.ts'
 import type { EventsOptions, LogLine, LogsOptions, RunEvent } from '../../types.ts'
 import {
   chunkKeyOf,
@@ -33,34 +34,48 @@ import {
 } from '../state/output-rows.ts'
 
 const rowsPerPage = 32
-const retryDelayMs = 200
+
+export interface OutputSource {
+  readonly member: Participant
+  readonly endings: Endings
+  readonly key: string
+  /** Reads the run, also one whose start is still staged. */
+  readonly find: () => Promise<StoredRun>
+}
 
 interface Page<Item> {
   /** The items follow the offset `after`, which is later than the one asked for if older items were removed. */
   readonly items: readonly Item[]
   readonly after: number
   readonly head: Head | undefined
-  readonly row: RunRow
+  /** The run that is being read, of all that have had the key. */
+  readonly run: StoredRun
   readonly hasMore: boolean
+  readonly sizeBytes: number
 }
 
-export async function* readEvents(
-  member: Participant,
-  endings: Endings,
-  key: string,
-  options: EventsOptions,
-): AsyncGenerator<RunEvent> {
+/** `counts` are from before the read. */
+type WatchedPage<Item> = Page<Item> & Pick<OutputWatch, 'counts'>
+
+interface SharedStream {
+  readonly pages: SharedReads<WatchedPage<unknown>>
+  readonly watch: OutputWatch
+}
+
+const sharedStreams = new WeakMap<Endings, Map<string, SharedStream>>()
+
+export async function* readEvents(source: OutputSource, options: EventsOptions): AsyncGenerator<RunEvent> {
   checkOptionNames('events', options, ['after', 'follow', 'signal'])
   const { signal, follow = true } = options
   let offset = offsetOf(options.after)
   /** The steps of which a new reader has events. They are unknown for a reader that resumes. */
   const seen = offset === 0 ? new Set<string>() : undefined
-  for await (const page of pagesOf<EventItem>(member, endings, key, 'events', { from: offset, follow, signal })) {
-    const { instance = 0 } = page.row
+  for await (const page of pagesOf<EventItem>(source, 'events', { from: offset, follow, signal })) {
+    const { instance = 0, state } = page.run.row
     if (offset > instance && page.after > offset)
       throw new CardumenError(
         'compacted',
-        `The run ${JSON.stringify(key)} no longer keeps the events after ${offset}: read them again without "after".`,
+        `The run ${JSON.stringify(source.key)} no longer keeps the events after ${offset}: read them again without "after".`,
       )
     const drops = new Map(page.head?.drops)
     offset = page.after
@@ -72,28 +87,24 @@ export async function* readEvents(
         if (seen?.delete(step) !== false) yield { kind: 'drop', offset, step, atMs }
       } else if (offset > instance + (drops.get(item.step) ?? 0)) {
         seen?.add(step)
-        yield { kind: 'event', offset, step, atMs, value: decode(item.value) }
+        // The value may have views of these bytes, which other readers get too.
+        yield { kind: 'event', offset, step, atMs, value: decode(item.value.slice()) }
       }
     }
-    if (follow && !page.hasMore && page.row.state.kind === 'stopped') throw stoppedRun(page.row.state.message)
+    if (follow && !page.hasMore && state.kind === 'stopped') throw stoppedRun(state.message)
   }
 }
 
-export async function* readLog(
-  member: Participant,
-  endings: Endings,
-  key: string,
-  options: LogsOptions,
-): AsyncGenerator<LogLine> {
+export async function* readLog(source: OutputSource, options: LogsOptions): AsyncGenerator<LogLine> {
   checkOptionNames('logs', options, ['after', 'follow', 'step', 'colours', 'signal'])
   const { signal, follow = false, step: wanted, colours = false } = options
   checkFlag('colours', colours)
   if (wanted !== undefined && typeof wanted !== 'string') throw invalidOption('step', wanted, 'the name of a step')
   const from = offsetOf(options.after)
-  for await (const page of pagesOf<LineItem>(member, endings, key, 'log', { from, follow, signal }))
+  for await (const page of pagesOf<LineItem>(source, 'log', { from, follow, signal }))
     for (const [index, { atMs, level, text, coloured, step: tag, attempt: number = 1 }] of page.items.entries()) {
       throwIfCancelled(signal)
-      const step = tag && shownTagOf(tag, page.row.instance)
+      const step = tag && shownTagOf(tag, page.run.row.instance)
       if (wanted !== undefined && !isOfStep(step, wanted)) continue
       const source = step === undefined ? {} : { step, attempt: number }
       const shown = colours && coloured !== undefined ? withColours(coloured) : safeText(text)
@@ -108,72 +119,96 @@ function offsetOf(after: EventsOptions['after']): number {
 }
 
 async function* pagesOf<Item>(
-  member: Participant,
-  endings: Endings,
-  key: string,
+  { member, endings, key, find }: OutputSource,
   stream: Stream,
   { from, follow, signal }: { readonly from: number; readonly follow: boolean; readonly signal: Signal | undefined },
 ): AsyncGenerator<Page<Item>> {
   checkFlag('follow', follow)
   checkWait({ signal })
   const asked = { subject: `${stream} of run ${JSON.stringify(key)}`, signal, timeoutMs: follow ? Infinity : undefined }
-  /** The run that is being read, of all that have had the key. */
-  let run: RunRow | undefined
-  /** Makes the reader read again. A spurious call is harmless. */
-  let wake = (): void => {}
-  let watching: Promise<void> | undefined
-  let isAwaitingEnd = false
-  using reading = linkedSignal(signal)
-  reading.signal.addEventListener('abort', () => wake())
-  /** Keeps the process alive, and leaves its errors to the read that follows. */
-  const awaitEnd = async (runId: string): Promise<void> => {
-    isAwaitingEnd = true
-    await endings
-      .wait(key, reading.signal, runId)
-      .catch(() => sleep(member.clock, retryDelayMs, reading.signal).catch(() => undefined))
-    isAwaitingEnd = false
-    wake()
+  const name = `${stream} ${follow} ${key}`
+  const streams = sharedStreams.get(endings) ?? new Map<string, SharedStream>()
+  const { pages, watch }: SharedStream = streams.get(name) ?? {
+    pages: new SharedReads(({ sizeBytes }) => sizeBytes),
+    watch: new OutputWatch(member, endings, key),
   }
-  for (let after = from; ; ) {
-    const woken = new Promise<void>((resolve) => (wake = resolve))
-    const page = await request(member, asked, async () => {
-      run ??= (await existingRun(member.engine, key)).row
-      return await readPage<Item>(member.engine, key, stream, run, after)
+  let wake = (): void => {}
+  const reader = (): void => wake()
+  using reading = linkedSignal(signal)
+  if (!reading.signal.aborted) {
+    sharedStreams.set(endings, streams.set(name, { pages, watch }))
+    pages.join(reader)
+    reading.signal.addEventListener('abort', () => {
+      pages.leave(reader)
+      watch.remove(reader)
+      if (!pages.hasReaders) streams.delete(name)
+      wake()
     })
-    run = page.row
-    after = page.after + page.items.length
+  }
+  const pageAfter = (last: WatchedPage<Item> | undefined): Promise<WatchedPage<unknown>> => {
+    const after = last === undefined ? from : last.after + last.items.length
+    return pages.read(reader, `${after} ${last && runIdOf(last.run.row)}`, async () => {
+      const { counts } = watch
+      const run = last?.run ?? (await find())
+      const mayHaveEnded = last !== undefined && last.counts.ends !== counts.ends
+      return { ...(await readPage(member.engine, stream, run, after, mayHaveEnded)), counts }
+    })
+  }
+  // Readers that begin together all join before the first of them reads.
+  await Promise.resolve()
+  for (let page: WatchedPage<Item> | undefined; ; ) {
+    page = (await request(member, asked, () => pageAfter(page))) as WatchedPage<Item>
     yield page
     if (page.hasMore) continue
-    if (!follow || hasEnded(run.state) || run.state.kind === 'stopped') return
-    watching ??= watchHead(member, key, reading.signal, () => wake())
-    if (!isAwaitingEnd) void awaitEnd(runIdOf(run))
-    await woken
+    if (!follow || isFinal(page.run)) return
+    if (page.counts.changes !== watch.counts.changes || reading.signal.aborted) continue
+    watch.listen(reader, runIdOf(page.run.row))
+    await new Promise<void>((resolve) => (wake = resolve))
   }
 }
 
-/** The run is read after the rows, so they are its own. If it has ended by then, the head is final. */
-async function readPage<Item>(
+function isFinal({ row: { state } }: StoredRun): boolean {
+  return hasEnded(state) || state.kind === 'stopped'
+}
+
+/**
+ * The head goes with its run. So if one that is no newer than the known run is still there after the rows, they are the run's own.
+ * Otherwise the run is read after the rows. If it has ended by then, the head is final.
+ */
+async function readPage(
   engine: Engine,
-  key: string,
   stream: Stream,
-  run: RunRow,
+  known: StoredRun,
   offset: number,
-): Promise<Page<Item>> {
-  const [runId, base] = [runIdOf(run), run.instance ?? 0]
+  mayHaveEnded: boolean,
+): Promise<Page<unknown>> {
+  const { key } = known
+  const [runId, base] = [runIdOf(known.row), known.row.instance ?? 0]
   const after = offset === 0 ? 0 : offset - base
   const range = { after: chunkKeyOf(key, stream, after), entriesMax: rowsPerPage }
   const listing = await engine.list(streamPrefixOf(key, stream), range)
-  const { row } = await existingRun(engine, key)
-  const headRow = row.hasOutput === true ? await engine.get(headKeyOf(key)) : undefined
+  const sizeBytes = listing.entries.reduce((sum, { value }) => sum + value.length, 0)
+  const headRowOf = async ({ row }: StoredRun): Promise<Entry | undefined> =>
+    row.hasOutput === true ? await engine.get(headKeyOf(key)) : undefined
+  // A run that had ended may have been retried since.
+  const needsState = mayHaveEnded || (isFinal(known) && !listing.more)
+  let run = known
+  let headRow = needsState ? undefined : await headRowOf(known)
+  const isKnown = headRow !== undefined && headRow.createdRevision <= known.revision
+  if (!isKnown) {
+    run = await existingRun(engine, key)
+    headRow = await headRowOf(run)
+  }
+  const { row } = run
   if (row.isBeingRemoved === true) throw unknownRun()
-  // The head goes with the run, which may have been removed since it was read.
-  const latest = row.hasOutput === true && headRow === undefined ? (await existingRun(engine, key)).row : row
-  if (runIdOf(latest) !== runId) {
+  // The run may have been removed since it was read.
+  const latest = row.hasOutput === true && headRow === undefined ? await existingRun(engine, key) : run
+  if (runIdOf(latest.row) !== runId) {
     if (after !== 0) throw new CardumenError('run-unknown', 'The run was removed, and another has taken its key.')
-    return { items: [], after, head: undefined, row: latest, hasMore: true }
+    return { items: [], after, head: undefined, run: latest, hasMore: true, sizeBytes }
   }
   const head = headRow && attempt(() => headOf(headRow))
-  const page = consecutive<Item>(listing.entries, after)
+  const page = consecutive(listing.entries, after)
   const end = page.after + page.items.length
   const last = head?.[stream].last ?? (row.hasOutput === true ? undefined : 0)
   if (after < 0 || after > (last ?? Infinity)) {
@@ -181,9 +216,11 @@ async function readPage<Item>(
     throw invalidOption('after', offset, `an offset of the run that has this key now: ${range}`)
   }
   const isBehind = last === undefined ? page.items.length > 0 : end < last
-  if (isBehind && page.items.length === 0 && (headRow?.revision ?? 0) <= listing.revision)
-    throw missingRow(chunkKeyOf(key, stream, last ?? 0))
-  return { items: page.items, after: base + page.after, head, row, hasMore: isBehind }
+  const isMissing = isBehind && page.items.length === 0 && (headRow?.revision ?? 0) <= listing.revision
+  // Rows also go when the run is being removed, which only its own row tells.
+  if (isKnown && (isMissing || page.after > after)) return await readPage(engine, stream, known, offset, true)
+  if (isMissing) throw missingRow(chunkKeyOf(key, stream, last ?? 0))
+  return { items: page.items, after: base + page.after, head, run, hasMore: isBehind, sizeBytes }
 }
 
 /** Stops before a gap or a row that cannot be read, so that the caller gets all items before it. */
@@ -198,14 +235,4 @@ function consecutive<Item>(rows: readonly Entry[], after: number): Pick<Page<Ite
     page.items.push(...(items ?? []).slice(Math.max(0, after - before)))
   }
   return page
-}
-
-/** Leaves its errors to the read that follows. */
-async function watchHead(member: Participant, key: string, signal: Signal, wake: () => void): Promise<void> {
-  while (!signal.aborted && member.endError === undefined) {
-    const follower = { onListing: wake, onChange: wake }
-    await watchFromNow(member.engine, headKeyOf(key), signal, follower).catch(ignoreCardumenError)
-    wake()
-    await sleep(member.clock, retryDelayMs, signal, { background: true }).catch(() => undefined)
-  }
 }

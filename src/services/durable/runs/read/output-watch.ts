@@ -1,0 +1,69 @@
+/** Tells the readers of a run's output when there may be more to read. They share one watch, and one wait for the run's end. */
+import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { type Signal, signalSource, type SignalSource } from '../../../../base/signal.ts'
+import { watchFromNow } from '../../../../kernel/follow.ts'
+import { sleep } from '../../../../kernel/sleep.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import { headKeyOf } from '../state/output-rows.ts'
+import type { Endings } from './endings.ts'
+
+const retryDelayMs = 200
+
+export class OutputWatch {
+  /** How often anything may have changed, and how often the run may have ended. A spurious count is harmless. */
+  counts = { changes: 0, ends: 0 }
+  readonly #member: Participant
+  readonly #endings: Endings
+  readonly #key: string
+  readonly #listeners = new Set<() => void>()
+  #active: { readonly stopper: SignalSource; readonly awaited: Set<string> } | undefined
+
+  constructor(member: Participant, endings: Endings, key: string) {
+    this.#member = member
+    this.#endings = endings
+    this.#key = key
+  }
+
+  /** Call this before each wait. It keeps the process alive, and leaves its errors to the read that follows. */
+  listen(listener: () => void, runId: string): void {
+    this.#listeners.add(listener)
+    if (this.#active === undefined) {
+      this.#active = { stopper: signalSource(), awaited: new Set() }
+      void this.#watchHead(this.#active.stopper.signal)
+    }
+    const { stopper, awaited } = this.#active
+    if (!awaited.has(runId)) void this.#awaitEnd(runId, awaited, stopper.signal)
+  }
+
+  remove(listener: () => void): void {
+    this.#listeners.delete(listener)
+    if (this.#listeners.size > 0) return
+    this.#active?.stopper.abort()
+    this.#active = undefined
+  }
+
+  async #awaitEnd(runId: string, awaited: Set<string>, signal: Signal): Promise<void> {
+    awaited.add(runId)
+    await this.#endings
+      .wait(this.#key, signal, runId)
+      .catch(() => sleep(this.#member.clock, retryDelayMs, signal).catch(() => undefined))
+    awaited.delete(runId)
+    this.#tell(this.counts.ends + 1)
+  }
+
+  async #watchHead(signal: Signal): Promise<void> {
+    const member = this.#member
+    const tell = (): void => this.#tell(this.counts.ends)
+    while (!signal.aborted && member.endError === undefined) {
+      const follower = { onListing: tell, onChange: tell }
+      await watchFromNow(member.engine, headKeyOf(this.#key), signal, follower).catch(ignoreCardumenError)
+      tell()
+      await sleep(member.clock, retryDelayMs, signal, { background: true }).catch(() => undefined)
+    }
+  }
+
+  #tell(ends: number): void {
+    this.counts = { changes: this.counts.changes + 1, ends }
+    for (const listener of this.#listeners) listener()
+  }
+}
