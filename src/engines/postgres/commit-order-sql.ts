@@ -51,14 +51,15 @@ end $$;
 
 -- Lets a request begin. "head" is the latest revision, and the request may use one for each round after "base".
 -- A request that may meet an earlier one of its writer needs the turn, and so does the first after a restart.
-create function @.admit(system_id text, seen bigint, rounds int, needs_turn bool, read_keys bytea[], written_keys bytea[],
+create function @.admit(system_id text, seen bigint, rounds int, needs_turn bool, expects_others bool, read_keys bytea[], written_keys bytea[],
   out head bigint, out base bigint, out is_async bool)
 language plpgsql set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan as $$
-declare locks bigint[]; lock bigint; ignored text;
+declare is_met bool; locks bigint[]; lock bigint; ignored text;
 begin
-  is_async := not pg_try_advisory_xact_lock(${turnLock});
+  is_met := not pg_try_advisory_xact_lock(${turnLock});
+  is_async := is_met or expects_others;
   if is_async then is_async := (select incarnation from @.system) = @.incarnation(); end if;
-  if is_async and not needs_turn and cardinality(written_keys) <= ${keyLocksMax} then
+  if is_met and is_async and not needs_turn and cardinality(written_keys) <= ${keyLocksMax} then
     -- The lowest bit tells a write. All requests lock in the same order.
     locks := array(select (hashtextextended(encode(k, 'hex'), ${space}) & -2) + max(writes)
       from (select unnest(read_keys), 0 union all select unnest(written_keys), 1) u(k, writes) group by k order by 1);

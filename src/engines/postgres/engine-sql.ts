@@ -199,11 +199,12 @@ const writing = `
 -- where it is in the stored value, and its length. The log gets a write's summary, if it has one, instead of its value.
 create function @.apply(system_id text, seen bigint, me bigint, number bigint, attempt int, ends int[],
   ct int[], ck bytea[], crev bigint[], cval bytea[], gk bytea[],
-  wt int[], wk bytea[], wlong bytea[], wval bytea[], wlease bigint[], wfresh int[], gt int[], patches int[], wsummary bytea[],
+  wt int[], wk bytea[], wlong bytea[], wval bytea[], wlease bigint[], wfresh int[], gt int[], patches int[], wsummary bytea[], expects_others bool,
   out answer bytea, out topics bytea[], out first bigint, out head bigint, out is_async bool)
 language plpgsql ${byIndex} as $$
 declare
-  admitted record := @.admit(system_id, seen, cardinality(ends) / 3, attempt > 0, ck || gk, wk); fresh bigint := admitted.base + 1;
+  admitted record := @.admit(system_id, seen, cardinality(ends) / 3, attempt > 0, expects_others, ck || gk, wk);
+  fresh bigint := admitted.base + 1;
   earlier record; c0 int := 1; g0 int := 1; w0 int := 1; c1 int; g1 int; w1 int; w int; last int;
   failed int[]; lost int[]; wrote int[]; changed int[]; deletions int[]; reads bytea;
 begin
@@ -275,7 +276,7 @@ end $$;
 create procedure @.write(system_id text, seen bigint, me bigint, number bigint, attempt int, ends int[],
   ct int[], ck bytea[], crev bigint[], cval bytea[], gk bytea[],
   wt int[], wk bytea[], wlong bytea[], wval bytea[], wlease bigint[], wfresh int[], marks text, replicated bigint default 0,
-  gt int[] default null, patches int[] default '{}', wsummary bytea[] default null,
+  gt int[] default null, patches int[] default '{}', wsummary bytea[] default null, expects_others bool default false,
   inout answer bytea default null, inout has_standby bool default null, inout first bigint default null)
 language plpgsql as $$
 declare applied record; topics bytea[]; touched bytea; head bigint; ignored text;
@@ -284,7 +285,7 @@ begin
     call @.begin_write(replicated);
   end if;
   has_standby := ${hasStandbySql};
-  applied := @.apply(system_id, seen, me, number, attempt, ends, ct, ck, crev, cval, gk, wt, wk, wlong, wval, wlease, wfresh, gt, patches, wsummary);
+  applied := @.apply(system_id, seen, me, number, attempt, ends, ct, ck, crev, cval, gk, wt, wk, wlong, wval, wlease, wfresh, gt, patches, wsummary, expects_others);
   answer := applied.answer; topics := applied.topics; first := applied.first; head := applied.head;
   foreach touched in array coalesce(topics, '{}') loop answer := answer || @.sized(touched); end loop;
   if applied.is_async then

@@ -12,6 +12,7 @@ import { type Done, SharedRevision } from '../../platform/apply-transaction.ts'
 import type { CheckedTransaction } from '../../platform/checked-transaction.ts'
 import type { Transaction } from '../../platform/engine.ts'
 import { type News, overloadOf, type Span } from '../engine-thread.ts'
+import { monotonicMs } from '../monotonic.ts'
 import type { Database } from './database.ts'
 import { packMarks } from './key-marks.ts'
 import { isPassing } from './postgres-failure.ts'
@@ -49,6 +50,9 @@ export class WriteQueue {
   readonly values: KnownValues = new KnownValues()
   #waitingBytes = 0
   #requestCount = 0
+  #lastWritten = Infinity
+  /** Writers that were answered by one flush come back together. The first of them must not keep the turn through its own. */
+  #expectsOthersUntilMs = 0
   #isEarlierOpen = false
   #isRunning = false
   #last: Promise<unknown> | undefined
@@ -118,9 +122,11 @@ export class WriteQueue {
   async #write(rounds: readonly Transaction[][], taken: readonly Waiting[]): Promise<void> {
     const [number, marks] = [++this.#requestCount, packMarks(taken)]
     const parameters = parametersOf(rounds, marks, this.values)
+    const sentMs = monotonicMs()
     const row = await this.#system.call(this.#database, writeSql, (isRepeat) => [
       ...[this.writer, number, isRepeat ? 2 : this.#isEarlierOpen ? 1 : 0],
       ...parameters,
+      sentMs < this.#expectsOthersUntilMs,
     ])
     const answer = new Answer(row.answer)
     this.#isEarlierOpen = false
@@ -138,6 +144,11 @@ export class WriteQueue {
         if (done === undefined) reject(new CardumenError('lease-lost', 'the lease of a key has ended'))
         else onDone(done)
       }
+    }
+    if (span !== undefined) {
+      const nowMs = monotonicMs()
+      this.#expectsOthersUntilMs = span.after > this.#lastWritten ? nowMs + (nowMs - sentMs) / 2 : 0
+      this.#lastWritten = span.upTo
     }
     const topics: string[] = []
     while (answer.hasMore) topics.push(uncut(answer.text()))

@@ -6,7 +6,7 @@ import { type Answer, type Bytes, byteas, indexed, ints } from './wire.ts'
 import type { KnownValues } from './known-values.ts'
 
 /** The revision that the process has seen is also one that the standby has. Leaving out a parameter would cost the server its default. */
-export const writeSql = `call @.write(${Array.from({ length: 18 }, (_, index) => `$${index + 1}`).join()},$2,$19,$20,$21,null,null,null)`
+export const writeSql = `call @.write(${Array.from({ length: 18 }, (_, index) => `$${index + 1}`).join()},$2,$19,$20,$21,$22,null,null,null)`
 
 const conditionCodes = { absent: 0, present: -1, value: -2, impossible: -3 }
 
