@@ -1,5 +1,5 @@
 /** Functions of two steps: four members and four DBOS executors on one server, directly and with 2 ms added to each round trip. */
-import { existsSync, readFileSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
 import type { TestPostgres } from '../../test/support/postgres.ts'
 import { PostgresProxy } from '../../test/support/postgres-proxy.ts'
 import { load, type Processes, startExecutors } from '../durable/functions.ts'
@@ -51,10 +51,12 @@ async function compare(context: Context, server: TestPostgres, port: number, suf
     const processes = contenders.get(name) ?? []
     await load(processes, 3 * effort.warmUpMs)
     const alone = await processes[0]?.request('latency', { durationMs: effort.latencyMs })
-    const beforeMs = await writersCpuMs(server)
+    const before = await costsOf(server)
     const loaded = await load(processes, 3 * effort.throughputMs)
-    const ceiling = (1_000 * loaded.runs) / ((await writersCpuMs(server)) - beforeMs)
-    return { aloneMs: (alone?.medianUs ?? NaN) / 1_000, ...loaded, ceiling }
+    const after = await costsOf(server)
+    const cpuMs = after.cpuMs.entries().reduce((sum, [pid, ms]) => sum + ms - (before.cpuMs.get(pid) ?? 0), 0)
+    const costs = { serverMs: cpuMs / loaded.runs, logKB: (after.logBytes - before.logBytes) / 1_000 / loaded.runs }
+    return { aloneMs: (alone?.medianUs ?? NaN) / 1_000, ...loaded, ...costs }
   })
   const rateOf = (name: string, what: string): Row =>
     figure(rounds, name, {
@@ -63,14 +65,23 @@ async function compare(context: Context, server: TestPostgres, port: number, suf
       value: ({ perSecond }) => perSecond,
       peers: [['DBOS', { atLeast: 6 }]],
     })
-  const ceiling = figure(rounds, 'by name', {
-    what: 'the same if the writers had a whole core of the server',
-    unit: '/s',
-    value: (each) => each.ceiling,
-  })
+  const costs = [
+    figure(rounds, 'by name', {
+      what: "the server's CPU time for one of them",
+      unit: 'ms',
+      value: (each) => each.serverMs,
+      peers: ['DBOS'],
+    }),
+    figure(rounds, 'by name', {
+      what: 'its write-ahead log',
+      unit: 'KB',
+      value: (each) => each.logKB,
+      peers: ['DBOS'],
+    }),
+  ]
   return [
     rateOf('by name', 'two-step functions by name, four members'),
-    ...(suffix === '' && Number.isFinite(ceiling.value) ? [ceiling] : []),
+    ...costs.filter(({ value }) => suffix === '' && value > 0),
     rateOf('modules', 'two-step functions on job threads'),
     figure(rounds, 'by name', {
       what: `one alone, median${suffix}`,
@@ -81,11 +92,15 @@ async function compare(context: Context, server: TestPostgres, port: number, suf
   ]
 }
 
-/** The processor time of the server's processes that commit for members. It is 0 without `/proc`. */
-async function writersCpuMs(server: TestPostgres): Promise<number> {
-  const writers = await server.sql<{ pid: number }>(
-    "select pid from pg_stat_activity where application_name like 'cardumen writes %'",
+/** The processor time of each process of the server, of none without `/proc`, and the size of its log so far. */
+async function costsOf(server: TestPostgres): Promise<{ cpuMs: Map<number, number>; logBytes: number }> {
+  const rows = await server.sql<{ pid: number; log: string }>(
+    "select pid, pg_current_wal_lsn() - '0/0' log from pg_stat_activity",
   )
-  const files = writers.map(({ pid }) => `/proc/${pid}/schedstat`).filter((file) => existsSync(file))
-  return files.reduce((sum, file) => sum + Number.parseInt(readFileSync(file, 'utf8')) / 1e6, 0)
+  const cpuMs = new Map<number, number>()
+  for (const { pid } of rows) {
+    const text = await readFile(`/proc/${pid}/schedstat`, 'utf8').catch(() => undefined)
+    if (text !== undefined) cpuMs.set(pid, Number.parseInt(text) / 1e6)
+  }
+  return { cpuMs, logBytes: Number(rows[0]?.log) }
 }
