@@ -6,6 +6,7 @@ import { simulate, type World } from 'cardumen/simulate'
 import { testRun } from 'cardumen/testing'
 import { z } from 'zod'
 import { headKeyOf } from '../../src/services/durable/runs/state/output-rows.ts'
+import { readRun } from '../../src/services/durable/runs/state/rows.ts'
 import { slow } from '../support/effort.ts'
 
 type Director = (world: World, system: System) => Promise<void>
@@ -278,6 +279,27 @@ describe('the log of a run', () => {
         ])
         assert.equal((await Array.fromAsync(run.logs({ step: 'ask' }))).length, 2)
         assert.equal(printed.mock.callCount(), 3)
+      }),
+    )
+  })
+
+  it('belongs to its own job in a segment, and goes with it', async (test) => {
+    test.mock.method(console, 'log', () => undefined)
+    await simulate({ members: 2, seeds: 1, faults: [], shrink: false, program: () => undefined }, (world) =>
+      world.on('m2', async (system) => {
+        const linesOf = (n: number): string[] => (n % 10 === 0 ? [] : [`job ${n}`])
+        const work = defineWork('work', { main: (n: number) => linesOf(n).forEach((line) => step.log(line)) })
+        const main = system.open(work).main.with({ queue: system.queue('/queues/q', {}), retentionMs: 30_000 })
+        const jobs = await Promise.all(Array.from({ length: 120 }, (_, n) => main.start(n)))
+        await world.on('m1', (other) => other.serve(work))
+        for (const [n, job] of jobs.entries()) {
+          await job.result()
+          assert.deepEqual(await Array.fromAsync(job.logs(), ({ text }) => text), linesOf(n))
+        }
+        const runs = await Promise.all(jobs.map(({ key }) => readRun(system.internals.member.engine, key)))
+        assert.ok(runs.some((run) => run?.segment !== undefined && run.row.hasOutput))
+        await world.sleep(60_000)
+        assert.deepEqual(await rowsOf(system), [])
       }),
     )
   })
