@@ -13,6 +13,7 @@ import { describeQueue, type ListedQueue } from './client.ts'
 import {
   countOfJobs,
   ownerKeyOf,
+  pagesOfQueues,
   readBatch,
   readySinceMs,
   registryPrefix,
@@ -112,9 +113,19 @@ export async function sampledQueues(engine: Engine): Promise<{
 /** Jobs that are handed out count as ready until they are claimed, which is at most a moment. */
 export async function readQueueLevels(member: Member): Promise<readonly QueueLevel[]> {
   const { queues } = await sampledQueues(member.engine)
+  const rows = new Map<string, readonly Entry[]>()
+  const cutIds = new Set<string>()
+  const lastId = queues.at(-1)?.id
+  if (lastId === undefined) return []
+  for await (const { byId, cutId } of pagesOfQueues(member.engine)) {
+    for (const [id, entries] of byId) rows.set(id, entries)
+    if (cutId === undefined) break
+    cutIds.add(cutId)
+    if (cutId >= lastId) break
+  }
   return await Promise.all(
     queues.map(async ({ id, path }) => {
-      const counts = await countJobs(member, id)
+      const counts = cutIds.has(id) ? await countJobs(member, id) : countsOf([{ entries: rows.get(id) ?? [] }])
       return { id, path, ready: counts.ready, unfinished: counts.ready + counts.running + counts.waiting }
     }),
   )
@@ -130,7 +141,7 @@ async function countJobs(member: Member, id: string): Promise<QueueCounts> {
   return tally ?? countsOf(listings)
 }
 
-function countsOf(listings: readonly Listing[]): QueueCounts {
+function countsOf(listings: readonly Pick<Listing, 'entries'>[]): QueueCounts {
   const counts = noJobs()
   for (const { entries } of listings) for (const { key } of entries) countRow(counts, key)
   return counts

@@ -3,18 +3,21 @@
  *
  * One loop applies changes, reads and writes in turn, so that a page is never older than the state. Any failure ends the
  * ownership; the next owner, which may be this member, learns from the engine whether a write in doubt took place.
+ *
+ * A queue without jobs is *dormant*: its owner keeps only the claim, the settings and one watch. That watch begins at the
+ * revision at which the queue was read as empty, so it misses no job, and the queue continues without another read.
  */
 import { CardumenError, ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { crc32 } from '../../../base/crc32.ts'
-import type { Address } from '../../../base/identifiers.ts'
+import { type Address, type Revision, revision as revisionOf } from '../../../base/identifiers.ts'
 import { linkedSignal, type Signal } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { attempt } from '../../../base/thrown.ts'
-import { entriesBelow, entriesOf, partsUnder } from '../../../kernel/engine-rows.ts'
+import { beyond, entriesBelow, entriesOf, partsUnder } from '../../../kernel/engine-rows.ts'
 import { untilDeleted } from '../../../kernel/follow.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin, sleep, timerMsMax } from '../../../kernel/sleep.ts'
-import type { Entry, Operation, Transaction, TransactionResult } from '../../../platform/engine.ts'
+import type { Engine, Entry, Operation, Transaction, TransactionResult } from '../../../platform/engine.ts'
 import { DueIndex } from '../../../store/due-index.ts'
 import { pause } from '../../../store/retry.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
@@ -52,6 +55,7 @@ import { QueueState, ungrouped } from './queue-state.ts'
 import { nextStartAtMs, onOtherClock, type Starts, startsLeft, withoutStarts, withStarts } from './rate.ts'
 import {
   countOfJobs,
+  pauseOf,
   readBatch,
   readyDescendants,
   type ReadyJob,
@@ -73,22 +77,72 @@ const handOverMsMax = 2_000
 /** The wall clock may jump while a queue is paused until a time. */
 const wallClockTrustedMs = 1_000
 const groupSweepMsMin = 60_000
+/** An empty queue becomes dormant this long after its last change, which usually is the end of its last session. */
+const dormantAfterMs = 5_000
+const lostSlotsPollMs = 10_000
+const runningCheckedMax = 64
 const empty = new Uint8Array(0)
 
 interface OwnerParts extends MergerParts {
   readonly runners: Runners
   readonly channels: Channels
-  /** Must be aborted when `ownQueue` has ended. */
   readonly signal: Signal
+}
+
+/** All that there is to know of a queue without jobs, at one revision. */
+interface EmptyQueue extends Pick<QueueState, 'revision' | 'limits' | 'pause'> {
+  readonly starts: Starts
 }
 
 /** Continues until the signal aborts. @throws CardumenError `lease-lost`, and what the engine throws. */
 export async function ownQueue(parts: OwnerParts): Promise<void> {
-  const { engine, clock } = parts.member
+  const { member, id, signal } = parts
+  let queue = await takeOver(parts)
+  while (queue !== undefined) {
+    const changedAt = await nextChange(member.engine, id, queue.revision, signal)
+    if (changedAt === undefined) return
+    queue = await wake(parts, { ...queue, revision: revisionOf(changedAt - 1) })
+  }
+}
+
+async function nextChange(engine: Engine, id: string, after: Revision, signal: Signal): Promise<Revision | undefined> {
+  for await (const batch of engine.watch(queuePrefixOf(id), { from: revisionOf(after + 1), signal }))
+    return batch.revision
+  return undefined
+}
+
+function wake(parts: OwnerParts, { revision, limits, pause, starts }: EmptyQueue): Promise<EmptyQueue | undefined> {
+  return new Owner(parts, Object.assign(new QueueState(parts.id, revision), { limits, pause }), starts).run([], [])
+}
+
+/** Undefined if an owner has something to do. The caller must know that there are no batches and sessions, which sort before the failed jobs. */
+async function readIfEmpty({ member, id }: OwnerParts): Promise<EmptyQueue | undefined> {
+  const keys = (['limits', 'paused', 'starts'] as const).map((name) => settingKeyOf(id, name))
+  const range = { after: beyond(queuePrefixOf(id, 'failed')), entriesMax: keys.length + 1 }
+  const { entries, more, revision } = await member.engine.list(queuePrefixOf(id), range)
+  if (more || entries.some(({ key }) => !keys.includes(key))) return undefined
+  const [limits, paused, starts] = keys.map((each) => entries.find(({ key }) => key === each))
+  const pause = paused && pauseOf(paused)
+  if (pause !== undefined && pause.untilMs < Infinity) return undefined
+  return { revision, limits: limits === undefined ? {} : decodeRow(limits), pause, starts: startsIn(member, starts) }
+}
+
+function startsIn({ clock }: Member, starts: Entry | undefined): Starts {
+  // A row that cannot be read is written again with the next start.
+  const stored = (starts && attempt(() => decodeRow(starts) as Starts)) ?? []
+  return onOtherClock(stored, clock.wallMs(), clock.now())
+}
+
+/** Reads what the former owner has left, and then continues like `Owner.run`. */
+async function takeOver(parts: OwnerParts): Promise<EmptyQueue | undefined> {
+  const { engine } = parts.member
   const { id, owned } = parts
   const state = new QueueState(id, owned.revision)
   // Batches come first: a job that begins to run meanwhile is then counted twice for a moment, and never missed.
   const marks = await entriesBelow(engine, queuePrefixOf(id, 'batch'))
+  const queue = marks.length === 0 ? await readIfEmpty(parts) : undefined
+  // The starts of groups may still have to be swept.
+  if (queue !== undefined) return queue.limits.ratePerGroup === undefined ? queue : await wake(parts, queue)
   for (const { key } of marks) if (!isSessionKey(key)) state.hold(key, await readBatch(engine, key))
   for await (const entry of entriesOf(engine, queuePrefixOf(id, 'running'))) state.onChange({ kind: 'put', ...entry })
   const [starts, ...settings] = await Promise.all(
@@ -104,15 +158,15 @@ export async function ownQueue(parts: OwnerParts): Promise<void> {
   }
   // Each key that the scan meets creates its window.
   for await (const _ of partsUnder(engine, queuePrefixOf(id, 'ready'), (key) => state.windowOf(key).prefix)) continue
-  // A row that cannot be read is written again with the next start.
-  const stored = (starts && attempt(() => decodeRow(starts) as Starts)) ?? []
   const holds = await entriesBelow(engine, queuePrefixOf(id, 'hold'))
   const sessions = marks.filter(({ key }) => isSessionKey(key))
-  await new Owner(parts, state, onOtherClock(stored, clock.wallMs(), clock.now())).run(sessions, holds)
+  return await new Owner(parts, state, startsIn(parts.member, starts)).run(sessions, holds)
 }
 
 class Owner {
   readonly #parts: OwnerParts
+  readonly #stopper: ReturnType<typeof linkedSignal>
+  readonly #beganAt: Revision
   readonly #state: QueueState
   readonly #feed: Feed
   readonly #sessions: Sessions
@@ -128,16 +182,22 @@ class Owner {
   #starts: Starts
   #batchesMade = 0
   #rotation: number
+  /** The time of the last change. Infinity if the queue has been read since, and was not empty. */
+  #changedAtMs: number
   #hasNews = false
   #wakeLoop: (() => void) | undefined
 
-  constructor(parts: OwnerParts, state: QueueState, starts: Starts) {
+  constructor(given: OwnerParts, state: QueueState, starts: Starts) {
+    this.#stopper = linkedSignal(given.signal)
+    const parts = { ...given, signal: this.#stopper.signal }
     const { member, id, channels } = parts
     this.#parts = parts
     this.#state = state
     this.#starts = starts
-    // Otherwise all queues would give their first jobs to the same worker.
-    this.#rotation = crc32(toUtf8(id))
+    this.#beganAt = state.revision
+    this.#changedAtMs = member.clock.now()
+    // Otherwise the same worker would get the first job of all queues, and each time that one wakes.
+    this.#rotation = crc32(toUtf8(`${id} ${state.revision}`))
     this.#feed = new Feed(member, id, state, this.#onNews)
     this.#sessions = new Sessions(id, channels)
     this.#handOuts = new HandOuts({ ...parts, state, feed: this.#feed, sessions: this.#sessions })
@@ -147,12 +207,15 @@ class Owner {
     this.#merger = new Merger(parts)
   }
 
-  async run(sessions: readonly Entry[], holds: readonly Entry[]): Promise<void> {
-    const { member, runners, channels, id, owned, signal } = this.#parts
+  /** Resolves when the queue can become dormant, or to undefined when the signal aborts. */
+  async run(sessions: readonly Entry[], holds: readonly Entry[]): Promise<EmptyQueue | undefined> {
+    using _ = this.#stopper
+    const { member, runners, channels, id, signal } = this.#parts
     const offer = async (keys: readonly string[]): Promise<number> =>
       (await Promise.all(keys.map((key) => makeReady(member, key).catch(ignoreCardumenError)))).filter(Boolean).length
     const onRefused = (_: unknown, jobKeys: readonly string[]): Promise<number> => repairJobRows(member.engine, jobKeys)
     new DueIndex(member, { prefix: queuePrefixOf(id, 'waiting'), isTimed: true, signal, offer, onRefused }).start()
+    this.#freeLostSlots().catch(ignoreCardumenError)
     for (const session of sessions) this.#sessions.add(session, 'inherited', 0)
     this.#holds.onChanges(holds.map((entry) => ({ kind: 'put', ...entry })))
     const stopListening = runners.changed.add(this.#onNews)
@@ -164,7 +227,7 @@ class Owner {
     })
     signal.addEventListener('abort', this.#onNews)
     try {
-      await Promise.race([this.#feed.watch(owned.revision, signal), this.#loop()])
+      return await Promise.race([this.#feed.watch(this.#beganAt, signal).then(() => undefined), this.#loop()])
     } finally {
       stopListening()
       stopReceiving()
@@ -194,7 +257,7 @@ class Owner {
     this.#wakeLoop?.()
   }
 
-  async #loop(): Promise<void> {
+  async #loop(): Promise<EmptyQueue | undefined> {
     const { member, signal } = this.#parts
     const [state, handOuts] = [this.#state, this.#handOuts]
     while (!signal.aborted) {
@@ -220,7 +283,45 @@ class Owner {
         )
       if (segments.length > 0) await this.#untilSeen(await unpackRows(member.engine, segments))
       if (batches.length + segments.length > 0) continue
+      const queue = this.#dormantAtMs <= nowMs ? await this.#tryToEnd() : undefined
+      if (queue !== undefined) return queue
       await (this.#mergesAtMs <= nowMs ? this.#untilSeen(await this.#merger.step()) : this.#idle(nowMs))
+    }
+    return undefined
+  }
+
+  /** A tally of failed jobs would take another scan, and the starts of groups count until their period is over. */
+  get #dormantAtMs(): number {
+    const { batches, runningCount, limits } = this.#state
+    if (this.#sessions.byRunner.size + batches.size + runningCount + this.#tally.failedCount > 0) return Infinity
+    return this.#changedAtMs + dormantAfterMs + (limits.ratePerGroup?.perMs ?? 0)
+  }
+
+  async #tryToEnd(): Promise<EmptyQueue | undefined> {
+    const { member, id } = this.#parts
+    this.#changedAtMs = Infinity
+    if (this.#isSweeping) await forgetGroupStarts(member, id, this.#state.limits.ratePerGroup?.perMs ?? 0)
+    const queue = await readIfEmpty(this.#parts)
+    // Unlike the stored starts, these do not depend on the wall clock.
+    return queue && { ...queue, starts: this.#starts }
+  }
+
+  /** A running job that has gone, or cannot be read, never gives up its slot. Only a queue with few slots is held up by that. */
+  async #freeLostSlots(): Promise<void> {
+    const { member, id, signal } = this.#parts
+    const { engine, clock } = member
+    for (;;) {
+      await sleep(clock, lostSlotsPollMs, signal, { background: true })
+      if (this.#state.runningCount === 0) continue
+      await engine
+        .list(queuePrefixOf(id, 'running'), { entriesMax: runningCheckedMax })
+        .then(({ entries }) =>
+          repairJobRows(
+            engine,
+            entries.map(({ key }) => key),
+          ),
+        )
+        .catch(ignoreCardumenError)
     }
   }
 
@@ -265,6 +366,7 @@ class Owner {
       this.#handOuts.onChanges(batch)
       this.#holds.onChanges(batch.changes)
       this.#tally.onChanges(batch)
+      this.#changedAtMs = this.#parts.member.clock.now()
     })
     this.#handOuts.endReported()
     this.#holds.releaseEnded()
@@ -295,7 +397,13 @@ class Owner {
     const leftMs = this.#pauseLeftMs
     const resumesAtMs = leftMs === Infinity ? Infinity : plannedAtMs + Math.min(leftMs, wallClockTrustedMs)
     await this.#untilNews(
-      Math.min(nextJobAtMs, resumesAtMs, this.#holds.expiresAtMs, this.#sessions.closeIdle(plannedAtMs)),
+      Math.min(
+        nextJobAtMs,
+        resumesAtMs,
+        this.#holds.expiresAtMs,
+        this.#sessions.closeIdle(plannedAtMs),
+        this.#dormantAtMs,
+      ),
     )
   }
 
@@ -312,7 +420,7 @@ class Owner {
     nowMs: number,
   ): Promise<{ readonly batches: readonly PlannedBatch[]; readonly segments: readonly string[] }> {
     const [state, handOuts] = [this.#state, this.#handOuts]
-    const { id, runners, owned } = this.#parts
+    const { id, runners } = this.#parts
     const { rate, ratePerGroup } = state.limits
     state.resumeGroups(nowMs)
     const sessions = this.#storesBatches ? undefined : this.#sessions.byRunner
@@ -325,7 +433,7 @@ class Owner {
     workers.unshift(...workers.splice(this.#rotation % workers.length))
     // The revision only makes the name unique while the worker lives.
     const nameFor = (runner: Address): string =>
-      `${queuePrefixOf(id, 'batch')}${runner}/${owned.revision}.${this.#batchesMade++}`
+      `${queuePrefixOf(id, 'batch')}${runner}/${this.#beganAt}.${this.#batchesMade++}`
     const { paces, batches: handedOut } = handOuts
     const left = rate === undefined ? Infinity : startsLeft(this.#starts, rate, nowMs)
     const plan = new Plan(

@@ -264,12 +264,13 @@ describe('counting a large queue', () => {
   const backlog = 3_100
   const pageRows = 2_000
 
-  /** Calls `onPage` after each listing of a queue's whole prefix, before the reader gets it. */
+  /** Calls `onPage` after each page of a scan of a queue's whole prefix, before the reader gets it. */
   function tap(engine: Engine, onPage: (rows: number) => unknown): void {
     const list = engine.list.bind(engine)
     engine.list = async (prefix, options) => {
       const page = await list(prefix, options)
-      if (/^queue\/[^/]+\/$/.test(prefix)) await onPage(page.entries.length)
+      const asksIfEmpty = options?.after === `${prefix}failed0`
+      if (/^queue\/[^/]+\/$/.test(prefix) && !asksIfEmpty) await onPage(page.entries.length)
       return page
     }
   }

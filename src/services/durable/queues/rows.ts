@@ -13,7 +13,7 @@ import type { Revision } from '../../../base/identifiers.ts'
 import { attempt } from '../../../base/thrown.ts'
 import { decodeRow, type Row } from '../../../store/rows.ts'
 import { sortableDigits } from '../../../base/sortable-number.ts'
-import { entriesAt, entriesBelow, entriesOf } from '../../../kernel/engine-rows.ts'
+import { beyond, entriesAt, entriesBelow, entriesOf } from '../../../kernel/engine-rows.ts'
 import type { Engine, Entry, Listing } from '../../../platform/engine.ts'
 import {
   batchKeyOf,
@@ -47,6 +47,8 @@ export { ownerKeyOf, quotedAt, runOfJobKey, settingKeyOf } from '../runs/state/q
 export const queuesFeature = 'queues'
 export const registryPrefix = 'queues/'
 export const unfinishedStates = ['waiting', 'ready', 'running'] as const
+const pageRowsPerQueue = 32
+const pageRowsMax = 512
 
 /** The index row of a ready job. */
 export interface ReadyJob extends Pick<Entry, 'key' | 'revision'> {
@@ -127,6 +129,23 @@ export async function* runsUnder(engine: Engine, prefix: string, entriesMax = 1_
     yield* keys.filter((key) => !seen.has(key))
     seen = new Set(keys)
     after = more ? entries.at(-1 - segmentJobsMax)?.key : undefined
+  }
+}
+
+/**
+ * Yields the rows of all queues by their ids, with one read for each page. It skips the remaining rows of the queue in which a
+ * page ends, `cutId`. So small queues share a read, and a large one takes at most one.
+ */
+export async function* pagesOfQueues(
+  engine: Engine,
+): AsyncGenerator<{ readonly byId: ReadonlyMap<string, readonly Entry[]>; readonly cutId: string | undefined }> {
+  for (let range = { after: '', entriesMax: pageRowsMax }; ; ) {
+    const { entries, more } = await engine.list('queue/', range)
+    const byId = Map.groupBy(entries, ({ key }) => key.split('/', 2)[1] ?? '')
+    const cutId = more ? [...byId.keys()].at(-1) : undefined
+    yield { byId, cutId }
+    if (cutId === undefined) return
+    range = { after: beyond(queuePrefixOf(cutId)), entriesMax: Math.min(pageRowsMax, pageRowsPerQueue * byId.size) }
   }
 }
 

@@ -3,7 +3,7 @@
  * own a queue, so it also claims each. Nothing here reads or watches until the system has a queue.
  */
 import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
-import { linkedSignal, type Signal, type SignalSource, signalSource } from '../../../base/signal.ts'
+import { type Signal, type SignalSource, signalSource } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { follow } from '../../../kernel/follow.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -12,16 +12,17 @@ import type { Engine } from '../../../platform/engine.ts'
 import { offerDuty, type Duty } from '../../../store/duty.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import { type Channels, EarlierMembers, type Runners, seniorAmong, shareOf } from '../runs/client.ts'
-import { idsWithRows, queuePrefixOf } from '../runs/state/queue-rows.ts'
+import { queuePrefixOf } from '../runs/state/queue-rows.ts'
 import type { MergerParts } from './merger.ts'
 import { ownQueue } from './owner.ts'
-import { ownerKeyOf, queuesFeature, registryPrefix, repairJobRows, segmentsAmong, unpackRows } from './rows.ts'
+import { ownerKeyOf, pagesOfQueues, queuesFeature, registryPrefix, segmentsAmong, unpackRows } from './rows.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import { chunksOf } from '../../../base/chunks.ts'
 
 /** Jobs hold the id of their queue, so they can reach one that was destroyed. It has an owner until they are gone. */
 const strayPollMs = 10_000
-const runningCheckedMax = 64
+/** A search for them pauses after this many reads, so more queues make it longer, and not more costly. */
+const strayReadsPerPoll = 4
 const unpackingsAtOnce = 16
 /** A start may not yet know of a member that has joined this long ago. */
 const joinUnknownMs = 2_000
@@ -108,7 +109,7 @@ export class QueueServer {
   }
 
   async #serve(): Promise<void> {
-    const { engine, clock } = this.#member
+    const { clock } = this.#member
     const { signal } = this.#closing
     const following = await retryInBackground(clock, signal, () =>
       follow(this.#member, registryPrefix, {
@@ -126,24 +127,32 @@ export class QueueServer {
     try {
       for (;;) {
         await sleep(clock, strayPollMs, signal, { background: true })
-        this.#strays = new Set(await retryInBackground(clock, signal, () => this.#findStrays()))
-        for (const id of new Set([...this.#own.keys(), ...this.#strays])) this.#review(id)
-        for (const id of [...this.#own.keys()]) await freeLostSlots(engine, id).catch(ignoreCardumenError)
+        const found = await retryInBackground(clock, signal, () => this.#findStrays())
+        const former = this.#strays
+        this.#strays = found
+        for (const id of former) this.#review(id)
       }
     } finally {
       await following.close()
     }
   }
 
-  /** The owner of a queue looks between its id and the next, and the senior before the first. So no member looks at all. */
-  async #findStrays(): Promise<readonly string[]> {
-    const { engine, address } = this.#member
-    const ids = [...this.#registered].sort()
-    const strays =
-      seniorAmong(this.#runners.all()) === address ? [...(await idsWithRows(engine, undefined, ids[0]))] : []
-    for (const [index, id] of ids.entries())
-      if (this.#own.has(id)) strays.push(...(await idsWithRows(engine, id, ids[index + 1])))
-    return strays
+  /** One member searches, and owns what it finds. A runner without a channel would look only beside its own queues. */
+  async #findStrays(): Promise<Set<string>> {
+    const { engine, clock, address } = this.#member
+    const found = new Set<string>()
+    if (seniorAmong(this.#runners.all().filter(({ hasChannel }) => hasChannel)) !== address) return found
+    let reads = 0
+    for await (const { byId } of pagesOfQueues(engine)) {
+      for (const id of byId.keys()) {
+        if (this.#registered.has(id)) continue
+        found.add(id)
+        this.#strays.add(id)
+        this.#review(id)
+      }
+      if (++reads % strayReadsPerPoll === 0) await sleep(clock, strayPollMs, this.#closing.signal, { background: true })
+    }
+    return found
   }
 
   #offer(id: string): Promise<void> {
@@ -158,18 +167,9 @@ export class QueueServer {
       own.isWaiting = false
       return owned
     }
-    return offerDuty(member, { key: ownerKeyOf(id), signal, claim }, async (owned) => {
-      using term = linkedSignal(signal)
-      await ownQueue({
-        ...this.#merging,
-        member,
-        runners: this.#runners,
-        channels: this.#channels,
-        id,
-        owned,
-        signal: term.signal,
-      })
-    })
+    return offerDuty(member, { key: ownerKeyOf(id), signal, claim }, (owned) =>
+      ownQueue({ ...this.#merging, member, runners: this.#runners, channels: this.#channels, id, owned, signal }),
+    )
   }
 
   /** Ends the claim of an owner whose event loop is blocked. Its later writes fail at the fence. */
@@ -191,11 +191,4 @@ async function unpackQueue(engine: Engine, id: string): Promise<void> {
   for (const state of ['waiting', 'ready'] as const)
     for await (const { entries } of pagesOf(engine, queuePrefixOf(id, state)))
       for (const segments of chunksOf(segmentsAmong(entries), unpackingsAtOnce)) await unpackRows(engine, segments)
-}
-
-/** A running job that has gone, or cannot be read, never gives up its slot. Only a queue with few slots is held up by that. */
-async function freeLostSlots(engine: Engine, id: string): Promise<void> {
-  const { entries } = await engine.list(queuePrefixOf(id, 'running'), { entriesMax: runningCheckedMax })
-  const jobKeys = entries.map(({ key }) => key)
-  await repairJobRows(engine, jobKeys)
 }

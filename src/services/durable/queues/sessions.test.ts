@@ -49,6 +49,61 @@ function play(director: (bed: Bed) => Promise<void>): Promise<void> {
   )
 }
 
+describe('an empty queue', notQuick, () => {
+  it('costs one watch and no reads, and continues without reading its state again', (context) =>
+    play(async ({ world, system, serve, add }) => {
+      const { engine } = world.system('m1').internals.member
+      const [watch, list] = [context.mock.method(engine, 'watch').mock, context.mock.method(engine, 'list').mock]
+      const listed = (): string[] =>
+        list.calls.map(({ arguments: [key] }) => key).filter((key) => /^queue.*\/./.test(key))
+      await serve('m1')
+      system.queue(queue, { concurrency: 1, ratePerGroup: { calls: 1, perMs: 100 } })
+      await assert.rejects((await add('bad', 1, { group: 'a' })).result())
+      watch.resetCalls()
+      await world.sleep(25_000)
+      assert.equal(watch.calls.filter(({ arguments: [key] }) => key.startsWith('queue/')).length, 1)
+      assert.deepEqual((await system.internals.member.engine.list('queue-rate/')).entries, [])
+      list.resetCalls()
+      await world.sleep(65_000)
+      assert.deepEqual(listed(), [])
+      assert.equal((await system.queue(queue).describe()).owner, 'm1')
+      await (await add('next')).result({ timeoutMs: 1_000 })
+      assert.ok(!listed().some((key) => /running|kept|batch/.test(key)))
+    }))
+
+  it('keeps its rate and its pause, and ends a pause in time', () =>
+    play(async ({ world, system, begun, serve, add }) => {
+      await serve('m1')
+      const rated = system.queue(queue, { rate: { calls: 1, perMs: 40_000 } })
+      const [paused, timed] = [system.queue('/queues/paused'), system.queue('/queues/timed')]
+      await Promise.all([add('first', 1, { queue: rated }), paused.pause(), timed.pause({ forMs: 20_000 })])
+      await world.sleep(25_000)
+      const [second] = await Promise.all([add('second'), add('paused', 1, { queue: paused })])
+      await world.sleep(10_000)
+      assert.equal(begun.length, 1)
+      assert.equal((await timed.describe()).isPaused, false)
+      await second.result({ timeoutMs: 10_000 })
+    }))
+
+  for (const moment of ['before', 'after'])
+    it(`runs a job that is added just ${moment} its owner reads it as empty`, (context) =>
+      play(async ({ world, begun, serve, burst, add }) => {
+        await serve('m1')
+        await burst(1)
+        const { engine } = world.system('m1').internals.member
+        const list = engine.list.bind(engine)
+        context.mock.method(engine, 'list', async (...[prefix, range]: Parameters<typeof list>) => {
+          const listing = await list(prefix, range)
+          if (range?.after?.endsWith('/failed0') !== true) return listing
+          await world.on('m3', () => add('late'))
+          await world.sleep(200)
+          return moment === 'after' ? listing : await list(prefix, range)
+        })
+        await world.until(() => begun.length === 2, { withinMs: 25_000 })
+        assert.equal(begun.length, 2)
+      }))
+})
+
 describe('a worker with a concurrency', notQuick, () => {
   it('writes only the outcome of a quick job', (context) =>
     play(async ({ world, serve, burst }) => {

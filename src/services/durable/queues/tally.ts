@@ -100,6 +100,11 @@ export class Tally {
     this.#countKey = settingKeyOf(parts.id, 'count')
   }
 
+  /** 0 before the first scan. */
+  get failedCount(): number {
+    return this.#scan?.counts.failed ?? 0
+  }
+
   onChanges(batch: WatchBatch): void {
     for (const change of batch.changes)
       if (change.kind === 'delete') this.#grownRows--

@@ -32,7 +32,7 @@ import type { Engine, Operation } from '../../../../platform/engine.ts'
 import { decodeRow, type Row } from '../../../../store/rows.ts'
 import { jobCountOf } from './segment-keys.ts'
 import { fromUtf8, toUtf8 } from '../../../../base/text.ts'
-import { beyond, partsUnder } from '../../../../kernel/engine-rows.ts'
+import { partsUnder } from '../../../../kernel/engine-rows.ts'
 
 export const noGroup = ''
 /** A runner executes about this many jobs of a queue's batches at a time. */
@@ -177,15 +177,11 @@ export function readyPrefixOf(module: string, { queue, priority, group }: Omit<J
   return `${queuePrefixOf(queue, 'ready')}${JSON.stringify(module)}/${priority}/${JSON.stringify(group)}/`
 }
 
-/** The queues that have jobs or settings and whose ids lie strictly between two, with one read for each. Undefined is no limit. */
-export async function idsWithRows(engine: Engine, first?: string, last?: string): Promise<readonly string[]> {
+/** The queues that have jobs or settings, with one read for each. */
+export async function idsWithRows(engine: Engine): Promise<readonly string[]> {
   const idOf = (key: string): string => key.split('/', 2)[1] ?? ''
-  const start = first === undefined ? undefined : beyond(queuePrefixOf(first))
   const ids: string[] = []
-  for await (const part of partsUnder(engine, 'queue/', (key) => queuePrefixOf(idOf(key)), start)) {
-    if (last !== undefined && idOf(part) >= last) break
-    ids.push(idOf(part))
-  }
+  for await (const part of partsUnder(engine, 'queue/', (key) => queuePrefixOf(idOf(key)))) ids.push(idOf(part))
   return ids
 }
 
