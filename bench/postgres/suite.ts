@@ -3,6 +3,7 @@ import { inParts, type Suite } from '../harness/suite.ts'
 import { measureQueue } from '../queue/parts.ts'
 import { measureCrowd } from './crowd.ts'
 import { measureFunctions } from './functions.ts'
+import { measureIdle } from './idle.ts'
 import { measureJobs } from './jobs.ts'
 import { measureMembers } from './members.ts'
 import { measureStored } from './stored.ts'
@@ -16,6 +17,7 @@ export const postgresSuite: Suite = inParts(
     jobs: measureJobs,
     members: measureMembers,
     crowd: measureCrowd,
+    idle: measureIdle,
     stored: measureStored,
   },
 )
