@@ -75,6 +75,8 @@ export interface News {
   readonly marks?: string
   /** These revisions have no other changes. */
   readonly span?: Span | undefined
+  /** The news of several commits, in the order of arrival. */
+  readonly commits?: readonly News[]
   /** News will come from now on, or no longer. */
   readonly isListening?: boolean
   /** Why a renewal of the leases has failed; null for the first that succeeds after that. */

@@ -4,12 +4,26 @@ import { randomBytes } from 'node:crypto'
 import { Socket } from 'node:net'
 import { after, before, describe, it, type TestContext } from 'node:test'
 import { revision } from '../../src/base/identifiers.ts'
+import { topicOf } from '../../src/engines/key-hash.ts'
+import { markOf, packMarks, WatchedKeys } from '../../src/engines/postgres/key-marks.ts'
 import { openPostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { StoredSystem } from '../../src/engines/postgres/stored-system.ts'
 import { Watches } from '../../src/engines/postgres/watches.ts'
 import { bytes, described, WatchReader } from '../conformance/engine-assertions.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
+
+it('a commit wakes the main thread only while a watch may have its key', () => {
+  const key = 'a/b/c/d'
+  const news = { topics: [topicOf(key)], marks: packMarks([{ transaction: { then: [{ kind: 'delete', key }] } }]) }
+  const watched = new WatchedKeys()
+  for (const prefix of ['', 'a', 'a/', 'a/b', 'a/b/', 'a/b/c', 'a/b/c/', key, 'x/', 'a/x/', 'a/b/x/']) {
+    const watch = { prefix, mark: markOf(prefix, prefix === key) }
+    watched.count(watch, 1)
+    assert.equal(watched.mayBeIn(news), key.startsWith(prefix), prefix)
+    watched.count(watch, -1)
+  }
+})
 
 describe('the traffic with PostgreSQL', needsPostgres, () => {
   let server: TestPostgres
@@ -84,13 +98,13 @@ describe('the traffic with PostgreSQL', needsPostgres, () => {
     t.mock.timers.enable({ apis: ['setTimeout'] })
     watches.setListening(true)
     await Promise.all(readers.map((reader) => reader.take(1)))
-    const [next] = readers.map((reader) => reader.next())
+    const [next, nextOfIdle] = readers.map((reader) => reader.next())
     t.after(() => {
       watches.close()
       t.mock.timers.reset()
       return engine.close()
     })
-    return { watches, write, next, reads: t.mock.method(system, 'read').mock }
+    return { watches, write, next, nextOfIdle, reads: t.mock.method(system, 'read').mock }
   }
 
   it('a read of the log has only the watches and revisions that were notified', async (t) => {
@@ -110,6 +124,16 @@ describe('the traffic with PostgreSQL', needsPostgres, () => {
     const lost = await write('a/')
     for (const key of ['b/', 'c/', 'a/']) watches.ring(await write(key))
     assert.equal((await next)?.value.revision, lost.span.upTo)
+  })
+
+  it('the periodic read has one watch, and finds a lost notification of another', async (t) => {
+    const { write, nextOfIdle, reads } = await watchByHand(t)
+    const lost = await write('idle/')
+    const ticking = setInterval(() => t.mock.timers.tick(50), 5)
+    t.after(() => clearInterval(ticking))
+    assert.equal((await nextOfIdle)?.value.revision, lost.span.upTo)
+    const [hasIdle] = reads.calls.map((call) => (call.arguments[2] as Buffer[])[2]?.includes('idle/'))
+    assert.equal(hasIdle, false)
   })
 
   it('the revisions of a notification count only if the system has sent it', async (t) => {

@@ -17,6 +17,7 @@ import { monotonicMs } from '../monotonic.ts'
 import { StandingWrites } from '../standing-writes.ts'
 import type { PostgresAddress } from './address.ts'
 import { Database, type DatabaseOptions, ownPid, requestTimeoutMs } from './database.ts'
+import { WatchedKeys } from './key-marks.ts'
 import { Listener } from './listener.ts'
 import { StoredSystem } from './stored-system.ts'
 import { Answer as Packed, ints } from './wire.ts'
@@ -28,6 +29,7 @@ export interface LeaseThreadData {
   readonly seen: BigInt64Array
   /** The notifications of this writer are not passed on. */
   readonly writer: number
+  readonly watched: WatchedKeys['counts']
 }
 
 const renewalsPerTtl = 5
@@ -63,9 +65,11 @@ class LeaseThread {
   #isRenewing = false
   #isInTrouble = false
 
-  constructor(port: MessagePort, { address, systemId, seen, writer }: LeaseThreadData) {
+  constructor(port: MessagePort, { address, systemId, seen, writer, watched }: LeaseThreadData) {
     this.#port = port
-    this.#listener = new Listener(address, systemId, writer, (news) => this.#report({ kind: 'news', ...news }))
+    this.#listener = new Listener(address, systemId, writer, new WatchedKeys(watched), (news) =>
+      this.#report({ kind: 'news', ...news }),
+    )
     const onConnect: DatabaseOptions['onConnect'] = (client) => this.#listener.onConnect(client, this.#database)
     this.#database = new Database(address, { role: 'leases', connectionsMax: 1, onConnect })
     this.#system = new StoredSystem(systemId, (error) => this.#giveUp(error), seen)

@@ -3,6 +3,8 @@
  *
  * A pooler in transaction mode accepts LISTEN, and then gives the session to others. So where the connection does not end
  * at the server itself, a notification on another channel is tried first.
+ *
+ * A commit that concerns no watch does not wake the main thread. Watches only pass over its revisions, so it goes with later news.
  */
 import { createHash } from 'node:crypto'
 import type pg from 'pg'
@@ -10,19 +12,33 @@ import { ignoreCardumenError } from '../../base/cardumen-error.ts'
 import type { News } from '../engine-thread.ts'
 import type { PostgresAddress } from './address.ts'
 import { Database } from './database.ts'
+import type { WatchedKeys } from './key-marks.ts'
 import { uncut } from './wire.ts'
 
 const probeChannel = 'cardumen_probe'
+const heldMax = 64
+/** Less than the time after which watches take a notification for lost. */
+const heldMsMax = 200
 
 export class Listener {
   readonly #address: PostgresAddress
   readonly #systemId: string
   readonly #writer: string
   readonly #onNews: (news: News) => void
+  readonly #watched: WatchedKeys
+  readonly #held: News[] = []
+  #timer: NodeJS.Timeout | undefined
   #connection: { readonly client: pg.ClientBase; state: 'new' | 'probed' | 'heard' | 'listening' } | undefined
 
   /** @param writer - its notifications are not passed on. */
-  constructor(address: PostgresAddress, systemId: string, writer: number, onNews: (news: News) => void) {
+  constructor(
+    address: PostgresAddress,
+    systemId: string,
+    writer: number,
+    watched: WatchedKeys,
+    onNews: (news: News) => void,
+  ) {
+    this.#watched = watched
     this.#address = address
     this.#systemId = systemId
     this.#writer = String(writer)
@@ -52,7 +68,15 @@ export class Listener {
         .update(payload.slice(0, -hash.length) + this.#systemId)
         .digest('base64')
     const span = isOurs && after !== upTo ? { after: Number(after), upTo: Number(upTo) } : undefined
-    this.#onNews({ topics: topics.split(',').map((hex) => uncut(Buffer.from(hex, 'hex').toString())), marks, span })
+    const news = { topics: topics.split(',').map((hex) => uncut(Buffer.from(hex, 'hex').toString())), marks, span }
+    if (this.#held.push(news) >= heldMax || this.#watched.mayBeIn(news)) this.#passOn()
+    else this.#timer ??= setTimeout(() => this.#passOn(), heldMsMax)
+  }
+
+  #passOn(): void {
+    clearTimeout(this.#timer)
+    this.#timer = undefined
+    this.#onNews({ commits: this.#held.splice(0) })
   }
 
   async #start(database: Database): Promise<void> {

@@ -149,10 +149,11 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   }
 
   protected override onCommitted(news: News = {}): void {
-    const { topics, isListening, trouble } = news
+    const { topics, commits = [], isListening, trouble } = news
     if (trouble !== undefined) this.#outages.onOutcome('renewals', trouble ?? undefined)
     if (isListening !== undefined) this.#watches.setListening(isListening)
     if (topics !== undefined) this.#watches.ring(news)
+    for (const commit of commits) this.#watches.ring(commit)
   }
 
   protected async finish(): Promise<void> {
@@ -173,7 +174,13 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
 
   #startThread(): EngineThread {
     const { id: systemId, seen } = this.#system
-    const data: LeaseThreadData = { address: this.database.address, systemId, seen, writer: this.#writes.writer }
+    const data: LeaseThreadData = {
+      address: this.database.address,
+      systemId,
+      seen,
+      writer: this.#writes.writer,
+      watched: this.#watches.keys.counts,
+    }
     const thread = new EngineThread(siblingModule(import.meta.url, 'lease-thread'), data)
     // Its failure also reaches the grant that has started it.
     thread.opened.catch(() => undefined)

@@ -6,6 +6,9 @@
  *
  * A notification also names its revisions. A watch that it does not concern passes over them without a read, provided that
  * they are the next ones for that watch. So a notification that is lost or late makes no watch miss a change.
+ *
+ * A member may have a watch for each of thousands of queues. So a notification visits only the watches of its topics, and the
+ * others catch up together, in a *sweep*.
  */
 import { CardumenError, ignoreCardumenError } from '../../base/cardumen-error.ts'
 import { type Revision, revision } from '../../base/identifiers.ts'
@@ -15,16 +18,19 @@ import type { News } from '../engine-thread.ts'
 import { topicOf } from '../key-hash.ts'
 import type { Database } from './database.ts'
 import { logKeptMs, logRowsPerRead, revisionsKeptMin, topicBytesMax } from './engine-sql.ts'
-import { markOf, unpackMarks } from './key-marks.ts'
+import { isWholeTopic, markOf, unpackMarks, WatchedKeys } from './key-marks.ts'
 import type { StagingTable } from './staging-table.ts'
 import type { StoredSystem } from './stored-system.ts'
 import { Answer, byteas } from './wire.ts'
 
 const lookMs = 2_000
+/** A notification counts as lost if it has not come this long after a read has shown its revision. */
+const lateMs = 250
+const rowsPerSweep = 64
 const pollMsMin = 2
 const pollMsMax = 100
 /** Watches pass over other changes before these fill a read, so that their own next change takes only one. */
-const passedRowsMax = 0.8 * logRowsPerRead
+const passedRowsMax = logRowsPerRead - 3 * rowsPerSweep
 /** Spans are kept for watches that were being read, and because notifications may overtake each other. */
 const spansMax = 256
 const changesSql = '@.changes($1,$2,$3,$4,$5,$6,$7,$8) answer, (select last_value from @.staged_position_seq) drawn'
@@ -36,8 +42,6 @@ interface Watch {
   readonly batches: WatchBatch[]
   /** The first revision that has not been read for it. */
   next: number
-  /** The log may have something for it. */
-  isDue: boolean
   isBeingRead: boolean
   /** About this many rows were added to the log since `next` has last moved. */
   passedRows: number
@@ -53,10 +57,18 @@ interface Logged {
 }
 
 export class Watches {
+  readonly keys = new WatchedKeys()
   readonly #system: StoredSystem
   readonly #database: Database
   readonly #staging: StagingTable
   readonly #watches = new Set<Watch>()
+  /** The watches by `groupOf` their prefixes. */
+  readonly #groups = new Map<string, Set<Watch>>()
+  /** The log may have something for these. */
+  readonly #due = new Set<Watch>()
+  #unsweptRows = 0
+  /** The next read also finds out whether notifications were lost. */
+  #isLooking = false
   #timer: NodeJS.Timeout | undefined
   #pollMs = pollMsMin
   /** The latest notified spans: from the first revision of each to the first after it. */
@@ -80,7 +92,6 @@ export class Watches {
       mark: markOf(prefix, isExact),
       batches: [],
       next: 0,
-      isDue: true,
       isBeingRead: false,
       passedRows: 0,
     }
@@ -91,7 +102,11 @@ export class Watches {
       this.#end(watch)
       return { done: true, value: undefined }
     }
+    const group = groupOf(prefix)
     this.#watches.add(watch)
+    this.#groups.set(group, (this.#groups.get(group) ?? new Set()).add(watch))
+    this.#due.add(watch)
+    this.keys.count(watch, 1)
     signal?.addEventListener('abort', stop)
     if (signal?.aborted === true) stop()
     const started = start.then(
@@ -120,16 +135,20 @@ export class Watches {
     const isConcerned = ({ prefix, mark }: Watch): boolean =>
       topics.some((topic) => topic.startsWith(prefix) || prefix.startsWith(topic)) &&
       (mark === undefined || (marks ??= unpackMarks(packedMarks))?.has(mark) !== false)
-    let isAnyDue = false
-    for (const watch of this.#watches) {
-      this.#passOver(watch)
-      watch.passedRows += topics.length
-      watch.isDue ||= watch.passedRows > passedRowsMax || isConcerned(watch)
-      isAnyDue ||= watch.isDue
-    }
+    const groups = topics.every(isWholeTopic)
+      ? ['', ...topics].map((topic) => this.#groups.get(topic))
+      : [this.#watches]
+    for (const group of groups)
+      for (const watch of group ?? []) {
+        if (!isConcerned(watch)) continue
+        this.#passOver(watch)
+        this.#due.add(watch)
+      }
     if (span !== undefined) this.#spans.set(span.after + 1, span.upTo + 1)
     if (this.#spans.size > spansMax) this.#spans.delete(this.#spans.keys().next().value as number)
-    if (isAnyDue) void this.#readWhileDue()
+    this.#unsweptRows += topics.length
+    if (this.#unsweptRows >= rowsPerSweep) this.#sweep(0)
+    else if (this.#due.size > 0) void this.#readWhileDue()
   }
 
   /** This engine object has written, so answers of others are likely. */
@@ -152,18 +171,38 @@ export class Watches {
     for (const watch of this.#watches) this.#end(watch, error)
   }
 
-  /** A span that concerns a watch makes it due, and it stays due or is being read until it is past that span. */
-  #passOver(watch: Watch): void {
-    if (watch.isDue || watch.isBeingRead) return
-    while (this.#spans.has(watch.next)) {
-      watch.next = this.#spans.get(watch.next) as number
-      watch.passedRows = 0
+  /** @param notified - the notifications up to this revision should have come. */
+  #sweep(notified: number): void {
+    const ends = new Map<number, number>()
+    for (const watch of this.#watches) {
+      watch.passedRows += this.#unsweptRows
+      this.#passOver(watch, ends)
+      if (watch.passedRows > passedRowsMax || watch.next <= notified) this.#due.add(watch)
     }
+    this.#unsweptRows = 0
+    if (this.#due.size > 0) void this.#readWhileDue()
+  }
+
+  /**
+   * A span that concerns a watch makes it due, and it stays due or is being read until it is past that span.
+   * @param ends - where other watches have got to, by where they were.
+   */
+  #passOver(watch: Watch, ends?: Map<number, number>): void {
+    const from = watch.next
+    if (this.#due.has(watch) || watch.isBeingRead || !this.#spans.has(from)) return
+    watch.next = ends?.get(from) ?? from
+    while (this.#spans.has(watch.next)) watch.next = this.#spans.get(watch.next) as number
+    watch.passedRows = 0
+    ends?.set(from, watch.next)
   }
 
   #end(watch: Watch, error?: unknown): void {
+    const group = groupOf(watch.prefix)
     watch.end ??= { error }
-    this.#watches.delete(watch)
+    if (this.#watches.delete(watch)) this.keys.count(watch, -1)
+    this.#due.delete(watch)
+    this.#groups.get(group)?.delete(watch)
+    if (this.#groups.get(group)?.size === 0) this.#groups.delete(group)
     if (this.#watches.size === 0) {
       clearTimeout(this.#timer)
       this.#timer = undefined
@@ -176,7 +215,13 @@ export class Watches {
     clearTimeout(this.#timer)
     const look = (): void => {
       this.#timer = undefined
-      this.ring()
+      // A read for any one watch shows the latest revision.
+      const watch = this.#isListening ? this.#watches.values().find(isAwaited) : undefined
+      if (watch === undefined) return this.ring()
+      this.#isLooking = true
+      this.#passOver(watch)
+      this.#due.add(watch)
+      void this.#readWhileDue()
     }
     this.#timer = setTimeout(look, this.#isListening ? lookMs : this.#pollMs)
   }
@@ -187,15 +232,17 @@ export class Watches {
     for (;;) {
       // Readers that were just served get the chance to wait again.
       await new Promise((resolve) => setImmediate(resolve))
-      const waiting = [...this.#watches].filter((watch) => watch.wake !== undefined)
-      if (!waiting.some(({ isDue }) => isDue)) break
+      if (!this.#due.values().some(isAwaited)) break
       // Without notifications, each read is also a poll.
-      const due = this.#isListening ? waiting.filter(({ isDue }) => isDue) : waiting
-      for (const watch of due) Object.assign(watch, { isDue: false, isBeingRead: true, passedRows: 0 })
+      const due = [...(this.#isListening ? this.#due : this.#watches)].filter(isAwaited)
+      for (const watch of due) {
+        this.#due.delete(watch)
+        Object.assign(watch, { isBeingRead: true, passedRows: 0 })
+      }
       try {
         await this.#read(due)
       } catch (error) {
-        for (const watch of due) watch.isDue = true
+        for (const watch of due) if (watch.end === undefined) this.#due.add(watch)
         // Watches wait while the server is away.
         ignoreCardumenError(error)
         this.#pollMs = pollMsMax
@@ -243,8 +290,10 @@ export class Watches {
       }
       deliver(watch, logged)
       watch.next = Math.max(watch.next, upTo + 1)
-      watch.isDue ||= upTo < head
+      if (upTo < head) this.#due.add(watch)
     }
+    if (this.#isLooking) setTimeout(() => this.#sweep(head), lateMs).unref()
+    this.#isLooking = false
     this.#pollMs = logged.length > 0 ? pollMsMin : Math.min(pollMsMax, this.#pollMs * 1.5)
     if (isTrimDue && !this.#isTrimming) void this.#trim()
   }
@@ -266,6 +315,16 @@ export async function trimLog(
     const { rows } = await database.query<{ more: boolean }>('select @.trim($1, $2) more', [keptMs, keptRevisions])
     isLeft = rows[0]?.more === true
   }
+}
+
+/** The one topic that all keys under a prefix have, or an empty text. */
+function groupOf(prefix: string): string {
+  const topic = topicOf(prefix)
+  return isWholeTopic(topic) ? topic : ''
+}
+
+function isAwaited(watch: Watch): boolean {
+  return watch.wake !== undefined
 }
 
 function loggedOf(answer: Answer): Logged[] {
