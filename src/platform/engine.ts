@@ -53,6 +53,11 @@ export interface Engine {
   /** Returns entries in the order of their keys' UTF-8 bytes. All are from the same moment, `revision`. */
   list(prefix: string, options?: ListOptions): Promise<Listing>
   /**
+   * The entries of several ranges, all of one moment, in any order. For an engine that can pass over rows without sending them.
+   * A failover may lose what it has shown, so read an entry again before you act on it.
+   */
+  select?(selection: Selection): Promise<readonly Entry[]>
+  /**
    * Executes `then` if all conditions hold, and `otherwise` if not. Atomic and durable, with one revision.
    * Transactions of one engine object are executed in the order of the calls. So a transaction may be sent before one
    * that it depends on is acknowledged (guard it with a condition on an epoch key).
@@ -132,6 +137,13 @@ export interface ListOptions {
   /** Returns only keys greater than this one, to continue an earlier listing. */
   readonly after?: string
   readonly entriesMax?: number
+}
+
+export interface Selection {
+  /** Each prefix has at most half of `keyBytesMax`. Of a filtered range, only the rows that have one of `values` count. */
+  readonly ranges: readonly { readonly prefix: string; readonly isFiltered: boolean }[]
+  readonly values: readonly Uint8Array[]
+  readonly entriesMax: number
 }
 
 export interface Listing {

@@ -11,7 +11,16 @@ import type { Revision } from '../../base/identifiers.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import type { Done } from '../../platform/apply-transaction.ts'
 import { type CheckedTransaction, checkKey, copied } from '../../platform/checked-transaction.ts'
-import type { Engine, Entry, LeaseId, Listing, ListOptions, WatchBatch, WatchOptions } from '../../platform/engine.ts'
+import type {
+  Engine,
+  Entry,
+  LeaseId,
+  Listing,
+  ListOptions,
+  Selection,
+  WatchBatch,
+  WatchOptions,
+} from '../../platform/engine.ts'
 import { EngineThread, type News } from '../engine-thread.ts'
 import { ThreadedEngine } from '../threaded-engine.ts'
 import { parsePostgresAddress } from './address.ts'
@@ -23,6 +32,7 @@ import type { LeaseThreadData } from './lease-thread.ts'
 import { Reads } from './reads.ts'
 import { openSchema, type SchemaOptions, upgradeRoutines } from './schema.ts'
 import { type Password, type SharedPassword, sharePassword } from '../shared-password.ts'
+import { select } from './selection.ts'
 import { StagingTable } from './staging-table.ts'
 import { StoredSystem } from './stored-system.ts'
 import { Watches } from './watches.ts'
@@ -121,6 +131,11 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   async list(prefix: string, options: ListOptions = {}): Promise<Listing> {
     this.checkOpen()
     return await this.#reads.list(prefix, options)
+  }
+
+  async select(selection: Selection): Promise<readonly Entry[]> {
+    this.checkOpen()
+    return await select(this.#system, this.database, selection)
   }
 
   watch(prefix: string, { from, isExact = false, signal }: WatchOptions = {}): AsyncIterable<WatchBatch> {

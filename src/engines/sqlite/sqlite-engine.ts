@@ -6,7 +6,16 @@
  * An open engine keeps its process alive: close it.
  */
 import { randomBytes } from 'node:crypto'
-import type { Engine, Entry, LeaseId, Listing, ListOptions, WatchBatch, WatchOptions } from '../../platform/engine.ts'
+import type {
+  Engine,
+  Entry,
+  LeaseId,
+  Listing,
+  ListOptions,
+  Selection,
+  WatchBatch,
+  WatchOptions,
+} from '../../platform/engine.ts'
 import type { Done } from '../../platform/apply-transaction.ts'
 import { type CheckedTransaction, checkKey } from '../../platform/checked-transaction.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -87,6 +96,11 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
   async list(prefix: string, options: ListOptions = {}): Promise<Listing> {
     this.checkOpen()
     return this.#reader.list(prefix, options)
+  }
+
+  async select(selection: Selection): Promise<readonly Entry[]> {
+    this.checkOpen()
+    return this.#reader.select(selection)
   }
 
   watch(prefix: string, options: WatchOptions = {}): AsyncIterable<WatchBatch> {

@@ -10,7 +10,14 @@ import type { Engine, Entry, Listing } from '../../../../platform/engine.ts'
 import type { RunFilter, RunState } from '../../types.ts'
 import { failureTextOf } from '../state/failure-text.ts'
 import { repairIndexRows } from '../state/index-repair.ts'
-import { functionNameIn, idsWithRows, queuePrefixOf, quotedAt, runOfJobKey } from '../state/queue-rows.ts'
+import {
+  functionNameIn,
+  idsWithRows,
+  indexValuesOf,
+  queuePrefixOf,
+  quotedAt,
+  runOfJobKey,
+} from '../state/queue-rows.ts'
 import {
   asidePrefix,
   countOfRuns,
@@ -60,15 +67,13 @@ export interface Candidate {
  */
 export async function candidatesOf(
   engine: Engine,
-  { state, functionName, tag }: RunFilter,
+  { state, functionName }: RunFilter,
   countMax: number,
 ): Promise<Candidate[] | undefined> {
   // No index knows that a row was damaged. Such a run counts as stopped, with an empty name for its function.
   const takesUnreadable = (state ?? 'stopped') === 'stopped' && (functionName ?? '') === ''
-  if (tag !== undefined || takesUnreadable || !(await isStateIndexComplete(engine))) return undefined
-  const rows = await (state === undefined
-    ? rowsOfFunction(engine, functionName, countMax)
-    : rowsUnder(engine, prefixesOf(engine, state, functionName), countMax))
+  if (takesUnreadable || !(await isStateIndexComplete(engine))) return undefined
+  const rows = await rowsOf(engine, state, functionName, countMax)
   const found = rows
     ?.filter((row) => mayLeadTo(row, functionName))
     .map(({ key: indexKey }) => ({ key: runOfIndexKey(indexKey), indexKey }))
@@ -86,18 +91,36 @@ export async function forgetCandidates(engine: Engine, gone: readonly Candidate[
   await repairIndexRows(engine, indexKeys.map(runOfStateKey), indexKeys).catch(ignoreCardumenError)
 }
 
-/** Yields the indexes of a state, in the order in which a run can move between them. */
-async function* prefixesOf(engine: Engine, state: RunState, functionName?: string): AsyncGenerator<string> {
-  yield asidePrefix
-  if (state === 'ready' || state === 'waiting')
-    for (const id of await idsWithRows(engine)) yield queuePrefixOf(id, state)
-  if (state === 'waiting') yield timerPrefix
-  yield state === 'ready' ? readyPrefix : state === 'running' ? livePrefix : statePrefixOf(state, functionName)
+/** Undefined if there are more than `max`. Without `select`, the rows of other functions are read and count too. */
+async function rowsOf(
+  engine: Engine,
+  state: RunState | undefined,
+  name: string | undefined,
+  max: number,
+): Promise<readonly Entry[] | undefined> {
+  const prefixes = await prefixesOf(engine, state, name)
+  if (engine.select === undefined)
+    return await (state === undefined ? rowsOfOneMoment : rowsUnder)(engine, prefixes, max)
+  const ranges = prefixes.map((prefix) => ({ prefix, isFiltered: name !== undefined && hasFunctionAsValue(prefix) }))
+  const rows = await engine.select({ ranges, values: indexValuesOf(name ?? ''), entriesMax: max + 1 })
+  return rows.length > max ? undefined : rows
 }
 
-async function rowsUnder(engine: Engine, prefixes: AsyncIterable<string>, max: number): Promise<Entry[] | undefined> {
+/** The indexes of a state, in the order in which a run can move between them. Those of all states end with `done`. */
+async function prefixesOf(engine: Engine, state: RunState | undefined, name: string | undefined): Promise<string[]> {
+  const own = (each: RunState): string => statePrefixOf(each, name)
+  if (state === undefined) {
+    const byState = (['waiting', 'stopped', 'failed', 'cancelled', 'done'] as const).map(own)
+    return [asidePrefix, queuesPrefix, readyPrefix, livePrefix, timerPrefix, ...byState]
+  }
+  if (state !== 'ready' && state !== 'waiting') return [asidePrefix, state === 'running' ? livePrefix : own(state)]
+  const queues = (await idsWithRows(engine)).map((id) => queuePrefixOf(id, state))
+  return [asidePrefix, ...queues, ...(state === 'ready' ? [readyPrefix] : [timerPrefix, own(state)])]
+}
+
+async function rowsUnder(engine: Engine, prefixes: readonly string[], max: number): Promise<Entry[] | undefined> {
   const rows: Entry[] = []
-  for await (const prefix of prefixes) {
+  for (const prefix of prefixes) {
     const { entries, more } = await engine.list(prefix, { entriesMax: max - rows.length + 1 })
     for (const entry of entries) rows.push(entry)
     if (more || rows.length > max) return undefined
@@ -106,25 +129,26 @@ async function rowsUnder(engine: Engine, prefixes: AsyncIterable<string>, max: n
 }
 
 /** A run can move from any state but `done` to any other, so those indexes must be of the same moment. */
-async function rowsOfFunction(engine: Engine, name: string | undefined, max: number): Promise<Entry[] | undefined> {
+async function rowsOfOneMoment(engine: Engine, prefixes: readonly string[], max: number): Promise<Entry[] | undefined> {
   const list = (prefix: string): Promise<Listing> => engine.list(prefix, { entriesMax: max })
-  const own = (['waiting', 'stopped', 'failed', 'cancelled'] as const).map((state) => statePrefixOf(state, name))
   for (let attempt = 0; attempt < snapshotAttempts; attempt++) {
-    const lists = await Promise.all([asidePrefix, queuesPrefix, readyPrefix, livePrefix, timerPrefix, ...own].map(list))
+    const lists = await Promise.all(prefixes.slice(0, -1).map(list))
     if (lists.some(({ more }) => more)) return undefined
     if (new Set(lists.map(({ revision }) => revision)).size > 1) continue
-    const done = await list(statePrefixOf('done', name))
+    const done = await list(prefixes.at(-1) as string)
     return done.more ? undefined : [...lists, done].flatMap(({ entries }) => entries)
   }
   return undefined
 }
 
-/** The row of a ready job has the name of its function, unless it was repaired. */
+/** These indexes are ordered by time. A row lacks the name if an earlier release or a repair has written it. */
+function hasFunctionAsValue(key: string): boolean {
+  return [queuesPrefix, readyPrefix, timerPrefix].some((prefix) => key.startsWith(prefix))
+}
+
 function mayLeadTo({ key, value }: Entry, functionName: string | undefined): boolean {
-  if (!key.startsWith(queuesPrefix)) return true
-  return (
-    unfinishedJobKey.test(key) && (functionName === undefined || [functionName, ''].includes(functionNameIn(value)))
-  )
+  if (key.startsWith(queuesPrefix) && !unfinishedJobKey.test(key)) return false
+  return functionName === undefined || !hasFunctionAsValue(key) || [functionName, ''].includes(functionNameIn(value))
 }
 
 function runOfIndexKey(indexKey: string): string {
@@ -276,7 +300,7 @@ export async function countRuns(engine: Engine, entriesMax: number): Promise<Run
 function functionNameAt(state: RunState, { key, value }: Entry): string {
   const prefix = statePrefixOf(state)
   if (key.startsWith(prefix)) return JSON.parse(quotedAt(key, prefix.length)) as string
-  return state === 'ready' ? functionNameIn(value) : ''
+  return hasFunctionAsValue(key) ? functionNameIn(value) : ''
 }
 
 /** The first rows of each part of an index whose keys continue with a quoted name. */

@@ -1,7 +1,7 @@
 /** What tools may read of runs, and their purge. It needs only the engine, so it also works when that is too full to join. */
 import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../../../base/identifiers.ts'
-import { entriesOf } from '../../../../kernel/engine-rows.ts'
+import { entriesAt, entriesOf } from '../../../../kernel/engine-rows.ts'
 import { objectOf, optional, text } from '../../../../kernel/schemas.ts'
 import { type Engine, type Entry, keyBytesMax } from '../../../../platform/engine.ts'
 import type { Entry as JournalEntry, RunHistory } from '../../../../platform/journal.ts'
@@ -86,6 +86,8 @@ const membersPerRunMax = 4
  * first few of many matches is served sooner by the scan.
  */
 const candidatesMaxAfterPages: Readonly<Record<number, number>> = { 0: 1_000, 4: 20_000 }
+/** The scan of a tag or a prefix may end with its first page. */
+const narrowedMaxAfterPages: typeof candidatesMaxAfterPages = { 0: runsPerPage, 1: 1_000, 4: 20_000 }
 
 function matches(
   { state, functionName, tag }: RunFilter,
@@ -263,14 +265,23 @@ interface ListedPage {
 /** Reads the first page of a listing: from the indexes if they tell the matches, and otherwise by a scan. */
 export function readerOf(engine: Engine, filter: RunFilter, pagesScanned = 0): PageReader {
   return async () => {
-    const countMax = candidatesMaxAfterPages[pagesScanned]
+    const { tag, prefix = '' } = filter
+    const isNarrowed = tag !== undefined || prefix !== ''
+    const countMax = (isNarrowed ? narrowedMaxAfterPages : candidatesMaxAfterPages)[pagesScanned]
     const found = countMax === undefined ? undefined : await candidatesOf(engine, filter, countMax)
     const candidates = found?.filter(({ key }) => isInRange(filter, key))
-    if (candidates !== undefined) return await pageOfCandidates(engine, candidates, 0)
+    if (candidates !== undefined) return await pageOfCandidates(engine, await withTag(engine, candidates, tag), 0)
     const { entries, last } = await pageOfRuns(engine, filter)
     const next = last === undefined ? undefined : readerOf(engine, { ...filter, after: last }, pagesScanned + 1)
     return { entries, next }
   }
+}
+
+async function withTag(engine: Engine, all: Candidate[], tag: string | undefined): Promise<Candidate[]> {
+  if (tag === undefined) return all
+  const tagKeyOf = ({ key }: Candidate): string => tagPrefixOf(tag) + key
+  const tagged = new Set((await entriesAt(engine, all.map(tagKeyOf))).map(({ key }) => key))
+  return all.filter((each) => tagged.has(tagKeyOf(each)))
 }
 
 async function pageOfCandidates(engine: Engine, all: readonly Candidate[], start: number): Promise<ListedPage> {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../../../test/support/seeded-properties.ts'
+import { equalBytes } from '../../../../base/bytes.ts'
 import { encode } from '../../../../base/codec/codec.ts'
 import { toUtf8 } from '../../../../base/text.ts'
 import { drawIncarnation } from '../../../../kernel/membership.ts'
@@ -81,7 +82,10 @@ async function store(engine: Engine, prefix: string, count: number, row: RunRow)
 }
 
 function asEarlierRelease(engine: Engine, writes: readonly Operation[]): Promise<unknown> {
-  return engine.transact({ then: writes.filter(({ key }) => !key.startsWith(statePrefix)) })
+  const unnamed = writes.map((write) =>
+    /^(durable\/(ready|timer)|queue\/q\/waiting)\//.test(write.key) ? { ...write, value: new Uint8Array(0) } : write,
+  )
+  return engine.transact({ then: unnamed.filter(({ key }) => !key.startsWith(statePrefix)) })
 }
 
 function drawAsEarlierRelease(engine: Engine): Promise<number> {
@@ -127,7 +131,22 @@ function observed(engine: Engine, onRead: (rows: readonly unknown[], prefix?: st
     list: (prefix, options) => told(engine.list(prefix, options), ({ entries }) => entries, prefix),
     transact: (transaction) => told(engine.transact(transaction), (result) => result.reads),
   }
-  return reads as Engine
+  const select = engine.select?.bind(engine)
+  return { ...reads, ...(select && { select: (selection) => told(select(selection), (entries) => entries) }) } as Engine
+}
+
+/** The simulated engine has no `select`, like etcd. */
+function withSelect(engine: Engine): Engine {
+  return {
+    ...observed(engine, () => 0),
+    async select({ ranges, values, entriesMax }) {
+      const isWanted = (row: Entry): boolean => values.some((each) => equalBytes(each, row.value))
+      const found = ranges.map(async ({ prefix, isFiltered }) =>
+        (await engine.list(prefix)).entries.filter((row) => !isFiltered || isWanted(row)),
+      )
+      return (await Promise.all(found)).flat().slice(0, entriesMax)
+    },
+  }
 }
 
 describe('a listing of runs', () => {
@@ -163,6 +182,58 @@ describe('a listing of runs', () => {
       rows = 0
       assert.equal(await purged(counting, { state: 'failed' }), 3)
       assert.ok(rows < 20, `the purge read ${rows} rows`)
+    }))
+
+  it('reads no run of another function, state or tag, and with select none of their index rows', () =>
+    play(async ({ engine }) => {
+      for (const [functionName, count] of [
+        ['f', 150],
+        ['g', 1],
+      ] as const)
+        for (const fields of [{ functionName }, { functionName, job }])
+          for (const state of ['ready', 'waiting'] as const)
+            await store(
+              engine,
+              `${functionName} ${state} ${'job' in fields}`,
+              count,
+              rowOf(state, { ...fields, tags: ['t'] }, farMs),
+            )
+      await store(engine, 'tagged', 1, rowOf('failed', { tags: ['t'] }))
+      await store(engine, 'untagged', 2, rowOf('failed'))
+      const cases: [RunFilter, number][] = [
+        [{ functionName: 'g' }, 4],
+        [{ functionName: 'g', state: 'ready' }, 2],
+        [{ functionName: 'g', state: 'waiting' }, 2],
+        [{ tag: 't', state: 'failed' }, 1],
+      ]
+      for (const [filter, count] of cases)
+        for (const source of [engine, withSelect(engine)]) {
+          const rows: unknown[] = []
+          assert.equal(
+            (
+              await keysOf(
+                listRuns(
+                  observed(source, (read) => rows.push(...read)),
+                  filter,
+                ),
+              )
+            ).length,
+            count,
+          )
+          assert.equal(rows.filter((row) => (row as Entry | undefined)?.key.startsWith(runKeyOf(''))).length, count)
+          assert.ok(source === engine || rows.length < 20, `${JSON.stringify(filter)} read ${rows.length} rows`)
+        }
+    }))
+
+  it('has a run that has replaced one of another function with the same time', () =>
+    play(async ({ engine }) => {
+      const [before, after] = [
+        rowOf('waiting', {}, farMs),
+        rowOf('waiting', { functionName: 'g', state: enter.waiting('start', farMs) }),
+      ]
+      await store(engine, 'k', 1, before)
+      await engine.transact({ then: writesOf('k0', before, after) })
+      assert.deepEqual(await keysOf(listRuns(engine, { functionName: 'g' })), ['k0'])
     }))
 
   const stored = fc.record({
@@ -214,7 +285,8 @@ describe('a listing of runs', () => {
               const expected = inRange.filter(
                 (run) => (state ?? run.state) === run.state && (functionName ?? run.functionName) === run.functionName,
               )
-              assert.deepEqual(await Array.fromAsync(listRuns(engine, filter)), expected, JSON.stringify(filter))
+              for (const source of Object.keys(range).length > 0 ? [engine] : [engine, withSelect(engine)])
+                assert.deepEqual(await Array.fromAsync(listRuns(source, filter)), expected, JSON.stringify(filter))
             }
         }
         const done = scanned.filter(({ state }) => state === 'done').length

@@ -3,7 +3,6 @@
  * together. If a condition fails, the writer reads the run again and builds a new change.
  */
 import type { Address } from '../../../../base/identifiers.ts'
-import { toUtf8 } from '../../../../base/text.ts'
 import type { Condition, Operation } from '../../../../platform/engine.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import { heldConditions, isSameValue } from '../../../contents/interface.ts'
@@ -19,6 +18,7 @@ import {
   type InboxItem,
   inboxPrefixOf,
   indexKeyOf,
+  indexValueOf,
   isStoredAsContinued,
   isUntouched,
   journalEndOf,
@@ -119,7 +119,9 @@ export function writesOf(key: string, before: RunRow | undefined, next: RunRow, 
   for (const keyOf of secondIndexes) moveRow(writes, before && keyOf(key, before), keyOf(key, after))
   moveRow(writes, before && stateKeyOf(key, before), stateKeyOf(key, after), endMarkOf(after, !isUnpacked))
   const [from, to] = [before && indexKeyOf(key, before), indexKeyOf(key, after)]
-  moveRow(writes, from, to, after.state.kind === 'running' && from !== to ? toUtf8(after.module) : empty)
+  if (from !== to) moveRow(writes, from, to, indexValueOf(after))
+  // A start may replace a run of another function that has the same time.
+  else if (before?.functionName !== after.functionName) moveRow(writes, undefined, to, indexValueOf(after))
   if (from !== to && before?.state.kind === 'running')
     writes.push({ kind: 'delete', key: notificationPrefixOf(before.state.owner) + key })
   return writes

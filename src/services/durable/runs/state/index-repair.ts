@@ -5,14 +5,14 @@
  * A run whose own row cannot be read is set aside: a mark takes the place of its index row, and the run's row stays as it
  * is. Once it can be read again, because it was restored or this program was upgraded, it gets its index rows back.
  */
-import { toUtf8 } from '../../../../base/text.ts'
 import { asRead, entriesAt, pagesOf } from '../../../../kernel/engine-rows.ts'
 import type { Engine, Entry, Operation } from '../../../../platform/engine.ts'
 import { updateOf } from './changes.ts'
 import {
   asidePrefix,
+  indexKeyOf,
   indexKeysOf,
-  livePrefix,
+  indexValueOf,
   pointerOf,
   readableRunOf,
   runKeyOf,
@@ -110,7 +110,7 @@ async function lackingRows(engine: Engine, { key, row }: StoredRun): Promise<Ope
   const present = new Set((await entriesAt(engine, keys)).map((entry) => entry.key))
   return keys
     .filter((each) => !present.has(each))
-    .map((each) => ({ kind: 'put', key: each, value: each.startsWith(livePrefix) ? toUtf8(row.module) : empty }))
+    .map((each) => ({ kind: 'put', key: each, value: each === indexKeyOf(key, row) ? indexValueOf(row) : empty }))
 }
 
 async function entriesOfRuns(engine: Engine, keys: readonly string[]): Promise<Map<string, Entry>> {

@@ -4,11 +4,12 @@
  * A job is a durable run. Until it is done or cancelled it has one index row here, written with its state. A segment
  * has one for all its jobs.
  *
- *     queue/ID/ready/"MODULE"/PRIORITY/"GROUP"/TIME.ORDER/KEY    the name of its function; the other rows are empty
+ *     queue/ID/ready/"MODULE"/PRIORITY/"GROUP"/TIME.ORDER/KEY
  *     queue/ID/waiting/TIME/KEY
  *     queue/ID/running/"GROUP"/KEY
  *     queue/ID/failed/TIME/KEY              also a stopped run
  *
+ * Each holds the name of its function, except that of a running job. Earlier releases write the name only for a ready one.
  * A row that is written again under the same key holds one byte instead, so that a watch can tell it from a new one.
  *
  * The queue's owner sends batches of ready jobs to a runner in a session, without a write (`queues/sessions.ts`):
@@ -111,7 +112,7 @@ export function jobRowOf(
   { state, functionName }: IndexedRun & { readonly functionName: string },
   isAgain: boolean,
 ): Uint8Array {
-  return isAgain ? Uint8Array.of(writtenAgain) : toUtf8(state.kind === 'ready' ? functionName : '')
+  return isAgain ? Uint8Array.of(writtenAgain) : toUtf8(state.kind === 'running' ? '' : functionName)
 }
 
 export function isWrittenAgain(value: Uint8Array): boolean {
@@ -121,6 +122,11 @@ export function isWrittenAgain(value: Uint8Array): boolean {
 /** The name of the job's function, or an empty text if the row does not have it. */
 export function functionNameIn(value: Uint8Array): string {
   return isWrittenAgain(value) ? '' : (fromUtf8(value) ?? '')
+}
+
+/** The values that an index row of this function's runs may have. */
+export function indexValuesOf(functionName: string): Uint8Array[] {
+  return [toUtf8(functionName), new Uint8Array(0), Uint8Array.of(writtenAgain)]
 }
 
 /** The JSON string that begins at `start`, with its quotes. */

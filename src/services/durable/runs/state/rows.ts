@@ -9,8 +9,8 @@
  * A run has at most one index row, which is written in the same transaction as its state:
  *
  *     durable/live/ADDRESS/KEY          running; the value is its module
- *     durable/ready/"MODULE"/TIME/KEY   ready since that time
- *     durable/timer/"MODULE"/TIME/KEY   waiting until that time
+ *     durable/ready/"MODULE"/TIME/KEY   ready since that time; the value is its function, or empty from an earlier release
+ *     durable/timer/"MODULE"/TIME/KEY   waiting until that time; the same value
  *     durable/ended/TIME/KEY            ended or stopped, and kept until that time
  *
  * A queued job also has a row in its queue (`queue-rows.ts`); while it is ready or waiting, it has only that.
@@ -43,11 +43,13 @@ import type { StoredValue } from '../../../contents/interface.ts'
 import { jobKeyOf, type JobPlacement, quotedAt } from './queue-rows.ts'
 import { type RunState, runStates } from '../../types.ts'
 import { decode, encode } from '../../../../base/codec/codec.ts'
+import { toUtf8 } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import type { Retention } from '../../../../platform/run-retention.ts'
 import { drawnKeysOf, isSegmentKey, jobCountOf, segmentOfDrawnKey } from './segment-keys.ts'
 import { type SegmentJobs, segmentJobsOf, storedJobsOf } from './segment-columns.ts'
 
+const empty = new Uint8Array(0)
 const pagesPerRead = 128
 /** A longer name of a function is cut in an index key, which must fit beside any key of a run. */
 const indexedNameLengthMax = 32
@@ -363,6 +365,11 @@ export function indexKeyOf(key: string, { state, module, retentionMs, job }: Run
   if (state.kind === 'ready') return timedKey(scoped(readyPrefix, module), state.sinceMs, key)
   if (state.kind === 'waiting') return timedKey(scoped(timerPrefix, module), state.wakeAtMs, key)
   return timedKey(endedPrefix, state.kind === 'stopped' ? Number.POSITIVE_INFINITY : state.atMs + retentionMs, key)
+}
+
+export function indexValueOf({ state: { kind }, module, functionName }: RunRow): Uint8Array {
+  if (kind === 'running') return toUtf8(module)
+  return kind === 'ready' || kind === 'waiting' ? toUtf8(functionName) : empty
 }
 
 /** A run with records needs this row only if it is stopped or in a queue. Any other is ready, or wakes by its deadline. */
