@@ -1,7 +1,7 @@
 /**
  * Starts durable runs, and finds, steers and awaits them by key.
  *
- * Everything here works on the engine alone, so it needs no live owner. A start and its result first try a short cut
+ * Everything here works on the engine alone, so it needs no live owner. A start, its result and a message first try a short cut
  * through a member that can execute the run, which saves a commit and two watches. Its errors are ignored, because
  * the engine has the answer.
  */
@@ -31,7 +31,7 @@ import { Endings, type FinalState } from './read/endings.ts'
 import { Enqueuer } from './start/enqueuer.ts'
 import { forkRun } from './start/fork.ts'
 import { withInstance } from './state/key-reuse.ts'
-import { type Message, storeMessage } from './state/messages.ts'
+import { type Delivery, type Message, storeMessage } from './state/messages.ts'
 import { pinProblemOf } from './code/pins.ts'
 import { startWithMessage } from './start/start-with-message.ts'
 import { completeToken } from './state/tokens.ts'
@@ -221,7 +221,7 @@ export class DurableClient implements Runs {
 
   #startWith(plan: PlannedStart, message: Message): Promise<StartedOn> {
     return this.#inOrder(plan.key, about('start', plan.key, plan), async (guard) => {
-      return await startWithMessage(this.#parts, plan, await this.starts.templateOf(plan), message, guard)
+      return await startWithMessage({ ...this.#parts, deliver: this.#deliver }, plan, await this.starts.templateOf(plan), message, guard)
     })
   }
 
@@ -440,8 +440,16 @@ export class DurableClient implements Runs {
       return await stageMessage(this.#parts, staged, options.transaction, key, message, about('send to', key, options))
     }
     await this.#inOrder(key, about('send to', key, options), (guard) =>
-      this.#withStaged(key, () => storeMessage(this.#parts, key, message, guard)),
+      this.#withStaged(key, () => storeMessage({ ...this.#parts, deliver: this.#deliver }, key, message, guard)),
     )
+  }
+
+  readonly #deliver = async (delivery: Delivery, guard: WriteGuard): Promise<boolean> => {
+    const { runners } = this.#parts
+    if (!runners.canCall) return false
+    await runners.start()
+    const runner = runners.choose(delivery.run.row.module)
+    return runner !== undefined && (await guard.write(() => runner.deliver(delivery)))
   }
 
   #messageOf({ name, value, key }: StartMessage): Message {

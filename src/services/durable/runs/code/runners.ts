@@ -21,19 +21,23 @@ import { decodeRow } from '../../../../store/rows.ts'
 import { type Announcement, Runner } from '../state/interface.ts'
 import type { ReleaseOrder } from './release-order.ts'
 import { type Candidate, type LiveCode, newestOf, preferring, type Route, routeAmong } from './routing.ts'
-import { type EndedState, isUntouched, type RunRow, type RunSpec } from '../state/rows.ts'
+import type { Delivery } from '../state/messages.ts'
+import { encodeRun, type EndedState, isUntouched, runKeyOf, type RunRow, type RunSpec } from '../state/rows.ts'
 
 const runnerPrefix = 'durable/runner/'
 const shortCut = { timeoutMs: 1_000 }
+/** A sender then stores its message itself, so a busy runner holds it up no longer than this. */
+const deliveryMsMax = 250
 /** A busy peer still gets a start this often, to report its load. A much older report does not count. */
 const loadAskedMs = 250
 const loadTrustedMs = 1_000
 
 export type ToldOutcome = EndedState & Pick<RunSpec, 'startId'>
 
-/** The member that a new run goes to. See `Runner`. */
+/** The member that a new or woken run goes to. See `Runner`. */
 export interface FirstOwner {
   start(key: string, spec: RunSpec): Promise<boolean>
+  deliver(delivery: Delivery): Promise<boolean>
   outcome(key: string): Promise<ToldOutcome | undefined> | undefined
 }
 
@@ -322,11 +326,17 @@ export class Runners {
     if (this.own !== undefined && this.own.size <= keptMax && able.some(({ address }) => address === self))
       return this.own
     load.askedAtMs += ageMs
+    const onAnswer = (runs: number | undefined): boolean => {
+      load.runs = runs ?? load.runs
+      return runs !== undefined
+    }
     return {
-      start: async (key, spec) => {
-        const runs = await client.start({ key, spec }, shortCut)
-        load.runs = runs ?? load.runs
-        return runs !== undefined
+      start: async (key, spec) => onAnswer(await client.start({ key, spec }, shortCut)),
+      deliver: async ({ run: { key, row, revision }, ...rest }) => {
+        // The releases without a channel also lack this operation.
+        if (!next.hasChannel || next.isUnreachable()) return false
+        const run = { key: runKeyOf(key), value: encodeRun(row), revision }
+        return onAnswer(await client.deliver({ ...rest, run }, { timeoutMs: deliveryMsMax }))
       },
       outcome: (key) => client.outcome(key, shortCut),
     }

@@ -13,7 +13,7 @@ import { noChange } from '../state/changes.ts'
 import { attemptLimitOf, awaitsAny, lossesMax, memberLossesOf } from '../state/decisions.ts'
 import { unreadOf } from '../state/messages.ts'
 import { settingKeyOf } from '../state/queue-rows.ts'
-import { type EndedState, generationOf, hasEnded, isUntouched, type StoredRun } from '../state/rows.ts'
+import { type EndedState, generationOf, hasEnded, type InboxItem, isUntouched, type StoredRun } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
 import type { EarlyExecution } from './early-execution.ts'
 import { bundleOrSetAside, onLost, onIncompatible, postpone, stop } from './obstacles.ts'
@@ -46,13 +46,13 @@ export class OwnedRun {
 
   /**
    * Resolves when this member has given the run up; to its outcome, if it has ended.
-   * @param isNew - this member has just created the run, so its inbox is empty.
+   * @param inbox - the items that the run had at its claim, if these are known.
    * @throws CardumenError if this member has lost the run or has ended.
    */
-  async execute(first: OfferedCode, isNew: boolean): Promise<EndedState | undefined> {
+  async execute(first: OfferedCode, inbox: readonly InboxItem[] | undefined): Promise<EndedState | undefined> {
     const record = this.#record
     try {
-      if (!isNew) await record.readInbox()
+      if (inbox?.length !== 0) await record.readInbox(inbox)
       await this.#advance(first)
       while (record.row.state.kind === 'running') await this.#advance(await this.#nextCode())
     } catch (error) {

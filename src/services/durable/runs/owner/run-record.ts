@@ -7,7 +7,7 @@
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import type { Member } from '../../../../kernel/member.ts'
-import type { Owned } from '../../../../kernel/ownership.ts'
+import type { Owned, Settled } from '../../../../kernel/ownership.ts'
 import type {
   Arrival,
   CancelReason,
@@ -23,7 +23,7 @@ import { encodeRow } from '../../../../store/rows.ts'
 import { inlineBytesMax, type StoredValue } from '../../../contents/interface.ts'
 import type { RunMeter } from '../../../members/run-meter.ts'
 import { OutputRecord } from './output-record.ts'
-import { asCutOff, noChange, outOfQueue, type RunChange, together, writesOf } from '../state/changes.ts'
+import { asCutOff, type ClaimRun, noChange, outOfQueue, type RunChange, together, writesOf } from '../state/changes.ts'
 import {
   afterExecution,
   appended,
@@ -41,6 +41,7 @@ import {
   notificationPrefixOf,
   hasEnded,
   holderKeyOf,
+  type InboxItem,
   inboxPrefixOf,
   pageKeyOf,
   readInbox,
@@ -63,6 +64,8 @@ import { type StuckWarnings } from './stuck-warnings.ts'
 
 const cancellationsAtOnce = 64
 const deletionsAtOnce = 100
+/** With more entries, a transaction may have no room for both a child and a release. */
+const entriesWithChildMax = 32
 /** However short a run's retention, a message that is sent again within this time counts once. */
 const receiptsKeptMsMin = 3_600_000
 
@@ -79,6 +82,8 @@ export interface RunContext extends RunStores {
   readonly closed: Signal
   readonly retry: Retry
   readonly warnings: StuckWarnings | undefined
+  /** See `RunTable.withClaims`. */
+  withClaims(write: (claim: ClaimRun) => Promise<Settled>): Promise<Settled>
   /** The key of the run that is on trial here. */
   onTrial: string | undefined
 }
@@ -156,9 +161,9 @@ export class RunRecord {
   }
 
   /** Returns the items that are new. */
-  async readInbox(): Promise<readonly Arrival[]> {
+  async readInbox(known?: readonly InboxItem[]): Promise<readonly Arrival[]> {
     const { engine, contents } = this.context
-    const items = await this.context.retry(() => readInbox(engine, this.key))
+    const items = known ?? (await this.context.retry(() => readInbox(engine, this.key)))
     this.isCancelAsked = items.some((item) => item.kind === 'cancel')
     const arrivals: Arrival[] = []
     for (const item of items) {
@@ -189,12 +194,14 @@ export class RunRecord {
   async write(entries: readonly Entry[], release?: ReleaseFields): Promise<boolean> {
     if (release === undefined && entries.length === 0) return true
     const parts = commitsOf(entries)
-    // A child that has ended already writes a notification, which must not be in the transaction that checks for one.
-    const last = release === undefined || parts.at(-1)?.some(({ kind }) => kind === 'child') ? [] : (parts.pop() ?? [])
+    const children = childrenOf(parts.at(-1) ?? []).length
+    const isOneCall = children === 1 && entries.length <= entriesWithChildMax && release?.state.kind === 'waiting'
+    const last = release === undefined || (children > 0 && !isOneCall) ? [] : (parts.pop() ?? [])
     for (const part of parts) await this.#writePart(part)
     if (release === undefined || (await this.#writePart(last, release))) return true
     if (last.length > 0) await this.#writePart(last)
-    return false
+    // The child may exist. If it has ended, it writes a notification, which must not be in the transaction that checks for one.
+    return isOneCall && (await this.#writePart([], release))
   }
 
   /** Commits what follows an execution. Returns false as `write` does. */
@@ -295,9 +302,16 @@ export class RunRecord {
     const then = writesOf(this.key, this.#row, row)
     then.push(...grown.writes, ...(output?.writes ?? []))
     const own: RunChange = { conditions: needsFreshInbox ? [{ kind: 'absent', key: this.#notificationKey }] : [], then }
-    const hasFamily = row.parent !== undefined || entries.some(({ kind }) => kind === 'child')
-    const attempt = (): Promise<boolean> =>
-      hasFamily ? this.#withFamily(own, entries, row).then((change) => this.#tryCommit(change)) : this.#tryCommit(own)
+    const hasFamily = (row.parent !== undefined && hasEnded(row.state)) || entries.some(({ kind }) => kind === 'child')
+    let isFirst = true
+    const attempt = async (): Promise<boolean> => {
+      if (!hasFamily) return await this.#tryCommit(own)
+      const write = async (claim?: ClaimRun): Promise<Settled> =>
+        await this.#transact(await this.#withFamily(own, entries, row, claim))
+      const { succeeded } = await (isFirst ? this.context.withClaims(write) : write())
+      isFirst = false
+      return succeeded
+    }
     // Any other condition that fails is about a parent or child that has changed since it was read.
     while (!(await this.context.retry(attempt)))
       if (needsFreshInbox) {
@@ -338,13 +352,15 @@ export class RunRecord {
     while (!(await this.context.retry(attempt))) continue
   }
 
-  async #withFamily(own: RunChange, entries: readonly Entry[], row: RunRow): Promise<RunChange> {
+  /** @param claim - set for the first attempt, which also expects the children to be new. */
+  async #withFamily(own: RunChange, entries: readonly Entry[], row: RunRow, claim?: ClaimRun): Promise<RunChange> {
     const run = { key: this.key, row, revision: this.owned.revision }
-    const changes = entries
-      .filter((entry) => entry.kind === 'child')
-      .map((entry) => startOfChild(this.context, run, entry))
+    const children = childrenOf(entries)
+    // The dispatcher spreads children that start together.
+    const asNew = claim && { claim: children.length === 1 ? claim : undefined }
+    const changes = children.map((entry) => startOfChild(this.context, run, entry, asNew))
     if (hasEnded(row.state) && row.parent !== undefined)
-      changes.push(reportToParent(this.context, run.key, row, row.state))
+      changes.push(reportToParent(this.context, run.key, row, row.state, claim))
     return together(own, ...(await Promise.all(changes)))
   }
 
@@ -352,13 +368,17 @@ export class RunRecord {
     return this.context.retry(() => this.#tryCommit(change))
   }
 
-  async #tryCommit({ conditions, then }: RunChange): Promise<boolean> {
+  async #tryCommit(change: RunChange): Promise<boolean> {
+    return (await this.#transact(change)).succeeded
+  }
+
+  async #transact({ conditions, then }: RunChange): Promise<Settled> {
     const key = runnerKeyOf(this.context.member.address)
-    const { succeeded } = await this.owned.commit(
+    const result = await this.owned.commit(
       { conditions: [{ kind: 'present', key }, ...conditions], then },
       this.context.closed,
     )
-    if (succeeded || (await this.context.engine.get(key)) !== undefined) return succeeded
+    if (result.succeeded || (await this.context.engine.get(key)) !== undefined) return result
     throw new CardumenError('lease-lost', `This member's lease has ended, so it no longer owns the run "${this.key}".`)
   }
 
@@ -369,6 +389,10 @@ export class RunRecord {
   get #notificationKey(): string {
     return notificationPrefixOf(this.context.member.address) + this.key
   }
+}
+
+function childrenOf(entries: readonly Entry[]): Extract<Entry, { kind: 'child' }>[] {
+  return entries.filter((entry) => entry.kind === 'child')
 }
 
 function isStoredAsItIs(entry: Entry): boolean {

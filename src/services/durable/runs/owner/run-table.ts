@@ -3,20 +3,27 @@
  *
  * A claim is a compare-and-set on the run's row, so it is harmless to offer a run twice, or to several members. The table
  * is bounded; runs that find no room stay in the engine as ready.
+ *
+ * A commit of this member that would make a run ready may claim it instead, which saves the way through the dispatcher.
  */
 import { ignoreCardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
 import { memberOf } from '../../../../base/identifiers.ts'
 import type { Member } from '../../../../kernel/member.ts'
-import type { Transaction } from '../../../../platform/engine.ts'
+import type { Settled } from '../../../../kernel/ownership.ts'
+import type { Entry, Transaction } from '../../../../platform/engine.ts'
 import { executionsMax } from '../../../../platform/workers.ts'
-import { firstRow, noChange, outOfQueue, type RunChange, startOf, together, updateOf } from '../state/changes.ts'
+import { type ClaimRun, firstRow, noChange, outOfQueue, type RunChange, startOf, together, updateOf } from '../state/changes.ts'
 import { afterMemberLoss } from '../state/decisions.ts'
+import { changeOfDelivery, type Delivery, sentPrefixOf } from '../state/messages.ts'
 import type { EarlyExecution } from './early-execution.ts'
 import { OwnedRun } from './owned-run.ts'
 import {
   cancelItem,
+  type InboxItem,
   inboxPrefixOf,
   isUntouched,
+  notificationPrefixOf,
+  readInbox,
   readRun,
   type RunRow,
   runKeyOf,
@@ -36,6 +43,8 @@ interface Claimed {
   readonly code: OfferedCode
   /** Whether the run had no steps before the claim. A claim may set `hasSteps` early, to save a commit. */
   readonly wasUntouched: boolean
+  /** Undefined if it must still be read. */
+  readonly inbox: readonly InboxItem[] | undefined
 }
 
 interface Held {
@@ -60,6 +69,8 @@ export class RunTable {
   readonly #entries = new Map<string, Held>()
   /** By queue, the places that its jobs fill. */
   readonly #filled = new Counters()
+  /** The runs that have a child here that was claimed with its start. Their other children go to the dispatcher. */
+  readonly #callers = new Set<string>()
   #unclaimed = 0
   #isDraining = false
 
@@ -84,13 +95,74 @@ export class RunTable {
   }
 
   start(key: string, spec: RunSpec): Promise<boolean> {
-    return this.#admit(key, true, async () => {
+    return this.#admit(key, async () => {
       const code = await this.#context.offer.codeOf(spec.module)
       if (code === undefined || code.kind === 'absent' || !this.#context.runners.takes(spec.module)) return undefined
       if (!(await this.#takeSlot(key, code, 0))) return undefined
       const row = this.#context.memory.withStepsFlag(firstRow(spec, this.#context.member.address), code)
-      return await this.#claim(key, row, startOf(key, row), code, true)
+      return await this.#claim(key, row, startOf(key, row), code, undefined)
     })
+  }
+
+  async deliver(delivery: Delivery): Promise<boolean> {
+    const { member, engine, contents } = this.#context
+    const { succeeded } = await this.withClaims(async (claim) => {
+      const change = await changeOfDelivery({ member, contents }, delivery, claim)
+      return { ...(await engine.transact(this.#whileRunner(change))), wasInDoubt: false }
+    })
+    return succeeded
+  }
+
+  /**
+   * Lets one transaction claim the runs that it starts or wakes, and executes them if it succeeds.
+   * @param write - must have the condition that this member is still a runner.
+   */
+  async withClaims(write: (claim: ClaimRun) => Promise<Settled>): Promise<Settled> {
+    const written = Promise.withResolvers<Settled | undefined>()
+    let result: Settled | undefined
+    try {
+      result = await write((key, row, item) => this.#reserve(key, row, item, written.promise))
+      return result
+    } finally {
+      written.resolve(result)
+    }
+  }
+
+  /** Keeps a place and a slot for a run until it is known whether the row that this returns was written. */
+  async #reserve(
+    key: string,
+    before: RunRow,
+    item: InboxItem | undefined,
+    written: Promise<Settled | undefined>,
+  ): Promise<RunRow | undefined> {
+    const { member, engine, memory, runners, offer, retry } = this.#context
+    const caller = item === undefined ? before.parent?.key : undefined
+    if (before.job !== undefined || !runners.takes(before.module)) return undefined
+    if (caller !== undefined && this.#callers.has(caller)) return undefined
+    const reserved = Promise.withResolvers<RunRow>()
+    const admitted = this.#admit(key, async () => {
+      const code = await offer.codeOf(before.module)
+      if (code === undefined || code.kind === 'absent' || !runners.isUsual(before, code.version)) return undefined
+      if (!(await this.#takeSlot(key, code, 0))) return undefined
+      const state = enter.running(item === undefined ? 'start' : 'claim', member.address)
+      const row = memory.withStepsFlag({ ...before, state }, code)
+      reserved.resolve(row)
+      if (caller !== undefined) {
+        this.#callers.add(caller)
+        void this.outcome(key)?.then(() => this.#callers.delete(caller))
+      }
+      // The inbox can be read beside the commit: an item that comes before that fails it, and a later one notifies.
+      const [result, inbox] = await Promise.all([written, item ? inboxWith(member, key, item) : []])
+      if (result?.wasInDoubt === false)
+        return result.succeeded
+          ? { run: { key, row, revision: result.revision }, code, wasUntouched: isUntouched(before), inbox }
+          : undefined
+      // Only a write keeps the one in doubt from being committed later. This one is harmless, as the inbox is read next.
+      const settling = { kind: 'delete', key: notificationPrefixOf(member.address) + key } as const
+      const { reads } = await retry(() => engine.transact({ then: [settling, { kind: 'get', key: runKeyOf(key) }] }))
+      return this.#claimedIn(reads[0], code, isUntouched(before))
+    })
+    return await Promise.race([reserved.promise, admitted.then(() => undefined)])
   }
 
   /** Takes a run if it is due by this member's clock, or if its owner is gone. A job only goes back to its queue. */
@@ -99,7 +171,7 @@ export class RunTable {
     let others: readonly KnownRunner[] = []
     // If the run is here and is offered nevertheless, it may have been taken away from this member.
     this.#entries.get(key)?.run?.notifyInboxChanged()
-    const isTaken = await this.#admit(key, false, async () => {
+    const isTaken = await this.#admit(key, async () => {
       const run = await readRun(engine, key)
       if (run === undefined) return undefined
       const { row, guard } = await withoutOwner(member, run)
@@ -113,7 +185,7 @@ export class RunTable {
       }
       if (!(await this.#takeSlot(key, code, offerWaitMs))) return undefined
       const claimed = memory.withStepsFlag({ ...row, state: enter.running('claim', member.address) }, code)
-      return await this.#claim(key, claimed, together(guard, updateOf(run, claimed)), code, isUntouched(row))
+      return await this.#claim(key, claimed, together(guard, updateOf(run, claimed)), code, row)
     })
     return isTaken || (!isPassedOn && (await this.#passOn(key, others)))
   }
@@ -160,9 +232,9 @@ export class RunTable {
     const claimed = memory.withStepsFlag({ ...row, versions, state: enter.running('claim', member.address) }, code)
     const claim = async (): Promise<Claimed | undefined> =>
       !needsSlot || (await this.#takeSlot(key, code, offerWaitMs))
-        ? await retry(() => this.#claim(key, claimed, updateOf(run, claimed), code, isUntouched(row)))
+        ? await retry(() => this.#claim(key, claimed, updateOf(run, claimed), code, row))
         : undefined
-    return await this.#admit(key, false, claim, row.job?.queue, early)
+    return await this.#admit(key, claim, row.job?.queue, early)
   }
 
   isAboutToBegin(key: string): boolean {
@@ -201,7 +273,6 @@ export class RunTable {
 
   async #admit(
     key: string,
-    isNew: boolean,
     claim: () => Promise<Claimed | undefined>,
     queue?: string,
     early?: EarlyExecution,
@@ -211,7 +282,7 @@ export class RunTable {
     const held: Held = { queue, early, run: undefined, slots: undefined, isInboxStale: false, outcome: undefined }
     this.#entries.set(key, held)
     const claiming = claim().catch(ignoreCardumenError)
-    held.outcome = this.#hold(key, held, claiming, isNew)
+    held.outcome = this.#hold(key, held, claiming)
     return (await claiming) !== undefined
   }
 
@@ -219,7 +290,6 @@ export class RunTable {
     key: string,
     held: Held,
     claiming: Promise<Claimed | undefined>,
-    isNew: boolean,
   ): Promise<ToldOutcome | undefined> {
     const { member, meter } = this.#context
     const sinceMs = held.queue === undefined ? undefined : member.clock.now()
@@ -230,7 +300,7 @@ export class RunTable {
       if (held.isInboxStale) held.run.notifyInboxChanged()
       if (this.#isDraining) held.run.drain()
       const { startId } = claimed.run.row
-      const end = await held.run.execute(claimed.code, isNew)
+      const end = await held.run.execute(claimed.code, claimed.inbox)
       return startId === undefined ? end : end && { ...end, startId }
     } catch (error) {
       return ignoreCardumenError(error)
@@ -251,22 +321,40 @@ export class RunTable {
     row: RunRow,
     change: RunChange,
     code: OfferedCode,
-    wasUntouched: boolean,
+    before: RunRow | undefined,
   ): Promise<Claimed | undefined> {
-    const { member, engine, retry } = this.#context
-    const transaction: Transaction = {
-      conditions: [{ kind: 'present', key: runnerKeyOf(member.address) }, ...change.conditions],
-      then: change.then,
-    }
+    const { engine, retry } = this.#context
+    const wasUntouched = before === undefined || isUntouched(before)
+    // A run that has never had a child has an empty inbox, unless one of these rows exists.
+    const isChildless = wasUntouched && row.continuation === undefined
+    const signs = isChildless && before !== undefined ? [sentPrefixOf(key), inboxPrefixOf(key) + cancelItem.id] : []
+    const gets = signs.map((sign) => ({ kind: 'get', key: sign }) as const)
+    const transaction = this.#whileRunner(together(change, { conditions: [], then: gets }))
     const { succeeded, revision, reads } = await engine.transact(transaction).catch((error: unknown) => {
       if (!isCardumenError(error) || error.executed === 'no') throw error
       return retry(() => engine.transact({ ...transaction, otherwise: [{ kind: 'get', key: runKeyOf(key) }] }))
     })
-    const run = succeeded ? { key, row, revision } : reads[0] && runOf(reads[0])
-    return run?.row.state.kind === 'running' && run.row.state.owner === member.address
-      ? { run, code, wasUntouched }
+    if (!succeeded) return this.#claimedIn(reads[0], code, wasUntouched)
+    const inbox = isChildless && reads.every((entry) => entry === undefined) ? [] : undefined
+    return { run: { key, row, revision }, code, wasUntouched, inbox }
+  }
+
+  #claimedIn(entry: Entry | undefined, code: OfferedCode, wasUntouched: boolean): Claimed | undefined {
+    const run = entry && runOf(entry)
+    return run?.row.state.kind === 'running' && run.row.state.owner === this.#context.member.address
+      ? { run, code, wasUntouched, inbox: undefined }
       : undefined
   }
+
+  #whileRunner({ conditions, then }: RunChange): Transaction {
+    return { conditions: [{ kind: 'present', key: runnerKeyOf(this.#context.member.address) }, ...conditions], then }
+  }
+}
+
+/** The inbox with an item that may not be stored yet. Undefined if it cannot be read. */
+async function inboxWith({ engine }: Member, key: string, item: InboxItem): Promise<InboxItem[] | undefined> {
+  const others = (await readInbox(engine, key).catch(ignoreCardumenError))?.filter(({ id }) => id !== item.id)
+  return others?.toSpliced(others.findLastIndex(({ id }) => id < item.id) + 1, 0, item)
 }
 
 /** The row of a running run after the loss of its owner, and the condition that the owner's lease has ended. */

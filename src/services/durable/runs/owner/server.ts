@@ -15,7 +15,7 @@ import type { RunContext } from './run-record.ts'
 import { CodeOffer, type OfferOptions } from '../code/code-offer.ts'
 import type { Capability } from '../../../../kernel/capabilities/capability.ts'
 import { backgroundRetry } from '../../../../store/retry.ts'
-import { notificationPrefixOf, livePrefix } from '../state/rows.ts'
+import { notificationPrefixOf, livePrefix, runOf } from '../state/rows.ts'
 import { RunTable } from './run-table.ts'
 import { RunnerMemory } from './runner-memory.ts'
 import type { Starts } from '../start/starts.ts'
@@ -53,7 +53,8 @@ export class DurableServer {
     })
     this.offer = offer
     const [{ engine }, { order }, memory] = [member, options.versions, new RunnerMemory()]
-    this.#context = { ...parts, member, engine, order, offer, memory, onTrial: undefined }
+    const withClaims: RunContext['withClaims'] = (write) => this.#table.withClaims(write)
+    this.#context = { ...parts, withClaims, member, engine, order, offer, memory, onTrial: undefined }
     this.#table = new RunTable(this.#context)
     this.channels = new Channels(member, options.runners, parts.retry)
     this.#batches = new JobBatches(this.#context, this.#table, this.channels)
@@ -88,6 +89,7 @@ export class DurableServer {
           const isStarted = await table.start(key, instance === undefined ? spec : { ...spec, instance })
           return isStarted ? table.size : undefined
         },
+        deliver: async ({ run, ...rest }) => ((await table.deliver({ ...rest, run: runOf(run) })) ? table.size : undefined),
         outcome: (key) => table.outcome(key),
         tell: (packet) => {
           this.channels.onPacket(packet)

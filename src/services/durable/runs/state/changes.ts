@@ -42,6 +42,13 @@ export interface RunChange {
   readonly then: readonly Operation[]
 }
 
+/**
+ * Offers the writer a run that its transaction would make ready. If it takes the run, it answers with the row to write
+ * instead, in which it is the owner.
+ * @param item - wakes the run. The transaction must then fail if the run was sent another message. Unset for a new run.
+ */
+export type ClaimRun = (key: string, row: RunRow, item?: InboxItem) => Promise<RunRow | undefined>
+
 export const noChange: RunChange = { conditions: [], then: [] }
 const empty = new Uint8Array(0)
 /** Smaller arguments are not worth encoding the row twice. */
@@ -204,8 +211,9 @@ export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): Run
 /**
  * Puts an item into the inbox, and wakes the run if it waits for it. While the run is running, the condition is only
  * that it keeps its owner, so a sender does not compete with the steps.
+ * @param claimed - the row of the woken run, if the writer takes it.
  */
-export function deliveryOf(run: StoredRun, item: InboxItem, nowMs: number): RunChange {
+export function deliveryOf(run: StoredRun, item: InboxItem, nowMs: number, claimed?: RunRow): RunChange {
   const { state } = run.row
   const put: Operation = { kind: 'put', key: inboxPrefixOf(run.key) + item.id, value: encodeRow(item) }
   if (state.kind === 'running')
@@ -215,9 +223,13 @@ export function deliveryOf(run: StoredRun, item: InboxItem, nowMs: number): RunC
     }
   if (item.kind === 'cancel' && (state.kind === 'stopped' || (run.row.job !== undefined && !hasEnded(state))))
     return together({ conditions: [], then: [put] }, readyToCleanUp(run, nowMs))
-  const wakes = state.kind === 'waiting' && (item.kind !== 'message' || (state.messages?.includes(item.name) ?? true))
-  const waking = wakes ? updateOf(run, { state: enter.ready('wake', nowMs) }).then : []
+  const wakes = item.kind === 'message' ? awaitsMessage(state, item.name) : state.kind === 'waiting'
+  const waking = wakes ? updateOf(run, claimed ?? { state: enter.ready('wake', nowMs) }).then : []
   return { conditions: [unchanged(run)], then: [put, ...waking] }
+}
+
+export function awaitsMessage(state: StoredState, name: string): boolean {
+  return state.kind === 'waiting' && (state.messages?.includes(name) ?? true)
 }
 
 export function unchanged({ key, revision, segment }: Pick<StoredRun, 'key' | 'revision' | 'segment'>): Condition {

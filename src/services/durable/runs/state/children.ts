@@ -7,6 +7,7 @@
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
 import type { Signal } from '../../../../base/signal.ts'
+import { asRead } from '../../../../kernel/engine-rows.ts'
 import { outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
 import { idOf } from '../../replay/recorded-steps.ts'
 import type { Entry } from '../../../../platform/journal.ts'
@@ -14,6 +15,7 @@ import type { Engine } from '../../../../platform/engine.ts'
 import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import {
+  type ClaimRun,
   deliveryOf,
   firstRow,
   isSameCall,
@@ -44,6 +46,7 @@ import {
 } from './rows.ts'
 import { asideMarkOf } from './index-repair.ts'
 import { type Claim, isOver, type RunStores, vacate, withInstance } from './key-reuse.ts'
+import { sentPrefixOf } from './messages.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import type { Starts } from '../start/starts.ts'
 import { enter } from './transitions.ts'
@@ -51,12 +54,14 @@ import { enter } from './transitions.ts'
 /**
  * The change that goes with a `child` entry. If the child exists already, the parent is being retried, or has the key of
  * a run that was removed. A child that has failed is then retried with it, unless it has cleaned up.
+ * @param asNew - saves the read of the child; the change then fails if it exists.
  * @throws CardumenError `option-invalid` if another run has the key and no step awaits the outcome.
  */
 export async function startOfChild(
   stores: RunStores & { readonly starts: Starts; readonly closed: Signal },
   parent: StoredRun,
   entry: Extract<Entry, { kind: 'child' }>,
+  asNew?: { readonly claim: ClaimRun | undefined },
 ): Promise<RunChange> {
   const { key, functionName, value, type, atMs, settings } = entry
   const { module = parent.row.module, traceContext = parent.row.traceContext } = entry
@@ -73,12 +78,14 @@ export async function startOfChild(
   const template = { module, functionName, input: value, deadlineMs: Infinity, ...retention, traceContext, ...resolved }
   const spec = { ...stores.starts.specOf(template, input, atMs), parent: link }
   const claim: Claim = { key }
-  const child = await readRun(stores.engine, key)
+  const child = asNew === undefined ? await readRun(stores.engine, key) : undefined
   if (child === undefined || isOver(child.row, atMs, isOfEarlierParent(child.row, parent) ? ['ended'] : [])) {
     if (child !== undefined) await vacate(stores, child, claim, atMs)
     const first = firstRow(withInstance(spec, claim))
     // Newer code may no longer have the function that a pinned parent calls.
-    return startOf(key, pin !== undefined && module === parent.row.module ? { ...first, pin } : first)
+    const row = pin !== undefined && module === parent.row.module ? { ...first, pin } : first
+    const claimed = link.awaits && row.state.kind === 'ready' ? await asNew?.claim?.(key, row) : undefined
+    return startOf(key, claimed ?? row)
   }
   const isOwn = child.row.startId === undefined && (child.row.parent ?? link).key === parent.key
   if (!isOwn || !isSameCall(child.row, await underNameOf(stores.engine, child.row, spec))) {
@@ -106,14 +113,19 @@ function isOfEarlierParent({ parent: link, startedAtMs }: RunRow, { key, row }: 
 }
 
 /** The change that goes with the end of a run. */
-export async function reportToParent(stores: RunStores, key: string, row: RunRow, end: EndedState): Promise<RunChange> {
+export async function reportToParent(stores: RunStores, key: string, row: RunRow, end: EndedState, claim?: ClaimRun): Promise<RunChange> {
   if (row.parent?.awaits !== true) return noChange
-  const entry = await stores.engine.get(runKeyOf(row.parent.key))
+  const [{ engine }, counterKey] = [stores, sentPrefixOf(row.parent.key)]
+  const [entry, counter] = await Promise.all([engine.get(runKeyOf(row.parent.key)), claim && engine.get(counterKey)])
   if (entry === undefined) return noChange
   const parent = readableRunOf(entry)
-  if (parent !== undefined) return await outcomeFor(stores, parent, key, end)
-  // The parent finds the outcome if it can be read again.
   const item = await outcomeItemOf(stores, row.parent.key, key, end)
+  if (parent !== undefined) {
+    const claimed = parent.row.state.kind === 'waiting' ? await claim?.(parent.key, parent.row, item) : undefined
+    const conditions = claimed === undefined ? [] : [asRead(counterKey, counter)]
+    return together(deliveryOf(parent, item, end.atMs, claimed), { conditions, then: [] })
+  }
+  // The parent finds the outcome if it can be read again.
   return {
     conditions: [unchanged({ key: row.parent.key, revision: entry.revision })],
     then: [

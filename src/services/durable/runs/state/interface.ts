@@ -123,6 +123,9 @@ const storedValue = checked('bytes or a reference to them', (value): value is St
   return value instanceof Uint8Array || isDigest((value as Partial<ContentReference> | undefined)?.digest)
 })
 
+const bytes = checked('bytes', (value): value is Uint8Array => value instanceof Uint8Array)
+const revision = checked('a revision', (value): value is Revision => Number.isSafeInteger(value))
+
 const spec = objectOf({
   module: name,
   functionName: name,
@@ -141,6 +144,20 @@ export const Runner = defineService('runner', {
    * has no room or not the code.
    */
   start: { right: 'create', input: objectOf({ key: name, spec }), output: optional(wholeNumber()) },
+  /**
+   * Stores a message for a waiting run, and takes the run in the same commit if it can. Returns how many runs it owns now,
+   * or undefined if the rows are no longer as the caller has read them.
+   */
+  deliver: {
+    right: 'create',
+    input: objectOf({
+      run: objectOf({ key: name, value: bytes, revision }),
+      message: objectOf({ key: name, name, bytes, startsRun: optional(truth()) }),
+      sent: wholeNumber(),
+      countedAt: optional(revision),
+    }),
+    output: optional(wholeNumber()),
+  },
   /** Answers when the run is no longer executed here: with its outcome, if it has just ended here. */
   outcome: {
     right: 'read',

@@ -4,7 +4,7 @@
  *     durable/sent/"KEY"/           how many messages the run was sent; their numbers order them, whatever the clocks say
  *     durable/sent/"KEY"/MESSAGE    the message with this key was stored, so that a repeated write adds no second one
  */
-import { CardumenError } from '../../../../base/cardumen-error.ts'
+import { CardumenError, ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import type { Revision } from '../../../../base/identifiers.ts'
 import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
 import type { Participant } from '../../../../store/participant.ts'
@@ -12,7 +12,7 @@ import type { Engine } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import type { Values } from '../../../contents/client.ts'
 import { contentBytesMax, heldConditions, inlineBytesMax } from '../../../contents/interface.ts'
-import { deliveryOf, noChange, type RunChange, together } from './changes.ts'
+import { awaitsMessage, type ClaimRun, deliveryOf, noChange, type RunChange, together } from './changes.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
 import { type EndedState, hasEnded, inboxPrefixOf, readInbox, scoped, type StoredRun } from './rows.ts'
 import { unpackedRun } from './segments.ts'
@@ -26,10 +26,21 @@ export interface Message {
   readonly name: string
   readonly bytes: Uint8Array
   /** It would have started a new run if this one had ended (`start-with-message.ts`). */
-  readonly startsRun?: boolean
+  readonly startsRun?: boolean | undefined
+}
+
+/** A message, with what its sender has read. */
+export interface Delivery {
+  readonly run: StoredRun
+  readonly message: Message
+  readonly sent: number
+  /** The revision of the row that counts the messages. */
+  readonly countedAt?: Revision | undefined
 }
 
 export interface MessageParts {
+  /** Asks a member to store a message and take the run that it wakes. Resolves to whether it has stored it. */
+  readonly deliver?: (delivery: Delivery, guard: WriteGuard) => Promise<boolean>
   readonly member: Participant
   readonly contents: Values
 }
@@ -68,18 +79,34 @@ export async function deliveryOfMessage(
   run: StoredRun,
   { key, name, bytes, startsRun }: Message,
   sent: number,
+  claim?: ClaimRun,
 ): Promise<RunChange> {
   const id = messageIdOf(sent)
   const holder = inboxPrefixOf(run.key) + id
   const value = await contents.store(bytes, holder)
   const atMs = member.clock.wallMs()
   const item = { kind: 'message', id, name, atMs, value, ...(startsRun === true && { startsRun }) } as const
-  return together(deliveryOf(run, item, atMs), {
+  const claimed = awaitsMessage(run.row.state, name) ? await claim?.(run.key, run.row, item) : undefined
+  return together(deliveryOf(run, item, atMs, claimed), {
     conditions: heldConditions(value, holder),
     then: [
       { kind: 'put', key: sentPrefixOf(run.key) + key, value: new Uint8Array(0) },
       { kind: 'put', key: sentPrefixOf(run.key), value: encodeRow({ sent: sent + 1 }) },
     ],
+  })
+}
+
+/** Fails if the message is stored already, or the run was sent another. So the sender and a runner may both attempt it. */
+export async function changeOfDelivery(
+  parts: MessageParts,
+  { run, message, sent, countedAt }: Delivery,
+  claim?: ClaimRun,
+): Promise<RunChange> {
+  const counterKey = sentPrefixOf(run.key)
+  const receiptKey = counterKey + message.key
+  return together(await deliveryOfMessage(parts, run, message, sent, claim), {
+    conditions: [{ kind: 'absent', key: receiptKey }, asRead(counterKey, { revision: countedAt })],
+    then: [],
   })
 }
 
@@ -98,7 +125,7 @@ export async function storeMessage(
   const { engine } = parts.member
   const counterKey = sentPrefixOf(key)
   const receiptKey = counterKey + message.key
-  for (;;) {
+  for (let { deliver } = parts; ; deliver = undefined) {
     const [run, counter] = await Promise.all([
       unpackedRun(engine, key, ({ row }) => !hasEnded(row.state)),
       engine.get(counterKey),
@@ -111,10 +138,13 @@ export async function storeMessage(
       if ((await engine.get(receiptKey)) !== undefined) return
       throw refusal
     }
-    const change = together(await deliveryOfMessage(parts, run, message, sent), also as RunChange, {
-      conditions: [{ kind: 'absent', key: receiptKey }, asRead(counterKey, counter)],
-      then: [],
-    })
+    const delivery = { run, message, sent, countedAt: counter?.revision }
+    const isPlain = also === noChange && run.row.job === undefined && message.bytes.length <= inlineBytesMax
+    if (deliver !== undefined && isPlain && awaitsMessage(run.row.state, message.name)) {
+      const isStored = await deliver(delivery, progress).catch(ignoreCardumenError)
+      if (isStored === true) return
+    }
+    const change = together(await changeOfDelivery(parts, delivery), also as RunChange)
     const { succeeded, reads } = await progress.transact({ ...change, otherwise: [{ kind: 'get', key: receiptKey }] })
     if (succeeded || reads[0] !== undefined) return
   }
