@@ -7,6 +7,7 @@ import { measureIdle } from './idle.ts'
 import { measureJobs } from './jobs.ts'
 import { measureMembers } from './members.ts'
 import { measureStored } from './stored.ts'
+import { measureTrips } from './trips.ts'
 
 export const postgresSuite: Suite = inParts(
   'postgres',
@@ -16,6 +17,7 @@ export const postgresSuite: Suite = inParts(
     queue: (context) => measureQueue(context, 'postgres'),
     jobs: measureJobs,
     members: measureMembers,
+    trips: measureTrips,
     crowd: measureCrowd,
     idle: measureIdle,
     stored: measureStored,

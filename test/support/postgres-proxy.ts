@@ -13,6 +13,8 @@ interface Link {
 
 export class PostgresProxy {
   statements = 0
+  /** In both directions. */
+  bytes = 0
   /** Added to each answer. */
   delayMs = 0
   /** While true, new connections are accepted and never answered. */
@@ -72,6 +74,7 @@ export class PostgresProxy {
       else if (this.delayMs > 0) setTimeout(() => client.write(chunk), this.delayMs)
       else client.write(chunk)
     })
+    for (const socket of [client, server]) socket.on('data', (chunk: Buffer) => (this.bytes += chunk.length))
     client.on('error', () => undefined)
     server.on('error', () => undefined)
     client.once('close', () => this.#links.delete(link) && server.destroy())
