@@ -61,7 +61,7 @@ describe('a new object', () => {
     play(async (world) => {
       const paths = pathsOf(129)
       const cost = await costOf(world, (system) => Promise.all(paths.map((path) => system.open(Counter, path).get())))
-      assert.deepEqual(cost, { reads: 143, puts: 526, transactions: 141 })
+      assert.deepEqual(cost, { reads: 136, puts: 526, transactions: 141 })
     }))
 
   it('costs a few more alone, by a call or by createObject', () =>
@@ -70,7 +70,11 @@ describe('a new object', () => {
         await costOf(world, (system) => system.open(Counter, '/counters/a').get()),
         await costOf(world, (system) => system.createObject(Counter, '/counters/b')),
       ]
-      for (const cost of costs) assert.deepEqual(cost, { reads: 9, puts: 6, transactions: 3 })
+      // The second look-up knows its way, and is one transaction that only reads.
+      assert.deepEqual(costs, [
+        { reads: 5, puts: 6, transactions: 3 },
+        { reads: 4, puts: 6, transactions: 4 },
+      ])
     }))
 
   it('is not looked up again until its name or a directory on its way changes', () =>

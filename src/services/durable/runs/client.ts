@@ -221,7 +221,13 @@ export class DurableClient implements Runs {
 
   #startWith(plan: PlannedStart, message: Message): Promise<StartedOn> {
     return this.#inOrder(plan.key, about('start', plan.key, plan), async (guard) => {
-      return await startWithMessage({ ...this.#parts, deliver: this.#deliver }, plan, await this.starts.templateOf(plan), message, guard)
+      return await startWithMessage(
+        { ...this.#parts, deliver: this.#deliver },
+        plan,
+        await this.starts.templateOf(plan),
+        message,
+        guard,
+      )
     })
   }
 

@@ -3,6 +3,7 @@
  *
  * A look-up costs one engine read for each name in the path. For longer paths, the rows on the way are read once more
  * at the end, so that the answer is of one moment. If one of them has changed, the walk starts again.
+ * On a remote engine, a way that was walked before is taken from memory, and checked in the request that reads the row.
  */
 import type { Clock } from '../../../platform/clock.ts'
 import type { Condition } from '../../../platform/engine.ts'
@@ -139,6 +140,10 @@ export class Reads {
     path: readonly string[],
     answer: (location: RowLocation, row: Read<DirectoryRow>) => Answer,
   ): Promise<Onward | Answer> {
+    const { store, walks } = this.#options
+    const recalled = path.length > 1 ? walks.recall(start, path) : undefined
+    const found = recalled && (await store.rowAtOnce(recalled.directory, recalled.name, recalled.conditions))
+    if (recalled !== undefined && found !== undefined) return answer(recalled, found)
     return await again(() =>
       settled(this.#options.store, async () => {
         const location = await this.#options.walks.walk(start, path)

@@ -265,7 +265,7 @@ export class DirectoryServer {
 
   async #written(start: Start, paths: readonly (readonly string[])[], decide: Decide): Promise<Written> {
     const { writes, numbers } = this.#parts
-    const outcome = await writes.run(start, paths, decide)
+    const outcome = await writes.run(start, paths, decide, start.operation === 'enter')
     if (typeof outcome !== 'number') return { on: onOf(outcome) }
     numbers.onWritten(outcome)
     return { version: outcome }

@@ -6,7 +6,8 @@
  */
 import type { Condition, Engine, Entry, Operation } from '../../../platform/engine.ts'
 import { operationsPerTransactionMax } from '../../../platform/engine.ts'
-import { CardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, recoverWith } from '../../../base/cardumen-error.ts'
+import { entriesAt } from '../../../kernel/engine-rows.ts'
 import {
   decodeHead,
   decodeRow,
@@ -42,6 +43,11 @@ export class DirectoryStore {
     this.#fence = fence
   }
 
+  /** Whether each read costs a round trip. */
+  get isRemote(): boolean {
+    return this.#engine.isRemote === true
+  }
+
   async row(directory: number, name: string): Promise<Read<DirectoryRow>> {
     const key = rowKeyOf(directory, name)
     return readOf(key, await this.#engine.get(key), decodeRow)
@@ -59,6 +65,21 @@ export class DirectoryStore {
     const row = await this.row(directory, name)
     const entries = await Promise.all(standing.map(({ key }) => this.#engine.get(key)))
     return standing.every((condition, at) => stillHolds(condition, entries[at])) ? row : undefined
+  }
+
+  /** Like `rowWhile` in one request. Also undefined if the directory is gone, or a full engine refuses the request. */
+  async rowAtOnce(
+    directory: number,
+    name: string,
+    standing: readonly Condition[],
+  ): Promise<Read<DirectoryRow> | undefined> {
+    const [key, headKey] = [rowKeyOf(directory, name), headKeyOf(directory)]
+    // The keys of a path fit into one request, so they are read at one moment.
+    const keys = [key, headKey, ...standing.map((condition) => condition.key)]
+    const entries = await entriesAt(this.#engine, keys).catch(recoverWith(undefined, 'disk-full'))
+    const byKey = new Map(entries?.map((entry) => [entry.key, entry]))
+    const stands = byKey.has(headKey) && standing.every((each) => stillHolds(each, byKey.get(each.key)))
+    return stands ? readOf(key, byKey.get(key), decodeRow) : undefined
   }
 
   /** Reads rows at one moment at which the conditions hold. Returns undefined if they do not. */

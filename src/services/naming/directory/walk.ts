@@ -10,11 +10,15 @@ import type { Condition } from '../../../platform/engine.ts'
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { Served } from '../../../kernel/serving.ts'
 import type { CallContext } from '../../../kernel/service.ts'
+import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
-import { absent, grantedBy, hidden, isOwner, narrowed, needColumn } from './access.ts'
+import { absent, grantedBy, hasColumn, hidden, isOwner, narrowed, needColumn } from './access.ts'
 import { pathComponentsMax } from './interface.ts'
 import { nameOf } from './names.ts'
-import type { DirectoryStore } from './store.ts'
+import { type DirectoryRow, rowKeyOf } from './rows.ts'
+import type { DirectoryStore, Read } from './store.ts'
+
+const rowsRememberedMax = 1_024
 
 /** Where a walk starts: the called directory, and the operation. */
 export interface Start {
@@ -54,6 +58,8 @@ export class RefusedOnTheWay extends Error {
 export class Walks {
   readonly #store: DirectoryStore
   readonly #opens: Served['opens']
+  /** The rows that walks have led through, as they were last read. */
+  readonly #passed = new BoundedMap<string, Read<DirectoryRow>>(rowsRememberedMax)
 
   constructor(store: DirectoryStore, opens: Served['opens']) {
     this.#store = store
@@ -79,10 +85,36 @@ export class Walks {
     return { kind: 'at', directory, rights, name: last, conditions }
   }
 
+  /**
+   * Walks without a read, so the location counts only if its conditions still hold. Undefined unless the remembered rows
+   * lead the caller all the way.
+   * @throws CardumenError `name-invalid`
+   */
+  recall({ operation, context }: Start, path: readonly string[]): RowLocation | undefined {
+    const names = path.map(nameOf)
+    const last = names.pop()
+    if (last === undefined || path.length > pathComponentsMax) return undefined
+    let { object: directory, rights } = context
+    const conditions: Condition[] = []
+    const use = { operation, caller: context.caller }
+    for (const name of names) {
+      const row = this.#passed.get(rowKeyOf(directory, name))
+      const opened = row?.value?.capabilities.map((capability) => this.#opens(capability, use)).find(Boolean)
+      if (row?.value === undefined || opened === undefined) return undefined
+      conditions.push(row.condition)
+      directory = opened.object
+      rights = (opened.rights & grantedBy(row.value.masks, rights)) >>> 0
+    }
+    // Rights without a column are granted nothing by any later row.
+    return hasColumn(rights) ? { kind: 'at', directory, rights, name: last, conditions } : undefined
+  }
+
   async #step(directory: number, held: number, name: string, conditions: Condition[]): Promise<Step> {
     return refusedWith(conditions, async () => {
       needColumn(held)
-      const { value: row, condition } = await this.#store.row(directory, name)
+      const read = await this.#store.row(directory, name)
+      const { value: row, condition } = read
+      if (this.#store.isRemote) this.#passed.set(read.key, read)
       conditions.push(condition)
       const granted = row === undefined ? 0 : grantedBy(row.masks, held)
       const [first] = row?.capabilities ?? []

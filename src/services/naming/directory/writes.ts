@@ -6,9 +6,10 @@
  * limited number of times. The same holds for a refusal based on values that were never true at one moment.
  *
  * New names are sent without waiting for the commit of the change before them, so that many share one. Their condition
- * is the value that this change gives the head.
+ * is the value that this change gives the head. That value is remembered, so a new name needs no read either.
  */
 import type { Operation } from '../../../platform/engine.ts'
+import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { Plan, type PlannedChange, type Target } from './edits.ts'
 import { type DirectoryRow, type Head, putRemovedRow } from './rows.ts'
@@ -16,6 +17,7 @@ import { absentRow, type DirectoryStore, expectedHead, type Read, unknownDirecto
 import { type Onward, type RowLocation, RefusedOnTheWay, refusedWith, type Start, type Walks } from './walk.ts'
 
 export const attemptsMax = 16
+const headsRememberedMax = 1_024
 
 export interface WritesOptions {
   readonly store: DirectoryStore
@@ -37,8 +39,8 @@ interface Sent {
 export class Writes {
   readonly #options: WritesOptions
   readonly #mutex = new KeyedMutex()
-  /** By directory: the last change that was sent, until the engine has answered. */
-  readonly #sent = new Map<number, Sent>()
+  /** By directory: the last change that was sent, unless it has failed. */
+  readonly #sent = new BoundedMap<number, Sent>(headsRememberedMax)
   /** Attempts that were repeated because something had changed meanwhile. */
   clashes = 0
 
@@ -98,7 +100,10 @@ export class Writes {
     if (!skipsRows) for (const directory of directories) await this.#sent.get(directory)?.answered
     const [heads, rows] = await Promise.all([
       Promise.all(
-        directories.map(async (directory) => this.#sent.get(directory)?.head ?? (await store.head(directory))),
+        directories.map(
+          async (directory) =>
+            (skipsRows ? this.#sent.get(directory)?.head : undefined) ?? (await store.head(directory)),
+        ),
       ),
       skipsRows
         ? locations.map(({ directory, name }) => absentRow(directory, name))
@@ -125,7 +130,10 @@ export class Writes {
     const version = store.write(conditions, all)
     for (const { directory, head } of after) {
       const forget = (): void => void (this.#sent.get(directory)?.head === head && this.#sent.delete(directory))
-      this.#sent.set(directory, { head, answered: version.then(forget, forget) })
+      this.#sent.set(directory, {
+        head,
+        answered: version.then((written) => (written === undefined ? forget() : undefined), forget),
+      })
     }
     return { version }
   }

@@ -9,8 +9,9 @@ import { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { Issuer } from '../../../kernel/capabilities/issuer.ts'
 import { hasRights, rights } from '../../../kernel/capabilities/rights.ts'
 import type { Member } from '../../../kernel/member.ts'
+import { BoundedMap } from '../../../base/bounded-map.ts'
 import { toHex } from '../../../base/bytes.ts'
-import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, ignoreCardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../base/chunks.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
@@ -29,9 +30,18 @@ import {
 } from '../directory/client.ts'
 import { changesPerInstallMax } from '../directory/interface.ts'
 import type { Resource, ResourceKind } from './interface.ts'
-import { addResources, agreeOnFolderId, folderKeyOf, mayBeResource, readResource, resourceKeyOf } from './rows.ts'
+import {
+  addResources,
+  agreeOnFolderId,
+  folderKeyOf,
+  mayBeResource,
+  readResource,
+  resourceKeyOf,
+  type ResourceRow,
+} from './rows.ts'
 
 const idBytes = 16
+const foldersRememberedMax = 1_024
 /** The installs of one batch share a commit where the engine allows it. Other changes of the directory wait behind them. */
 const creationsAtOnceMax = 8 * changesPerInstallMax
 
@@ -41,6 +51,8 @@ interface Wanted {
   readonly kind: ResourceKind
   readonly way: readonly string[]
 }
+
+type Added = readonly (ResourceRow & { readonly name: string; readonly object: number })[]
 
 interface Folder {
   readonly directory: Directory
@@ -52,6 +64,10 @@ export class Creations {
   readonly #member: Member
   readonly #issuer: Issuer
   readonly #root: Directory
+  /** The ids of directories, by the keys of the rows that keep them. */
+  readonly #folderIds = new BoundedMap<string, string>(foldersRememberedMax)
+  /** By the path of a directory, its id when this member last created something there. */
+  readonly #expectedIds = new BoundedMap<string, string>(foldersRememberedMax)
   /** By the path of their directory. They are gathered first, so that none gets rights that had ended before it was asked for. */
   readonly #batches = new Batches<Wanted, Resource | undefined>(creationsAtOnceMax, (first, gather) =>
     this.#createAll(first, gather()),
@@ -73,45 +89,72 @@ export class Creations {
   }
 
   async #createAll(first: Wanted, batch: readonly Wanted[]): Promise<Promise<Resource | undefined>[]> {
+    const [way, chunks] = [first.way.join('/'), chunksOf(batch, changesPerInstallMax)]
+    const expectedId = this.#expectedIds.get(way)
+    this.#expectedIds.delete(way)
+    // A resource is out of reach until it has a name, so it can be written while its directory is opened.
+    const early =
+      expectedId === undefined ? [] : chunks.map((chunk) => this.#add(expectedId, chunk).catch(ignoreCardumenError))
     let folder: Folder
     try {
       folder = await this.#openFolder(first)
     } catch (error) {
+      await this.#discard(early)
       if (batch.length === 1 || !isCardumenError(error, 'right-missing')) throw error
       // The message names a path, so each needs its own.
       return batch.map(async (each) => await (await this.#createAll(each, [each]))[0])
     }
-    return chunksOf(batch, changesPerInstallMax).flatMap((chunk) => {
-      const entering = this.#enter(folder, chunk)
+    this.#expectedIds.set(way, folder.id)
+    if (folder.id !== expectedId) await this.#discard(early.splice(0))
+    return chunks.flatMap((chunk, index) => {
+      const entering = this.#enter(folder, chunk, early[index])
       return chunk.map(async (_, at) => await (await entering)[at])
     })
   }
 
   async #openFolder({ way, path }: Wanted): Promise<Folder> {
-    const { engine, crypto } = this.#member
     let directory = this.#root
-    let id = await agreeOnFolderId(engine, directory.capability, idOf(crypto, folderKeyOf(directory.capability)))
+    let id = await this.#idOfFolder(directory, folderKeyOf(directory.capability))
     for (const name of way) {
       directory = await openOrCreate(directory, name, path)
-      id = await agreeOnFolderId(engine, directory.capability, idOf(crypto, `${id}/${name}`))
+      id = await this.#idOfFolder(directory, `${id}/${name}`)
     }
     if (hasRights(directory.capability.rights, rights.modify)) return { directory, id }
     throw mayNotCreate(path, 'the right modify in its directory')
   }
 
-  async #enter(
-    { directory, id: folderId }: Folder,
-    batch: readonly Wanted[],
-  ): Promise<Promise<Resource | undefined>[]> {
+  async #idOfFolder({ capability }: Directory, seed: string): Promise<string> {
+    const { engine, crypto } = this.#member
+    const key = folderKeyOf(capability)
+    const id = this.#folderIds.get(key) ?? (await agreeOnFolderId(engine, capability, idOf(crypto, seed)))
+    this.#folderIds.set(key, id)
+    return id
+  }
+
+  #add(folderId: string, batch: readonly Wanted[]): Promise<Added> {
     const { engine, crypto, random } = this.#member
-    const masks = masksIn(directory.capability)
     const rows = batch.map(({ name, path, kind }) => ({
       name,
       path,
       kind,
       id: idOf(crypto, `${folderId}/${name}/${kind}`),
     }))
-    const resources = (await addResources(engine, random, rows)).map((row) => ({
+    return addResources(engine, random, rows)
+  }
+
+  async #discard(early: readonly Promise<Added | undefined>[]): Promise<void> {
+    const rows = (await Promise.all(early)).flatMap((added) => added ?? [])
+    await Promise.all(rows.map(({ object }) => this.#member.engine.delete(resourceKeyOf(object))))
+  }
+
+  async #enter(
+    { directory, id: folderId }: Folder,
+    batch: readonly Wanted[],
+    early: Promise<Added | undefined> | undefined,
+  ): Promise<Promise<Resource | undefined>[]> {
+    const { engine } = this.#member
+    const masks = masksIn(directory.capability)
+    const resources = ((await early) ?? (await this.#add(folderId, batch))).map((row) => ({
       row,
       minted: this.#issuer.mintNew(row.object),
     }))

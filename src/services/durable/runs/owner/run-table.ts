@@ -12,7 +12,16 @@ import type { Member } from '../../../../kernel/member.ts'
 import type { Settled } from '../../../../kernel/ownership.ts'
 import type { Entry, Transaction } from '../../../../platform/engine.ts'
 import { executionsMax } from '../../../../platform/workers.ts'
-import { type ClaimRun, firstRow, noChange, outOfQueue, type RunChange, startOf, together, updateOf } from '../state/changes.ts'
+import {
+  type ClaimRun,
+  firstRow,
+  noChange,
+  outOfQueue,
+  type RunChange,
+  startOf,
+  together,
+  updateOf,
+} from '../state/changes.ts'
 import { afterMemberLoss } from '../state/decisions.ts'
 import { changeOfDelivery, type Delivery, sentPrefixOf } from '../state/messages.ts'
 import type { EarlyExecution } from './early-execution.ts'
@@ -286,11 +295,7 @@ export class RunTable {
     return (await claiming) !== undefined
   }
 
-  async #hold(
-    key: string,
-    held: Held,
-    claiming: Promise<Claimed | undefined>,
-  ): Promise<ToldOutcome | undefined> {
+  async #hold(key: string, held: Held, claiming: Promise<Claimed | undefined>): Promise<ToldOutcome | undefined> {
     const { member, meter } = this.#context
     const sinceMs = held.queue === undefined ? undefined : member.clock.now()
     try {

@@ -89,7 +89,8 @@ export class DurableServer {
           const isStarted = await table.start(key, instance === undefined ? spec : { ...spec, instance })
           return isStarted ? table.size : undefined
         },
-        deliver: async ({ run, ...rest }) => ((await table.deliver({ ...rest, run: runOf(run) })) ? table.size : undefined),
+        deliver: async ({ run, ...rest }) =>
+          (await table.deliver({ ...rest, run: runOf(run) })) ? table.size : undefined,
         outcome: (key) => table.outcome(key),
         tell: (packet) => {
           this.channels.onPacket(packet)

@@ -113,7 +113,13 @@ function isOfEarlierParent({ parent: link, startedAtMs }: RunRow, { key, row }: 
 }
 
 /** The change that goes with the end of a run. */
-export async function reportToParent(stores: RunStores, key: string, row: RunRow, end: EndedState, claim?: ClaimRun): Promise<RunChange> {
+export async function reportToParent(
+  stores: RunStores,
+  key: string,
+  row: RunRow,
+  end: EndedState,
+  claim?: ClaimRun,
+): Promise<RunChange> {
   if (row.parent?.awaits !== true) return noChange
   const [{ engine }, counterKey] = [stores, sentPrefixOf(row.parent.key)]
   const [entry, counter] = await Promise.all([engine.get(runKeyOf(row.parent.key)), claim && engine.get(counterKey)])

@@ -1,0 +1,97 @@
+/** Counts the round trips to the engine that follow each other, by making each take far longer than anything else. */
+import assert from 'node:assert/strict'
+import { describe, it, mock } from 'node:test'
+import { z } from 'zod'
+import { defineService } from '../../kernel/service.ts'
+import { sleep } from '../../kernel/sleep.ts'
+import { playOnHosts } from '../../simulator/members/fixtures/on-hosts.ts'
+import type { World } from '../../simulator/members/world.ts'
+import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
+import type { System } from '../system.ts'
+import type { DurableModule } from './types.ts'
+
+const tripMs = 200
+const Counter = defineService(
+  'counter',
+  { add: { output: z.number() } },
+  { state: z.object({ count: z.number().default(0) }) },
+)
+
+function workModule({ durableStep, clock }: ModuleSurroundings) {
+  assert.ok(durableStep)
+  const work = {
+    empty: () => undefined,
+    async receive(this: void) {
+      const step = durableStep()
+      await step.receive('go', z.unknown())
+      return await step('after', () => clock.wallMs())
+    },
+    async call(this: void) {
+      const step = durableStep()
+      const beforeMs = await step('before', () => clock.wallMs())
+      await step.call('child', work.empty)
+      return (await step('after', () => clock.wallMs())) - beforeMs
+    },
+    async stepOnce(this: void) {
+      const beforeMs = clock.wallMs()
+      return await durableStep()('only', () => clock.wallMs() - beforeMs)
+    },
+  }
+  return work
+}
+
+function slowDown({ internals: { member } }: System): void {
+  const { engine, clock } = member
+  const trip = (): Promise<void> => sleep(clock, tripMs, undefined)
+  for (const method of ['get', 'list', 'transact', 'put', 'delete'] as const) {
+    const ask = engine[method].bind(engine) as (...given: unknown[]) => Promise<never>
+    mock.method(engine, method, (...given: unknown[]) => ask(...given).finally(trip))
+  }
+}
+
+type Measure = (system: System, work: DurableModule<ReturnType<typeof workModule>>, world: World) => Promise<number>
+
+/** m1 executes, and m2 asks. The first two measurements only warm them up. */
+function takes(trips: number, what: string, measure: Measure): void {
+  it(`are ${trips} ${what}`, () =>
+    playOnHosts(
+      async (world) => {
+        await world.on('m1', async (system) => {
+          system.import('file:///work.ts')
+          await system.offerRun({ threads: 1 })
+          await system.serve(Counter, { add: (_, context) => ++context.state.count })
+        })
+        const once = () => world.on('m2', (system) => measure(system, system.import('file:///work.ts'), world))
+        await once()
+        await once()
+        for (const name of world.names) await world.on(name, async (system) => slowDown(system))
+        assert.equal(Math.round((await once()) / tripMs), trips)
+      },
+      { members: 2, hosts: 2, sites: 1, modules: { 'work.ts': workModule } },
+    ))
+}
+
+describe('sequential round trips', () => {
+  takes(3, 'from a message to the next step', async (system, work, world) => {
+    const run = await work.receive.start()
+    await world.sleep(10 * tripMs)
+    const sentAtMs = system.internals.member.clock.wallMs()
+    await run.send('go')
+    return (await run.result()) - sentAtMs
+  })
+
+  takes(4, 'from the step before a call of an empty child to the step after it', async (_, work) =>
+    (await work.call.start()).result(),
+  )
+
+  takes(1, 'from the first line of a job to its first step', async (_, work) =>
+    (await work.stepOnce.with({ queue: '/queues/q' }).start()).result(),
+  )
+
+  takes(5, 'for the first change of a new object', async (system) => {
+    const { clock } = system.internals.member
+    const beforeMs = clock.now()
+    await system.open(Counter, `/counters/${beforeMs}`).add()
+    return clock.now() - beforeMs
+  })
+})
