@@ -7,7 +7,7 @@ import type { BatchEnd, BatchPace, SessionReport } from '../runs/state/interface
 import { queuePrefixOf, runnerJobsMax, runnerOfMark, sessionKeyOf } from '../runs/state/queue-rows.ts'
 import type { Feed } from './feed.ts'
 import { takeBack, takeBackUnseen } from './lost-batches.ts'
-import { Paces } from './paces.ts'
+import { Paces, withSteppedAsReturned } from './paces.ts'
 import type { PlannedBatch } from './plan.ts'
 import type { QueueState } from './queue-state.ts'
 import { type ReadyJob, readyRowsAt, readySinceMs } from './rows.ts'
@@ -133,7 +133,8 @@ export class HandOuts {
     if (report.kind === 'ended') return void (handOut.end = report)
     batch.isIdle = true
     handOut.isGivingBack = report.isGivingBack
-    this.#measure(handOut, report)
+    // A claimed job takes one of the queue's slots out of its batch, so no job could wait for that.
+    this.#measure(handOut, state.countsSlots ? report : withSteppedAsReturned(report))
     if (!report.isGivingBack) return state.narrow(batch.name, report.claimed)
     feed.hurry()
     const room = session.rooms.get(batch.module)

@@ -14,6 +14,8 @@ const aheadJobsMax = 1_440
 /** Jobs are quick if they take less than this, plus the time of the jobs with which they share their thread. */
 const quickMs = 10
 const quickMsPerSlot = 0.5
+/** A job with steps is taken to wait this long in its slot for its claim. */
+const claimMs = 3
 const functionsMax = 256
 
 export interface Pace {
@@ -32,6 +34,13 @@ const unknown: Pace = { jobsPerTurn: 1, isSlow: false, jobMs: Infinity, sampleCo
 export function jobsAheadOf({ sampleCount, jobMs }: Pace, slots: number): number {
   if (slots <= 0 || jobMs > Math.min(turnMs, quickMs + slots * quickMsPerSlot)) return 0
   return Math.min(aheadJobsMax, 4 * sampleCount, Math.floor(slots * (1 + aheadMs / jobMs)))
+}
+
+/** Counts the quick jobs with steps like those without. */
+export function withSteppedAsReturned(pace: BatchPace): BatchPace {
+  const { claimed, returned, busyMs, isGivingBack, stepped } = pace
+  if (stepped === undefined || isGivingBack) return pace
+  return { claimed: claimed - stepped.count, returned: returned + stepped.count, busyMs: busyMs + stepped.busyMs + stepped.count * claimMs, isGivingBack }
 }
 
 export class Paces {

@@ -124,8 +124,11 @@ describe('beside a job that blocks the thread', () => {
       const late = await start(1)
       await world.sleep(3_000)
       assert.match((await late.describe()).problem ?? '', /waits for a thread of its own/)
+      assert.equal(stage.loads, 1 + 17)
       await Promise.all([...runs, blocker, late].map((run) => run.result()))
-      assert.deepEqual([stage.count('wait'), stage.loads], [19, 1 + 17])
+      assert.equal(stage.count('wait'), 19)
+      // The thread that was blocked is replaced if it is the first to become free.
+      assert.ok(stage.loads <= 1 + 17 + 1)
     }))
 
   it('plain calls of the same function wait for their turn', () =>

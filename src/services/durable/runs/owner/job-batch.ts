@@ -23,12 +23,15 @@ import { EarlyExecution } from './early-execution.ts'
 import { JobOutcomes } from './job-outcomes.ts'
 import type { RunContext } from './run-record.ts'
 import type { RunTable } from './run-table.ts'
+import type { QuickFunction } from './runner-memory.ts'
 import type { Slots } from './slots.ts'
 
 /** A job is claimed after this long, plus 1 ms for each run on this member: a backlog must not cause more writes. */
 const unclaimedMsMin = 100
 /** A job waits this long for a thread before it is claimed, and at most as long in a line that moves. */
 const waitMsMax = 1_000
+/** After this many jobs with steps in a row, the next job of a function is expected to have some. */
+const steppedCountMin = 8
 const beginPollMs = 2
 const nothing: readonly never[] = []
 
@@ -59,6 +62,8 @@ interface Job {
   /** Only an executing job has a slot of the batch. One that has returned waits for its segment. */
   state: 'waiting' | 'executing' | 'returned' | 'settled'
   needsClaim: boolean
+  /** It is expected to be quick and to have steps. */
+  isStepped: boolean
   early: EarlyExecution | undefined
   beganAtMs: number
 }
@@ -89,12 +94,13 @@ export class JobBatch {
   /** Undefined until the jobs are loaded. */
   #code: OfferedCode | undefined
   /** The functions whose jobs may begin without a claim. Undefined if all may. */
-  #quickFunctions: Set<string> | undefined
+  #quickFunctions: Map<string, QuickFunction> | undefined
   /** The last so many of the jobs have not begun. */
   #waitingCount: number
   #claimedCount = 0
   #returnedCount = 0
   #busyMs = 0
+  readonly #stepped = { count: 0, busyMs: 0 }
   /** Counts the reads and writes that are under way. */
   #pendingCount = 0
   #isRecalled = false
@@ -146,6 +152,7 @@ export class JobBatch {
           index,
           state: 'waiting',
           needsClaim: false,
+          isStepped: false,
           early: undefined,
           beganAtMs: 0,
         }
@@ -176,6 +183,13 @@ export class JobBatch {
     job.beganAtMs = this.#line.beganAtMs
     this.executingCount++
     this.#table.countUnclaimed(queue, 1)
+    const quick = this.#quickFunctions?.get(row.functionName)
+    // A step needs a claim. Sent now, that shares its commit with the outcome of the job that had the slot.
+    if (quick !== undefined && quick.steppedCount >= steppedCountMin) {
+      job.needsClaim = job.isStepped = true
+      this.#stepped.count++
+      this.#stepped.busyMs += quick.tookMs
+    }
     // A slow job is claimed anyway. Claimed first, it is known to be running even if it blocks or ends the process.
     const mayBeSlow = this.#quickFunctions?.has(row.functionName) === false
     if (claimsFirst || mayBeSlow || job.needsClaim || code.kind === 'absent' || this.#needsOwner(row)) this.#claim(job)
@@ -281,6 +295,8 @@ export class JobBatch {
     const tookMs = this.#leave(job, 'returned')
     this.#returnedCount++
     this.#busyMs += tookMs
+    const quick = this.#quickFunctions?.get(job.run.row.functionName)
+    if (quick !== undefined) quick.steppedCount = 0
     if (tookMs > unclaimedMsMin) this.#quickFunctions?.delete(job.run.row.functionName)
     const { segment } = job
     if (segment === undefined) this.#commit(job)
@@ -360,8 +376,8 @@ export class JobBatch {
     this.#track(this.#handToTable(job))
   }
 
-  /** The job keeps its slot until this member gives it up. */
-  async #handToTable({ key, run, early }: Job): Promise<void> {
+  /** The job keeps its slot until this member gives it up. A quick one with steps frees it when it returns, like one without. */
+  async #handToTable({ key, run, early, isStepped }: Job): Promise<void> {
     const { member, closed } = this.#context
     const [{ clock }, table, { slots }] = [member, this.#table, this.#line]
     if (!(await table.takeJob(run, this.#code as OfferedCode, early))) {
@@ -370,7 +386,7 @@ export class JobBatch {
       return slots.release()
     }
     this.#onGone(run)
-    void Promise.resolve(table.outcome(key)).then(() => slots.release())
+    void Promise.resolve(isStepped ? table.untilReturned(key) : table.outcome(key)).then(() => slots.release())
     // The end of the batch tells a pause that none of its jobs is still to begin.
     if (early !== undefined || this.#code?.kind !== 'work') return
     // Polls are counted, since another job may take all of the time.
@@ -415,7 +431,7 @@ export class JobBatch {
       this.#cancelTimer?.()
       this.#outcomes.flush()
       const pace = { claimed: this.#claimedCount, returned: this.#returnedCount, busyMs: this.#busyMs }
-      this.#source.onIdle?.({ ...pace, isGivingBack: this.isGivingBack })
+      this.#source.onIdle?.({ ...pace, stepped: this.#stepped, isGivingBack: this.isGivingBack })
     }
     if (this.#pendingCount > 0) return
     this.#unwatchLease?.()

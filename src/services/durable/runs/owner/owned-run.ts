@@ -13,7 +13,7 @@ import { noChange } from '../state/changes.ts'
 import { attemptLimitOf, awaitsAny, lossesMax, memberLossesOf } from '../state/decisions.ts'
 import { unreadOf } from '../state/messages.ts'
 import { settingKeyOf } from '../state/queue-rows.ts'
-import { type EndedState, generationOf, hasEnded, type InboxItem, isUntouched, type StoredRun } from '../state/rows.ts'
+import { type EndedState, generationOf, hasEnded, hasRecords, type InboxItem, isUntouched, type StoredRun } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
 import type { EarlyExecution } from './early-execution.ts'
 import { bundleOrSetAside, onLost, onIncompatible, postpone, stop } from './obstacles.ts'
@@ -25,6 +25,8 @@ import { Trial } from './trial.ts'
 const differencesMax = 3
 
 export class OwnedRun {
+  /** Called when a quick job has returned for good, before its result is stored. */
+  onReturned: (() => void) | undefined
   readonly #record: RunRecord
   #early: EarlyExecution | undefined
   #execution: Execution | undefined
@@ -127,12 +129,20 @@ export class OwnedRun {
     // No other job may block the event loop between the check and the first line.
     if (queue !== undefined) this.#execution.begin()
     const end = await relay.run(this.#execution, code, this.#trial)
-    if (row.job !== undefined) context.memory.onJobExecuted(row, code, context.member.clock.now() - beganAtMs)
+    if (row.job !== undefined) this.#onJobExecuted(end, code, context.member.clock.now() - beganAtMs)
     if (end?.kind === 'again' && end.needsPin === true) return await this.#pin(code)
     this.#isUntouched = false
     // The ownership is lost or in doubt. This write fails unless the run is still this member's.
     if (end === undefined) await record.refreshInbox()
     else await this.#onEnd(end, code, executionId)
+  }
+
+  #onJobExecuted(end: ExecutionEnd | undefined, code: Code, tookMs: number): void {
+    const { row, inbox, context } = this.#record
+    const hadSteps = hasRecords(row) || (end !== undefined && 'entries' in end && end.entries.length > 0)
+    const isQuick = context.memory.onJobExecuted(row, code, tookMs, hadSteps)
+    // A run with a chosen key or an unread message may have to begin again.
+    if (isQuick && end?.kind === 'done' && row.startId === undefined && inbox.size === 0) this.onReturned?.()
   }
 
   /** A pause or a cancellation does not wait for a blocked worker, so a claimed job looks for them before it begins. */

@@ -254,6 +254,14 @@ export class RunTable {
     return this.#entries.get(key)?.outcome
   }
 
+  /** Like `outcome`, but does not wait for the last commit of a quick job. */
+  untilReturned(key: string): Promise<unknown> {
+    const { run, outcome } = this.#entries.get(key) ?? {}
+    const returned = Promise.withResolvers<void>()
+    if (run !== undefined) run.onReturned = returned.resolve
+    return Promise.race([Promise.resolve(outcome), returned.promise])
+  }
+
   notifyInboxChanged(key: string): void {
     const held = this.#entries.get(key)
     if (held?.run !== undefined) held.run.notifyInboxChanged()

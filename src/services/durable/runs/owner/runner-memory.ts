@@ -15,22 +15,34 @@ export interface WarmPosition {
   readonly identity: string
 }
 
+export interface QuickFunction {
+  /** The time of its latest job that was claimed. */
+  readonly tookMs: number
+  /** How many of its latest jobs in a row had steps. */
+  steppedCount: number
+}
+
 export class RunnerMemory {
   executionCount = 0
   readonly #withSteps = new BoundedMap<string, true>(functionsMax)
-  readonly #quickFunctions = new BoundedMap<string, Set<string>>(functionsMax)
+  readonly #quickFunctions = new BoundedMap<string, Map<string, QuickFunction>>(functionsMax)
   readonly #positions = new BoundedMap<string, WarmPosition>(warmRunsMax)
 
-  /** The names of the functions whose latest job has taken only a moment. */
-  quickFunctionsOf({ url, version }: Code): Set<string> {
+  /** By name, the functions whose latest job has taken only a moment. */
+  quickFunctionsOf({ url, version }: Code): Map<string, QuickFunction> {
     const code = `${version} ${url}`
-    const names = this.#quickFunctions.get(code) ?? new Set()
+    const names = this.#quickFunctions.get(code) ?? new Map<string, QuickFunction>()
     this.#quickFunctions.set(code, names)
     return names
   }
 
-  onJobExecuted({ functionName }: RunRow, code: Code, tookMs: number): void {
-    this.quickFunctionsOf(code)[tookMs < quickMsMax ? 'add' : 'delete'](functionName)
+  /** Returns whether the job was quick. */
+  onJobExecuted({ functionName }: RunRow, code: Code, tookMs: number, hadSteps: boolean): boolean {
+    const quick = this.quickFunctionsOf(code)
+    const steppedCount = hadSteps ? (quick.get(functionName)?.steppedCount ?? 0) + 1 : 0
+    if (tookMs < quickMsMax) quick.set(functionName, { tookMs, steppedCount })
+    else quick.delete(functionName)
+    return quick.has(functionName)
   }
 
   onStepReached(row: RunRow, code: OfferedCode): void {

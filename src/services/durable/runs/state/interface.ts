@@ -45,6 +45,8 @@ export interface BatchPace {
   /** The number of jobs that have ended without a claim, and the sum of their times. */
   readonly returned: number
   readonly busyMs: number
+  /** The quick jobs that were claimed for their steps, and the time that they are expected to take after their claims. */
+  readonly stepped?: { readonly count: number; readonly busyMs: number }
   readonly isGivingBack: boolean
 }
 
