@@ -1,7 +1,7 @@
 /** Functions by name, in a simulated world: `m1` and `m3` may serve them, and `m2` starts them. */
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
-import { defineService, defineWork, step, type System } from 'cardumen'
+import { describe, it, mock } from 'node:test'
+import { CardumenError, defineService, defineWork, step, type System } from 'cardumen'
 import { simulate, type World } from 'cardumen/simulate'
 import { z } from 'zod'
 
@@ -27,6 +27,43 @@ describe('a work', () => {
       const periods = begun.map((atMs) => Math.round((atMs - (begun[0] ?? 0)) / 30_000) / 2)
       assert.deepEqual(periods, [0, 0, 0, 0, 0, 0, 1, 1, 1])
     })
+
+  play(
+    'takes about one round trip for each wave of quick jobs with a step, and keeps limit and pause',
+    async (world, system) => {
+      const [concurrency, tripMs] = [4, 20]
+      const begun: number[] = []
+      let running = 0
+      const mails = defineWork('mails', {
+        async send() {
+          begun.push(world.nowMs)
+          assert.ok(++running <= concurrency)
+          await step('send', () => undefined)
+          running--
+        },
+      })
+      await system.serve(mails, { concurrency })
+      const { engine } = system.internals.member
+      for (const method of ['get', 'list', 'transact'] as const) {
+        const ask = engine[method].bind(engine) as (...given: unknown[]) => Promise<never>
+        mock.method(engine, method, (...given: unknown[]) =>
+          ask(...given).then((answer) => system.sleep(tripMs).then(() => answer)),
+        )
+      }
+      const queue = system.queue('/queues/mails')
+      const runs = await Promise.all(Array.from({ length: 200 }, () => system.open(mails).send.with({ queue }).start()))
+      await world.until(() => begun.length > 140, { withinMs: 60_000 })
+      const tripsPerWave = ((begun[140] ?? NaN) - (begun[60] ?? NaN)) / tripMs / (80 / concurrency)
+      assert.equal(Math.round(tripsPerWave), 1)
+      await queue.pause()
+      const { length } = begun
+      await world.sleep(1_000)
+      assert.ok(begun.length === length && length < runs.length)
+      await queue.resume()
+      await Promise.all(runs.map((run) => run.result()))
+      assert.equal(begun.length, runs.length)
+    },
+  )
 
   play('that is served twice runs in the latest version that is not closed', async (_, system) => {
     const versionOf = (version: number) => defineWork('reloaded', { version: () => version })
@@ -182,4 +219,43 @@ describe('a work', () => {
       await assert.rejects(system.serve(work, options as never), { code: 'option-invalid' })
     await assert.rejects(system.open(work as typeof work & { two(): void }).two.start(), { code: 'function-unknown' })
   })
+})
+
+describe('a run that is claimed in the commit that starts or wakes it', () => {
+  const child = (): Promise<number> => step('count', () => 1)
+  const family = defineWork('family', {
+    child,
+    async parent() {
+      const first = await step.receive('first', z.number())
+      return [first, await step.call('child', child), await step.receive('second', z.number())]
+    },
+  })
+
+  for (const fault of ['its answer is lost', 'another message comes just before'])
+    for (const [commit, written] of Object.entries({
+      message: /inbox.*m0+$/,
+      start: /run\/p\/./,
+      outcome: /inbox.*child/,
+    }))
+      play(`goes on after the commit of the ${commit} if ${fault}`, async (world, system) => {
+        await system.serve(family)
+        const run = await system.open(family).parent.with({ key: 'p' }).start()
+        await world.sleep(100)
+        const sendSecond = () => world.on('m1', (other) => other.runs.get('p').send('second', 2, { key: 'once' }))
+        const { engine } = system.internals.member
+        const transact = engine.transact.bind(engine)
+        let isHit = false
+        mock.method(engine, 'transact', async (...[transaction]: Parameters<typeof transact>) => {
+          if (isHit || !transaction.then.some(({ kind, key }) => kind === 'put' && written.test(key)))
+            return await transact(transaction)
+          isHit = true
+          if (fault !== 'its answer is lost') return await sendSecond().then(() => transact(transaction))
+          await transact(transaction)
+          throw new CardumenError('engine-failed', 'The connection broke.', { executed: 'unknown' })
+        })
+        await run.send('first', 0)
+        await world.until(() => isHit, { withinMs: 1_000 })
+        await sendSecond()
+        assert.deepEqual(await run.result({ timeoutMs: 5_000 }), [0, 1, 2])
+      })
 })

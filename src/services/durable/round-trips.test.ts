@@ -45,7 +45,7 @@ function slowDown({ internals: { member } }: System): void {
   const trip = (): Promise<void> => sleep(clock, tripMs, undefined)
   for (const method of ['get', 'list', 'transact', 'put', 'delete'] as const) {
     const ask = engine[method].bind(engine) as (...given: unknown[]) => Promise<never>
-    mock.method(engine, method, (...given: unknown[]) => ask(...given).finally(trip))
+    mock.method(engine, method, (...given: unknown[]) => ask(...given).then((answer) => trip().then(() => answer)))
   }
 }
 

@@ -40,7 +40,12 @@ export function jobsAheadOf({ sampleCount, jobMs }: Pace, slots: number): number
 export function withSteppedAsReturned(pace: BatchPace): BatchPace {
   const { claimed, returned, busyMs, isGivingBack, stepped } = pace
   if (stepped === undefined || isGivingBack) return pace
-  return { claimed: claimed - stepped.count, returned: returned + stepped.count, busyMs: busyMs + stepped.busyMs + stepped.count * claimMs, isGivingBack }
+  return {
+    claimed: claimed - stepped.count,
+    returned: returned + stepped.count,
+    busyMs: busyMs + stepped.busyMs + stepped.count * claimMs,
+    isGivingBack,
+  }
 }
 
 export class Paces {

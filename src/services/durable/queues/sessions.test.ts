@@ -169,15 +169,17 @@ describe('a worker with a concurrency', notQuick, () => {
       play(async ({ world, system, begun, serve, add }) => {
         await serve('m1', { concurrency: 1 })
         const engine = world.system('m1').internals.member.engine as VirtualEngine
-        const list = engine.list.bind(engine)
+        const transact = engine.transact.bind(engine)
         let wasBlocked = false
-        context.mock.method(engine, 'list', (...args: Parameters<typeof list>) => {
-          const listing = list(...args)
-          if (wasBlocked || !args[0].startsWith('durable/inbox/')) return listing
+        context.mock.method(engine, 'transact', async (...args: Parameters<typeof transact>) => {
+          const result = await transact(...args)
+          if (wasBlocked || !args[0].then.some(({ key }) => key.startsWith('durable/live/'))) return result
+          const resumed = world.system('m1').sleep(1)
           wasBlocked = true
           engine.onBlocked()
           world.pause('m1')
-          return listing
+          await resumed
+          return result
         })
         const [first, second] = [await add('first'), await add('second')]
         await world.until(() => wasBlocked, { withinMs: 5_000 })

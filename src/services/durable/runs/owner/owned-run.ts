@@ -13,7 +13,15 @@ import { noChange } from '../state/changes.ts'
 import { attemptLimitOf, awaitsAny, lossesMax, memberLossesOf } from '../state/decisions.ts'
 import { unreadOf } from '../state/messages.ts'
 import { settingKeyOf } from '../state/queue-rows.ts'
-import { type EndedState, generationOf, hasEnded, hasRecords, type InboxItem, isUntouched, type StoredRun } from '../state/rows.ts'
+import {
+  type EndedState,
+  generationOf,
+  hasEnded,
+  hasRecords,
+  type InboxItem,
+  isUntouched,
+  type StoredRun,
+} from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
 import type { EarlyExecution } from './early-execution.ts'
 import { bundleOrSetAside, onLost, onIncompatible, postpone, stop } from './obstacles.ts'
