@@ -125,14 +125,24 @@ export async function untilDeleted(
   return false
 }
 
-/** Resolves when the key is absent or was written after the revision, when the signal aborts, or when the engine closes. */
-export async function untilChanged(engine: Engine, key: string, after: Revision, signal: Signal): Promise<void> {
+/**
+ * Resolves when the key is absent or was written after the revision, when the signal aborts, or when the engine closes.
+ * @param mayIgnore - whether it may go on waiting after this change.
+ */
+export async function untilChanged(
+  engine: Engine,
+  key: string,
+  after: Revision,
+  signal: Signal,
+  mayIgnore: (change: Change) => boolean = () => false,
+): Promise<void> {
   if (engine.untilChanged !== undefined) return await engine.untilChanged(key, after, signal)
   // The revision itself may be older than the engine's log.
   const listing = await engine.list(key, { entriesMax: 1 })
   const [row] = listing.entries
   if (row?.key !== key || row.revision > after) return
-  for await (const _ of engine.watch(key, { from: revision(listing.revision + 1), isExact: true, signal })) return
+  for await (const { changes } of engine.watch(key, { from: revision(listing.revision + 1), isExact: true, signal }))
+    if (!changes.every(mayIgnore)) return
 }
 
 /**

@@ -1,3 +1,4 @@
+/** Which reader gets which page, and what is kept. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { SharedReads } from './shared-reads.ts'

@@ -1,9 +1,10 @@
 /** What a process receives while it awaits results, in a simulated world: `m1` executes the runs, and `m2` awaits them. */
 import assert from 'node:assert/strict'
 import { describe, it, mock } from 'node:test'
+import { equalBytes } from '../../../../base/bytes.ts'
 import { wholeNumber } from '../../../../kernel/schemas.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
-import type { Engine, WatchBatch, WatchOptions } from '../../../../platform/engine.ts'
+import type { Change, Engine, WatchBatch, WatchOptions } from '../../../../platform/engine.ts'
 import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../../simulator/members/world.ts'
 import type { ModuleFactory } from '../../../../simulator/running/virtual-worker.ts'
@@ -14,7 +15,7 @@ import { livePrefix, runKeyOf } from '../state/rows.ts'
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
 
-type Name = 'echo' | 'receive' | 'steps' | 'emits'
+type Name = 'echo' | 'receive' | 'steps' | 'emits' | 'sleeps'
 
 const work: ModuleFactory = ({ clock, durableStep }) => {
   const currentStep = durableStep as () => Step
@@ -24,6 +25,10 @@ const work: ModuleFactory = ({ clock, durableStep }) => {
     async emits(count: number) {
       const step = currentStep()
       for (const n of range(count)) await step('step', ({ emit }) => sleep(clock, 300, undefined).then(() => emit(n)))
+    },
+    async sleeps() {
+      const step = currentStep()
+      for (const _ of range(10)) await step.sleep('rest', 5_000)
     },
     async steps(count: number) {
       const step = currentStep()
@@ -37,7 +42,7 @@ interface Stage {
   readonly world: World
   readonly engine: Engine
   /** Its handle knows no owner, so it waits through the engine. */
-  readonly start: (name: Name, key: string, input?: number, options?: StartOptions) => Promise<RunHandle>
+  readonly start: (name: Name, key: string, input?: unknown, options?: StartOptions) => Promise<RunHandle>
   /** Resolves when the run `k`, of this many steps, has an owner. */
   readonly startRunning: (steps: number) => Promise<RunHandle>
   /** Has `m1` start and finish runs whose keys begin with this text. */
@@ -48,7 +53,7 @@ interface Stage {
 }
 
 function play(test: (stage: Stage) => Promise<void>): Promise<void> {
-  type Work = Record<Name, (input: number) => unknown>
+  type Work = Record<Name, (input: unknown) => unknown>
   const finishOthers = (world: World, prefix: string): Promise<unknown> =>
     world.on('m1', (system) => {
       const { echo } = system.import<Work>('file:///work.ts')
@@ -135,6 +140,26 @@ describe('a process that awaits one run', () => {
         assert.equal(watches.openMax, 1)
         await untilOpen(0)
       }))
+
+  it('does not read large arguments again each time the run wakes', () =>
+    play(async ({ world, engine, start }) => {
+      const run = await start('sleeps', 'k', new Uint8Array(50_000))
+      await world.sleep(3_000)
+      // Like PostgreSQL, this watch reports the summary of a put.
+      const writes = mock.method(world.system('m1').internals.member.engine, 'transact').mock
+      const summarised = (change: Change): Change => {
+        const puts = writes.calls.flatMap((call) => call.arguments[0].then).filter((write) => write.kind === 'put')
+        if (change.kind === 'delete') return change
+        return { ...change, value: puts.find(({ value }) => equalBytes(value, change.value))?.summary ?? change.value }
+      }
+      const watch = engine.watch.bind(engine)
+      engine.watch = async function* (prefix, options) {
+        for await (const batch of watch(prefix, options)) yield { ...batch, changes: batch.changes.map(summarised) }
+      }
+      const gets = mock.method(engine, 'get').mock
+      await run.result()
+      assert.equal(gets.calls.filter((call) => call.arguments[0] === runKeyOf('k')).length, 2)
+    }))
 
   it('receives one change for a run of many steps, also as a reader of its events', () =>
     play(async ({ startRunning, finishOthers, watches }) => {

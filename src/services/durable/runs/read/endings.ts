@@ -12,7 +12,7 @@ import { untilChanged, watchFromNow } from '../../../../kernel/follow.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { sleep, timerMsMax } from '../../../../kernel/sleep.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
-import type { Engine } from '../../../../platform/engine.ts'
+import type { Change, Engine } from '../../../../platform/engine.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import { enforceDeadline } from '../state/deadlines.ts'
 import type { ReplacedRow } from '../state/retention.ts'
@@ -22,6 +22,7 @@ import {
   hasEnded,
   keysOfJobs,
   livePrefixOf,
+  readableRunOf,
   readRun,
   replacedKeyOf,
   runIdOf,
@@ -119,15 +120,19 @@ export class Endings {
   }
 
   /** The callers' own reads tell them if the engine has closed or failed. */
-  async #watchOne({ key, revision, segment }: StoredRun, indexKey: string | undefined, signal: Signal): Promise<void> {
+  async #watchOne(run: StoredRun, indexKey: string | undefined, signal: Signal): Promise<void> {
+    const { key, revision, segment } = run
     const { engine, clock } = this.#member
     // The timer also keeps the process alive, which a watch alone may not.
     const cancel = clock.after(indexKey === undefined ? timerMsMax : rereadMs, () => this.#wake(key))
     signal.addEventListener('abort', cancel)
-    await untilChanged(engine, indexKey ?? runKeyOf(segment ?? key), revision, signal).catch((error: unknown) => {
-      ignoreCardumenError(error)
-      return sleep(clock, retryDelayMs, signal).catch(() => undefined)
-    })
+    const mayIgnore = (indexKey ?? segment) === undefined ? ignorableChangesOf(run) : undefined
+    await untilChanged(engine, indexKey ?? runKeyOf(segment ?? key), revision, signal, mayIgnore).catch(
+      (error: unknown) => {
+        ignoreCardumenError(error)
+        return sleep(clock, retryDelayMs, signal).catch(() => undefined)
+      },
+    )
     if (!signal.aborted) this.#wake(key)
   }
 
@@ -189,6 +194,23 @@ export class Endings {
 
   #wakeAll(): void {
     for (const key of this.#awaited.keys()) this.#wake(key)
+  }
+}
+
+/**
+ * A watch of a run's row may leave out large arguments, and a read does not. So the watch goes on when the run wakes, until it has
+ * brought as many bytes as they have. A deadline needs a new timer with each state.
+ */
+function ignorableChangesOf({ row: first, revision }: StoredRun): (change: Change) => boolean {
+  const inputBytes = first.input instanceof Uint8Array ? first.input.length : 0
+  let leftBytes = inputBytes
+  return (change) => {
+    if (change.kind === 'delete') return false
+    leftBytes -= change.value.length
+    const row = leftBytes > 0 ? readableRunOf({ ...change, revision })?.row : undefined
+    if (row === undefined || row.deadlineAtMs !== undefined || runIdOf(row) !== runIdOf(first)) return false
+    if (row.state.kind === 'waiting') leftBytes = inputBytes
+    return !hasEnded(row.state) && row.state.kind !== 'stopped'
   }
 }
 

@@ -150,8 +150,10 @@ async function* pagesOf<Item>(
     return pages.read(reader, `${after} ${last && runIdOf(last.run.row)}`, async () => {
       const { counts } = watch
       const run = last?.run ?? (await find())
-      const mayHaveEnded = last !== undefined && last.counts.ends !== counts.ends
-      return { ...(await readPage(member.engine, stream, run, after, mayHaveEnded)), counts }
+      // A run that had ended may have been retried since, which matters only for the last page.
+      const needsState = (isLast: boolean): boolean =>
+        last !== undefined && (last.counts.ends !== counts.ends || (isLast && follow && isFinal(run)))
+      return { ...(await readPage(member.engine, stream, run, after, needsState)), counts }
     })
   }
   // Readers that begin together all join before the first of them reads.
@@ -180,7 +182,7 @@ async function readPage(
   stream: Stream,
   known: StoredRun,
   offset: number,
-  mayHaveEnded: boolean,
+  needsState: (isLastPage: boolean) => boolean,
 ): Promise<Page<unknown>> {
   const { key } = known
   const [runId, base] = [runIdOf(known.row), known.row.instance ?? 0]
@@ -188,16 +190,16 @@ async function readPage(
   const range = { after: chunkKeyOf(key, stream, after), entriesMax: rowsPerPage }
   const listing = await engine.list(streamPrefixOf(key, stream), range)
   const sizeBytes = listing.entries.reduce((sum, { value }) => sum + value.length, 0)
-  const headRowOf = async ({ row }: StoredRun): Promise<Entry | undefined> =>
-    row.hasOutput === true ? await engine.get(headKeyOf(key)) : undefined
-  // A run that had ended may have been retried since.
-  const needsState = mayHaveEnded || (isFinal(known) && !listing.more)
+  const mayTrust = !needsState(!listing.more)
   let run = known
-  let headRow = needsState ? undefined : await headRowOf(known)
-  const isKnown = headRow !== undefined && headRow.createdRevision <= known.revision
+  let headRow = mayTrust ? await engine.get(headKeyOf(key)) : undefined
+  const isKnown =
+    known.row.hasOutput === true
+      ? headRow !== undefined && headRow.createdRevision <= known.revision
+      : mayTrust && headRow === undefined && listing.entries.length === 0
   if (!isKnown) {
     run = await existingRun(engine, key)
-    headRow = await headRowOf(run)
+    headRow = run.row.hasOutput === true ? await engine.get(headKeyOf(key)) : undefined
   }
   const { row } = run
   if (row.isBeingRemoved === true) throw unknownRun()
@@ -218,7 +220,7 @@ async function readPage(
   const isBehind = last === undefined ? page.items.length > 0 : end < last
   const isMissing = isBehind && page.items.length === 0 && (headRow?.revision ?? 0) <= listing.revision
   // Rows also go when the run is being removed, which only its own row tells.
-  if (isKnown && (isMissing || page.after > after)) return await readPage(engine, stream, known, offset, true)
+  if (isKnown && (isMissing || page.after > after)) return await readPage(engine, stream, known, offset, () => true)
   if (isMissing) throw missingRow(chunkKeyOf(key, stream, last ?? 0))
   return { items: page.items, after: base + page.after, head, run, hasMore: isBehind, sizeBytes }
 }
