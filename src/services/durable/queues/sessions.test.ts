@@ -9,6 +9,7 @@ import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import type { System } from '../../system.ts'
 import type { RunHandle, StartOptions } from '../types.ts'
 import { defineWork, type ServedWork, type ServeWorkOptions } from '../work/interface.ts'
+import { readQueueLevels } from './inspect.ts'
 
 const queue = '/queues/q'
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
@@ -84,6 +85,32 @@ describe('an empty queue', notQuick, () => {
       assert.equal((await timed.describe()).isPaused, false)
       await second.result({ timeoutMs: 10_000 })
     }))
+
+  it('is sampled, and found after its destruction, behind queues of many pages', slow, () =>
+    play(async ({ world, system, begun, serve, add }) => {
+      const { member, queues } = system.internals
+      await serve('m1')
+      const job = await add('bad')
+      await assert.rejects(job.result())
+      // These ids sort first.
+      for (const id of range(6).map((n) => `!${n}`)) {
+        await member.engine.put(`queues/${id}`, encodeRow({ path: id }))
+        await Promise.all(
+          range(id === '!0' ? 520 : 40).map((n) => member.engine.put(`queue/${id}/failed/${n}`, encodeRow({}))),
+        )
+      }
+      const delayed = await add('delayed', 1, { delayMs: 600_000 })
+      assert.deepEqual(
+        (await readQueueLevels(member)).map(({ unfinished }) => unfinished),
+        [0, 0, 0, 0, 0, 0, 1],
+      )
+      await delayed.cancel()
+      await queues.remove(await queues.idOf(queue))
+      await job.retry()
+      await world.until(() => begun.length === 2, { withinMs: 45_000 })
+      assert.equal(begun.length, 2)
+    }),
+  )
 
   for (const moment of ['before', 'after'])
     it(`runs a job that is added just ${moment} its owner reads it as empty`, (context) =>
