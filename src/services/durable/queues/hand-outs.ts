@@ -223,10 +223,12 @@ export class HandOuts {
   }
 
   #end({ batch, refund }: HandOut, { hasRefused, hasLostWork }: Omit<BatchEnd, 'jobs'>): void {
-    const { member, state } = this.#parts
+    const { member, state, feed } = this.#parts
     const left = state.endBatch(batch.name)
     this.#byName.delete(batch.name)
     if (left.length === 0) return
+    // An announcement may have come after the hand-out, and its row lacks the loss that was counted since.
+    for (const { key } of left) feed.takeRow(key)
     if (!hasLostWork) refund(left)
     if (!hasRefused) return
     this.refused.push(...left.map(({ key }) => key))
