@@ -40,6 +40,8 @@ describe('the traffic with PostgreSQL', needsPostgres, () => {
     for (const parts of [
       [large, bytes('end')],
       [bytes('start'), large],
+      [bytes('sh'), large, bytes('rt')],
+      [bytes('short'), large, bytes('short')],
     ]) {
       const done = await engine.transact({
         conditions: [{ kind: 'revision', key: 'k', equals }],
@@ -52,7 +54,7 @@ describe('the traffic with PostgreSQL', needsPostgres, () => {
       const moved = [...values(false), (await call?.result)?.answer].filter((each) => each instanceof Uint8Array)
       assert(Buffer.concat(moved).length < 1_000)
     }
-    assert.deepEqual(described(await watch.take(2)), [['put k=short'], ['put k=short']])
+    assert.deepEqual(described(await watch.take(4)), Array(4).fill(['put k=short']))
   })
 
   it('values and files arrive in binary', async (t) => {

@@ -195,8 +195,9 @@ const writing = `
 -- "ends" has, for each round, the last index of its conditions (c), gets (g) and writes (w). "t" is a transaction's number in
 -- its round, negative in its "otherwise". A write without a value is a deletion. "attempt" is 2 if this request may have
 -- run before, 1 if an earlier one may still run, and otherwise 0.
--- "patches" has four numbers for each value that lacks a part of the stored one: the write's index, where the part belongs,
--- where it is in the stored value, and its length. The log gets a write's summary, if it has one, instead of its value.
+-- "patches" has six numbers for each value that lacks a part of the stored one: the write's index, where the part belongs,
+-- where it is in the stored value, its length, and how much of the new value's beginning and end the summary lacks.
+-- The log gets a write's summary, if it has one, instead of its value.
 create function @.apply(system_id text, seen bigint, me bigint, number bigint, attempt int, ends int[],
   ct int[], ck bytea[], crev bigint[], cval bytea[], gk bytea[],
   wt int[], wk bytea[], wlong bytea[], wval bytea[], wlease bigint[], wfresh int[], gt int[], patches int[], wsummary bytea[], expects_others bool,
@@ -218,10 +219,11 @@ begin
     if seen < (select compacted from @.system) then raise 'its answer was lost, and is no longer kept' using errcode = 'CD003'; end if;
   end if;
   -- If the stored value is not the one that the client knows, the write's condition fails.
-  for p in 1 .. cardinality(patches) by 4 loop
+  for p in 1 .. cardinality(patches) by 6 loop
     w := patches[p];
     wval[w] := (select overlay(wval[w] placing substring(value, patches[p + 2] + 1, patches[p + 3]) from patches[p + 1] + 1 for 0)
       from @.kv where k = wk[w]);
+    wsummary[w] := substring(wval[w], 1, patches[p + 4]) || wsummary[w] || substring(wval[w], length(wval[w]) - patches[p + 5] + 1);
   end loop;
   answer := '';
   for round in 1 .. cardinality(ends) by 3 loop

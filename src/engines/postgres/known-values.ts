@@ -64,6 +64,16 @@ export class KnownValues {
   }
 }
 
+/** How many bytes a summary shares with the beginning of its value, and how many of the others with its end. */
+export function sharedEndsOf(summary: Uint8Array, value: Uint8Array): [number, number] {
+  const [own, m, n] = [viewOf(summary), summary.length, value.length]
+  const first = longest(Math.min(m, n), (start, end) => own.compare(value, start, end, start, end) === 0)
+  return [
+    first,
+    longest(Math.min(m - first, n), (start, end) => own.compare(value, n - end, n - start, m - end, m - start) === 0),
+  ]
+}
+
 /** The common beginning, or the part around the middle of the old value if that is longer. */
 function sharedPartOf(old: Buffer, value: Buffer): SharedPart {
   const lengthAt = (from: number, at: number): number =>

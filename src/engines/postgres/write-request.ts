@@ -3,7 +3,7 @@ import { type Revision, revision } from '../../base/identifiers.ts'
 import { applyTransaction, type Done, type TransactionTable } from '../../platform/apply-transaction.ts'
 import type { Condition, Entry, LeaseId, Operation, Transaction } from '../../platform/engine.ts'
 import { type Answer, type Bytes, byteas, indexed, ints } from './wire.ts'
-import type { KnownValues } from './known-values.ts'
+import { type KnownValues, sharedEndsOf } from './known-values.ts'
 
 /** The revision that the process has seen is also one that the standby has. Leaving out a parameter would cost the server its default. */
 export const writeSql = `call @.write(${Array.from({ length: 18 }, (_, index) => `$${index + 1}`).join()},$2,$19,$20,$21,$22,null,null,null)`
@@ -39,9 +39,10 @@ export function parametersOf(rounds: readonly (readonly Transaction[])[], marks:
         writes.longKeys.push(short === key ? null : key)
         const put = kind === 'put' ? operation : undefined
         const patch = put && known.patchOf(put, holding)
-        if (patch !== undefined) patches.push(writes.owners.length, patch.at, patch.from, patch.length)
+        const [first, last] = patch && put.summary ? sharedEndsOf(put.summary, put.value) : [0, 0]
+        if (patch !== undefined) patches.push(writes.owners.length, patch.at, patch.from, patch.length, first, last)
         writes.values.push(patch?.rest ?? put?.value ?? null)
-        writes.summaries.push(put?.summary ?? null)
+        writes.summaries.push(put?.summary?.subarray(first, put.summary.length - last) ?? null)
         writes.leases.push(leaseNumberOf(put?.lease))
         writes.areFresh.push(kind === 'put' && deleted?.has(key) === true ? 1 : 0)
       }
