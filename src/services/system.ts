@@ -108,7 +108,19 @@ const programOptionNames = [
   'faultsTo',
 ] as const
 
-/** A program's membership of a system, which `join` returns. Through it the program serves, calls, runs, stores and locks. */
+/**
+ * A program's membership of a system, which `join` returns. Most programs need six of its members:
+ *
+ * - {@link System.serve} executes the functions of a work in this process.
+ * - {@link System.open} starts them: `system.open(work).fn.start(…)`.
+ * - {@link System.runs} finds, cancels and retries their runs.
+ * - {@link System.queue} limits, pauses and counts jobs.
+ * - {@link System.schedule} starts runs at set times.
+ * - {@link System.close} leaves, after running steps have finished.
+ *
+ * Three others only sound like durable work: `run` starts a module as a process, `exec` starts an executable, and `map`
+ * maps memory or a file.
+ */
 export class System implements AsyncDisposable {
   /**
    * The capabilities that this process started with, by name. `root`, if present, is the directory where `directory`
@@ -476,7 +488,7 @@ export class System implements AsyncDisposable {
   }
 
   /**
-   * Maps a segment or a file into this process.
+   * Maps a segment of memory or a file into this process. To call a function for each item, use `step.map` or `startMany`.
    * @throws CardumenError `right-missing`, `wrong-kind`, `out-of-bounds`, `too-large`, and errors of the directory.
    */
   async map(target: Segment | string | Capability, options?: RegionOptions): Promise<Region> {
@@ -505,7 +517,7 @@ export class System implements AsyncDisposable {
     return imported
   }
 
-  /** The runs of durable functions, whichever process has started them. */
+  /** The runs of durable functions, whichever process has started them. `open` starts one; `run` starts a process. */
   get runs(): Runs {
     return (this.#runs ??= this.#memberships.follow(({ runs }) => runs))
   }
@@ -545,6 +557,8 @@ export class System implements AsyncDisposable {
   /**
    * Runs a module as a separate process, on the member that suits best. It starts with the capabilities given here, or
    * else, unless it is a user process, with those of this process. Resolves when it has started.
+   *
+   * It is not durable: `open` starts a durable run, and `runs` finds it. For another executable than Node, use `exec`.
    */
   run(module: string | { readonly href: string }, options?: ProgramOptions): Promise<RemoteProgram> {
     warnOfUnknownOptions('run', options, [
@@ -579,7 +593,7 @@ export class System implements AsyncDisposable {
 
   /**
    * Runs any executable, without a shell, on the host that suits best among those that have it. Resolves when it has
-   * started. Read its `stdout`: it waits for a reader, as with a pipe.
+   * started. Read its `stdout`: it waits for a reader, as with a pipe. It is not durable. For a module, use `run`.
    * @throws CardumenError `executable-unavailable`, `name-unknown`, `option-invalid`, `cancelled`.
    */
   async exec(file: string, options: ExecOptions = {}): Promise<RemoteProgram> {

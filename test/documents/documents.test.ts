@@ -23,6 +23,14 @@ function rowsOf(path: string): readonly (readonly string[])[] {
     )
 }
 
+for (const [path, wordsMax] of [
+  ['docs/guides/operations/go-to-production.md', 800],
+  ['docs/guides/coding-assistants.md', 1_500],
+] as const)
+  it(`${path} has under ${wordsMax} words`, () => {
+    assert.ok(readFileSync(join(root, path), 'utf8').split(/\s+/).length < wordsMax)
+  })
+
 describe('the generated reference', () => {
   for (const [path, rewrite] of Object.entries(generatedPages))
     it(`agrees with the sources in ${path}`, () => {

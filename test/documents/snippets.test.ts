@@ -13,12 +13,16 @@ import { sourceFiles } from '../../scripts/source-files.ts'
 import { root } from '../../scripts/tools.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
+import { tableProgramOf } from './readme-table.ts'
 import { type Snippet, snippetsOf, writeSnippets } from './snippet-extraction.ts'
 import { slow } from '../support/effort.ts'
 
 const timeoutMs = 240_000
 const documents = sourceFiles(root, ['.'], ['.md'])
-const snippets = documents.flatMap((document) => snippetsOf(document.path, document.text))
+const snippets = documents.flatMap(({ path, text }) => [
+  ...snippetsOf(path, text),
+  ...(path === 'README.md' ? [tableProgramOf(text)] : []),
+])
 const runnable = snippets.filter((each) => each.isRun)
 const folder = join(root, 'build', 'snippets')
 

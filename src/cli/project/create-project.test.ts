@@ -1,6 +1,6 @@
 /** What `cardumen new` writes from a clone, and what it refuses. `test/package/tutorials.test.ts` installs and runs such a project. */
 import assert from 'node:assert/strict'
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { describe, it } from 'node:test'
 import { temporaryFolder } from '../../../test/support/temporary-folder.ts'
@@ -17,6 +17,9 @@ describe('a new project', () => {
     assert.equal(name, 'my-app')
     assert.equal(resolve(dependencies.cardumen.replace('file:', '')), resolve(import.meta.dirname, '../../..'))
     for (const file of ['.gitignore', 'orders.ts', 'orders.test.ts']) assert.ok(readdirSync(folder).includes(file))
+    for (const file of ['AGENTS.md', 'README.md'])
+      for (const page of readFileSync(join(folder, file), 'utf8').match(/docs\/\S+\.md/g) ?? ['no page'])
+        assert.ok(existsSync(resolve(import.meta.dirname, '../../..', page)), page)
   })
 
   it('goes into an empty repository, but never beside or over other files', () => {

@@ -18,6 +18,9 @@ const windowsDevice = /^(?:con|prn|aux|nul|com\d|lpt\d)(?:\.|$)/
 /** A folder with only these counts as empty. */
 const harmless = new Set(['.git', '.DS_Store', 'Thumbs.db'])
 
+const forAssistants = `This project uses Cardumen. Before you write or change a workflow, read \`node_modules/cardumen/docs/guides/coding-assistants.md\`, which has the rules of replay. Test with \`npm test\`.
+`
+
 const compilerOptions = {
   target: 'esnext',
   lib: ['esnext'],
@@ -95,6 +98,7 @@ function filesOf(name: string): Map<string, string | Uint8Array> {
     ['tsconfig.json', `${JSON.stringify({ compilerOptions }, undefined, 2)}\n`],
     ['.gitignore', 'node_modules/\n.cardumen/\n.env\n'],
     ['README.md', readmeOf(name)],
+    ['AGENTS.md', forAssistants],
   ])
   const source = new URL(programs, import.meta.url)
   for (const file of readdirSync(source).filter((each) => each.endsWith('.ts')))
@@ -116,6 +120,6 @@ The workflow is in \`orders.ts\`, and its state is in \`.cardumen/\`.
 | \`node approve.ts\` | approves the order |
 | \`npx cardumen console\` | shows the order and its steps in a browser |
 
-The manual begins at \`node_modules/cardumen/docs/README.md\`.
+The manual begins at \`node_modules/cardumen/docs/README.md\`. Before you deploy, follow \`node_modules/cardumen/docs/guides/operations/go-to-production.md\`.
 `
 }
