@@ -7,6 +7,7 @@
  *
  * Nothing is minified: a stack trace shows the names of the sources, and a comment above each module names its file.
  */
+import { writeFileSync } from 'node:fs'
 import { join, relative, sep } from 'node:path'
 import { build, type InputOptions, type Plugin } from 'rolldown'
 import { Visitor } from 'rolldown/utils'
@@ -35,13 +36,24 @@ const starts: readonly Readonly<Record<string, string>>[] = [
  */
 const neverMerged = /^src\/(?:[^/]+$|os\/(?:compile-cache|node-version)|threads\/)/
 
+const newerBuiltIns = join(root, 'src/base/newer-built-ins.ts')
+const realms = join(root, 'src/os/realms.ts')
+/** What Node 22 lacks, and the export that stands in for it. */
+const substitutes: Record<string, [string, string]> = {
+  AsyncDisposableStack: [newerBuiltIns, 'AsyncStack'],
+  DisposableStack: [newerBuiltIns, 'Stack'],
+  SuppressedError: [newerBuiltIns, 'Suppressed'],
+  'Error.isError': [newerBuiltIns, 'isError'],
+  'Promise.try': [newerBuiltIns, 'promiseTry'],
+}
+
 const ownUrl = 'import.meta.url'
 const reading: InputOptions = {
   cwd: root,
   platform: 'node',
   external: /^(?:node:|@noble\/|@opentelemetry\/|commander$|croner$|pg$)/,
   tsconfig: join(root, 'tsconfig.base.json'),
-  transform: { target: 'es2024' },
+  transform: { target: 'es2024', inject: substitutes },
   checks: { pluginTimings: false },
 }
 
@@ -84,6 +96,60 @@ export async function bundle(folder: string, entryPoints: readonly string[]): Pr
   })
 }
 
+/**
+ * Writes `client.cjs` for `src/client.ts`, for loaders such as Jest's that cannot `require` an ES module. Threads and processes
+ * still start from the files of `bundle`.
+ *
+ * All code is in `commonjs.cjs`, where a module runs at its first use. Chunks would be loaded twice after `jest.resetModules()`.
+ */
+export async function bundleCommonJs(folder: string, entryPoints: readonly string[]): Promise<void> {
+  const loaders = entryPoints.map(
+    (path) => `exports.${nameOf(path)} = () => require(${JSON.stringify(join(root, path))})`,
+  )
+  const input = 'entry-points.cjs'
+  const entry: Plugin = {
+    name: 'entry',
+    resolveId: { filter: { id: /^entry-points\.cjs$/ }, handler: () => input },
+    load: { filter: { id: /^entry-points\.cjs$/ }, handler: () => loaders.join('\n') },
+  }
+  await build({
+    ...reading,
+    input,
+    // @noble/hashes has only ES modules.
+    external: /^(?:node:|@opentelemetry\/|croner$|pg$)/,
+    transform: {
+      ...reading.transform,
+      inject: {
+        ...substitutes,
+        ofEitherRealm: [realms, 'ofEitherRealm'],
+        'Object.getPrototypeOf': [realms, 'prototypeOf'],
+      },
+    },
+    plugins: [entry, builtPages, forCommonJs, lazyBuiltins],
+    output: {
+      file: join(folder, 'commonjs.cjs'),
+      format: 'cjs',
+      strict: true,
+      codeSplitting: false,
+      dynamicImportInCjs: false,
+      keepNames: true,
+      comments: false,
+      charset: 'ascii',
+      intro: [
+        "const __urlOf = (path) => require('node:url').pathToFileURL(require('node:path').resolve(__dirname, path)).href;",
+        // Only Node's own loader can resolve as `import` does.
+        "const __resolve = () => { throw new Error('CommonJS has no import.meta.resolve.') };",
+      ].join('\n'),
+    },
+  })
+  // Plain properties, which `jest.spyOn` can replace.
+  for (const name of entryPoints.map(nameOf))
+    writeFileSync(
+      join(folder, `${name}.cjs`),
+      `Object.defineProperty(exports, '__esModule', { value: true })\nObject.assign(exports, require('./commonjs.cjs').${name}())\n`,
+    )
+}
+
 async function readImports(input: string[]): Promise<Imports> {
   const imports = new Map<string, readonly string[]>()
   const reader: Plugin = {
@@ -114,12 +180,13 @@ function chunkNamesOf(group: Readonly<Record<string, string>>, imports: Imports)
   return names
 }
 
+let pages: ReturnType<typeof buildPages> | undefined
 const builtPages: Plugin = {
   name: 'built-pages',
   load: {
     filter: { id: /console[\\/]built-pages\.ts$/ },
     handler: async () =>
-      `const pages = ${JSON.stringify(await buildPages())}\nexport const builtPage = (name) => pages[name]`,
+      `const pages = ${JSON.stringify(await (pages ??= buildPages()))}\nexport const builtPage = (name) => pages[name]`,
   },
 }
 
@@ -150,6 +217,33 @@ const ownUrls: Plugin = {
       }).visit(this.parse(code, { lang: 'ts' }))
       const correction = `?.replace(/chunks\\/[^/]+$/, '${nameOf(pathOf(id))}.js')`
       return ends.reduceRight((text, end) => text.slice(0, end) + correction + text.slice(end), code)
+    },
+  },
+}
+
+/** Gives a module the URL of its ES module, and passes each `instanceof` through `src/os/realms.ts`. */
+const forCommonJs: Plugin = {
+  name: 'for-commonjs',
+  transform: {
+    filter: { code: /import\.meta|instanceof/, id: { exclude: /os[\\/]realms\.ts$/ } },
+    handler(code, id) {
+      const meta: Record<string, string> = {
+        [ownUrl]: `__urlOf('${nameOf(pathOf(id))}.js')`,
+        'import.meta.resolve': '__resolve',
+      }
+      const edits: [start: number, end: number, text: string][] = []
+      new Visitor({
+        MemberExpression: ({ object, start, end }) => {
+          const text = code.slice(start, end)
+          if (object.type === 'MetaProperty' && object.meta.name === 'import')
+            edits.push([start, end, meta[text] ?? this.error(`CommonJS has no ${text}: use ${ownUrl}`)])
+        },
+        BinaryExpression({ operator, right: { start, end } }) {
+          if (operator === 'instanceof') edits.push([start, end, `ofEitherRealm(${code.slice(start, end)})`])
+        },
+      }).visit(this.parse(code, { lang: 'ts' }))
+      edits.sort(([left], [right]) => right - left)
+      return edits.reduce((text, [start, end, next]) => text.slice(0, start) + next + text.slice(end), code)
     },
   },
 }

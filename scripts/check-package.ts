@@ -20,8 +20,7 @@ const [tarball] = await Promise.all([makePackage(), runNpm(folder, ['install', '
 
 const checks = [
   ['publint/src/cli.js', 'run', tarball, '--strict'],
-  // The package has only ES modules. Every Node that it supports can `require` them.
-  ['@arethetypeswrong/cli/dist/index.js', tarball, '--profile', 'esm-only'],
+  ['@arethetypeswrong/cli/dist/index.js', tarball],
 ]
 for (const check of checks) {
   const { status } = spawnSync(process.execPath, check, { cwd: join(folder, 'node_modules'), stdio: 'inherit' })

@@ -140,6 +140,11 @@ export const parts: Readonly<Record<string, Part>> = {
       },
     ],
   },
+  'older-node': {
+    about: 'the short suite on Node 22.18 and 24.0, with PostgreSQL',
+    stages: ['22.18.0', '24.0.0'].map((version) => script('test:installed', `--node=${version}`)),
+    tests: ['test/platforms/oldest-node'],
+  },
   windows: { about: "the short suite on Windows' Node, under Wine", stages: [script('test:windows')] },
   site: { about: 'the site, and its playground in Chromium', stages: [script('docs', '--check')] },
   'planted-bugs': { about: "whether the gate's seeds find every planted bug", stages: [script('mutants')] },

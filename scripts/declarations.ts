@@ -28,6 +28,7 @@ export function publishedText(path: string): string {
   const written = readFileSync(join(root, 'build', 'js', path.replace(/\.ts$/, '.d.ts')), 'utf8')
   const text = written
     .replace(/^( *)\/\*\*(?:(?!\*\/)[^])*@internal[^]*?\*\/\n[^]*?^\1(?:\S[^\n]*;|\})\n/gm, '')
+    .replace(/^import '[^']+';\n/gm, '')
     .replace(/^(?:interface|type|declare class) /gm, 'export $&')
   const code = withoutComments(text.replace(links, (link, word) => (word === 'import' ? '' : link)))
   return text.replace(links, (link, word, list: string, from: string) => {

@@ -12,7 +12,7 @@ import { spawnSync } from 'node:child_process'
 import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import process from 'node:process'
-import { bundle } from './bundle.ts'
+import { bundle, bundleCommonJs } from './bundle.ts'
 import { publishedFiles } from './declarations.ts'
 import { isTest, layerOf, page } from './layers.ts'
 import { runNpm } from './run-npm.ts'
@@ -41,6 +41,7 @@ const starter = 'examples/starter'
 const commandFile = 'bin/cardumen.js'
 const bundledPackages = [
   'msgpackr',
+  '@noble/hashes',
   'preact',
   '@preact/signals',
   '@preact/signals-core',
@@ -80,6 +81,7 @@ async function stagePackage(): Promise<void> {
   if (code !== 0) throw new Error(`the sources do not compile:\n${output}`)
   rmSync(staging, { recursive: true, force: true })
   await stageCode(staging)
+  await bundleCommonJs(join(staging, 'dist'), entryPoints)
   for (const { path } of sourceFiles(root, ['src', 'examples'], ['.ts', '.py'])) {
     if (isTest(path) || layerOf(path) === page) continue
     if (path.startsWith('examples/')) stage(join(root, path), path)
@@ -114,39 +116,50 @@ export async function stageCode(folder: string, importable: readonly string[] = 
   writeFileSync(join(folder, 'package.json'), `${JSON.stringify(publishedManifest(), undefined, 2)}\n`)
 }
 
-/** `src/kernel/member.ts` becomes `dist/kernel/member.d.ts`. */
+/**
+ * `src/kernel/member.ts` becomes `dist/kernel/member.d.cts`. Both kinds of module can import CommonJS declarations, so each type
+ * exists once, and an entry point's `.d.ts` only exports them again.
+ */
 function stageTypes(source: string, types: string): void {
   if (types.includes('#msgpackr'))
     throw new Error(`${source} exposes msgpackr's types to users: give it a type of its own`)
-  const path = join(staging, distPath(source).replace(/js$/, 'd.ts'))
+  const path = join(staging, distPath(source).replace(/\.js$/, ''))
   mkdirSync(dirname(path), { recursive: true })
-  writeFileSync(path, withCompiledEndings(types))
+  writeFileSync(`${path}.d.cts`, withCompiledEndings(types))
+  if (entryPoints.includes(source)) writeFileSync(`${path}.d.ts`, `export * from './${basename(path)}.cjs';\n`)
 }
 
 function compiledPath(source: string, ending: string): string {
   return join(root, 'build', 'js', source.replace(/\.ts$/, ending))
 }
 
-/** The compiler changes `.ts` in imports to `.js` only in JavaScript, not in type declarations. */
+/** The compiler changes the `.ts` of imports only in JavaScript, not in type declarations. */
 function withCompiledEndings(types: string): string {
-  return types.replace(/((?:\bfrom|\bimport\(|\bimport)\s*)(['"])(\.{1,2}\/[^'"]+)\.ts\2/g, '$1$2$3.js$2')
+  return types.replace(/((?:\bfrom|\bimport\(|\bimport)\s*)(['"])(\.{1,2}\/[^'"]+)\.ts\2/g, '$1$2$3.cjs$2')
 }
 
 function publishedManifest(): object {
   const { name, version, description, keywords, license, author, engines, bin, dependencies } = own
   const repository = own.repository ?? repositoryAt(remoteOfClone())
-  const entryPoints = Object.entries(own.exports).map(([entryPoint, { default: source }]) => [
-    entryPoint,
-    { types: distPath(source).replace(/^/, './').replace(/js$/, 'd.ts'), default: `./${distPath(source)}` },
-  ])
+  const entryPoints = Object.entries(own.exports).map(([entryPoint, { default: source }]) => {
+    const path = `./${distPath(source).replace(/\.js$/, '')}`
+    // Node, bundlers and Bun can `require` the ES modules, so a program that also imports them has one copy.
+    const sameCopy = { 'module-sync': `${path}.js`, module: `${path}.js`, bun: `${path}.js` }
+    const types = { require: `${path}.d.cts`, default: `${path}.d.ts` }
+    return [entryPoint, { types, ...sameCopy, require: `${path}.cjs`, default: `${path}.js` }]
+  })
   return {
     ...{ name, version, description, keywords, license, author, repository, type: 'module', engines },
     exports: {
       ...Object.fromEntries(entryPoints),
       // The compiler names a type only through a path that is listed here. No code can be imported this way.
-      './internal/*': { types: './dist/*.d.ts' },
+      './internal/*': { types: './dist/*.d.cts' },
       './package.json': './package.json',
     },
+    // With `module: commonjs`, TypeScript 5 does not read `exports`.
+    main: './dist/cardumen.cjs',
+    types: './dist/cardumen.d.cts',
+    typesVersions: { '*': { 'internal/*': ['dist/*.d.cts'], '*': ['dist/*.d.cts', '*'] } },
     ...{ bin, dependencies },
     files: [
       'bin',

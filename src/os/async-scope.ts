@@ -3,6 +3,8 @@
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 
+/** Before Node 24, `enterWith` changes the resource itself, so the value would outlast its call. */
+const hasContextFrames = Number.parseInt(process.versions.node, 10) >= 24
 const outside = new AsyncResource('cardumen')
 
 /**
@@ -23,6 +25,7 @@ export class AsyncScope<Value> {
   /** AsyncLocalStorage's own `run` copies the context to enter it and again to leave it: a tenth of a small call. */
   run<Args extends readonly unknown[], Result>(value: Value, work: (...args: Args) => Result, ...args: Args): Result {
     return this.#resource.runInAsyncScope(() => {
+      if (!hasContextFrames) return this.#storage.run(value, work, ...args)
       this.#storage.enterWith(value)
       return work(...args)
     })

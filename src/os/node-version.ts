@@ -1,18 +1,24 @@
 /**
  * The Node versions that this package runs on.
  *
- * A member keeps its state with Node's own SQLite. Before 24.15 and 25.9, Node stores an empty value as NULL, and its
- * SQLite can damage a database when the write-ahead log restarts (fixed in SQLite 3.51.3). `cardumen/threads` stores
- * nothing, and runs on any Node 24.
+ * Only Node's own SQLite needs a recent one. Before 24.15 and 25.9, Node stores an empty value as NULL, and its
+ * SQLite can damage a database when the write-ahead log restarts (fixed in SQLite 3.51.3). `cardumen/threads` runs on
+ * any Node 24, and all else also on 22.18. Node 23 ended without some of what 22.18 has.
  */
 import process from 'node:process'
 
 const oldestMinors: Readonly<Record<number, number>> = { 24: 15, 25: 9 }
 const majorMin = 24
 
-export const nodeNeeded = 'Node 24.15 or later (Node 25: 25.9 or later)'
+const nodeNeeded = 'Node 24 or later, or Node 22 from 22.18'
+export const nodeNeededForSqlite = 'Node 24.15 or later (Node 25: 25.9 or later)'
 
 export function canRunMembers(version: string): boolean {
+  const [major = 0, minor = 0] = version.split('.').map(Number)
+  return major >= majorMin || (major === 22 && minor >= 18)
+}
+
+export function canStoreInSqlite(version: string): boolean {
   const [major = 0, minor = 0] = version.split('.').map(Number)
   return major >= majorMin && minor >= (oldestMinors[major] ?? 0)
 }

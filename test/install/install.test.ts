@@ -9,7 +9,7 @@ import process from 'node:process'
 import { after, afterEach, beforeEach, describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { root } from '../../scripts/tools.ts'
-import { canRunMembers, isSqliteSound } from '../../src/os/node-version.ts'
+import { canRunMembers, canStoreInSqlite, isSqliteSound } from '../../src/os/node-version.ts'
 import { onlyIf, slow } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
@@ -126,18 +126,24 @@ describe('the oldest Node', () => {
     '26.0.0': true,
   }
 
-  it('is the same for the checkout, its own Node packages and the members', async () => {
+  it('is older for members that do not use SQLite', () => {
+    const tried = ['20.20.2', '22.17.1', '22.18.0', '23.11.1', '24.0.0', '25.0.0']
+    assert.deepEqual(tried.filter(canRunMembers), ['22.18.0', '24.0.0', '25.0.0'])
+  })
+
+  it('is the same for the checkout, its own Node packages and SQLite', async () => {
     const { isNodeNewEnough } = (await import(pathToFileURL(join(root, 'scripts', 'node-version.mjs')).href)) as {
       isNodeNewEnough: (version: string) => boolean
     }
     for (const [version, isEnough] of Object.entries(versions)) {
       assert.equal(isNodeNewEnough(version), isEnough, version)
-      assert.equal(canRunMembers(version), isEnough, version)
+      assert.equal(canStoreInSqlite(version), isEnough, version)
     }
     const packages = JSON.parse(readFileSync(join(root, 'scripts', 'node', 'package.json'), 'utf8')) as {
       optionalDependencies: Record<string, string>
     }
-    for (const [name, version] of Object.entries(packages.optionalDependencies)) assert.ok(canRunMembers(version), name)
+    for (const [name, version] of Object.entries(packages.optionalDependencies))
+      assert.ok(canStoreInSqlite(version), name)
   })
 
   it('of the members has a SQLite that keeps their state', () => {

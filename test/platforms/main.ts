@@ -2,7 +2,8 @@
  * Runs the short suite in `project/` against the packed package, installed in an empty project.
  *
  * `npm run test:installed` uses this machine's Node. `npm run test:windows` (`--windows`) does the same on Windows, and
- * elsewhere uses Windows' Node under Wine. Other arguments are options of Node, such as `--test-name-pattern=down`.
+ * elsewhere uses Windows' Node under Wine. `--node=22.18.0` installs that version, and runs the suite there on PostgreSQL.
+ * Other arguments are options of Node, such as `--test-name-pattern=down`.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -14,6 +15,8 @@ import { snippetsOf } from '../documents/snippet-extraction.ts'
 import { makePackage } from '../../scripts/package.ts'
 import { runNpm } from '../../scripts/run-npm.ts'
 import { root } from '../../scripts/tools.ts'
+import { TestPostgres } from '../support/postgres.ts'
+import { compileInPlace, installNode } from './older-node.ts'
 import { checkWine, Wine } from './wine.ts'
 
 const suiteMsMax = 600_000
@@ -21,13 +24,22 @@ const suiteMsMax = 600_000
 async function runSuite(given: readonly string[]): Promise<number> {
   const needsWine = given.includes('--windows') && process.platform !== 'win32'
   if (needsWine) checkWine()
-  const args = ['--test-reporter=spec', ...given.filter((argument) => argument !== '--windows'), 'suite.ts']
+  const args = [
+    '--test-reporter=spec',
+    ...given.filter((argument) => !/^--(?:windows$|node=)/.test(argument)),
+    'suite.ts',
+  ]
   using temporary = mkdtempDisposableSync(join(realpathSync.native(tmpdir()), 'cardumen-installed-'))
   await using wine = needsWine ? await Wine.start(temporary.path) : undefined
   const project = join(wine?.drive ?? temporary.path, 'my project')
   await install(project)
   if (wine !== undefined) return await wine.runNode(project, args, suiteMsMax)
-  const suite = spawn(process.execPath, args, { cwd: project, stdio: 'inherit', timeout: suiteMsMax })
+  const version = given.find((argument) => argument.startsWith('--node='))?.slice('--node='.length)
+  const node = version === undefined ? process.execPath : await installNode(version)
+  if (version !== undefined) await compileInPlace(project)
+  await using database = version === undefined ? undefined : await TestPostgres.start()
+  const env = { ...process.env, SUITE_DATABASE: database?.url }
+  const suite = spawn(node, args, { cwd: project, env, stdio: 'inherit', timeout: suiteMsMax })
   return ((await once(suite, 'exit'))[0] as number | null) ?? 1
 }
 
@@ -36,7 +48,7 @@ async function install(project: string): Promise<void> {
   writeFileSync(join(project, 'package.json'), '{ "type": "module", "private": true }\n')
   mkdirSync(join(project, 'readme'))
   for (const { path, code } of snippetsOf('README.md', readFileSync(join(root, 'README.md'), 'utf8')))
-    writeFileSync(join(project, 'readme', basename(path)), code)
+    for (const ending of ['', '.txt']) writeFileSync(join(project, 'readme', basename(path) + ending), code)
   const options = ['--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund']
   await runNpm(project, ['install', ...options, await makePackage(), 'zod@4'])
 }

@@ -14,7 +14,7 @@ import { isCardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
 import type { PostgresInspector, ServerReport } from '../../engines/postgres/inspector.ts'
 import { formatVersion } from '../../engines/sqlite/schema.ts'
-import { canRunMembers, isSqliteSound, nodeNeeded } from '../../os/node-version.ts'
+import { canStoreInSqlite, isSqliteSound, nodeNeededForSqlite } from '../../os/node-version.ts'
 import { hostOf, openEngine } from '../../node/join.ts'
 import { openSocketFolder } from '../../os/socket-folder.ts'
 import { isEnrolled, networkFileSystem, postgresAddressOf, stateFolderOf } from '../../node/state-folder.ts'
@@ -120,7 +120,7 @@ async function* checked(check: string, look: () => Result | Promise<Result>): As
 function nodeVersion(): Result {
   const { node, sqlite = 'unknown' } = process.versions
   const detail = `${node}, with SQLite ${sqlite}`
-  if (!canRunMembers(node)) return { result: 'fail', detail, next: `Install ${nodeNeeded}.` }
+  if (!canStoreInSqlite(node)) return warn(detail, `SQLite and backups need ${nodeNeededForSqlite}.`)
   if (isSqliteSound(sqlite)) return ok(detail)
   return warn(detail, 'This SQLite can damage the state file: use Node from https://nodejs.org.')
 }

@@ -19,7 +19,7 @@ import { checkSeal, seal } from './backup-seal.ts'
 import { openWaitMsDefault } from './bounds.ts'
 import { type Connection, openState } from './connection.ts'
 import { currentPath, generationFiles, generationOf, removeDatabase, removeSuperseded } from './generations.ts'
-import { backup, DatabaseSync } from './node-sqlite.ts'
+import { type DatabaseSync, nodeSqlite, openDatabase } from './node-sqlite.ts'
 import { formatVersion, isRecognised, markMoved, movedOf, openDurably } from './schema.ts'
 import { failureOf, hasCode, isBusy, isDamaged, isDiskFull, isInputOutput, openFailureOf } from './sqlite-failure.ts'
 import { makeStateFolder, stateFiles, type StateFiles, syncFolder } from './state-folder.ts'
@@ -242,7 +242,7 @@ function makeFile(path: string, named: string): void {
 async function copy(source: DatabaseSync, target: string, { onProgress, signal }: CopyOptions): Promise<void> {
   throwIfCopyCancelled(signal)
   source.exec('BEGIN; SELECT * FROM counters')
-  await backup(source, target, {
+  await nodeSqlite().backup(source, target, {
     rate: pagesAtOnce,
     progress: ({ totalPages, remainingPages }) => {
       throwIfCopyCancelled(signal)
@@ -273,7 +273,7 @@ export function openBackup(file: string): DatabaseSync {
   if (!isLogged) url.searchParams.set('immutable', '1')
   let database: DatabaseSync | undefined
   try {
-    database = new DatabaseSync(url, { readOnly: true })
+    database = openDatabase(url, { readOnly: true })
     if (isState(database, file)) return database
     throw new CardumenError('state-damaged', `${file} is empty.`)
   } catch (error) {

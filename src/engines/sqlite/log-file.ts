@@ -9,7 +9,7 @@ import { statSync, truncateSync } from 'node:fs'
 import { monotonicMs } from '../monotonic.ts'
 import { emptyingPauseMs, pinnedWalBytesMax, walBytesMax, walPagesCopied } from './bounds.ts'
 import type { Connection } from './connection.ts'
-import { DatabaseSync } from './node-sqlite.ts'
+import { openDatabase } from './node-sqlite.ts'
 
 /** Header sizes of the file and of each frame in it; see https://sqlite.org/fileformat2.html#the_write_ahead_log */
 const fileHeaderBytes = 32
@@ -62,7 +62,7 @@ export class LogFile {
    * up all the space, including what SQLite needs to empty the file. Call it under the write lock.
    */
   cutTail(): void {
-    using second = new DatabaseSync(this.#connection.path, { timeout: 0 })
+    using second = openDatabase(this.#connection.path, { timeout: 0 })
     const frames = Number(second.prepare('PRAGMA wal_checkpoint(NOOP)').get()?.['log'])
     const pageBytes = Number(second.prepare('PRAGMA page_size').get()?.['page_size'])
     const endBytes = frames > 0 ? fileHeaderBytes + frames * (frameHeaderBytes + pageBytes) : 0

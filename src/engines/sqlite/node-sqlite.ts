@@ -1,6 +1,26 @@
 /**
- * Node's SQLite, loaded when this file runs. On a Node without it, a static import would fail before the package could
- * say which Node it needs. A user process has no SQLite either, and imports the package without opening an engine.
+ * Node's SQLite, loaded at its first use. Older versions of Node print a warning when it is loaded, although a member on
+ * PostgreSQL never needs it. A user process has no SQLite at all.
  */
-export const { backup, DatabaseSync } = process.getBuiltinModule('node:sqlite') ?? {}
-export type DatabaseSync = InstanceType<typeof DatabaseSync>
+import type * as Sqlite from 'node:sqlite'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { canStoreInSqlite, nodeNeededForSqlite } from '../../os/node-version.ts'
+
+export type DatabaseSync = Sqlite.DatabaseSync
+
+/** @throws CardumenError `engine-failed` on a Node whose SQLite can lose data. */
+export function nodeSqlite(): typeof Sqlite {
+  const { node } = process.versions
+  if (canStoreInSqlite(node)) return process.getBuiltinModule('node:sqlite')
+  throw new CardumenError(
+    'engine-failed',
+    `SQLite, the default engine and the format of backups, needs ${nodeNeededForSqlite}; this is Node ${node}.`,
+    {
+      hint: 'Install a newer Node from https://nodejs.org. Members can also use PostgreSQL: set CARDUMEN_ENGINE to its URL.',
+    },
+  )
+}
+
+export function openDatabase(path: string | URL, options: Sqlite.DatabaseSyncOptions = {}): DatabaseSync {
+  return new (nodeSqlite().DatabaseSync)(path, options)
+}

@@ -11,7 +11,7 @@ import { chmodSync } from 'node:fs'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { isPostgresAddress } from '../engine-address.ts'
 import type { Moved } from '../transfer.ts'
-import { DatabaseSync } from './node-sqlite.ts'
+import { type DatabaseSync, openDatabase } from './node-sqlite.ts'
 
 export const formatVersion = 1
 /** SQLite's `application_id`: "Cdmn". */
@@ -42,7 +42,7 @@ const tables = `
  * power cut loses it. Use it for every connection that writes.
  */
 export function openDurably(path: string): DatabaseSync {
-  const database = new DatabaseSync(path, { timeout: 0 })
+  const database = openDatabase(path, { timeout: 0 })
   try {
     database.exec('PRAGMA fullfsync = ON; PRAGMA checkpoint_fullfsync = ON')
     return database
@@ -72,7 +72,7 @@ export function openForWriting(path: string): DatabaseSync {
 }
 
 export function openForReading(path: string): DatabaseSync {
-  return new DatabaseSync(path, { readOnly: true, timeout: 0 })
+  return openDatabase(path, { readOnly: true, timeout: 0 })
 }
 
 export function readSystemId(database: DatabaseSync): string {

@@ -25,6 +25,7 @@ import { EngineThread, errorOf } from '../engine-thread.ts'
 import { ThreadedEngine } from '../threaded-engine.ts'
 import { openWaitMsDefault } from './bounds.ts'
 import { followerMark } from './generations.ts'
+import { nodeSqlite } from './node-sqlite.ts'
 import { Reader } from './reader.ts'
 import { openFailureOf } from './sqlite-failure.ts'
 import { stateFiles, type StateFiles } from './state-folder.ts'
@@ -46,6 +47,8 @@ export interface OpenOptions {
  * @throws CardumenError `state-unwritable`, `state-newer`, `state-damaged`, `disk-full`, `cancelled`, `timed-out`.
  */
 export async function openSqliteEngine(options: OpenOptions): Promise<SqliteEngine> {
+  // Refuses an old Node before anything is written.
+  nodeSqlite()
   const { folder, signal, openTimeoutMs = openWaitMsDefault } = options
   const files = stateFiles(folder)
   const cancelled = (): CardumenError => new CardumenError('cancelled', 'opening the state folder was cancelled')

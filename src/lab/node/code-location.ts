@@ -6,7 +6,7 @@ import { isError } from '../../base/thrown.ts'
 
 /** The innermost frame of a stack that belongs neither to Node nor to this package. */
 export function locationOfError(thrown: unknown): string | undefined {
-  const ownFolder = dirname(dirname(import.meta.dirname)) + sep
+  const ownFolder = dirname(dirname(dirname(fileURLToPath(import.meta.url)))) + sep
   const frames = (isError(thrown) ? String(thrown.stack) : '').matchAll(
     /^ +at (?:.*? \()?((?:file:|\/).+):(\d+):\d+\)?$/gm,
   )

@@ -44,7 +44,7 @@ export function emit(value: unknown): void {
  * @throws CardumenError `cannot-travel`, but not in a durable run.
  */
 export function reportProgress(progress: unknown): void {
-  // A run has no current job in a simulation, or in another copy of the package.
+  // A run has no current job in a simulation, or under a copy of an earlier release.
   ;(currentJob.current() ?? currentSource()?.output)?.report(progress)
 }
 

@@ -4,7 +4,11 @@
 import type { RunningJob } from '../../platform/running-job.ts'
 import { AsyncScope } from '../async-scope.ts'
 
-export const currentJob: AsyncScope<RunningJob> = new AsyncScope()
+const scopeKey: unique symbol = Symbol.for('cardumen.job')
+const sharedByCopies = globalThis as { [scopeKey]?: AsyncScope<RunningJob> }
+
+/** It is global, because a job's module may import another copy of the package than the one that runs it. */
+export const currentJob: AsyncScope<RunningJob> = (sharedByCopies[scopeKey] ??= new AsyncScope())
 
 /** Aborts when the caller gives up the current job. Undefined outside a job. */
 export function jobSignal(): AbortSignal | undefined {

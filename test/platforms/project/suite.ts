@@ -5,19 +5,36 @@
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import * as fs from 'node:fs'
-import { join as joinPath, resolve } from 'node:path'
+import { basename, join as joinPath, resolve } from 'node:path'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import { FaultHandler, join, type ProgramFault, type RemoteProgram, type System } from 'cardumen'
-import { Lock, Process } from 'cardumen/threads'
+import {
+  defineWork,
+  FaultHandler,
+  jobSignal,
+  join,
+  type ProgramFault,
+  type RemoteProgram,
+  step,
+  type System,
+} from 'cardumen'
+import { connect } from 'cardumen/client'
+import { checkCrashes, testRun } from 'cardumen/testing'
 import { Probe } from './fixtures/service.ts'
 
 type Work = typeof import('./fixtures/work.ts')
 
 const isWindows = process.platform === 'win32'
 const onWindows = { skip: !isWindows && 'only Windows' }
+/** It is set on a Node that is too old for SQLite. Each home then has a schema there. */
+const database = process.env['SUITE_DATABASE']
+const onSqlite = { skip: database !== undefined && 'only SQLite' }
+const onPostgres = { skip: database === undefined && 'only PostgreSQL' }
+const withThreads = { skip: process.version.startsWith('v22.') && 'only Node 24' }
+/** Node 24.0 prints this for every program in TypeScript. */
+const strippingWarning = /^.*ExperimentalWarning: Type Stripping.*\n(?:\(Use .*\n)?/gm
 const waitMsMax = 90_000
 const fixture = (name: string): URL => new URL(`./fixtures/${name}.ts`, import.meta.url)
 
@@ -26,11 +43,21 @@ interface Outcome {
   readonly text: string
 }
 
+function at(home: string): { readonly home: string; readonly engine: string } {
+  return { home, engine: database === undefined ? '' : `${database}?schema=${basename(home).replace(/\W/g, '')}` }
+}
+
+/** On PostgreSQL, the name of this folder comes from the URL. */
+function stateIn(home: string): string {
+  return joinPath(home, fs.readdirSync(home).find((name) => fs.existsSync(joinPath(home, name, 'daemons'))) ?? '')
+}
+
 function node(home: string, ...args: readonly string[]): Promise<Outcome> {
-  const options = { env: { ...process.env, CARDUMEN_HOME: resolve(home) }, timeout: waitMsMax }
+  const env = { ...process.env, CARDUMEN_HOME: resolve(home), CARDUMEN_ENGINE: at(home).engine || undefined }
+  const options = { env, timeout: waitMsMax }
   return new Promise((settle) => {
     execFile(process.execPath, args, options, (error, out, errors) =>
-      settle({ isOk: error === null, text: out + errors }),
+      settle({ isOk: error === null, text: out + errors.replace(strippingWarning, '') }),
     )
   })
 }
@@ -70,10 +97,10 @@ async function childOf(program: RemoteProgram): Promise<number> {
 }
 
 describe('the programs of the README', () => {
-  for (const name of fs.readdirSync('readme').filter((each) => each.startsWith('line-')))
+  for (const name of fs.readdirSync('readme').filter((each) => /^line-.*ts$/.test(each)))
     it(`print what their comments say: ${name}`, async () => {
       const path = joinPath('readme', name)
-      const promised = [...fs.readFileSync(path, 'utf8').matchAll(/console\.log\(.* \/\/ (.*)/g)].map(
+      const promised = [...fs.readFileSync(`${path}.txt`, 'utf8').matchAll(/console\.log\(.* \/\/ (.*)/g)].map(
         ([, line]) => line,
       )
       assert.deepEqual(await node('readme-home', path), { isOk: true, text: `${promised.join('\n')}\n` })
@@ -84,10 +111,15 @@ describe('a system with a daemon', () => {
   const home = 'home'
   const { attempt, cardumen } = commandsIn(home)
   let system: System
-  const daemonPid = (): number => system.members().find(({ id }) => id === 'm1')?.pid ?? 0
+  /** On PostgreSQL its name also has the host. */
+  let daemon = ''
+  const up = async (): Promise<void> => {
+    daemon = /^(\S+) +pid/m.exec(await cardumen('up', '--members', '1', '--threads', '1'))?.[1] ?? ''
+  }
+  const daemonPid = (): number => system.members().find(({ id }) => id === daemon)?.pid ?? 0
   before(async () => {
-    await cardumen('up', '--members', '1', '--threads', '1')
-    system = await join({ home })
+    await up()
+    system = await join(at(home))
   })
   after(async () => {
     await system.close()
@@ -96,11 +128,11 @@ describe('a system with a daemon', () => {
 
   it('runs a job there, through no TCP port', async () => {
     assert.equal(await system.import<Work>(fixture('work')).where(), daemonPid())
-    assert.ok(!process.getActiveResourcesInfo().includes('TCPSocketWrap'))
+    if (database === undefined) assert.ok(!process.getActiveResourcesInfo().includes('TCPSocketWrap'))
   })
 
   it('notices the commit of another member', async (test) => {
-    await using other = await join({ home })
+    await using other = await join(at(home))
     const commits = other.internals.member.engine.watch('bell/')[Symbol.asyncIterator]()
     const delaysMs: number[] = []
     for (let round = 0; round < 21; round++) {
@@ -143,15 +175,15 @@ describe('a system with a daemon', () => {
   })
 
   it('refuses to suspend a member', onWindows, async () => {
-    assert.match((await attempt('kill', 'm1', '--member', '--signal', 'STOP')).text, /Windows has no SIGSTOP/)
+    assert.match((await attempt('kill', daemon, '--member', '--signal', 'STOP')).text, /Windows has no SIGSTOP/)
   })
 
   it('lets its daemon leave in order at SIGTERM', async () => {
     const pid = daemonPid()
-    await cardumen('kill', 'm1', '--member')
+    await cardumen('kill', daemon, '--member')
     await until('the daemon has ended', () => !isAlive(pid))
-    assert.match(fs.readFileSync(joinPath(home, 'main/logs/m1.log'), 'utf8'), /leaving: SIGTERM/)
-    await cardumen('up', '--members', '1', '--threads', '1')
+    assert.match(fs.readFileSync(joinPath(stateIn(home), `logs/${daemon}.log`), 'utf8'), /leaving: SIGTERM/)
+    await up()
   })
 
   it('keeps a service, whose blocked copy ends when the daemon is killed', async () => {
@@ -160,7 +192,7 @@ describe('a system with a daemon', () => {
     const probe = system.open(Probe, '/probe')
     const copy = await probe.pid()
     await probe.block()
-    await cardumen('kill', 'm1', '--member', '--signal', 'KILL')
+    await cardumen('kill', daemon, '--member', '--signal', 'KILL')
     await until('the copy has ended', () => !isAlive(copy))
   })
 })
@@ -169,7 +201,7 @@ describe('the record of a daemon that has crashed', () => {
   it('does not make down end the process that now has its number', async () => {
     const { cardumen } = commandsIn('crashed')
     await cardumen('up', '--members', '1', '--threads', '1')
-    const folder = 'crashed/main/daemons'
+    const folder = joinPath(stateIn('crashed'), 'daemons')
     const file = fs.readdirSync(folder).find((name) => name.endsWith('.json')) ?? ''
     const record = fs.readFileSync(joinPath(folder, file), 'utf8')
     const { pid } = JSON.parse(record) as { pid: number }
@@ -192,14 +224,14 @@ describe('a durable run', () => {
       fs.writeFileSync(joinPath(name, 'flows/work.ts'), text)
       return joinPath(name, '.cardumen')
     }
-    const first = await join({ home: project('first', source.replaceAll('\n', '\r\n')) })
+    const first = await join(at(project('first', source.replaceAll('\n', '\r\n'))))
     await first.import<Work>(pathToFileURL('first/flows/work.ts')).nap.with({ key: 'nap' }).start()
     await first.close()
     const home = project('second', source)
-    fs.renameSync('first/.cardumen', home)
+    if (database === undefined) fs.renameSync('first/.cardumen', home)
     fs.rmSync('first', { recursive: true })
     assert.match(await commandsIn(home).cardumen('work', 'runs', 'nap', '--json'), /"\.\/flows\/work\.ts"/)
-    await using second = await join({ home })
+    await using second = await join(at(home))
     await second.offerRun({ threads: 1 })
     assert.equal(await second.runs.get('nap').result({ timeoutMs: waitMsMax }), 'awake')
   })
@@ -211,7 +243,7 @@ describe('stored names', () => {
   it('are written by get only inside its target, and never over each other', async () => {
     const names = ['..\\escaped.txt', 'NUL', 'README', 'Readme', 'cafe\u0301', 'caf\u00e9', 'plain']
     {
-      await using system = await join({ home: 'files' })
+      await using system = await join(at('files'))
       for (const name of names) await system.files.put(`/d/${name}`, name, { parents: true })
     }
     const { isOk, text } = await attempt('get', '-r', '/d', 'got')
@@ -229,7 +261,55 @@ describe('stored names', () => {
   })
 })
 
-describe('a backup', () => {
+describe('a work', () => {
+  const sums = defineWork('sums', {
+    async add(numbers: number[]) {
+      const doubled = await step.map('double', numbers, (each) => (jobSignal() === undefined ? 0 : 2 * each))
+      await Promise.race([step.sleep('short', 1), step.sleep('long', 86_400_000)])
+      const failure = await step('fail', () => Promise.reject(new RangeError('planned'))).catch(
+        (error: unknown) => error,
+      )
+      return [doubled.reduce((sum, each) => sum + each), failure instanceof RangeError]
+    },
+  })
+
+  it('runs under cardumen/testing', async () => {
+    assert.deepEqual(await testRun(sums.add, [[1, 2]]).result(), [6, true])
+    await checkCrashes(sums.add, [[1, 2]])
+  })
+
+  it('is started by cardumen/client', onPostgres, async () => {
+    await using system = await join(at('sums'))
+    await system.serve(sums)
+    await using client = connect({ engine: at('sums').engine })
+    const run = await client.open(sums).add.start([1, 2])
+    assert.deepEqual(await run.result({ timeoutMs: waitMsMax }), [6, true])
+  })
+
+  it('can be a CommonJS module', async () => {
+    fs.writeFileSync('double.cjs', 'module.exports = { double: (number) => 2 * number }')
+    await using system = await join(at('sums'))
+    assert.equal(await system.import<{ double(number: number): number }>(pathToFileURL('double.cjs')).double(2), 4)
+  })
+})
+
+describe('a Node that is too old for SQLite', onPostgres, () => {
+  const message = /SQLite.* needs Node 24\.15 or later.*this is Node/
+
+  it('says so at a join, and writes nothing', async () => {
+    await assert.rejects(join({ home: 'refused' }), { code: 'engine-failed', message, hint: /CARDUMEN_ENGINE/ })
+    assert.ok(!fs.existsSync('refused'))
+  })
+
+  it('passes the doctor on PostgreSQL, and refuses a backup', async () => {
+    const { attempt, cardumen } = commandsIn('old')
+    await using _system = await join(at('old'))
+    assert.match(await cardumen('doctor'), /backups need Node 24\.15/)
+    assert.match((await attempt('backup', 'old.db')).text, message)
+  })
+})
+
+describe('a backup', onSqlite, () => {
   it('is restored over an existing state', async () => {
     const { cardumen } = commandsIn('restored')
     await (await join({ home: 'restored' })).close()
@@ -241,8 +321,9 @@ describe('a backup', () => {
   })
 })
 
-describe('cardumen/threads', () => {
+describe('cardumen/threads', withThreads, () => {
   it('shares a lock with a process, and reports to cardumen threads', async () => {
+    const { Lock, Process } = await import('cardumen/threads')
     const elsewhere = new Process<number>(fixture('work'), 'holdElsewhere', { args: [new Lock({ name: 'shared' })] })
     elsewhere.start()
     assert.equal(await elsewhere.joinAsync(), elsewhere.pid)
@@ -250,7 +331,7 @@ describe('cardumen/threads', () => {
   })
 })
 
-describe('the lab', () => {
+describe('the lab', onSqlite, () => {
   it('runs an algorithm between real processes', async () => {
     assert.match(await commandsIn('lab').cardumen('lab', 'bully', '--members', '2'), /bully/i)
   })

@@ -18,7 +18,7 @@ import {
   verifyBackup,
 } from '../../../engines/sqlite/backup.ts'
 import { seal, unseal } from '../../../engines/sqlite/backup-seal.ts'
-import { DatabaseSync } from '../../../engines/sqlite/node-sqlite.ts'
+import { type DatabaseSync, openDatabase } from '../../../engines/sqlite/node-sqlite.ts'
 import { countersOf, hasTable, rowReaderOf } from '../../../engines/sqlite/state-snapshot.ts'
 import type { Entry } from '../../../platform/engine.ts'
 import type { ObjectStore } from '../../../platform/object-store.ts'
@@ -162,7 +162,7 @@ function forgetObjects(database: DatabaseSync): void {
 
 /** Adds the contents that the rows in a file refer to. Returns the holders of those that were not found. */
 async function packContents(file: string, storage: ContentStorage, options: PackOptions): Promise<string[]> {
-  using database = new DatabaseSync(file)
+  using database = openDatabase(file)
   const missing = new Set<string>()
   if (neededHolds(database).next().done === true) return []
   database.exec(`PRAGMA journal_mode = DELETE; BEGIN;

@@ -23,7 +23,7 @@ export class RetryAfterError extends Error {
   /** Milliseconds from the failure, or a point in time. The backoff applies if it is neither, such as NaN. */
   readonly retryAfter: number | Date
 
-  constructor(message: string, retryAfter: number | Date, options?: ErrorOptions) {
+  constructor(message: string, retryAfter: number | Date, options?: { cause?: unknown }) {
     super(message, options)
     this.retryAfter = retryAfter
   }
