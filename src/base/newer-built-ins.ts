@@ -8,7 +8,7 @@
 const native = globalThis as Partial<typeof globalThis>
 
 export const isError: (value: unknown) => boolean =
-  native.Error?.isError ??
+  native.Error?.isError?.bind(undefined) ??
   ((value) => {
     try {
       return Object.prototype.toString.call(value) === '[object Error]'

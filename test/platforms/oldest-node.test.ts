@@ -80,7 +80,7 @@ describe('the substitutes for newer built-ins', async () => {
       throw text
     }
     try {
-      await using first = new Stack() as DisposableStack
+      await using first = new Stack() as AsyncDisposableStack
       first.use(undefined)
       first.use({ [Symbol.dispose]: () => fail('used') })
       story.push(first.adopt('adopted', fail))
