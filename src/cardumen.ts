@@ -24,6 +24,7 @@ export {
 } from './node/network/networks.ts'
 export type { NetworkRules } from './node/network/destinations.ts'
 export type { RemoteSocket, RemoteSocketOptions } from './node/network/remote-socket.ts'
+export type { Logger } from './node/logger.ts'
 export { jobSystem, join, type JoinOptions, userSystem } from './node/join.ts'
 export type { UserSystem } from './services/compute/user-processes/interface.ts'
 export { type AuditReader, type RevokeOptions, System } from './services/system.ts'
@@ -52,6 +53,8 @@ export {
   defineWork,
   type ServedWork,
   type ServeWorkOptions,
+  type FailedRun,
+  type WorkRun,
   type Work,
   type WorkClient,
   type WorkDefinition,
@@ -259,6 +262,7 @@ export type {
   Schedule,
   ScheduleDescription,
   ScheduledFunction,
+  ScheduleInterval,
   ScheduleOptions,
   Schedules,
 } from './services/durable/schedules/interface.ts'

@@ -7,7 +7,6 @@ import * as nodeModule from 'node:module'
 import { availableParallelism, freemem, hostname, userInfo } from 'node:os'
 import { checkRelease } from '../base/name.ts'
 import { checkFlag, warnOfUnknownOptions } from '../base/options.ts'
-import { safeText } from '../base/safe-text.ts'
 import { isPostgresAddress } from '../engines/engine-address.ts'
 import { type Password, type SharedPassword, sharePassword } from '../engines/shared-password.ts'
 import { openSqliteEngine } from '../engines/sqlite/sqlite-engine.ts'
@@ -62,6 +61,7 @@ import {
   type SystemLocation,
   variablesFor,
 } from './state-folder.ts'
+import { type Logger, logOf, type MemberLog } from './logger.ts'
 import { drawMemberName } from './member-name.ts'
 import { rejoiningOf } from './rejoining.ts'
 
@@ -82,6 +82,7 @@ const optionNames = [
   'leaseTtlMs',
   'release',
   'rejoin',
+  'logger',
 ] as const
 const hostCallScope = new AsyncScope<object>()
 const systemScope = (sharedByCopies[systemScopeKey] ??= new AsyncLocalStorage<System>())
@@ -125,6 +126,8 @@ export interface JoinOptions extends SystemLocation {
    * `system.ended`. A copy of a kept service never does, because its daemon replaces it.
    */
   readonly rejoin?: boolean | undefined
+  /** Gets this member's warnings, and an error for each run that fails or stops. By default they go to stderr. */
+  readonly logger?: Logger | undefined
 }
 
 /**
@@ -139,7 +142,9 @@ export async function join(options: JoinOptions = {}): Promise<System> {
   checkFlag('rejoin', options.rejoin)
   const scoped = systemScope.getStore()
   const { signal } = options
-  const isPlain = optionNames.every((name) => name === 'signal' || name === 'rejoin' || options[name] === undefined)
+  const isPlain = optionNames.every(
+    (name) => ['signal', 'rejoin', 'logger'].includes(name) || options[name] === undefined,
+  )
   if (scoped === undefined || !isPlain) guardedCalls.join()
   if (scoped !== undefined && (isPlain || agree(options, locationAt(scoped.stateFolder), scoped.stateFolder)))
     return await borrow(() => scoped, signal)
@@ -186,6 +191,7 @@ function agree(given: JoinOptions, own: JoinOptions, folder: string): boolean {
     'signal',
     'contents',
     'rejoin',
+    'logger',
     'password',
     ...(isPostgresAddress(given.engine) ? ['engine'] : []),
   ]
@@ -217,7 +223,8 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread)
   const address = engineAddressOf(options)
   const folder = stateFolderOf(options)
   const url = isPostgresAddress(address) ? address : undefined
-  if (url !== undefined) warnOfSystemName(options)
+  const log = logOf(options.logger)
+  if (url !== undefined) warnOfSystemName(options, log)
   const password = url && (thread?.owner?.password ?? sharePassword(options.password))
   // If the system started this process, the variable is set, possibly empty, and contains all of its capabilities.
   const text = process.env[capabilitiesVariable]
@@ -230,7 +237,7 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread)
   const enrolment = await hostOf(folder)
   // A command prints its own errors, and a job thread's member has one beside it that tells the same.
   const isQuiet = thread?.owner !== undefined || options.tags?.['command'] !== undefined
-  const engineOptions = { ...options, password, warn: isQuiet ? undefined : warn }
+  const engineOptions = { ...options, password, warn: isQuiet ? undefined : log.warn }
   const opening = openEngine(folder, enrolment, engineOptions)
   const loading = import('../services/wiring.ts')
   loading.catch(() => undefined)
@@ -265,6 +272,7 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread)
       options.tags?.['command'] !== undefined
         ? undefined
         : rejoiningOf({
+            log,
             choice: copy === undefined && options.rejoin,
             systemId: engine.systemId,
             stateFolder: address === undefined ? folder : undefined,
@@ -284,6 +292,8 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread)
       {
         ...hostEnvironment(folder, engine, host?.name),
         processes: processesOf(folder, address, host?.name, password),
+        warn: log.warn,
+        logFailure: options.tags?.['command'] === undefined ? log.error : undefined,
         Wiring,
         workers,
         onImported,
@@ -345,15 +355,11 @@ async function platformOf(
   return { platform, host }
 }
 
-function warnOfSystemName({ system = process.env['CARDUMEN_SYSTEM'] }: JoinOptions): void {
+function warnOfSystemName({ system = process.env['CARDUMEN_SYSTEM'] }: JoinOptions, { warn }: MemberLog): void {
   if (!system || system === 'main' || isPostgresFolder(system)) return
   warn(
     `The name of the system, ${JSON.stringify(system)}, is ignored: in PostgreSQL, ?schema=NAME in the URL selects a system.`,
   )
-}
-
-function warn(text: string): void {
-  process.emitWarning(safeText(text), { type: 'CardumenWarning' })
 }
 
 async function localNetwork(stateFolder: string, kind: 'unix' | 'tcp'): Promise<Network> {
@@ -437,7 +443,7 @@ function hostEnvironment(
   stateFolder: string,
   engine: Engine,
   host?: string,
-): Omit<SystemEnvironment, 'Wiring' | 'workers' | 'processes'> {
+): Omit<SystemEnvironment, 'Wiring' | 'workers' | 'processes' | 'warn'> {
   const contentFiles = new ContentFolder(stateFolder, engine.systemId)
   const pinnedProject = threadGlobals[jobThreadKey]?.pinnedProject
   const projectFolder = pinnedProject ?? bundleProject() ?? projectFolderOf(stateFolder)
@@ -460,7 +466,6 @@ function hostEnvironment(
     faultsTo: process.env[faultsVariable] || undefined,
     processStatus,
     killProcess: (pid) => void process.kill(pid, 'SIGKILL'),
-    warn,
   }
 }
 

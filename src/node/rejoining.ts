@@ -1,15 +1,16 @@
 /** How a real process joins again after it has lost its lease, and how it reports a member that has ended for good. */
 import process from 'node:process'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
-import { safeText } from '../base/safe-text.ts'
 import type { Member } from '../kernel/member.ts'
 import { outsideRequests } from '../os/async-scope.ts'
 import type { Engine } from '../platform/engine.ts'
 import type { Signal } from '../base/signal.ts'
 import type { Rejoining } from '../services/wiring.ts'
+import type { MemberLog } from './logger.ts'
 import { hasState } from './state-folder.ts'
 
 export interface RejoiningOptions {
+  readonly log: MemberLog
   readonly choice: boolean | undefined
   readonly systemId: Engine['systemId']
   /** Set if the engine is found through this folder. Opening it again must not create a new system there. */
@@ -28,7 +29,6 @@ export function rejoiningOf(options: RejoiningOptions): Rejoining {
   // A program that has joined again by itself has dealt with the end of its earlier member.
   if (hasSetExitCode && process.exitCode === 1) process.exitCode = undefined
   hasSetExitCode = false
-  const tell = (text: string): void => process.emitWarning(safeText(text), { type: 'CardumenWarning' })
   return {
     choice: options.choice,
     join: (signal) =>
@@ -36,10 +36,10 @@ export function rejoiningOf(options: RejoiningOptions): Rejoining {
         if (!options.outlastsRefusals || !isCardumenError(cause, 'engine-refused')) throw cause
         throw new CardumenError('engine-failed', cause.message, { cause, hint: cause.hint })
       }),
-    tell,
+    tell: options.log.warn,
     onLost(text) {
       // Not a warning, since those can be switched off, and this may be the only explanation of the exit code.
-      process.stderr.write(`cardumen: ${safeText(text)}\n`)
+      options.log.error(text)
       hasSetExitCode ||= process.exitCode === undefined
       process.exitCode ??= 1
     },

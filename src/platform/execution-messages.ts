@@ -88,6 +88,8 @@ export function jobRequestOf(run: ExecutionRequest, cancel: CancelReason | undef
     run.input,
     flags,
     run.valueBytesMax,
+    run.startedAtMs,
+    run.attempts,
     run.origin,
     run.executionId,
     journal.length > 0 ? journal : undefined,
@@ -120,16 +122,18 @@ export function historyOf(args: readonly unknown[]): RunHistory {
     mayPin: (flags & 32) > 0,
     wasCutOff: (flags & 256) > 0,
     valueBytesMax: args[3],
-    origin: args[4],
-    executionId: args[5],
-    journal: args[6] ?? nothing,
-    inbox: args[7] ?? nothing,
-    cancel: args[8],
-    generation: args[9],
-    resumes: args[10],
-    attempt: args[11],
-    earlierEvents: args[12],
-    attemptLimit: args[13],
+    startedAtMs: args[4],
+    attempts: args[5],
+    origin: args[6],
+    executionId: args[7],
+    journal: args[8] ?? nothing,
+    inbox: args[9] ?? nothing,
+    cancel: args[10],
+    generation: args[11],
+    resumes: args[12],
+    attempt: args[13],
+    earlierEvents: args[14],
+    attemptLimit: args[15],
   } as RunHistory
 }
 
@@ -175,4 +179,9 @@ export function outcomeOfTimeout(key: string, limit: AttemptLimit, remark?: stri
 export function attemptTimedOut({ step, attempt, timeoutMs }: Timing): CardumenError {
   const message = `Attempt ${attempt} of step "${step.name}" did not end within ${timeoutMs} ms.`
   return new CardumenError('timed-out', message, { executed: 'unknown' })
+}
+
+export function childKeyTaken(parent: string, { key, isKeyChosen }: Extract<Entry, { kind: 'child' }>): CardumenError {
+  const message = `The run "${parent}" cannot start "${key}": a run with another function, input or parent has that key. Give the step another ${isKeyChosen ? 'key' : 'name'}.`
+  return new CardumenError(isKeyChosen ? 'run-exists' : 'option-invalid', message)
 }

@@ -90,6 +90,9 @@ export type StepEntry = StepIdentity &
         readonly settings?: JobSettings
         /** Default: that of the parent. */
         readonly retention?: Retention
+        /** The key is not that of the step, so other runs may use it too. */
+        readonly isKeyChosen?: true
+        readonly deadlineMs?: number
         /** The span of the execution that asked for the child. */
         readonly traceContext?: TraceContext
       }
@@ -177,6 +180,8 @@ export interface RunHistory {
   readonly isAwaited?: boolean | undefined
   /** Of a run with `attempts`, from the second on. */
   readonly attempt?: number | undefined
+  readonly attempts?: number | undefined
+  readonly startedAtMs?: number | undefined
   readonly attemptLimit?: AttemptLimit | undefined
   /** Part of the keys of its steps. It counts how often the run has continued, from 0 or from the run's instance. */
   readonly generation?: number | undefined

@@ -1,4 +1,5 @@
 /** How a function of a work says which it is, to a step that may come from another copy of the package. */
+import { CardumenError } from '../base/cardumen-error.ts'
 
 const workScheme = 'work:'
 export const workTargetKey: unique symbol = Symbol.for('cardumen.work.target')
@@ -26,4 +27,15 @@ export function workNameOf(module: string): string | undefined {
 
 export function workTargetOf(value: unknown): WorkTarget | undefined {
   return (value as { readonly [workTargetKey]?: WorkTarget } | undefined)?.[workTargetKey]
+}
+
+/** The error for an attempt to start a function that belongs to no system. */
+export function notStartable(value: unknown): CardumenError {
+  const target = workTargetOf(value)
+  return new CardumenError(
+    'option-invalid',
+    target === undefined
+      ? 'Only a function from system.open(work) or system.import(module) can be started as a run.'
+      : `The work ${workNameOf(target.module)} must be opened before ${target.functionName} can be started: use system.open(work).${target.functionName}.`,
+  )
 }

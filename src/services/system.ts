@@ -72,7 +72,13 @@ import type { ImportOptions } from './compute/jobs/remote-module.ts'
 import type { ExecOptions, ProgramOptions, RemoteProgram } from './compute/programs/remote-program.ts'
 import type { TogetherOptions, TogetherProgram } from './compute/together/interface.ts'
 import type { OfferOptions, RunServer } from './compute/server.ts'
-import type { OptionsFor, Schedule, ScheduledFunction, Schedules } from './durable/schedules/interface.ts'
+import type {
+  OptionsFor,
+  Schedule,
+  ScheduledFunction,
+  ScheduleInterval,
+  Schedules,
+} from './durable/schedules/interface.ts'
 import type {
   PublishOptions,
   ReadTopicOptions,
@@ -532,13 +538,13 @@ export class System implements AsyncDisposable {
   }
 
   /**
-   * Starts a run of `remote` at each instant of a cron pattern, once for the whole system, until the schedule is removed.
+   * Starts a run of `remote` at each instant of a cron pattern or an interval, once for the whole system, until the schedule ends or is removed.
    * It replaces an earlier schedule of this path, and is on disk when this resolves.
    * @throws CardumenError `option-invalid`, also for a pattern that never fires; `right-missing`, `module-failed`.
    */
   schedule<Params extends unknown[]>(
     target: string | Capability,
-    pattern: string,
+    pattern: string | ScheduleInterval,
     remote: ScheduledFunction<Params>,
     ...[options]: OptionsFor<Params>
   ): Promise<Schedule> {

@@ -43,6 +43,8 @@ import type { Directory } from './naming/directory/client.ts'
 import { DurableClient } from './durable/runs/client.ts'
 import { Runners } from './durable/runs/code/runners.ts'
 import { DurableServer } from './durable/runs/owner/server.ts'
+import { readQueue } from './durable/queues/inspect.ts'
+import { FailureReports, type LogFailure } from './durable/runs/owner/failure-reports.ts'
 import { StuckWarnings } from './durable/runs/owner/stuck-warnings.ts'
 import { Versions } from './durable/runs/code/versions.ts'
 import { KeptServices } from './compute/keeper/kept-services.ts'
@@ -140,6 +142,8 @@ export interface SystemEnvironment extends BundleEnvironment {
   readonly onFirstImport?: (() => void) | undefined
   /** Left out for a member whose owner deals with its end: that of a command, a job's thread or a simulated supervisor. */
   readonly rejoining?: Rejoining | undefined
+  /** Gets the lines about runs that have failed or stopped. Left out in a simulation, and for a command. */
+  readonly logFailure?: LogFailure | undefined
   /** Shows people an error that no caller could catch. */
   warn(text: string): void
 }
@@ -177,6 +181,7 @@ export class Wiring {
   readonly #system: System
   readonly #root: Capability | undefined
   readonly #servers: readonly { close(): Promise<void> }[]
+  readonly #reports: FailureReports
   readonly #offers: RunServer[] = []
   /** The threads for this member's own jobs and runs. */
   readonly #ownRun = new Lazy(() => this.startRun({ isPublic: false }))
@@ -219,8 +224,15 @@ export class Wiring {
     const runners = (this.runners = new Runners(member, versions.order))
     // A simulation has no project, and counts a warning as a failure.
     const warn = machine.project && ((text: string) => machine.warn(text))
-    const warnings = warn && new StuckWarnings(member, runners, warn)
-    const durable = { contents: this.contents, versions, runners, warnings }
+    const warnings = warn && new StuckWarnings(member, runners, warn, (id) => readQueue(member.engine, id))
+    this.#reports = new FailureReports({
+      clock: member.clock,
+      contents: this.contents,
+      runners,
+      log: machine.logFailure,
+      workOf: (module, queue) => this.runner.offer.workOf(module, queue),
+    })
+    const durable = { contents: this.contents, versions, runners, warnings, reports: this.#reports }
     this.runs = new DurableClient({
       member,
       ...durable,
@@ -267,6 +279,7 @@ export class Wiring {
       new QueueServer(member, runners, this.runner.channels, () => this.runs.starts.drawKey()),
       scheduleServer,
       this.runner,
+      this.#reports,
       runners,
     ]
     this.directories = new DirectoryHost(member, (capability) => this.ensureServed(capability))
@@ -376,6 +389,7 @@ export class Wiring {
         system: this.lent,
         runner: runner.offer,
         runAsJob,
+        onHookFailed: (...failure) => this.#reports.onHookFailed(...failure),
         serving,
         release: this.versions.release,
         queueIdOf: (path) => queues.idOf(path),

@@ -62,7 +62,7 @@ export function readJournalFile(path: string): SavedRun {
       error instanceof SyntaxError && !isCardumenError(error) ? 'it is not JSON, or is cut off.' : messageOf(error),
     )
   }
-  const { key, module, functionName, journal, attempt: count = 1 } = content
+  const { key, module, functionName, journal, attempt: count = 1, attempts = 1, startedAtMs = 0 } = content
   if (content['format'] !== format) throw damaged(`it lacks "format": "${format}".`)
   if (typeof content['version'] === 'number' && content['version'] > version)
     throw new CardumenError(
@@ -82,7 +82,9 @@ export function readJournalFile(path: string): SavedRun {
   })
   const input = entries.length === 0 ? new Uint8Array(0) : bytesOf(content['input'], '"input"')
   if (entries.length > 0 && !Array.isArray(decode(input))) throw damaged('"input" is not a list of arguments.')
-  return { key, module, functionName, attempt: count, input, journal: entries }
+  // JSON writes Infinity as null.
+  const start = { attempts: Number(attempts ?? Infinity), startedAtMs: Number(startedAtMs) }
+  return { key, module, functionName, attempt: count, ...start, input, journal: entries }
 }
 
 function isEntry({ kind, type, name, occurrence, after = '', upTo = 0, patches = [] }: Fields): boolean {

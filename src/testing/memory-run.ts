@@ -3,10 +3,12 @@
  * `src/services/durable/runs/owner/owned-run.ts` does with them in the engine.
  */
 import { randomBytes, randomUUID } from 'node:crypto'
+import { equalBytes } from '../base/bytes.ts'
+import { encode } from '../base/codec/codec.ts'
 import type { Signal } from '../base/signal.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { Cancel } from '../platform/clock.ts'
-import { outcomeOfCancellation } from '../platform/execution-messages.ts'
+import { childKeyTaken, outcomeOfCancellation } from '../platform/execution-messages.ts'
 import type { JobSettings } from '../platform/job-options.ts'
 import type { Arrival, CancelReason, Entry, ReplayEnd, StepIdentity } from '../platform/journal.ts'
 import type { EventItem, OutputItem } from '../platform/run-output.ts'
@@ -55,6 +57,8 @@ export interface RunStart {
   readonly input: Uint8Array
   readonly isMock?: boolean
   readonly settings?: JobSettings | undefined
+  /** Set for a child. */
+  readonly origin?: { readonly starter: MemoryRun; readonly functionName: string }
   readonly parent?: MemoryRun | undefined
 }
 
@@ -85,6 +89,7 @@ export class MemoryRun {
   hasRunRealCode = false
   readonly #family: Family
   readonly #start: RunStart
+  readonly #startedAtMs: number
   /** The functions and classes that the run has named, by the names that they have got. */
   readonly #named: Map<string, unknown>
   readonly #work: Work | undefined
@@ -94,6 +99,8 @@ export class MemoryRun {
   readonly #holds = new Set<() => void>()
   /** Tells the receipts of `step.transaction` from those of earlier tests with the same key. */
   readonly #startId = randomUUID()
+  /** The run that awaits it. */
+  #parent: MemoryRun | undefined
   #generation = 0
   #failures = 0
   #executionId = 0
@@ -101,6 +108,7 @@ export class MemoryRun {
   #replayer: Replayer | undefined
   #job: RunningJob | undefined
   #cancelWake: Cancel | undefined
+  #cancelDeadline: Cancel | undefined
   #cancelReason: CancelReason | undefined
   #isUntouched = true
   #wasCutOff = false
@@ -109,6 +117,8 @@ export class MemoryRun {
     this.key = start.key
     this.#family = family
     this.#start = start
+    this.#parent = start.parent
+    this.#startedAtMs = family.time.nowMs
     this.call = { target: start.target, input: start.input }
     family.runs.set(start.key, this)
     const work = (this.#work = workTargetOf(start.target)?.work?.() as Work | undefined)
@@ -129,7 +139,21 @@ export class MemoryRun {
   saved(): SavedRun {
     const { target, input } = this.call
     const { module = '', functionName = target.name } = workTargetOf(target) ?? {}
-    return { key: this.key, module, functionName, input, journal: this.journal, attempt: this.#failures + 1 }
+    return { key: this.key, module, functionName, input, journal: this.journal, ...this.#facts }
+  }
+
+  get #facts(): Pick<SavedRun, 'attempt' | 'attempts' | 'startedAtMs'> {
+    return {
+      attempt: this.#failures + 1,
+      attempts: this.#start.settings?.retries?.attempts,
+      startedAtMs: this.#startedAtMs,
+    }
+  }
+
+  setDeadline(deadlineMs = Infinity): void {
+    if (deadlineMs === 0) this.cancel('timed-out')
+    else if (deadlineMs !== Infinity)
+      this.#cancelDeadline = this.#family.time.clock.after(deadlineMs, () => this.cancel('timed-out'))
   }
 
   deliver(arrival: Arrival): void {
@@ -208,10 +232,10 @@ export class MemoryRun {
       code: 'same' as const,
       wasCutOff: this.#wasCutOff,
       cancel: reason,
-      isAwaited: this.#start.parent !== undefined,
+      isAwaited: this.#parent !== undefined,
       valueBytesMax: contentBytesMax,
       generation: this.#generation,
-      attempt: this.#failures + 1,
+      ...this.#facts,
       attemptLimit: attemptLimitOf({ ...this.#start.settings, failures: { count: this.#failures, error: undefined } }),
       earlierEvents: this.events.length === 0 ? undefined : { open: 'all' as const, usedBytes: 0 },
       resumes: this.#warmLength === undefined ? undefined : this.#executionId,
@@ -297,7 +321,10 @@ export class MemoryRun {
       return { ...request, body: (context) => this.#runBody(mock ?? request.body, context) }
     }
     const target = mock ?? this.#named.get(this.#nameOf(request.target) ?? '') ?? request.target
-    this.#children.set(stepKey(this.key, identity, this.#generation), { target: target as Target, isMock })
+    this.#children.set(request.key ?? stepKey(this.key, identity, this.#generation), {
+      target: target as Target,
+      isMock,
+    })
     return request
   }
 
@@ -314,19 +341,44 @@ export class MemoryRun {
   }
 
   /** As `startOfChild` does: a parent that calls its failed child again retries it. */
-  #startChild({ key, value: input, settings, type }: Extract<Entry, { kind: 'child' }>): void {
+  #startChild(entry: Extract<Entry, { kind: 'child' }>): void {
+    const { key, value: input, settings, type, deadlineMs } = entry
     const { runs, time } = this.#family
     const child = runs.get(key)
     if (child === undefined) {
       const call = { ...(this.#children.get(key) as Pick<RunStart, 'target'>), input }
-      void new MemoryRun(this.#family, { key, ...call, settings, parent: type === 'call' ? this : undefined })
-    } else if (child.outcome?.mayBeUndone === true) child.#report(child.outcome)
-    else if (type === 'call' && child.outcome !== undefined) {
+      const origin = { starter: this, functionName: entry.functionName }
+      return new MemoryRun(this.#family, {
+        key,
+        ...call,
+        settings,
+        origin,
+        parent: type === 'call' ? this : undefined,
+      }).setDeadline(deadlineMs)
+    }
+    if (entry.isKeyChosen === true && !child.#canServe(this, entry)) {
+      const refusal: Outcome = { kind: 'failed', entries: [], value: encode(childKeyTaken(this.key, entry)) }
+      if (type === 'call') return child.#report(refusal, this)
+      // A real run stops here.
+      this.close()
+      return this.#end(refusal)
+    }
+    if (type === 'start') return
+    child.#parent = this
+    if (child.outcome?.kind === 'done' || child.outcome?.mayBeUndone === true) child.#report(child.outcome)
+    else if (child.outcome !== undefined) {
       child.journal.push({ kind: 'retried', atMs: time.nowMs })
       child.outcome = child.#cancelReason = undefined
       child.#failures = 0
       child.#executeSoon()
+      child.setDeadline(deadlineMs)
     }
+  }
+
+  #canServe(asker: MemoryRun, { type, functionName, value }: Extract<Entry, { kind: 'child' }>): boolean {
+    const { origin, input } = this.#start
+    const isSameCall = origin?.functionName === functionName && equalBytes(input, value)
+    return isSameCall && (type === 'start' || origin.starter === asker || this.outcome?.kind === 'done')
   }
 
   /** Returns false if the run has crashed instead of recording them all. */
@@ -338,6 +390,7 @@ export class MemoryRun {
       if (entry.kind === 'cancelled') for (const key of entry.children) runs.get(key)?.cancel('cancelled')
       if (entry.kind === 'began' && entry.cancels !== undefined) runs.get(entry.cancels)?.cancel('cancelled')
       if (entry.kind === 'child') this.#startChild(entry)
+      if (entry.kind === 'child' && this.outcome !== undefined) return false
       const isOutcome = entry.kind === 'done' || entry.kind === 'failed'
       if (!isOutcome || this.#family.crashesAfter?.(stepKey(this.key, entry, this.#generation)) !== true) continue
       // The replayer is in the middle of a turn.
@@ -382,12 +435,13 @@ export class MemoryRun {
       return this.#wakeAt(fields.state.wakeAtMs ?? nowMs)
     }
     this.outcome = end
+    this.#cancelDeadline?.()
     this.#report(end)
   }
 
-  #report({ kind, value }: Outcome): void {
+  #report({ kind, value }: Outcome, parent = this.#parent): void {
     const [{ key }, atMs] = [this, this.#family.time.nowMs]
-    this.#start.parent?.deliver({ kind: 'child', id: `child/${key}`, key, isFailure: kind !== 'done', value, atMs })
+    parent?.deliver({ kind: 'child', id: `child/${key}`, key, isFailure: kind !== 'done', value, atMs })
   }
 }
 

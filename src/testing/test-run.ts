@@ -117,7 +117,8 @@ export class FamilyRun implements TestRun {
     }: TestRunOptions,
     hooks: Partial<Family> = {},
   ) {
-    if (typeof target !== 'function' || 'start' in target)
+    // The function of a work has a hidden `start`, which only throws.
+    if (typeof target !== 'function' || Object.keys(target).includes('start'))
       throw invalidOption(
         'The function to test',
         typeof target === 'function' ? 'a client' : target,
@@ -135,8 +136,7 @@ export class FamilyRun implements TestRun {
       input: encodeAs('args', args),
       settings,
     })
-    if (deadlineMs === 0) this.root.cancel('timed-out')
-    else if (deadlineMs !== Infinity) time.clock.after(deadlineMs, () => this.root.cancel('timed-out'))
+    this.root.setDeadline(deadlineMs)
   }
 
   get key(): string {

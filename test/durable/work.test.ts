@@ -1,8 +1,10 @@
 /** Functions by name, in a simulated world: `m1` and `m3` may serve them, and `m2` starts them. */
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, it, mock } from 'node:test'
 import { CardumenError, defineService, defineWork, step, type System } from 'cardumen'
 import { simulate, type World } from 'cardumen/simulate'
+import { testRun } from 'cardumen/testing'
 import { z } from 'zod'
 
 function play(name: string, director: (world: World, system: System) => Promise<void>): void {
@@ -258,4 +260,135 @@ describe('a run that is claimed in the commit that starts or wakes it', () => {
         await sendSecond()
         assert.deepEqual(await run.result({ timeoutMs: 5_000 }), [0, 1, 2])
       })
+})
+
+describe('the hooks of a worker', () => {
+  const queue = '/queues/mails'
+
+  play('hear once of each run that fails, wherever it ends', async (world, system) => {
+    // The oldest runner acts on deadlines, and does not serve the work.
+    await world.on('m1', (senior) => senior.serve(defineWork('other', { idle: () => undefined })))
+    const send = (count: number): number => (count % 50 === 0 ? assert.fail('down') : count)
+    const mails = defineWork('mails', { send, parent: () => step.call('child', send, 0) })
+    const heard: string[] = []
+    await system.serve(mails, {
+      onFailed({ code }, { functionName, args, attempt, attempts }) {
+        heard.push(`${functionName}(${args.join()}) ${attempt}/${attempts} ${code}`)
+        throw new Error('The tracker is down.')
+      },
+    })
+    const client = system.open(mails)
+    await client.parent.start()
+    await client.send.with({ queue, attempts: 2 }).start(50)
+    await client.send.with({ queue }).startMany(Array.from({ length: 99 }, (_, index) => index + 51))
+    await system.queue('/queues/paused').pause()
+    await client.send.with({ queue: '/queues/paused', deadlineMs: 500 }).start(1)
+    await (await client.send.with({ delayMs: 1_000 }).start(2)).cancel()
+    await world.sleep(5_000)
+    assert.deepEqual(heard.sort(), [
+      'parent() 1/1 handler-failed',
+      'send(0) 1/1 handler-failed',
+      'send(1) 1/1 timed-out',
+      'send(100) 1/1 handler-failed',
+      'send(50) 2/2 handler-failed',
+    ])
+  })
+
+  play('give each execution its context, and see how it ends', async (world, system) => {
+    const context = new AsyncLocalStorage<number>()
+    const ends: string[] = []
+    const mails = defineWork('mails', {
+      async send() {
+        for (let count = 0; count < 40; count++) await step('prepare', () => undefined)
+        await step.sleep('pause', 5_000)
+        return await step('send', () =>
+          step.run.attempt < step.run.attempts ? assert.fail('down') : context.getStore(),
+        )
+      },
+    })
+    await system.serve(mails, {
+      async around({ attempt }, execute) {
+        await world.sleep(1_500)
+        ends.push(
+          await context.run(ends.length + 1, execute).then(
+            () => `${attempt} ok`,
+            () => `${attempt} failed`,
+          ),
+        )
+      },
+    })
+    assert.equal(await system.open(mails).send.with({ queue, attempts: 2 })(), 3)
+    assert.deepEqual(ends, ['1 ok', '1 failed', '2 ok'])
+  })
+
+  play('harm no run when they throw, skip, repeat or hang', async (_, system) => {
+    const sent: string[] = []
+    const wrappers: Record<string, (execute: () => Promise<void>) => unknown> = {
+      before: () => assert.fail(),
+      after: (execute) => execute().then(() => assert.fail()),
+      never: () => undefined,
+      twice: (execute) => Promise.all([execute(), execute()]),
+    }
+    const hang = (): Promise<void> => new Promise(() => undefined)
+    const mails = defineWork('mails', { send: (how: string) => sent.push(how) })
+    await system.serve(mails, { around: ({ args }, execute) => (wrappers[String(args[0])] ?? hang)(execute) })
+    const send = system.open(mails).send.with({ queue, deadlineMs: 3_000 })
+    for (const how of Object.keys(wrappers)) await send(how)
+    await assert.rejects(send('hang'), { code: 'timed-out' })
+    assert.deepEqual(sent, Object.keys(wrappers))
+  })
+})
+
+describe('a child with its own key or deadline', () => {
+  const codeOf = (error: CardumenError): string => error.code
+  const bill = (amount: number): string => `${step.run.key} ${amount}`
+  const nap = (): Promise<void> => step.sleep('nap', 60_000)
+  const shop = defineWork('shop', {
+    bill,
+    nap,
+    async keys() {
+      const [one, two] = [step.with({ key: 'one' }), step.with({ key: 'two' })]
+      return [
+        ...(await Promise.all([one.call('a', bill, 1), one.call('b', bill, 1).catch(codeOf)])),
+        await one.call('c', bill, 1),
+        await one.call('d', bill, 2).catch(codeOf),
+        ...(await Promise.all([two.start('e', bill, 2), two.start('f', bill, 2), two.call('g', bill, 2)])),
+      ]
+    },
+    deadlines: async () => [
+      await step.with({ deadlineMs: 500 }).call('begun', nap).catch(codeOf),
+      await step
+        .with({ deadlineMs: 500, delayMs: 9_000, queue: '/queues/bills' })
+        .call('queued', bill, 1)
+        .catch(codeOf),
+    ],
+    startedAtMs: () => step.run.startedAtMs,
+  })
+  const expected = {
+    keys: ['one 1', 'run-exists', 'one 1', 'run-exists', 'two', 'two', 'two 2'],
+    deadlines: ['timed-out', 'timed-out'],
+  }
+
+  play('is started once for all parents, and reports its deadline', async (_, system) => {
+    await system.serve(shop)
+    for (const name of ['keys', 'keys', 'deadlines'] as const)
+      assert.deepEqual(await system.open(shop)[name](), expected[name])
+    const run = await system.open(shop).startedAtMs.with({ queue: '/queues/bills', delayMs: 500 }).start()
+    assert.equal(await run.result(), (await run.describe()).startedAtMs)
+  })
+
+  it('behaves alike under testRun', async () => {
+    for (const name of ['keys', 'deadlines'] as const)
+      assert.deepEqual(await testRun<[], unknown>(shop[name], []).result(), expected[name])
+  })
+})
+
+describe('a work that was not opened', () => {
+  play('says how to start its functions', async (_, system) => {
+    const shop = defineWork('shop', { nap: () => undefined })
+    const cure = /use system\.open\(work\)\.nap/
+    await assert.rejects(system.schedule('/schedules/naps', '0 2 * * *', shop.nap as never), cure)
+    for (const method of ['start', 'startMany', 'with'])
+      assert.throws(Reflect.get(shop.nap, method) as () => void, cure)
+  })
 })

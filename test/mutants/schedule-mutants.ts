@@ -20,7 +20,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'schedule-declaration-forgets-missed',
     breaks: 'A program that declares its schedule at every start loses the missed instants.',
     file: 'src/services/durable/schedules/client.ts',
-    find: 'row.pattern === pattern',
+    find: 'timingOf(row) === timing',
     replace: 'false',
   },
   {

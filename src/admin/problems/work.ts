@@ -118,7 +118,7 @@ export async function scheduleProblems(system: System, nowMs: number): Promise<F
     const commands = [`cardumen work schedules ${shellWord(path)}`]
     if (!Object.hasOwn(row, 'template'))
       problems.push(problem('schedule-late', { subject: path, why: 'Its row cannot be read.', commands }))
-    if (nextAtMs === undefined) return []
+    if (nextAtMs === undefined || nextAtMs === Infinity) return []
     const lateMs = Math.max(0, nowMs - nextAtMs)
     const { backlog, problems: causes } = await conditionOf(member, id, row)
     const told = (['rows', 'start', 'clock', 'run', 'backlog'] as const).flatMap((cause) => causes.get(cause) ?? [])

@@ -84,7 +84,8 @@ function show(schedule: ScheduleDescription): void {
   ])
 }
 
-function nextText({ isPaused, nextAtMs }: ScheduleDescription): string {
+function nextText({ isPaused, hasEnded, nextAtMs }: ScheduleDescription): string {
+  if (hasEnded === true) return 'ended'
   return isPaused ? 'paused' : timeText(nextAtMs)
 }
 

@@ -13,6 +13,7 @@ const t = words(
   {
     schedules: 'Schedules',
     active: 'active',
+    ended: 'ended',
     attention: 'needs attention',
     fires: 'Fires',
     upcoming: 'Next instants',
@@ -33,6 +34,7 @@ const t = words(
   {
     schedules: 'Programaciones',
     active: 'activa',
+    ended: 'terminada',
     attention: 'requiere atención',
     fires: 'Se ejecuta',
     upcoming: 'Próximos instantes',
@@ -55,8 +57,9 @@ const t = words(
 const facts: readonly Column<Schedule>[] = [
   {
     title: terms.state,
-    cell: ({ isPaused, problem }) => {
+    cell: ({ isPaused, hasEnded, problem }) => {
       if (problem !== undefined) return <Badge tone="warning">{t.attention}</Badge>
+      if (hasEnded === true) return <Badge tone="quiet">{t.ended}</Badge>
       return isPaused ? <Badge tone="quiet">{terms.paused}</Badge> : <Badge tone="good">{t.active}</Badge>
     },
   },

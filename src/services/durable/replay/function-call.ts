@@ -18,7 +18,7 @@ import { Scopes } from './scopes.ts'
 import type { KnownClasses } from './step-errors.ts'
 import { StepLocations } from './step-locations.ts'
 import { type Call, stepOver, type StepRequest } from './step-requests.ts'
-import { interceptRejectionsKey, sharedByCopies, type Step, stepOutputKey, withStep } from './step.ts'
+import { currentRunOf, interceptRejectionsKey, sharedByCopies, type Step, stepOutputKey, withStep } from './step.ts'
 import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
 
 export type DurableFunction = (...args: readonly unknown[]) => unknown
@@ -56,9 +56,11 @@ export class FunctionCall {
   readonly #run: Step['run']
   readonly #caller: Caller
   #hasCausedRejection = false
+  /** By the key that was chosen for a child, the id of the latest step that has called it. */
+  #callsByKey: Map<string, string> | undefined
 
   constructor(history: RunHistory, caller: Caller) {
-    this.#run = { key: history.key, attempt: history.attempt ?? 1 }
+    this.#run = currentRunOf(history)
     this.#caller = caller
     this.live = new LiveSteps(history, caller)
     this.pending = new PendingSteps(this.live)
@@ -117,6 +119,7 @@ export class FunctionCall {
     if (this.scopes?.admits(branch, name) === false) return promise
     const position = { type: request.type, name, occurrence: this.locations.countOf(name) }
     const id = idOf(position)
+    if ('key' in request) this.#useKey(request.key, request.type === 'call' ? id : undefined)
     const repeats = this.#caller.repeatsOf(id)
     const identity = repeats === undefined ? position : { ...position, repeats }
     const step: PendingStep = {
@@ -148,6 +151,16 @@ export class FunctionCall {
     this.locations.onAsked(step)
     this.#caller.onAsked(step)
     return promise
+  }
+
+  /** The outcome of a child reaches only one step, and another start would discard it. */
+  #useKey(key: string, callId: string | undefined): void {
+    if (key === this.#run.key || this.pending.get(this.#callsByKey?.get(key) ?? '') !== undefined)
+      throw new CardumenError(
+        'run-exists',
+        `The key "${key}" is that of this run, or of a child that it still awaits: choose another.`,
+      )
+    if (callId !== undefined) (this.#callsByKey ??= new Map()).set(key, callId)
   }
 
   settle(step: PendingStep, outcome: Outcome): void {

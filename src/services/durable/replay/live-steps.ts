@@ -455,8 +455,11 @@ export class LiveSteps {
   }
 
   #advanceChild(step: PendingStep, request: ChildRequest, atMs: number): void {
-    const { type, module, functionName, value, settings, retention } = request
-    const key = step.latest?.kind === 'child' ? step.latest.key : stepKey(this.#key, step.identity, this.#generation)
+    const { type, module, functionName, value, settings, retention, deadlineMs } = request
+    const key =
+      step.latest?.kind === 'child'
+        ? step.latest.key
+        : (request.key ?? stepKey(this.#key, step.identity, this.#generation))
     if (step.latest === undefined) {
       const traceContext = this.#context.traceContext()
       this.#record(step, {
@@ -468,6 +471,8 @@ export class LiveSteps {
         ...(module !== undefined && { module }),
         ...(settings && { settings }),
         ...(retention && { retention }),
+        ...(request.key !== undefined && { isKeyChosen: true }),
+        ...(deadlineMs !== undefined && { deadlineMs }),
         ...(traceContext !== undefined && { traceContext }),
       })
       // An outcome that precedes the call is from before a retry. The owner delivers it again if it still counts.

@@ -30,7 +30,10 @@ export interface StandIns {
 
 /** One run and its function. */
 export interface Stage {
-  readonly history: Pick<RunHistory, 'key' | 'input' | 'journal' | 'attempt' | 'wasCutOff' | 'code'>
+  readonly history: Pick<
+    RunHistory,
+    'key' | 'input' | 'journal' | 'attempt' | 'attempts' | 'startedAtMs' | 'wasCutOff' | 'code'
+  >
   readonly clock: Clock
   /** Calls the function under a new replayer, which reports in a later turn. */
   readonly begin: (history: RunHistory, standIns: StandIns) => { close(): void }
@@ -130,7 +133,7 @@ function replayWith(
   standIn: { readonly value: unknown } | undefined,
 ): Promise<Replay> {
   const { promise, resolve } = Promise.withResolvers<Replay>()
-  const { key, input, attempt, wasCutOff } = stage.history
+  const { key, input, attempt, attempts, startedAtMs, wasCutOff } = stage.history
   const newSteps = new Set<string>()
   let firstStandIn: StepIdentity | undefined
   const finish = (end: Replay['end']): void => {
@@ -139,7 +142,17 @@ function replayWith(
     resolve({ end, newSteps, firstStandIn })
   }
   const cancelTimer = stage.clock.after(rehearsalMsMax, () => finish('stuck'))
-  const history = { key, input, attempt, wasCutOff, ...records, inbox: [], valueBytesMax: Infinity }
+  const history = {
+    key,
+    input,
+    attempt,
+    attempts,
+    startedAtMs,
+    wasCutOff,
+    ...records,
+    inbox: [],
+    valueBytesMax: Infinity,
+  }
   const replayer = stage.begin(history, {
     onStandstill(waiting, isComplete) {
       const steps = waiting.filter(mayPrecedeRecords)

@@ -61,7 +61,7 @@ const wallClockReadMs = 60_000
 export interface ReplayThread extends CallThread {
   /** What the bodies of steps get. */
   readonly system: System
-  readonly warmRuns?: WarmRuns<Replayer>
+  readonly warmRuns?: WarmRuns<Replayer> | undefined
   /** The span of this execution. */
   readonly traceContext?: TraceContext | undefined
   /** The time by which the function's code makes dates, if that is not the clock's: a test skips only the clock's. */

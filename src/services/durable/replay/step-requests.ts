@@ -18,6 +18,7 @@ import {
   retriesOf,
 } from '../../../platform/job-options.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
+import { keyOfText } from '../../../platform/run-keys.ts'
 import { transactOf } from '../../../platform/sql-libraries.ts'
 import { workTargetOf } from '../../../platform/work-targets.ts'
 import { checkedRetention, type Retention } from '../../../platform/run-retention.ts'
@@ -80,6 +81,8 @@ export interface ChildRequest extends Call {
   readonly module?: string
   readonly settings?: JobSettings
   readonly retention?: Retention
+  readonly key?: string
+  readonly deadlineMs?: number
 }
 
 export type StepRequest =
@@ -347,14 +350,22 @@ function callOf(subject: string, target: unknown, args: readonly unknown[], take
   return { functionName, value: taker.encode(args, `The arguments of ${subject}`) }
 }
 
-function settingsOf(name: string, options: ChildOptions): Pick<ChildRequest, 'settings' | 'retention'> {
+function settingsOf(
+  name: string,
+  options: ChildOptions,
+): Pick<ChildRequest, 'settings' | 'retention' | 'key' | 'deadlineMs'> {
   const invalid = refusalOf(name)
-  checkOptions(options, [...jobOptionNames, 'retentionMs'], invalid)
-  const { queue, retentionMs } = options
+  checkOptions(options, [...jobOptionNames, 'retentionMs', 'key', 'deadlineMs'], invalid)
+  const { queue, retentionMs, key, deadlineMs = Infinity } = options
+  if (deadlineMs !== Infinity) checkDelay('deadlineMs', deadlineMs, invalid)
   if (queue !== undefined && !(typeof queue === 'string' && queue.startsWith('/')))
     throw invalid('queue', queue, 'a path, such as "/queues/mails"')
-  const settings = jobSettingsOf(options, invalid)
-  return retentionMs === undefined ? { settings } : { settings, retention: checkedRetention(retentionMs, invalid) }
+  return {
+    settings: jobSettingsOf(options, invalid),
+    ...(retentionMs !== undefined && { retention: checkedRetention(retentionMs, invalid) }),
+    ...(key !== undefined && { key: keyOfText(key) }),
+    ...(deadlineMs !== Infinity && { deadlineMs }),
+  }
 }
 
 function timeoutOf(name: string, timeoutMs: number | undefined): number | undefined {

@@ -3,7 +3,7 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Signal } from '../../../base/signal.ts'
-import type { RunOrigin } from '../../../platform/journal.ts'
+import type { RunHistory, RunOrigin } from '../../../platform/journal.ts'
 import type { SqlDatabase, TransactionOf } from '../../../platform/sql-libraries.ts'
 import type { HasOutput } from '../../../platform/run-output.ts'
 import type { Tracer } from '../../../platform/tracer.ts'
@@ -70,6 +70,10 @@ export type Received<Schemas extends Readonly<Record<string, StandardSchemaV1>>>
 
 /** The options of a run that another run starts. */
 export interface ChildOptions extends JobOptions {
+  /** Any text. If a run of the same call has this key, no second one is started. Default: the key of the step. */
+  readonly key?: string | undefined
+  /** The child is cancelled this long after its start, and fails with `timed-out`. Default Infinity. */
+  readonly deadlineMs?: number | undefined
   /** The path of the queue. If the member that executes the run may not use it, the run stops until it is retried. */
   readonly queue?: string | undefined
   /** As for a start. Default: that of the parent. */
@@ -81,6 +85,26 @@ export interface CurrentRun {
   readonly key: string
   /** Counts from 1, and only grows for a run with `attempts`. A replay sees the latest, so use it only inside steps. */
   readonly attempt: number
+  /** The option `attempts` of its start: the most that it gets. */
+  readonly attempts: number
+  /** When it was started, in milliseconds since 1970. It may have waited since. The same in every attempt and replay. */
+  readonly startedAtMs: number
+}
+
+/** A run, as the hooks of `system.serve` see it. */
+export interface WorkRun extends CurrentRun {
+  readonly functionName: string
+  /** A copy of its arguments. Empty if they cannot be read. */
+  readonly args: readonly unknown[]
+}
+
+/** What `onFailed` is told of a run. */
+export interface FailedRun extends WorkRun {
+  readonly state: 'failed' | 'stopped'
+}
+
+export function currentRunOf({ key, attempt = 1, attempts = 1, startedAtMs = 0 }: RunHistory): CurrentRun {
+  return { key, attempt, attempts, startedAtMs }
 }
 
 /** The type of `step`, which records what a durable function does, so that a replay does not repeat it. */
@@ -170,7 +194,7 @@ export interface Step {
    * `ledger-1/@2/book`. The keys of messages are remembered for the run's retention, and for at least an hour.
    */
   continueAs<Args extends readonly unknown[]>(target: (...args: Args) => unknown, ...args: Args): Promise<never>
-  /** `call` and `start` for a job. It enters its queue in the commit that records the step. */
+  /** `call` and `start` with options for the child. A job enters its queue in the commit that records the step. */
   with(options: ChildOptions): Pick<Step, 'call' | 'start'>
 }
 

@@ -62,6 +62,7 @@ import { afterTrial, endsAsBefore, cancelRun, failsAgain, retryRun, unpinRun } f
 import { dependsOnUndoneChild } from './state/children.ts'
 import { describeRun, type PageReader, readerOf, storedProblemOf, summariesOf } from './read/inspect.ts'
 import type { Situation } from './read/stuck-children.ts'
+import type { FailureReports } from './owner/failure-reports.ts'
 import type { StuckWarnings } from './owner/stuck-warnings.ts'
 import {
   type CancelOptions,
@@ -131,6 +132,7 @@ const listOptionNames = ['state', 'functionName', 'tag', 'prefix', 'after', 'sig
 
 export interface DurableParts extends StartParts {
   readonly runners: Runners
+  readonly reports?: FailureReports
   readonly warnings: StuckWarnings | undefined
   /** @throws CardumenError `transaction-refused` if the engine has no staging. */
   staged(this: void): Promise<StagedWrites>
@@ -161,7 +163,7 @@ export class DurableClient implements Runs {
     this.starts = new Starts(parts)
     this.#parts = { ...parts, starts: this.starts }
     this.#enqueuer = new Enqueuer(parts, this.starts)
-    this.#endings = new Endings(parts.member)
+    this.#endings = new Endings(parts.member, parts)
   }
 
   start(target: RemoteTarget, args: readonly unknown[]): Promise<StartedRun> {

@@ -1,4 +1,4 @@
-/** The instants of a cron pattern in a time zone. croner only computes here: it sets no timer and reads no clock. */
+/** The instants of an interval, or of a cron pattern in a time zone. croner only computes here: it sets no timer and reads no clock. */
 import type { Cron } from 'croner'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { messageOf } from '../../../base/thrown.ts'
@@ -27,7 +27,7 @@ const places: readonly (readonly [abbreviation: RegExp, zones: string])[] = [
 /** A simulation passes this in, because loading a module takes real time. */
 export type CronClass = typeof Cron
 
-/** The first instant after a time, always a whole second; Infinity if there is none. */
+/** The first instant after a time; Infinity if there is none. Instants are at least a second apart. */
 export type Calendar = (afterMs: number) => number
 
 interface Timing {
@@ -60,7 +60,11 @@ function zoneAmbiguityOf(timeZone: string): string | undefined {
 function checkTexts({ pattern, timeZone }: Timing): void {
   // croner would take a text with a colon for a date, and an empty zone for the machine's own.
   if (typeof pattern !== 'string' || pattern.includes(':') || pattern.length > patternCharactersMax)
-    throw invalidOption('The pattern', pattern, 'a cron pattern of five or six fields, such as "0 2 * * *"')
+    throw invalidOption(
+      'The pattern',
+      pattern,
+      'a cron pattern of five or six fields, such as "0 2 * * *", or { every: milliseconds }',
+    )
   if (typeof timeZone !== 'string' || timeZone === '') throw unknownZone(timeZone)
 }
 
@@ -78,6 +82,16 @@ export async function calendarOf(timing: Timing, loaded?: CronClass): Promise<Ca
       throw /timezone/i.test(messageOf(error)) ? unknownZone(timeZone) : error
     }
   }
+}
+
+export function intervalCalendar(everyMs: number): Calendar {
+  return (afterMs) => (Math.floor(afterMs / everyMs) + 1) * everyMs
+}
+
+export function intervalInWords(everyMs: number): string {
+  const units = Object.entries({ day: 86_400_000, hour: 3_600_000, minute: 60_000 })
+  const [unit, unitMs] = units.find(([, ms]) => everyMs % ms === 0) ?? ['second', 1_000]
+  return everyMs === unitMs ? `every ${unit}` : `every ${everyMs / unitMs} ${unit}s`
 }
 
 /** Writes an instant like 2027-03-28T01:00:00Z. */

@@ -1,6 +1,6 @@
 /** Declares and steers schedules. It works on the engine alone, so no other member has to be alive. */
 import { CardumenError, ignoreCardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
-import { checkOneOf, checkOptionNames } from '../../../base/options.ts'
+import { checkCount, checkOneOf, checkOptionNames } from '../../../base/options.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -11,13 +11,22 @@ import { type DurableClient, type RunCallOptions, type RunHandle, type Runners, 
 import { checkTarget, type Resources, type ResourceTarget } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
 import { admit } from './backlog.ts'
-import { ambiguityIn, type Calendar, calendarOf, type CronClass } from './calendar.ts'
+import {
+  ambiguityIn,
+  type Calendar,
+  calendarOf,
+  type CronClass,
+  instantText,
+  intervalCalendar,
+  intervalInWords,
+} from './calendar.ts'
 import { conditionOf, overlapOf, scheduleTable } from './inspect.ts'
 import {
   missedChoices,
   overlapChoices,
   type Schedule,
   type ScheduleDescription,
+  type ScheduleInterval,
   type ScheduleOptions,
   type Schedules,
   schedulesFeature,
@@ -25,19 +34,26 @@ import {
 import { plainPattern } from './pattern.ts'
 import { patternInWords } from './pattern-words.ts'
 import {
+  calendarOfRow,
   lastRunOf,
+  newerPattern,
   readSchedule,
   removeIfDamaged,
   replacementOf,
+  runsLeftOf,
   schedulePrefix,
   type ScheduleRow,
   templateAt,
+  timingOf,
 } from './rows.ts'
 
-const optionNames = ['timeZone', 'missed', 'overlap', 'args', 'signal', 'timeoutMs']
+const optionNames = ['timeZone', 'missed', 'overlap', 'endAtMs', 'runsMax', 'args', 'signal', 'timeoutMs']
 /** The arguments are written again at every instant, and for each of `runsAtOnce` runs. */
 const argsBytesMax = 32_768
 const nameCharactersMax = 100
+const intervalMsMin = 1_000
+/** The end of the year 9999. */
+const lastInstantMs = 253_402_300_799_999
 const upcomingCount = 3
 const unlessGone = recoverWith(undefined, 'object-unknown')
 /** What a listing shows in place of a row that cannot be read. */
@@ -56,6 +72,12 @@ export interface ScheduleParts {
   readonly warn: ((text: string) => void) | undefined
 }
 
+interface CheckedTiming {
+  readonly timing: string | number
+  readonly written: string
+  readonly calendar: Calendar
+}
+
 type Edit = (row: ScheduleRow | undefined) => ScheduleRow | undefined | Promise<ScheduleRow>
 
 export class ScheduleClient implements Schedules {
@@ -65,11 +87,19 @@ export class ScheduleClient implements Schedules {
     this.#parts = parts
   }
 
-  async declare(target: ResourceTarget, written: string, remote: unknown, options: ScheduleOptions): Promise<Schedule> {
-    const { member, durable, Cron } = this.#parts
+  async declare(
+    target: ResourceTarget,
+    when: string | ScheduleInterval,
+    remote: unknown,
+    options: ScheduleOptions,
+  ): Promise<Schedule> {
+    const { member, durable } = this.#parts
     const handle = this.get(target)
     checkOptionNames('schedule', options, optionNames)
-    const { timeZone = 'UTC', missed = 'once', overlap, args = [] } = options
+    const { timeZone = 'UTC', missed = 'once', overlap, endAtMs, runsMax, args = [] } = options
+    if (endAtMs !== undefined && !(typeof endAtMs === 'number' && endAtMs >= 0 && endAtMs <= lastInstantMs))
+      throw invalidOption('endAtMs', endAtMs, 'milliseconds since 1970, such as Date.parse("2030-01-01")')
+    if (runsMax !== undefined) checkCount('runsMax', runsMax, 1)
     checkOneOf('missed', missed, missedChoices)
     if (overlap !== undefined) checkOneOf('overlap', overlap, overlapChoices)
     if (!Array.isArray(args)) throw invalidOption('The type of args', typeof args, 'an array')
@@ -81,17 +111,19 @@ export class ScheduleClient implements Schedules {
         'too-large',
         `args has ${plan.input.length} bytes; a schedule stores at most ${argsBytesMax}.`,
       )
-    await this.#refuseAmbiguous(target, written, timeZone, options)
-    const calendar = await calendarOf({ pattern: written, timeZone }, Cron)
-    const pattern = plainPattern(written)
-    if (calendar(member.clock.wallMs()) === Number.POSITIVE_INFINITY)
-      throw new CardumenError('option-invalid', `The pattern "${written}" never fires; check its day and month.`)
+    const { timing, written, calendar } =
+      typeof when === 'object' && when !== null
+        ? checkedInterval(when, timeZone)
+        : await this.#checkedPattern(target, when, timeZone, options)
+    const pattern = typeof timing === 'string' && (endAtMs ?? runsMax) === undefined ? timing : newerPattern
     await this.#request(target, 'declare', options, async (resource, guard) => {
       // Each run gets a trace of its own, rather than the one that declared the schedule.
       const template = await durable.starts.templateOf({ ...plan, signal: guard.signal, traceContext: undefined })
       await removeIfDamaged(member.engine, resource.id)
       await this.#edit(resource.id, guard, (row) => {
-        const keepsTime = row && (row.nextAtMs === undefined || (row.pattern === pattern && row.timeZone === timeZone))
+        const goesOn = row && timingOf(row) === timing && row.timeZone === timeZone && row.nextAtMs !== Infinity
+        const keepsTime = row && (row.nextAtMs === undefined || goesOn)
+        const runs = runsMax === undefined ? undefined : { max: runsMax, count: row?.runs?.count ?? 0 }
         const times = { nextAtMs: keepsTime ? row.nextAtMs : this.#nextFromNow(calendar, row), lastAtMs: row?.lastAtMs }
         const declared = {
           pattern,
@@ -99,6 +131,7 @@ export class ScheduleClient implements Schedules {
           timeZone,
           missed,
           overlap,
+          ...(pattern === newerPattern && { timing, endAtMs, runs }),
         }
         const names = { path: resource.path, runPrefix: runPrefixOf(resource) }
         return { ...names, ...declared, template, ...times, skipped: row?.skipped }
@@ -148,6 +181,20 @@ export class ScheduleClient implements Schedules {
     await this.#edit(id, writer, () => undefined)
   }
 
+  async #checkedPattern(
+    target: ResourceTarget,
+    written: string,
+    timeZone: string,
+    options: RunCallOptions,
+  ): Promise<CheckedTiming> {
+    const { member, Cron } = this.#parts
+    await this.#refuseAmbiguous(target, written, timeZone, options)
+    const calendar = await calendarOf({ pattern: written, timeZone }, Cron)
+    if (calendar(member.clock.wallMs()) === Number.POSITIVE_INFINITY)
+      throw new CardumenError('option-invalid', `The pattern "${written}" never fires; check its day and month.`)
+    return { timing: plainPattern(written), written, calendar }
+  }
+
   /** A program may repeat the declaration that an earlier release has stored, or it could no longer start. */
   async #refuseAmbiguous(
     target: ResourceTarget,
@@ -167,7 +214,7 @@ export class ScheduleClient implements Schedules {
   }
 
   async #resumed(row: ScheduleRow): Promise<ScheduleRow> {
-    return { ...row, nextAtMs: row.nextAtMs ?? this.#nextFromNow(await calendarOf(row, this.#parts.Cron), row) }
+    return { ...row, nextAtMs: row.nextAtMs ?? this.#nextFromNow(await calendarOfRow(row, this.#parts.Cron), row) }
   }
 
   /** This clock may be behind the one that fired last. */
@@ -194,7 +241,7 @@ export class ScheduleClient implements Schedules {
   async describe(row: ScheduleRow & { readonly id: string }): Promise<ScheduleDescription> {
     if (!isReadable(row)) return { ...unreadable, path: row.path }
     const { member, durable } = this.#parts
-    const { path, pattern, timeZone, missed, runPrefix, nextAtMs, lastAtMs, skipped } = row
+    const { path, pattern, timeZone, missed, runPrefix, nextAtMs, lastAtMs, skipped, endAtMs } = row
     const { module, functionName } = row.template
     const { overlap, backlog, currentRun, problems } = await conditionOf(member, row.id, row)
     const problem = [await durable.problemOfModule(module), ...problems.values()].filter(Boolean).join(' ')
@@ -203,14 +250,16 @@ export class ScheduleClient implements Schedules {
       path,
       pattern: row.writtenPattern ?? pattern,
       timeZone,
-      inWords: `${patternInWords(pattern)} (${timeZone})`,
+      inWords: inWordsOf(row),
       missed,
       overlap,
       module,
       functionName,
       runPrefix,
       isPaused: nextAtMs === undefined,
-      ...(nextAtMs !== undefined && { nextAtMs }),
+      ...(endAtMs !== undefined && { endAtMs }),
+      ...(row.runs && { runsLeft: runsLeftOf(row) }),
+      ...(nextAtMs !== undefined && (nextAtMs === Infinity ? { hasEnded: true } : { nextAtMs })),
       // This process may not know a zone that the declaring one did.
       upcomingAtMs: (await this.#upcoming(row).catch(ignoreCardumenError)) ?? [],
       backlog,
@@ -224,11 +273,11 @@ export class ScheduleClient implements Schedules {
 
   async #upcoming(row: ScheduleRow): Promise<readonly number[]> {
     if (row.nextAtMs === undefined) return []
-    const calendar = await calendarOf(row, this.#parts.Cron)
+    const calendar = await calendarOfRow(row, this.#parts.Cron)
     const instants: number[] = []
     let atMs = Math.max(row.nextAtMs, calendar(this.#parts.member.clock.wallMs()))
     for (; atMs < Infinity && instants.length < upcomingCount; atMs = calendar(atMs)) instants.push(atMs)
-    return instants
+    return instants.slice(0, runsLeftOf(row))
   }
 
   async #edit(id: string, writer: Pick<Engine, 'transact'>, edit: Edit): Promise<void> {
@@ -257,6 +306,23 @@ export class ScheduleClient implements Schedules {
       return await attempt(await resources.open(target, 'schedule', use, { signal: guard.signal }), guard)
     })
   }
+}
+
+function checkedInterval(interval: ScheduleInterval, timeZone: string): CheckedTiming {
+  checkOptionNames('The interval of a schedule', interval, ['every'])
+  const { every } = interval
+  if (!Number.isInteger(every) || every < intervalMsMin || every > lastInstantMs)
+    throw invalidOption('every', every, `a whole number of milliseconds, at least ${intervalMsMin}`)
+  if (timeZone !== 'UTC') throw invalidOption('timeZone', timeZone, 'left out, or given with a cron pattern')
+  return { timing: every, written: intervalInWords(every), calendar: intervalCalendar(every) }
+}
+
+function inWordsOf(row: ScheduleRow): string {
+  const [timing, { timeZone, runs, endAtMs }] = [timingOf(row), row]
+  const parts = [typeof timing === 'number' ? intervalInWords(timing) : `${patternInWords(timing)} (${timeZone})`]
+  if (runs !== undefined) parts.push(runs.max === 1 ? 'once' : `${runs.max} times`)
+  if (endAtMs !== undefined) parts.push(`until ${instantText(endAtMs)}`)
+  return parts.join(', ')
 }
 
 /** The name is for people; the id tells schedules of one name in different directories apart. */

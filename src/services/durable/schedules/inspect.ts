@@ -82,7 +82,10 @@ async function readCondition({ engine, clock }: Member, id: string, row: Schedul
         : "If runs take longer than the time between two instants, fire less often or set overlap: 'skip'."
     problems.set('backlog', `It has a backlog of ${backlog} runs that wait ${cause}. ${advice}`)
   }
-  const ambiguity = ambiguityIn({ pattern: row.writtenPattern ?? row.pattern, timeZone: row.timeZone })
+  const ambiguity =
+    row.timing !== undefined
+      ? undefined
+      : ambiguityIn({ pattern: row.writtenPattern ?? row.pattern, timeZone: row.timeZone })
   if (ambiguity !== undefined) problems.set('ambiguity', `${ambiguity} Until then, it fires as it always has.`)
   return { overlap, backlog, currentRun: current?.key, problems }
 }

@@ -13,6 +13,12 @@ export const overlapChoices = ['allow', 'skip', 'queue', 'replace'] as const
 /** What a schedule does at an instant if its previous run has not ended. */
 export type Overlap = (typeof overlapChoices)[number]
 
+/** Takes the place of a cron pattern. */
+export interface ScheduleInterval {
+  /** Milliseconds, at least 1,000. The instants are its multiples since 1970, so a new declaration does not shift them. */
+  readonly every: number
+}
+
 /** The last argument of a scheduled function. */
 export interface Planned {
   /** The instant that this run is for, in milliseconds since 1970. The run may begin much later. */
@@ -48,6 +54,10 @@ export interface ScheduleOptions<Args = unknown> extends RunCallOptions {
    * function's queue runs one of these jobs at a time, otherwise `allow`.
    */
   readonly overlap?: Overlap | undefined
+  /** No later instant gets a run. In milliseconds since 1970. */
+  readonly endAtMs?: number | undefined
+  /** The schedule ends when this many instants have had a run. Declaring it again does not reset the count. */
+  readonly runsMax?: number | undefined
   /** The function's arguments, before `Planned`. At most 32 KiB. */
   readonly args?: Args | undefined
 }
@@ -74,6 +84,7 @@ export interface Schedules {
 /** Times are milliseconds since 1970. */
 export interface ScheduleDescription {
   readonly path: string
+  /** For an interval, a text such as "every 90 seconds". */
   readonly pattern: string
   readonly timeZone: string
   /** When it fires, in English, such as "at 02:00 every day (Europe/Madrid)". */
@@ -84,7 +95,12 @@ export interface ScheduleDescription {
   readonly module: string
   readonly functionName: string
   readonly isPaused: boolean
-  /** Left out while it is paused. */
+  readonly endAtMs?: number
+  /** How many more instants `runsMax` allows. */
+  readonly runsLeft?: number
+  /** Set once `endAtMs` or `runsMax` allows no further instant. */
+  readonly hasEnded?: true
+  /** Left out while it is paused, and after its end. */
   readonly nextAtMs?: number
   /** The next three instants that are still to come; none while it is paused. */
   readonly upcomingAtMs: readonly number[]

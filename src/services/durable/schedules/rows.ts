@@ -2,7 +2,7 @@
  * The rows of schedules, in the format of the rows of runs.
  *
  *     schedule/row/ID                  the declaration and its next instant; its revision fences every writer
- *     schedule/due/"MODULE"/TIME/ID    the index by that instant; absent during a pause
+ *     schedule/due/"MODULE"/TIME/ID    the index by that instant; absent during a pause and after the end
  *
  * `backlog.ts` has the rows that keep its runs apart.
  */
@@ -13,10 +13,12 @@ import type { Condition, Engine, Operation } from '../../../platform/engine.ts'
 import { timedKey } from '../../../store/due-index.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import { flawOf, type RunChange, type RunTemplate, scoped } from '../runs/client.ts'
-import { instantText } from './calendar.ts'
+import { type Calendar, calendarOf, type CronClass, instantText, intervalCalendar } from './calendar.ts'
 import type { MissedInstants, Overlap, Planned } from './interface.ts'
 
 export const schedulePrefix = 'schedule/row/'
+/** An earlier release cannot parse this, so it never fires a schedule whose interval or end it would ignore. */
+export const newerPattern = 'needs a newer release'
 
 export interface ScheduleRow {
   readonly path: string
@@ -24,11 +26,16 @@ export interface ScheduleRow {
   /** The pattern, in spellings that every release reads. `writtenPattern` is the declared one, if that differs. */
   readonly pattern: string
   readonly writtenPattern?: string | undefined
+  /** Set if `pattern` is `newerPattern`: the real pattern, or the interval in milliseconds. */
+  readonly timing?: string | number
+  readonly endAtMs?: number | undefined
+  /** `count` is the number of instants that have had a run since it got a limit. */
+  readonly runs?: { readonly max: number; readonly count: number } | undefined
   readonly timeZone: string
   readonly missed: MissedInstants
   readonly overlap?: Overlap | undefined
   readonly template: RunTemplate
-  /** Undefined while it is paused. */
+  /** Undefined while it is paused, and Infinity after its end. */
   readonly nextAtMs: number | undefined
   /** The last instant that got a run. */
   readonly lastAtMs: number | undefined
@@ -42,6 +49,29 @@ export interface StoredSchedule {
   readonly id: string
   readonly row: ScheduleRow | undefined
   readonly unchanged: Condition
+}
+
+export function timingOf({ timing, pattern }: Pick<ScheduleRow, 'timing' | 'pattern'>): string | number {
+  return timing ?? pattern
+}
+
+export async function calendarOfRow(row: ScheduleRow, Cron: CronClass | undefined): Promise<Calendar> {
+  const [timing, { timeZone, endAtMs = Infinity }] = [timingOf(row), row]
+  const endless =
+    typeof timing === 'number' ? intervalCalendar(timing) : await calendarOf({ pattern: timing, timeZone }, Cron)
+  return (afterMs) => {
+    const atMs = endless(afterMs)
+    return atMs > endAtMs ? Infinity : atMs
+  }
+}
+
+export function runsLeftOf({ runs }: ScheduleRow): number {
+  return runs === undefined ? Infinity : Math.max(0, runs.max - runs.count)
+}
+
+function withEnd(row: ScheduleRow): ScheduleRow {
+  const { nextAtMs, endAtMs = Infinity } = row
+  return nextAtMs !== undefined && (nextAtMs > endAtMs || runsLeftOf(row) === 0) ? { ...row, nextAtMs: Infinity } : row
 }
 
 export function duePrefixOf(module: string): string {
@@ -70,11 +100,13 @@ export async function removeStaleIndexRow(engine: Engine, id: string, indexKey: 
 }
 
 function indexKeyOf(id: string, row: ScheduleRow | undefined): string | undefined {
+  if (row?.nextAtMs === Infinity) return undefined
   return row && timedKey(duePrefixOf(row.template.module), row.nextAtMs, id)
 }
 
 /** Writes or deletes the row, and keeps the index in step. Fails if the row has changed since it was read. */
-export function replacementOf({ id, row, unchanged }: StoredSchedule, after: ScheduleRow | undefined): RunChange {
+export function replacementOf({ id, row, unchanged }: StoredSchedule, next: ScheduleRow | undefined): RunChange {
+  const after = next && withEnd(next)
   const [key, value] = [schedulePrefix + id, after && encodeRow(after)]
   const [from, to] = [indexKeyOf(id, row), indexKeyOf(id, after)]
   const then: Operation[] = []

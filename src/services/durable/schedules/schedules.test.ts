@@ -1,6 +1,7 @@
 /** Schedules in a simulated world, which begins at a midnight in UTC. `m1` and `m2` take runs, and `m3` declares. */
 import assert from 'node:assert/strict'
 import { describe, it, mock } from 'node:test'
+import { Cron } from 'croner'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
@@ -10,7 +11,8 @@ import { memberScenario } from '../../../simulator/members/member-scenario.ts'
 import type { World } from '../../../simulator/members/world.ts'
 import type { System } from '../../system.ts'
 import type { DurableModule } from '../types.ts'
-import type { Planned, Schedule, ScheduleOptions } from './interface.ts'
+import { calendarOf } from './calendar.ts'
+import type { Planned, Schedule, ScheduleInterval, ScheduleOptions } from './interface.ts'
 import { readSchedule, replacementOf, schedulePrefix, type ScheduleRow } from './rows.ts'
 
 const midnightMs = Date.UTC(2026, 0, 1)
@@ -22,7 +24,7 @@ interface Stage {
   readonly world: World
   readonly system: System
   readonly module: DurableModule<{ tick(planned: Planned): void; greet(name: string): string }>
-  readonly declare: (pattern: string, options?: ScheduleOptions<[]>) => Promise<Schedule>
+  readonly declare: (pattern: string | ScheduleInterval, options?: ScheduleOptions<[]>) => Promise<Schedule>
   /** Waits until the middle of this second, and returns the seconds that have had a run since the last call. */
   readonly until: (second: number) => Promise<readonly number[]>
 }
@@ -64,6 +66,43 @@ async function rewrite({ internals: { member, resources } }: System, fields: Par
 }
 
 describe('a schedule', () => {
+  play('fires at an interval until its count is reached, however often it is declared', async ({ declare, until }) => {
+    const schedule = await declare({ every: 2_000 }, { runsMax: 3 })
+    assert.deepEqual(await until(3), [2])
+    const { inWords, runsLeft, upcomingAtMs } = await (await declare({ every: 2_000 }, { runsMax: 3 })).describe()
+    assert.deepEqual([inWords, runsLeft, upcomingAtMs.length], ['every 2 seconds, 3 times', 2, 2])
+    assert.deepEqual(await until(9), [4, 6])
+    await declare({ every: 2_000 }, { runsMax: 3 })
+    await schedule.pause()
+    await schedule.resume()
+    assert.partialDeepStrictEqual(await schedule.describe(), { hasEnded: true, isPaused: false })
+    assert.deepEqual(await until(13), [])
+    await declare({ every: 2_000 }, { runsMax: 4 })
+    assert.deepEqual(await until(19), [14])
+    for (const every of [999, NaN, '5s' as never]) await assert.rejects(declare({ every }), { code: 'option-invalid' })
+  })
+
+  play('ends at its date, and has a pattern that earlier releases refuse', async ({ system, declare, until }) => {
+    const end = { endAtMs: midnightMs + 2_000 }
+    await declare(everySecond, end)
+    assert.deepEqual(await until(4), [1, 2])
+    assert.partialDeepStrictEqual(await (await declare(everySecond, end)).describe(), {
+      pattern: everySecond,
+      hasEnded: true,
+    })
+    const { member, resources } = system.internals
+    const { row } = await readSchedule(member.engine, (await resources.existing(path, ['schedule'])).id)
+    await assert.rejects(calendarOf(row as ScheduleRow, Cron), { code: 'option-invalid' })
+    await declare(everySecond)
+    assert.deepEqual(await until(6), [5, 6])
+  })
+
+  play('keeps to its count when it catches up', async ({ system, declare, until }) => {
+    await declare({ every: 60_000 }, { runsMax: 2, missed: 'all' })
+    await rewrite(system, { nextAtMs: midnightMs - 300_000 })
+    assert.deepEqual(await until(2), [-300, -240])
+  })
+
   play('is described in words, with its pattern as written and its next three instants', async ({ declare }) => {
     assert.partialDeepStrictEqual(await (await declare('5/20 9 * * Friday', { timeZone: '+01:00' })).describe(), {
       pattern: '5/20 9 * * Friday',

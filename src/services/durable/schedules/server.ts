@@ -11,17 +11,19 @@ import type { Member } from '../../../kernel/member.ts'
 import { DueIndex } from '../../../store/due-index.ts'
 import { dutySetter, isUnreadable, type KnownRunner, shareOf, together } from '../runs/client.ts'
 import { admit, advanceBacklogs } from './backlog.ts'
-import { calendarOf, firingOf } from './calendar.ts'
+import { firingOf } from './calendar.ts'
 import type { ScheduleParts } from './client.ts'
 import { conditionOf, overlapOf } from './inspect.ts'
 import { schedulesFeature } from './interface.ts'
 import {
+  calendarOfRow,
   duePrefixOf,
   lastRunOf,
   readSchedule,
   removeStaleIndexRow,
   replacementOf,
   runKeyAt,
+  runsLeftOf,
   type ScheduleRow,
   type StoredSchedule,
   templateAt,
@@ -61,8 +63,13 @@ export class ScheduleServer {
 
   #review(): void {
     const { member, runners } = this.#parts
+    // A runner of an earlier release may take the duty too, but cannot fire a schedule with an interval or an end.
     const isMine = (module: string): boolean =>
-      !this.#isClosed && shareOf(member.address, this.#runnersOf(module))(`schedules ${module}`)
+      !this.#isClosed &&
+      shareOf(
+        member.address,
+        this.#runnersOf(module).filter(({ hasChannel }) => hasChannel),
+      )(`schedules ${module}`)
     const modules = [...(runners.all().find(({ address }) => address === member.address)?.modules ?? [])].filter(isMine)
     this.#setModules(modules)
     this.#setAdvancing(modules.length > 0 ? ['backlogs'] : [])
@@ -117,12 +124,13 @@ export class ScheduleServer {
   async #startDue(stored: StoredSchedule, row: ScheduleRow, dueAtMs: number): Promise<boolean> {
     const { member, Cron } = this.#parts
     const { engine, clock } = member
-    const { instants, nextAtMs } = firingOf(
-      await calendarOf(row, Cron),
+    const { instants: due, nextAtMs } = firingOf(
+      await calendarOfRow(row, Cron),
       { nextAtMs: dueAtMs, missed: row.missed },
       clock.wallMs(),
       Math.min(lateMsMax, Math.ceil(this.#attendedMs(row.template.module))),
     )
+    const instants = due.slice(0, runsLeftOf(row))
     const { change: runs, taken } = await admit(
       this.#parts,
       { id: stored.id, overlap: await overlapOf(member, row), lastRun: lastRunOf(row) },
@@ -132,6 +140,7 @@ export class ScheduleServer {
     const count = (row.skipped?.count ?? 0) + instants.length - taken
     const advance = replacementOf(stored, {
       ...row,
+      ...(row.runs && { runs: { ...row.runs, count: row.runs.count + taken } }),
       nextAtMs,
       lastAtMs: instants[taken - 1] ?? row.lastAtMs,
       skipped: skippedAtMs === undefined ? row.skipped : { count, lastAtMs: skippedAtMs },

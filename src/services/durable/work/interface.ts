@@ -8,10 +8,19 @@ import { functionsByName } from '../../../base/logged.ts'
 import { checkName } from '../../../base/name.ts'
 import { checkOptionNames } from '../../../base/options.ts'
 import type { CloseOptions } from '../../../kernel/closing-time.ts'
-import { type WorkTarget, workModuleOf, workTargetKey, workTargetOf } from '../../../platform/work-targets.ts'
+import {
+  notStartable,
+  type WorkTarget,
+  workModuleOf,
+  workTargetKey,
+  workTargetOf,
+} from '../../../platform/work-targets.ts'
 import type { Callable } from '../../compute/client.ts'
 import { isPinned, pinned } from '../replay/pinned.ts'
+import type { FailedRun, WorkRun } from '../replay/step.ts'
 import type { RunCallOptions, StartedRun, StartMany, StartOptions } from '../types.ts'
+
+export type { FailedRun, WorkRun }
 
 /** Under this key a work has its definition. It is global, because a bundler may copy the package. */
 export const workKey: unique symbol = Symbol.for('cardumen.work')
@@ -68,6 +77,17 @@ export interface ServeWorkOptions {
   readonly queues?: readonly string[] | undefined
   /** How many runs of the work execute here at the same time. Runs that sleep or wait do not count. Default: 2,048. */
   readonly concurrency?: number | undefined
+  /**
+   * Called in one worker when a run has failed for good or has stopped. `error` is what `result()` throws, and its `cause` is
+   * what the function threw. A crash can lose the call.
+   */
+  readonly onFailed?: ((error: CardumenError, run: FailedRun) => unknown) | undefined
+  /**
+   * Wraps each execution: the function and its steps see the asynchronous context of `execute()`. That resolves when the
+   * function has returned or only waits, and rejects if the attempt has failed. Nothing that the wrapper returns or throws
+   * changes the run, which is also executed if the wrapper ends without the call.
+   */
+  readonly around?: ((run: WorkRun, execute: () => Promise<void>) => unknown) | undefined
 }
 
 /** This member's share in executing a work. */
@@ -109,6 +129,12 @@ export function defineWork<Functions extends object>(
       throw new CardumenError('function-unknown', message, { hint })
     }
     if (functions !== undefined && isPinned(Reflect.get(functions, functionName))) pinned(call)
+    // Without types, these would only be "not a function".
+    const refuse = (): never => {
+      throw notStartable(call)
+    }
+    for (const method of ['start', 'startMany', 'with'])
+      Object.defineProperty(call, method, { value: refuse, writable: true })
     return Object.assign(call, {
       [workTargetKey]: { module: workModuleOf(name), functionName, ...own } satisfies WorkTarget,
     })

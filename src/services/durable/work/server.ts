@@ -1,14 +1,17 @@
 /** Serves a work: checks the options, and offers its executor to the member's runner until it is closed. */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex } from '@noble/hashes/utils.js'
-import { invalidOption } from '../../../base/cardumen-error.ts'
+import { type CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
+import { decode } from '../../../base/codec/codec.ts'
+import { attempt } from '../../../base/thrown.ts'
 import { functionUnknown } from '../../../base/module-errors.ts'
 import { checkCount, checkOptionNames } from '../../../base/options.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { type CloseOptions, closeTimeoutMsDefault } from '../../../kernel/closing-time.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
-import type { Execution, ExecutionEvents, ExecutionRequest } from '../../../platform/journal.ts'
+import type { ToReplayer } from '../../../platform/execution-messages.ts'
+import type { Execution, ExecutionEvents, ExecutionRequest, ReplayEnd } from '../../../platform/journal.ts'
 import { RunningJob } from '../../../platform/running-job.ts'
 import { runSpan } from '../../../platform/tracer.ts'
 import { workModuleOf } from '../../../platform/work-targets.ts'
@@ -17,10 +20,10 @@ import { JobExecution, type RunJob } from '../../compute/client.ts'
 import { endExecution } from '../replay/execution-span.ts'
 import { executionOf, type ThreadExecution } from '../replay/first-call.ts'
 import type { Replayer } from '../replay/replayer.ts'
-import { sharedByCopies, stepTracerKey, withSystem } from '../replay/step.ts'
+import { currentRunOf, sharedByCopies, stepTracerKey, withSystem } from '../replay/step.ts'
 import { WarmRuns } from '../replay/warm-runs.ts'
 import { type LocalWork, Slots, versionOf } from '../runs/client.ts'
-import { nameInWork, type ServedWork, type ServeWorkOptions, type Work, workKey } from './interface.ts'
+import { type FailedRun, nameInWork, type ServedWork, type ServeWorkOptions, type Work, workKey } from './interface.ts'
 import type { System } from '../../system.ts'
 
 const digestCharacters = 16
@@ -34,20 +37,31 @@ export interface WorkParts {
   readonly release: string | undefined
   /** Identifies this serving. It stays the same when the system joins again. */
   readonly serving: string
+  onHookFailed(hook: string, module: string, key: string, error: unknown): void
   queueIdOf(this: void, path: string): Promise<string>
 }
 
 export async function serveWork(parts: WorkParts, work: Work, options: ServeWorkOptions = {}): Promise<ServedWork> {
   const { member, runner } = parts
   const { name, functions } = work[workKey]
-  checkOptionNames(`The server of work ${name}`, options, ['queues', 'concurrency'])
-  const { queues, concurrency } = options
+  checkOptionNames(`The server of work ${name}`, options, ['queues', 'concurrency', 'onFailed', 'around'])
+  const { queues, concurrency, onFailed, around } = options
+  for (const [option, hook] of Object.entries({ onFailed, around }))
+    if (hook !== undefined && typeof hook !== 'function')
+      throw invalidOption(`The type of ${option}`, typeof hook, 'function')
   if (functions === undefined) throw invalidOption(`The work ${name}`, 'only named here', 'defined with its functions')
   if (concurrency !== undefined) checkCount('concurrency', concurrency, 1, executionsMax)
   if (queues !== undefined && !(Array.isArray(queues) && queues.every((path) => typeof path === 'string')))
     throw invalidOption('queues', queues, 'a list of paths, such as ["/queues/mails"]')
   const ids = queues && (await Promise.all(queues.map((path: string) => parts.queueIdOf(path))))
-  const executor = new WorkExecutor(parts, work)
+  const executor = new WorkExecutor(parts, work, around)
+  const tell = async (error: CardumenError, run: FailedRun): Promise<void> => {
+    try {
+      await withSystem(parts.system, () => onFailed?.(error, run))
+    } catch (thrown) {
+      parts.onHookFailed('onFailed', executor.module, run.key, thrown)
+    }
+  }
   const local: LocalWork = {
     kind: 'work',
     serving: parts.serving,
@@ -56,6 +70,7 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
     release: parts.release,
     queues: ids,
     slots: new Slots(member.clock, concurrency ?? Infinity),
+    onFailed: onFailed && ((error, run) => parts.runAsJob(new RunningJob(), () => void tell(error, run))),
     execute: (request, events) => executor.execute(request, events),
   }
   const close = async ({ timeoutMs = closeTimeoutMsDefault }: CloseOptions = {}): Promise<void> => {
@@ -78,6 +93,8 @@ interface Job {
   readonly execution: JobExecution
   readonly running: RunningJob
   replayer: ThreadExecution | undefined
+  /** Set once `around` has been called. */
+  wrapped?: { onMessage(message: ToReplayer): void; onEnd(end?: ReplayEnd): void }
 }
 
 /**
@@ -90,19 +107,23 @@ export class WorkExecutor {
   readonly digest: string
   readonly #parts: WorkParts
   readonly #work: Work & Readonly<Record<string, unknown>>
-  readonly #warmRuns = new WarmRuns<Replayer>()
+  readonly #around: ServeWorkOptions['around']
+  readonly #warmRuns: WarmRuns<Replayer> | undefined
   readonly #jobs = new Set<Job>()
   readonly #unbegun = new Set<Job>()
   #onIdle: (() => void) | undefined
   #isDue = false
   #isClosed = false
 
-  constructor(parts: WorkParts, work: Work) {
+  constructor(parts: WorkParts, work: Work, around: ServeWorkOptions['around']) {
     const { name, functions = {} } = work[workKey]
     const text = Object.keys(work).map((each) => `${each} ${String(Reflect.get(functions, each))}`)
     this.module = workModuleOf(name)
     this.digest = bytesToHex(sha256(toUtf8(text.join('\n').replaceAll('\r\n', '\n')))).slice(0, digestCharacters)
     this.#parts = parts
+    this.#around = around
+    // A function that is kept would go on in the context of an earlier execution.
+    this.#warmRuns = around === undefined ? new WarmRuns() : undefined
     this.#work = work as Work & Readonly<Record<string, unknown>>
     if (parts.member.tracer !== undefined) sharedByCopies[stepTracerKey] ??= parts.member.tracer
   }
@@ -140,7 +161,7 @@ export class WorkExecutor {
     this.#isDue = true
     return {
       begin: () => void (this.#unbegun.delete(job) && this.#begin(job)),
-      tell: (message) => job.replayer?.onMessage(message),
+      tell: (message) => (job.wrapped ?? job.replayer)?.onMessage(message),
       abandon: () => this.#abandon(job),
       withdraw: () => this.#unbegun.has(job) && this.#remove(job),
       // This thread is not stuck if it runs timers.
@@ -176,13 +197,56 @@ export class WorkExecutor {
       abortJob: () => job.running.cancel(),
       onEnd: (end) => {
         if (span !== undefined) endExecution(span, end)
+        job.wrapped?.onEnd(end)
         this.#answer(job, [0, end])
       },
     })
     job.replayer = replayer
-    job.running.run = replayer
-    const start = (): void => withSystem(system, () => replayer.start(target as () => unknown))
+    const call = (): void => {
+      job.running.run = replayer
+      withSystem(system, () => replayer.start(target as () => unknown))
+    }
+    const start = this.#around === undefined ? call : (): void => void this.#wrap(job, call)
     runAsJob(job.running, span === undefined ? start : () => span.run(start))
+  }
+
+  async #wrap(job: Job, call: () => void): Promise<void> {
+    const { key, functionName, input } = job.run
+    const { promise, resolve, reject } = Promise.withResolvers<void>()
+    // The wrapper need not await the execution.
+    promise.catch(() => undefined)
+    // A replayer must take no turn before its function is called.
+    const held: ToReplayer[] = []
+    let isCalled = false
+    let failure: unknown
+    const execute = (): Promise<void> => {
+      if (isCalled || !this.#jobs.has(job)) return promise
+      isCalled = true
+      for (const message of held) job.replayer?.onMessage(message)
+      call()
+      return promise
+    }
+    const onEnd = (end?: ReplayEnd): void => {
+      if (end?.kind !== 'failed') return resolve()
+      failure = decode(end.value.slice())
+      reject(failure)
+    }
+    const onMessage = (message: ToReplayer): void => {
+      if (isCalled) return job.replayer?.onMessage(message)
+      held.push(message)
+      // A wrapper that hangs must not keep the run from ending.
+      if (message.kind === 'cancel') this.#parts.runAsJob(job.running, () => void execute())
+    }
+    job.wrapped = { onMessage, onEnd }
+    const args = (attempt(() => decode(input.slice())) ?? []) as unknown[]
+    try {
+      await withSystem(this.#parts.system, () =>
+        this.#around?.({ ...currentRunOf(job.run), functionName, args }, execute),
+      )
+    } catch (error) {
+      if (error !== failure) this.#parts.onHookFailed('around', this.module, key, error)
+    }
+    void execute()
   }
 
   #answer(job: Job, reply: JobReply): void {
@@ -193,6 +257,7 @@ export class WorkExecutor {
     if (!this.#remove(job)) return
     job.running.cancel()
     job.replayer?.close()
+    job.wrapped?.onEnd()
   }
 
   #remove(job: Job): boolean {

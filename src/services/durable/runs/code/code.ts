@@ -1,6 +1,8 @@
 /** The code with which this member executes a run, and how it relates to the code that has executed the run so far. */
+import type { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Execute, RunHistory } from '../../../../platform/journal.ts'
 import type { ExpectedVersion } from '../../../compute/client.ts'
+import type { FailedRun } from '../../replay/step.ts'
 import type { Slots } from '../owner/slots.ts'
 import { hasRecords, journalEndOf, type Pin, type RunRow } from '../state/rows.ts'
 
@@ -16,6 +18,8 @@ export interface LocalWork extends Executable {
   /** The ids of the queues whose jobs it takes. Undefined for all. */
   readonly queues: readonly string[] | undefined
   readonly slots: Slots
+  /** It never throws. */
+  readonly onFailed?: ((error: CardumenError, run: FailedRun) => void) | undefined
 }
 
 export type Code =

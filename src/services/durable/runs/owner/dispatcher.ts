@@ -106,7 +106,8 @@ export class Dispatcher {
   async #enforceDeadlines(keys: readonly string[]): Promise<number> {
     const { engine, clock } = this.#context.member
     const runs = await readableRunsAt(engine, keys)
-    return (await Promise.all(runs.map((run) => enforceDeadline(engine, run, clock.wallMs())))).filter(Boolean).length
+    return (await Promise.all(runs.map((run) => enforceDeadline(this.#context, run, clock.wallMs())))).filter(Boolean)
+      .length
   }
 
   readonly #searchOrphans = coalesced(async () => {

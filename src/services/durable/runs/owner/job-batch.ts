@@ -280,6 +280,8 @@ export class JobBatch {
       mayPin: true,
       generation: (jobs === undefined ? generationOf(row) : jobs.instances?.[index]) || undefined,
       attempt: failures && failures.count + 1,
+      attempts: row.retries?.attempts,
+      startedAtMs: jobs?.startTimes?.[index] ?? row.startedAtMs,
       attemptLimit: attemptLimitOf(row),
       valueBytesMax: contentBytesMax,
     }
@@ -325,7 +327,7 @@ export class JobBatch {
   }
 
   #commit({ run, early }: Job): void {
-    const committed = this.#outcomes.ofJob(run, early as EarlyExecution, (this.#code as Code).version)
+    const committed = this.#outcomes.ofJob(run, early as EarlyExecution, this.#code as Code)
     this.#track(committed.then((isCommitted) => (isCommitted ? this.#onGone(run) : (this.#hasLostWork = true))))
   }
 
@@ -338,7 +340,7 @@ export class JobBatch {
       else this.#unpack(segment)
     }
     segment.isClosing = true
-    this.#track(this.#outcomes.ofSegment(run, executions, (this.#code as Code).version).then(onSettled))
+    this.#track(this.#outcomes.ofSegment(run, executions, this.#code as Code).then(onSettled))
   }
 
   /** Its jobs go on meanwhile. Those that another process has changed are dropped afterwards. */

@@ -3,6 +3,7 @@ import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
 import { type Operation, operationsPerTransactionMax } from '../../../../platform/engine.ts'
 import type { Outcome } from '../../../../platform/journal.ts'
+import type { Code } from '../code/code.ts'
 import { runnerKeyOf } from '../code/runners.ts'
 import { type RunChange, together, unchanged, updateOf, writesOf } from '../state/changes.ts'
 import { afterExecution, commitBytesMax } from '../state/decisions.ts'
@@ -31,11 +32,11 @@ export class JobOutcomes {
   }
 
   /** Resolves to whether it was committed. */
-  async ofJob(run: StoredRun, early: EarlyExecution, version: string): Promise<boolean> {
-    const row = this.#ended(run, early, version)
+  async ofJob(run: StoredRun, early: EarlyExecution, code: Code): Promise<boolean> {
+    const row = this.#ended(run, early, code.version)
     const then = [...writesOf(run.key, run.row, row), ...outputOf(run, early)]
     const isCommitted = await this.#add({ conditions: [unchanged(run)], then })
-    if (isCommitted) this.#meter(row, 1)
+    if (isCommitted) this.#onStored(run.key, row, code)
     return isCommitted
   }
 
@@ -44,7 +45,8 @@ export class JobOutcomes {
    * printed, those that are alike become another segment, and the others get rows of their own.
    * Resolves to false if the segment must be unpacked.
    */
-  async ofSegment(segment: Segment, executions: readonly EarlyExecution[], version: string): Promise<boolean> {
+  async ofSegment(segment: Segment, executions: readonly EarlyExecution[], code: Code): Promise<boolean> {
+    const { version } = code
     // The row of a job with output and an instance needs more than a segment has.
     const printedCount = segment.row.jobs.instances ? 0 : executions.filter(({ output }) => output).length
     const hasOutput = printedCount > executions.length / 2
@@ -56,7 +58,7 @@ export class JobOutcomes {
     if (shared.reduce((sum, { length }) => sum + length, 0) > segmentBytesMax) return false
     if (!isWhole && shared.length < segmentJobsMin) return false
     const done = this.#ended(segment, { outcome: noResult, output: undefined }, version)
-    const others: RunRow[] = []
+    const others = new Map<string, RunRow>()
     let change: RunChange
     if (isWhole) change = updateOf(segment, { ...done, jobs: { ...segment.row.jobs, results: shared } })
     else {
@@ -66,7 +68,7 @@ export class JobOutcomes {
         then.push(...outputOf(job, early))
         if (result !== undefined) return { ...job.row, key: job.key, input: job.row.input as Uint8Array, result }
         const row = this.#ended(job, early, version)
-        others.push(row)
+        others.set(job.key, row)
         then.push(...writesOf(job.key, undefined, copied(row)))
         return []
       })
@@ -77,7 +79,7 @@ export class JobOutcomes {
     }
     if (!(await this.#add(change))) return false
     this.#meter(done, shared.length)
-    for (const row of others) this.#meter(row, 1)
+    for (const [key, row] of others) this.#onStored(key, row, code)
     return true
   }
 
@@ -96,6 +98,11 @@ export class JobOutcomes {
     const { fields } = afterExecution(before, outcome, false, this.#context.member.clock.wallMs())
     const row = { ...before, ...fields, versions: outcome.kind === 'done' ? [version] : before.versions }
     return output === undefined ? row : { ...row, hasOutput: true }
+  }
+
+  #onStored(key: string, row: RunRow, code: Code): void {
+    this.#meter(row, 1)
+    this.#context.reports.onStored(key, row, code)
   }
 
   #meter(row: RunRow, count: number): void {

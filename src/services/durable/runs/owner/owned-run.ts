@@ -196,6 +196,8 @@ export class OwnedRun {
       code: relation.code,
       wasCutOff: relation.wasCutOff,
       attempt: row.failures && row.failures.count + 1,
+      attempts: row.retries?.attempts,
+      startedAtMs: row.startedAtMs,
       attemptLimit: attemptLimitOf(row),
       cancel: record.isCancelAsked ? 'cancelled' : undefined,
       valueBytesMax: contentBytesMax,

@@ -22,6 +22,7 @@ import type { OutputItem } from '../../../../platform/run-output.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import { inlineBytesMax, type StoredValue } from '../../../contents/interface.ts'
 import type { RunMeter } from '../../../members/run-meter.ts'
+import type { FailureReports } from './failure-reports.ts'
 import { OutputRecord } from './output-record.ts'
 import { asCutOff, type ClaimRun, noChange, outOfQueue, type RunChange, together, writesOf } from '../state/changes.ts'
 import {
@@ -74,6 +75,7 @@ export interface RunContext extends RunStores {
   readonly member: Member
   readonly starts: Starts
   readonly meter: RunMeter
+  readonly reports: FailureReports
   readonly memory: RunnerMemory
   readonly runners: Runners
   readonly order: ReleaseOrder
@@ -326,6 +328,7 @@ export class RunRecord {
       if ('attempt' in entry && entry.type === 'step' && entry.attempt > 0) meter.onStep(row, entry.tookMs ?? 0)
     }
     if (hasEnded(row.state)) meter.onEnded(row, row.state)
+    this.context.reports.onStored(this.key, row, this.code)
     return true
   }
 

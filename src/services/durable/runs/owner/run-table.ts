@@ -189,7 +189,8 @@ export class RunTable {
       const elsewhere = code && !runners.isUsual(row, code.version) ? await runners.othersFor(row) : undefined
       others = elsewhere ?? []
       if (code === undefined || elsewhere !== undefined) {
-        if (row !== run.row) await engine.transact(together(guard, updateOf(run, row)))
+        if (row !== run.row && (await engine.transact(together(guard, updateOf(run, row)))).succeeded)
+          this.#context.reports.onStoredWithoutOwner(key, row)
         return undefined
       }
       if (!(await this.#takeSlot(key, code, offerWaitMs))) return undefined

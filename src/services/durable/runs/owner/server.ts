@@ -10,6 +10,7 @@ import type { RunMeter } from '../../../members/run-meter.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { Runner } from '../state/interface.ts'
 import { Channels } from '../code/channels.ts'
+import type { FailureReports } from './failure-reports.ts'
 import { JobBatches } from './job-batches.ts'
 import type { RunContext } from './run-record.ts'
 import { CodeOffer, type OfferOptions } from '../code/code-offer.ts'
@@ -30,6 +31,7 @@ export interface DurableServerOptions extends OfferOptions {
   readonly contents: Contents
   readonly starts: Starts
   readonly meter: RunMeter
+  readonly reports: FailureReports
 }
 
 export class DurableServer {
@@ -97,6 +99,11 @@ export class DurableServer {
           return true
         },
         announce: (message) => this.channels.onAnnounced(message),
+        reportFailure: (entry) => {
+          const { key, row } = runOf(entry)
+          this.#context.reports.onStored(key, row)
+          return true
+        },
         takeOver: (key) => table.takeOver(key),
         take: async (keys) => (await Promise.all(keys.map((key) => table.take(key)))).filter(Boolean).length,
       },

@@ -1,5 +1,5 @@
 /**
- * Warns of runs that no member can take, and of awaited runs that a child holds up. They wait without an error, so a program would
+ * Warns of runs that no member can take, and of awaited runs that a child or a paused queue holds up. They wait without an error, so a program would
  * otherwise hang in silence. The warnings are a courtesy: a look that fails is not repeated.
  */
 import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
@@ -8,7 +8,16 @@ import type { Member } from '../../../../kernel/member.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
 import { storedProblemOf } from '../read/inspect.ts'
-import { hasEnded, livePrefix, readRun, readyPrefix, scoped, timerPrefix, unlessUnreadable } from '../state/rows.ts'
+import {
+  hasEnded,
+  livePrefix,
+  readRun,
+  readyPrefix,
+  type RunRow,
+  scoped,
+  timerPrefix,
+  unlessUnreadable,
+} from '../state/rows.ts'
 import type { Runners } from '../code/runners.ts'
 import { holdupOf } from '../read/stuck-children.ts'
 
@@ -18,10 +27,13 @@ const runsPerLookMax = 16
 /** An awaited run is looked at again for as long as the wait lasts, at intervals that double up to this. */
 const lookAgainMsMax = 60_000
 
+type QueueReader = (id: string) => Promise<{ readonly path: string; readonly isPaused: boolean } | undefined>
+
 export class StuckWarnings {
   readonly #member: Member
   readonly #runners: Runners
   readonly #warn: (text: string) => void
+  readonly #readQueue: QueueReader
   /** The runs and modules for the next look. */
   readonly #keys = new Set<string>()
   readonly #modules = new Set<string>()
@@ -29,7 +41,8 @@ export class StuckWarnings {
   #isLookDue = false
   #followedCount = 0
 
-  constructor(member: Member, runners: Runners, warn: (text: string) => void) {
+  constructor(member: Member, runners: Runners, warn: (text: string) => void, readQueue: QueueReader) {
+    this.#readQueue = readQueue
     this.#member = member
     this.#runners = runners
     this.#warn = warn
@@ -53,6 +66,7 @@ export class StuckWarnings {
           `incompatible ${run.row.module}`,
           `The run ${JSON.stringify(key)} waits. ${run.row.state.trouble}`,
         )
+      if (run !== undefined && cancel !== undefined) await this.#warnIfPaused(key, run.row)
       const holdup = run && (await holdupOf(engine, run, storedProblemOf))
       if (holdup !== undefined && holdup.stuckChild !== named && cancel !== undefined)
         this.#warn(`The run ${JSON.stringify(key)} stands still. ${holdup.problem} See: cardumen work runs --stuck`)
@@ -106,9 +120,20 @@ export class StuckWarnings {
       const row = (await readRun(member.engine, key).catch(unlessUnreadable))?.row
       if (row !== undefined && !hasEnded(row.state) && row.pin === undefined && isUntaken(row.module))
         this.#warnOf(row.module)
+      if (row !== undefined) await this.#warnIfPaused(key, row)
     }
     for (const module of modules)
       if (isUntaken(module) && runners.of(module).length === 0 && (await this.#hasRuns(module))) this.#warnOf(module)
+  }
+
+  async #warnIfPaused(key: string, { job, state }: RunRow): Promise<void> {
+    if (job === undefined || state.kind !== 'ready') return
+    const queue = await this.#readQueue(job.queue)
+    if (queue?.isPaused === true)
+      this.warnOnce(
+        `paused ${job.queue}`,
+        `The run ${JSON.stringify(key)} waits, because the queue ${queue.path} is paused. Call its resume(), or run "cardumen work queues ${queue.path} --resume".`,
+      )
   }
 
   async #hasRuns(module: string): Promise<boolean> {

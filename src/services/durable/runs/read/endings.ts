@@ -14,7 +14,7 @@ import { sleep, timerMsMax } from '../../../../kernel/sleep.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
 import type { Change, Engine } from '../../../../platform/engine.ts'
 import { decodeRow } from '../../../../store/rows.ts'
-import { enforceDeadline } from '../state/deadlines.ts'
+import { type DeadlineParts, enforceDeadline } from '../state/deadlines.ts'
 import type { ReplacedRow } from '../state/retention.ts'
 import {
   deadlineKeyOf,
@@ -54,10 +54,12 @@ interface Awaited {
 
 export class Endings {
   readonly #member: Participant
+  readonly #parts: DeadlineParts
   readonly #awaited = new Map<string, Awaited>()
   #sharedWatch: SignalSource | undefined
 
-  constructor(member: Participant) {
+  constructor(member: Participant, { contents, reports }: Omit<DeadlineParts, 'engine'>) {
+    this.#parts = { engine: member.engine, contents, reports }
     this.#member = member
   }
 
@@ -137,12 +139,12 @@ export class Endings {
   }
 
   #afterDeadline(run: StoredRun, wake: () => void): Cancel | undefined {
-    const { engine, clock } = this.#member
+    const { clock } = this.#member
     const { deadlineAtMs } = run.row
     if (deadlineAtMs === undefined || deadlineKeyOf(run.key, run.row) === undefined) return undefined
     const leftMs = Math.max(0, Math.ceil(deadlineAtMs - clock.wallMs()))
     return clock.after(Math.min(timerMsMax, leftMs + deadlineGraceMs), () => {
-      void enforceDeadline(engine, run, clock.wallMs()).catch(ignoreCardumenError).then(wake)
+      void enforceDeadline(this.#parts, run, clock.wallMs()).catch(ignoreCardumenError).then(wake)
     })
   }
 

@@ -456,7 +456,8 @@ function summaryOf({ key, row }: StoredRun, problem?: string): RunSummary {
 }
 
 /** A run with all that a replay needs, for a tool that replays it elsewhere. */
-export interface SavedRun extends Pick<RunHistory, 'key' | 'input' | 'journal' | 'attempt'> {
+export interface SavedRun
+  extends Pick<RunHistory, 'key' | 'input' | 'journal' | 'attempt' | 'attempts' | 'startedAtMs'> {
   readonly module: string
   /** The function that the run is in, which `step.continueAs` changes. */
   readonly functionName: string
@@ -483,7 +484,14 @@ export async function savedRunOf(
   { key, row }: StoredRun,
 ): Promise<SavedRun | undefined> {
   const { functionName, input } = row.continuation ?? row
-  const head = { key, module: row.module, functionName, attempt: (row.failures?.count ?? 0) + 1 }
+  const head = {
+    key,
+    module: row.module,
+    functionName,
+    attempt: (row.failures?.count ?? 0) + 1,
+    attempts: row.retries?.attempts,
+    startedAtMs: row.startedAtMs,
+  }
   if (isUntouched(row)) return { ...head, input: new Uint8Array(0), journal: [] }
   const isCurrent = async (): Promise<boolean> => {
     const now = await readRun(engine, key)

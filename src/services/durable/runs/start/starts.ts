@@ -12,7 +12,7 @@ import type { Signal } from '../../../../base/signal.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { jobOptionNames, type JobSettings, jobSettingsOf } from '../../../../platform/job-options.ts'
 import { runSpan, type TraceContext } from '../../../../platform/tracer.ts'
-import { targetKey, workNameOf } from '../../../../platform/work-targets.ts'
+import { notStartable, targetKey, workNameOf } from '../../../../platform/work-targets.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
 import { checkedRetention, type Retention } from '../../../../platform/run-retention.ts'
 import type { RemoteTarget } from '../../../compute/client.ts'
@@ -123,16 +123,12 @@ export class Starts {
   }
 
   /**
-   * @param target - a function of a module from `system.import`, with the options that `with` gave it.
+   * @param target - a function from `system.open` or `system.import`, with the options that `with` gave it.
    * @throws CardumenError `option-invalid`, `name-invalid`, `cannot-travel`.
    */
   plan(target: unknown, args: readonly unknown[]): PlannedStart {
     const remote = (target as { readonly [targetKey]?: () => RemoteTarget } | undefined)?.[targetKey]
-    if (remote === undefined)
-      throw new CardumenError(
-        'option-invalid',
-        'Only a function of a module from system.import can be started as a run.',
-      )
+    if (remote === undefined) throw notStartable(target)
     const found = remote()
     const unfit = ownStartOptions.find((option) => Reflect.get(found.options, option) !== undefined)
     if (unfit === undefined) return this.planOf(found, args)

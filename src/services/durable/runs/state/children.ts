@@ -4,11 +4,10 @@
  * A child is created in the transaction that records it in its parent's journal, and its outcome enters the parent's
  * inbox in the transaction that ends it. So neither can be lost, and a parent that waits needs no process.
  */
-import { CardumenError } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import { asRead } from '../../../../kernel/engine-rows.ts'
-import { outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
+import { childKeyTaken, outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
 import { idOf } from '../../replay/recorded-steps.ts'
 import type { Entry } from '../../../../platform/journal.ts'
 import type { Engine } from '../../../../platform/engine.ts'
@@ -55,7 +54,7 @@ import { enter } from './transitions.ts'
  * The change that goes with a `child` entry. If the child exists already, the parent is being retried, or has the key of
  * a run that was removed. A child that has failed is then retried with it, unless it has cleaned up.
  * @param asNew - saves the read of the child; the change then fails if it exists.
- * @throws CardumenError `option-invalid` if another run has the key and no step awaits the outcome.
+ * @throws CardumenError `option-invalid` or `run-exists` if another run has the key and no step awaits the outcome.
  */
 export async function startOfChild(
   stores: RunStores & { readonly starts: Starts; readonly closed: Signal },
@@ -63,7 +62,7 @@ export async function startOfChild(
   entry: Extract<Entry, { kind: 'child' }>,
   asNew?: { readonly claim: ClaimRun | undefined },
 ): Promise<RunChange> {
-  const { key, functionName, value, type, atMs, settings } = entry
+  const { key, functionName, value, type, atMs, settings, deadlineMs = Infinity, isKeyChosen = false } = entry
   const { module = parent.row.module, traceContext = parent.row.traceContext } = entry
   const { pin } = parent.row
   // A retry of the parent must find a child that it awaited in vain, which may have undone its steps.
@@ -73,13 +72,21 @@ export async function startOfChild(
     cancelled: leastMs,
   })
   const input = await stores.contents.store(value, runKeyOf(key))
-  const link = { key: parent.key, awaits: type === 'call', id: runIdOf(parent.row) }
+  const link = {
+    key: parent.key,
+    awaits: type === 'call',
+    id: runIdOf(parent.row),
+    ...(isKeyChosen && { isKeyChosen }),
+  }
   const resolved = settings && (await stores.starts.resolve(settings, stores.closed))
-  const template = { module, functionName, input: value, deadlineMs: Infinity, ...retention, traceContext, ...resolved }
+  const template = { module, functionName, input: value, deadlineMs, ...retention, traceContext, ...resolved }
   const spec = { ...stores.starts.specOf(template, input, atMs), parent: link }
   const claim: Claim = { key }
   const child = asNew === undefined ? await readRun(stores.engine, key) : undefined
-  if (child === undefined || isOver(child.row, atMs, isOfEarlierParent(child.row, parent) ? ['ended'] : [])) {
+  if (
+    child === undefined ||
+    isOver(child.row, atMs, !isKeyChosen && isOfEarlierParent(child.row, parent) ? ['ended'] : [])
+  ) {
     if (child !== undefined) await vacate(stores, child, claim, atMs)
     const first = firstRow(withInstance(spec, claim))
     // Newer code may no longer have the function that a pinned parent calls.
@@ -88,9 +95,10 @@ export async function startOfChild(
     return startOf(key, claimed ?? row)
   }
   const isOwn = child.row.startId === undefined && (child.row.parent ?? link).key === parent.key
-  if (!isOwn || !isSameCall(child.row, await underNameOf(stores.engine, child.row, spec))) {
-    const message = `The run "${parent.key}" cannot start "${key}": a run with another function, input or parent has that key. Give the step another name.`
-    const error = new CardumenError('option-invalid', message)
+  // A run reports to one parent, so others can share it only if they need not wait for it.
+  const isShared = isKeyChosen && (!link.awaits || child.row.state.kind === 'done')
+  if (!(isOwn || isShared) || !isSameCall(child.row, await underNameOf(stores.engine, child.row, spec))) {
+    const error = childKeyTaken(parent.key, entry)
     if (!link.awaits) throw error
     return await outcomeFor(stores, parent, key, enter.ended('abort', atMs, { kind: 'failed', value: encode(error) }))
   }
@@ -98,7 +106,8 @@ export async function startOfChild(
   if (!link.awaits) return noChange
   if (state.kind === 'done' || (hasEnded(state) && state.mayBeUndone === true))
     return await outcomeFor(stores, parent, key, state)
-  if (hasEnded(state)) return retryOf({ ...child, row: { ...child.row, parent: link } }, atMs)
+  if (hasEnded(state))
+    return retryOf({ ...child, row: { ...child.row, parent: link, deadlineAtMs: spec.deadlineAtMs } }, atMs)
   if (child.row.parent?.awaits === true) return { conditions: [unchanged(child)], then: [] }
   // Rewriting the row fences an owner, so the child must be handed out again.
   return updateOf(child, { parent: link, state: enter.ready('requeue', atMs) })

@@ -4,17 +4,25 @@
  * the result, since there may be no dispatcher, and earlier releases wrote no such index.
  */
 import { outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
-import type { Engine } from '../../../../platform/engine.ts'
-import { readyToCleanUp, updateOf } from './changes.ts'
-import { deadlineKeyOf, isUntouched, type StoredRun } from './rows.ts'
+import { readyToCleanUp, together, updateOf } from './changes.ts'
+import { reportToParent } from './children.ts'
+import type { RunStores } from './key-reuse.ts'
+import { deadlineKeyOf, isUntouched, type RunRow, type StoredRun } from './rows.ts'
 import { enter } from './transitions.ts'
 
+export interface DeadlineParts extends RunStores {
+  readonly reports?: { onStoredWithoutOwner(key: string, row: RunRow): void } | undefined
+}
+
 /** Resolves to whether it has changed the run. */
-export async function enforceDeadline(engine: Engine, run: StoredRun, nowMs: number): Promise<boolean> {
+export async function enforceDeadline(parts: DeadlineParts, run: StoredRun, nowMs: number): Promise<boolean> {
   if (deadlineKeyOf(run.key, run.row) === undefined || (run.row.deadlineAtMs ?? Infinity) > nowMs) return false
-  // No parent needs to be told, since a child has no deadline of its own.
-  const change = isUntouched(run.row)
-    ? updateOf(run, { state: enter.ended('abort', nowMs, outcomeOfCancellation(run.key, 'timed-out')) })
-    : readyToCleanUp(run, nowMs)
-  return (await engine.transact(change)).succeeded
+  const { engine, reports } = parts
+  if (!isUntouched(run.row)) return (await engine.transact(readyToCleanUp(run, nowMs))).succeeded
+  const state = enter.ended('abort', nowMs, outcomeOfCancellation(run.key, 'timed-out'))
+  const { succeeded } = await engine.transact(
+    together(updateOf(run, { state }), await reportToParent(parts, run.key, run.row, state)),
+  )
+  if (succeeded) reports?.onStoredWithoutOwner(run.key, { ...run.row, state })
+  return succeeded
 }

@@ -67,15 +67,19 @@ export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
   const parts = [part]
   let [sizeBytes, operations] = [0, 0]
   for (const entry of entries) {
-    // A child must exist before it can be cancelled.
-    const followsChild = cancelsChildren(entry) && part.some(({ kind }) => kind === 'child')
+    // A child must exist before it can be cancelled, or its key is used again.
+    const followsChild =
+      'isKeyChosen' in entry
+        ? part.some((each) => arrivalOf(each) === arrivalOf(entry))
+        : cancelsChildren(entry) && part.some(({ kind }) => kind === 'child')
     if (sizeBytes >= commitBytesMax || operations + sizeBytes / pageBytesMax >= commitOperationsMax || followsChild) {
       parts.push((part = []))
       sizeBytes = operations = 0
     }
     part.push(entry)
     sizeBytes += bytesOf(entry)
-    if (entry.kind === 'child') operations += operationsPerChild + (entry.settings?.tags?.length ?? 0)
+    if (entry.kind === 'child')
+      operations += operationsPerChild + (entry.settings?.tags?.length ?? 0) + Number('deadlineMs' in entry)
     else if (arrivalOf(entry) !== undefined || 'token' in entry) operations++
   }
   return parts

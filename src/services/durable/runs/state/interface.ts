@@ -127,6 +127,7 @@ const storedValue = checked('bytes or a reference to them', (value): value is St
 
 const bytes = checked('bytes', (value): value is Uint8Array => value instanceof Uint8Array)
 const revision = checked('a revision', (value): value is Revision => Number.isSafeInteger(value))
+const runEntry = objectOf({ key: name, value: bytes, revision })
 
 const spec = objectOf({
   module: name,
@@ -153,7 +154,7 @@ export const Runner = defineService('runner', {
   deliver: {
     right: 'create',
     input: objectOf({
-      run: objectOf({ key: name, value: bytes, revision }),
+      run: runEntry,
       message: objectOf({ key: name, name, bytes, startsRun: optional(truth()) }),
       sent: wholeNumber(),
       countedAt: optional(revision),
@@ -181,4 +182,6 @@ export const Runner = defineService('runner', {
   tell: { right: 'create', input: packet, output: truth() },
   /** Returns false if the queue has a backlog, or another owner. */
   announce: { right: 'create', input: announcement, output: truth() },
+  /** Tells a worker of a run that a member without the work has failed or stopped. */
+  reportFailure: { right: 'create', input: runEntry, output: truth() },
 })

@@ -121,7 +121,9 @@ export interface RunSpec extends Retention {
   readonly startedAtMs: number
   readonly deadlineAtMs?: number | undefined
   /** The key of the run that started this one, and whether it gets the outcome. */
-  readonly parent?: { readonly key: string; readonly awaits: boolean; readonly id?: string } | undefined
+  readonly parent?:
+    | { readonly key: string; readonly awaits: boolean; readonly id?: string; readonly isKeyChosen?: true }
+    | undefined
   /** Tells this start from others with the same key. A run whose key was drawn needs none. */
   readonly startId?: string | undefined
   /** Set if other runs may have had or may get its key. Its generations and offsets count from this number (`key-reuse.ts`). */
@@ -292,11 +294,14 @@ export function runIdOf({ startId, startedAtMs }: RunSpec): string {
 }
 
 /**
- * The number in the keys of the run's steps, which grows with each `step.continueAs`. A child's key tells it from the
- * children of other runs already, and a child that is started again must repeat its steps with the same keys.
+ * The number in the keys of the run's steps, which grows with each `step.continueAs`. Unless a child's key was chosen, it tells
+ * it from the children of other runs already, and a child that is started again must repeat its steps with the same keys.
  */
 export function generationOf({ continuation, instance = 0, parent, hasShortKeys }: RunRow): number {
-  return continuation?.generation ?? (parent !== undefined || hasShortKeys === true ? 0 : instance)
+  return (
+    continuation?.generation ??
+    ((parent !== undefined && parent.isKeyChosen !== true) || hasShortKeys === true ? 0 : instance)
+  )
 }
 
 /** Tells a journal from those of earlier and later generations and runs with its key. */
@@ -475,6 +480,11 @@ export function encodeRun(row: RunRow): Uint8Array {
     const receipts = { revision: 0, atMs: row.startedAtMs }
     others['continuation'] = { generation: row.instance, functionName: row.functionName, input: row.input, receipts }
   }
+  // An earlier release must not see this deadline: it would end the child without telling its parent.
+  if (row.parent?.awaits === true && row.deadlineAtMs !== undefined) {
+    others['callDeadlineAtMs'] = row.deadlineAtMs
+    delete others['deadlineAtMs']
+  }
   const packed = packedOf(row, others)
   return row.jobs === undefined ? encodeRow(packed) : encode([segmentFormat, packed])
 }
@@ -515,6 +525,10 @@ export function runOf(entry: Pick<RunEntry, 'key' | 'value' | 'revision' | 'segm
     losses: packed[10],
     job: placement && { queue: placement[0], group: placement[1], priority: placement[2], order: placement[3] },
     ...packed[12],
+  }
+  if (row.parent !== undefined && 'callDeadlineAtMs' in row) {
+    const { callDeadlineAtMs, ...rest } = row
+    row = { ...rest, deadlineAtMs: callDeadlineAtMs as number }
   }
   // This release would have stored such a row with a continuation, so an earlier one has begun the run.
   if (isStoredAsContinued(row)) row = { ...row, hasShortKeys: true }
