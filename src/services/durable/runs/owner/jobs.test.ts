@@ -169,7 +169,7 @@ describe('starting jobs', () => {
       assert.deepEqual([calls.length, (await system.queue('/queues/other').describe()).ready], [0, 40])
       await system.queue('/queues/other').resume()
       assert.deepEqual(await run.result(), ['k/child', ...range(40).slice(1)])
-      await assert.rejects((await start('fanOut', { key: 'x' })).result(), /"key"/)
+      await assert.rejects((await start('fanOut', { debounce: 'x' })).result(), /"debounce"/)
       await assert.rejects((await start('fanOut', { queue: '/queues' })).result(), {
         code: 'run-stopped',
         message: /cannot add a job to "\/queues"/,
