@@ -300,3 +300,4 @@ export type { ArgsFor, OptionsFor } from './services/durable/schedules/interface
 export type { QueueTarget } from './services/durable/types.ts'
 export type { CopyMasksOptions, DeletedFile, Pieces, UndeleteOptions } from './services/files/interface.ts'
 export type { RequestOptions } from './store/request.ts'
+export type { UnstorableFunction } from './services/durable/work/interface.ts'

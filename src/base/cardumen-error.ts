@@ -67,7 +67,21 @@ export function withLastError(error: CardumenError, last: CardumenError | undefi
 
 /** @param expected - completes "it must be …". */
 export function invalidOption(name: string, value: unknown, expected: string): CardumenError {
-  return new CardumenError('option-invalid', `${name} is ${String(value)}; it must be ${expected}.`)
+  // Other texts stay bare, because callers also pass a description, such as the name of a type.
+  const isMistakable = expectsNumber.test(expected) || (typeof value === 'string' && readsAsOtherType.test(value))
+  return new CardumenError(
+    'option-invalid',
+    `${name} is ${isMistakable ? literalOf(value) : String(value)}; it must be ${expected}.`,
+  )
+}
+
+const expectsNumber = /\bnumber|seconds|^(from |at least |at most |above |more than )?-?\d+\b/
+const readsAsOtherType = /^\s*(-?[\d.]+\w*|true|false|Infinity|NaN)?\s*$/
+
+/** A value for a message, in which the text "5" and the bigint 5n must not look like the number 5. */
+export function literalOf(value: unknown): string {
+  if (typeof value === 'string') return JSON.stringify(value)
+  return typeof value === 'bigint' ? `${value}n` : String(value)
 }
 
 /** For `catch`: gives `fallback` in place of a CardumenError that has one of the codes, or of any if none is given. */

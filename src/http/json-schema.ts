@@ -1,7 +1,18 @@
 /** JSON Schema, as far as this folder reads it, and the keyword that marks a form which stands for another type. */
 
 export const typeKeyword = 'x-cardumen-type'
-export type MarkedType = 'bytes' | 'bigint' | 'date' | 'map' | 'set' | 'capability' | 'number' | 'undefined'
+export type MarkedType =
+  | 'bytes'
+  | 'buffer'
+  | 'url'
+  | 'regexp'
+  | 'bigint'
+  | 'date'
+  | 'map'
+  | 'set'
+  | 'capability'
+  | 'number'
+  | 'undefined'
 
 /** The keywords that this folder reads. A subschema may also be a boolean, which has none of them. */
 export interface JsonSchema {

@@ -3,6 +3,7 @@
  *
  * It checks nothing. A part that does not have the form stays as it is, and the service's own schema refuses it.
  */
+import { attempt } from '../base/thrown.ts'
 import { depthMax } from '../base/codec/sendable.ts'
 import { Capability } from '../kernel/capabilities/capability.ts'
 import { isRecord, type JsonSchema, type MarkedType, typeKeyword } from './json-schema.ts'
@@ -17,6 +18,15 @@ const revivers: Readonly<Record<Exclude<MarkedType, 'undefined'>, (value: unknow
     // Node skips the characters that it does not know.
     const bytes = Buffer.from(value, 'base64')
     return bytes.toString('base64') === value ? new Uint8Array(bytes) : undefined
+  },
+  buffer(value) {
+    const bytes = revivers.bytes(value) as Uint8Array | undefined
+    return bytes && Buffer.from(bytes.buffer)
+  },
+  url: (value) => (typeof value === 'string' ? attempt(() => new URL(value)) : undefined),
+  regexp(value) {
+    const [, source, flags] = (typeof value === 'string' && /^\/(.+)\/([a-z]*)$/.exec(value)) || []
+    return source === undefined ? undefined : attempt(() => new RegExp(source, flags))
   },
   bigint(value) {
     const isWhole = typeof value === 'string' ? /^-?\d+$/.test(value) : Number.isSafeInteger(value)

@@ -50,6 +50,9 @@ function formOf(schema: ZodSchema, json: JsonSchema, side: Side, part: Part): ob
   const instanceOf = classOf(schema)
   if (def.type === 'date' || instanceOf === Date) return { [typeKeyword]: 'date', type: 'string', format: 'date-time' }
   if (instanceOf === Capability) return { [typeKeyword]: 'capability', type: 'string', pattern: '^cap:' }
+  if (instanceOf === URL) return { [typeKeyword]: 'url', type: 'string' }
+  if (instanceOf === RegExp) return { [typeKeyword]: 'regexp', type: 'string', pattern: '^/.+/[a-z]*$' }
+  if (instanceOf === Buffer) return { [typeKeyword]: 'buffer', type: 'string', contentEncoding: 'base64' }
   if (instanceOf === Uint8Array) return { [typeKeyword]: 'bytes', type: 'string', contentEncoding: 'base64' }
   switch (def.type) {
     case 'bigint':

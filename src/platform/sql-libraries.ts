@@ -1,6 +1,6 @@
 /**
- * Runs statements through the PostgreSQL library of a program: pg, postgres, Drizzle, Kysely or Prisma. Each is recognised
- * by its methods, so none is imported. Parameters and columns are texts, which all five pass on unchanged.
+ * Runs statements through the PostgreSQL library of a program: pg, postgres, Drizzle, Kysely, Prisma, Sequelize or TypeORM.
+ * Each is recognised by its methods, so none is imported. Parameters and columns are texts, which all pass on unchanged.
  */
 
 export type TextRow = Readonly<Record<string, string | null | undefined>>
@@ -9,7 +9,7 @@ export type Query = (sql: string, values?: readonly string[]) => Promise<readonl
 /** Runs `work` in a new transaction, which is committed unless it throws. */
 export type Transact = <Result>(work: (transaction: object) => Promise<Result>) => Promise<Result>
 
-/** A `Pool` of pg, an `sql` of postgres, a database of Drizzle, a `Kysely` or a `PrismaClient`. */
+/** A `Pool` of pg, an `sql` of postgres, a database of Drizzle, a `Kysely`, a `PrismaClient`, a `Sequelize` or a `DataSource` of TypeORM. */
 export type SqlDatabase =
   | { readonly $transaction: unknown }
   | { readonly begin: unknown }
@@ -25,11 +25,18 @@ export type TransactionOf<Database> = Database extends {
     ? OfPostgres
     : Database extends { transaction(): { execute(work: (transaction: infer OfKysely) => never): unknown } }
       ? OfKysely
-      : Database extends { transaction(work: (transaction: infer OfDrizzle) => never): unknown }
-        ? OfDrizzle
-        : Database extends { connect(callback: (error: never, client: infer OfPg, done: never) => void): void }
-          ? NonNullable<OfPg>
-          : never
+      : Database extends { getQueryInterface: unknown; transaction(): Promise<infer OfSequelize> }
+        ? OfSequelize
+        : Database extends {
+              transaction(isolation: never, work: (manager: infer OfTypeOrm) => never): unknown
+              getRepository: unknown
+            }
+          ? OfTypeOrm
+          : Database extends { transaction(work: (transaction: infer OfDrizzle) => never): unknown }
+            ? OfDrizzle
+            : Database extends { connect(callback: (error: never, client: infer OfPg, done: never) => void): void }
+              ? NonNullable<OfPg>
+              : never
 
 /** Prisma ends a transaction after 5 seconds by default. A step has its own time limit. */
 const withoutLimit = { timeout: 2_147_483_647, maxWait: 2_147_483_647 }
@@ -38,6 +45,15 @@ const withoutLimit = { timeout: 2_147_483_647, maxWait: 2_147_483_647 }
 export function queryOf(handle: unknown): Query | undefined {
   if (has(handle, '$queryRawUnsafe'))
     return async (sql, values = []) => rowsOf(await handle.$queryRawUnsafe(sql, ...values))
+  if (isSequelize(handle)) return queryOfSequelize(handle, null)
+  if (has(handle, 'afterCommit') && 'sequelize' in handle && isSequelize(handle.sequelize))
+    return queryOfSequelize(handle.sequelize, handle)
+  if (isOfTypeOrm(handle))
+    return async (sql, values = []) => {
+      const rows = rowsOf(await handle.query(sql, values))
+      // An update or a delete gives `[rows, count]`.
+      return Array.isArray(rows[0]) ? rowsOf(rows[0]) : rows
+    }
   if (has(handle, 'executeQuery'))
     return async (sql, parameters = []) => {
       const query = { kind: 'RawNode', sqlFragments: [sql], parameters: [] }
@@ -57,6 +73,9 @@ export function transactOf(database: unknown): Transact | undefined {
   const handle: unknown = database
   if (has(handle, '$transaction'))
     return has(handle, '$connect') ? (work) => handle.$transaction(work, withoutLimit) : undefined
+  // An EntityManager with a `queryRunner` is bound to one connection.
+  if (has(handle, 'transaction') && (isSequelize(handle) || isOfTypeOrm(handle)))
+    return Reflect.get(handle, 'queryRunner') === undefined ? (work) => handle.transaction(work) : undefined
   if (has(handle, 'begin') && has(handle, 'unsafe') && !('savepoint' in handle))
     // It would await each item of an array.
     return async (work) =>
@@ -88,17 +107,34 @@ export function listenToNotices(
 
 /** The SQLSTATE of an error of any of the libraries. */
 export function sqlStateOf(error: unknown): unknown {
-  const { code, meta } = Object(error) as {
+  const { code, meta, original } = Object(error) as {
+    readonly original?: { readonly code?: unknown }
     readonly code?: unknown
     readonly meta?: { readonly driverAdapterError?: { readonly cause?: { readonly originalCode?: unknown } } }
   }
-  return meta?.driverAdapterError?.cause?.originalCode ?? code
+  return meta?.driverAdapterError?.cause?.originalCode ?? original?.code ?? code
 }
 
 type WithMethod<Name extends string> = Record<Name, <Answer>(...args: readonly unknown[]) => Promise<Answer>>
 
 function has<Name extends string>(handle: unknown, name: Name): handle is WithMethod<Name> {
   return Object(handle) === handle && typeof Reflect.get(handle as object, name) === 'function'
+}
+
+function isSequelize(handle: unknown): handle is WithMethod<'query' | 'getQueryInterface'> {
+  return has(handle, 'query') && has(handle, 'getQueryInterface')
+}
+
+/** A DataSource or an EntityManager. A QueryRunner passes for a client of pg. */
+function isOfTypeOrm(handle: unknown): handle is WithMethod<'query' | 'getRepository'> {
+  return has(handle, 'query') && has(handle, 'getRepository')
+}
+
+/** @param transaction - null keeps Sequelize from taking one from the caller's context. */
+function queryOfSequelize(sequelize: WithMethod<'query'>, transaction: object | null): Query {
+  const options = { transaction, type: 'SELECT', raw: true, plain: false, useMaster: true, supportsSearchPath: false }
+  // With `bind`, even an empty one, it turns `$$` into `$`.
+  return async (sql, bind = []) => rowsOf(await sequelize.query(sql, { ...options, ...(bind.length > 0 && { bind }) }))
 }
 
 async function transactOnPool<Result>(

@@ -11,7 +11,7 @@ const keysRefused = new Set<PropertyKey>(['__proto__', 'constructor'])
 const fieldsOfErrors = new Set<PropertyKey>(['name', 'message', 'stack', 'code', 'cause'])
 const errors = [Error, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError]
 const errorPrototypes = new Set<unknown>(errors.map((each) => each.prototype))
-const buffers = new Set<unknown>([Uint8Array, ...typedArrayClasses].map((each) => each.prototype))
+const buffers = new Set<unknown>([Uint8Array, Buffer, ...typedArrayClasses].map((each) => each.prototype))
 
 /** Returns undefined, or what is wrong with a value that was decoded from this many bytes. */
 export function flawOf(value: unknown, sizeBytes: number): string | undefined {
@@ -46,7 +46,7 @@ function flawOfPart(part: unknown, open: unknown[]): string | undefined {
   } else if (prototype === Set.prototype) {
     for (const item of part as ReadonlySet<unknown>) open.push(item)
   } else if (errorPrototypes.has(prototype)) return flawOfError(part as Error, open)
-  else if (buffers.has(prototype)) return undefined
+  else if (buffers.has(prototype) || prototype === URL.prototype || prototype === RegExp.prototype) return undefined
   else if (prototype !== Date.prototype && prototype !== ArrayBuffer.prototype && prototype !== Capability.prototype)
     return `an instance of ${String((part as { readonly constructor?: { readonly name?: unknown } }).constructor?.name)}`
   return Reflect.ownKeys(part).length === 0 ? undefined : 'a built-in object with fields of its own'

@@ -33,6 +33,13 @@ const leaves = [
   shape('int64', z.int64(), fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n)),
   shape('date', z.date(), dates),
   shape('bytes', z.instanceof(Uint8Array), fc.uint8Array()),
+  shape(
+    'buffer',
+    z.instanceof(Buffer),
+    fc.uint8Array().map((bytes) => Buffer.from(bytes)),
+  ),
+  shape('address', z.instanceof(URL), fc.constant(new URL('https://a.test/ñ?b'))),
+  shape('regexp', z.instanceof(RegExp), fc.constantFrom(/a\/b/giu, new RegExp(''))),
   shape('error', z.instanceof(Error), fc.constant(new Error('no'))),
   shape('null', z.null(), fc.constant(null)),
   shape('void', z.void(), fc.constant(undefined)),

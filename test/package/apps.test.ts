@@ -236,7 +236,7 @@ describe('the example applications', { ...slow, concurrency: true }, () => {
     })
   })
 
-  it('pg, postgres, Drizzle, Kysely and Prisma lend their transactions, through a pooler', {
+  it('pg, postgres, Drizzle, Kysely, Prisma, Sequelize and TypeORM lend their transactions, through a pooler', {
     ...needsPooler,
     ...patient,
   }, async (test) => {
@@ -248,7 +248,10 @@ describe('the example applications', { ...slow, concurrency: true }, () => {
     await app.checkTypes()
     const checks = app.start(['main.ts'], { DATABASE_URL: server.urlAt(await server.pooler()) })
     assert.equal(await checks.ended, 0, checks.output)
-    assert.equal(checks.output, 'prisma\npg\npostgres\ndrizzle\ndrizzle-on-postgres\nkysely\n')
+    assert.equal(
+      checks.output,
+      'prisma\npg\npostgres\ndrizzle\ndrizzle-on-postgres\nkysely\nsequelize\ntypeorm\ntypeorm-runner\n',
+    )
   })
 
   it('the agent drops the tokens from before kill -9, and refunds once, after the approval', patient, async (test) => {

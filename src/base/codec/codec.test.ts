@@ -215,7 +215,7 @@ const refusedValues: readonly (readonly [unknown, RegExp])[] = [
   [{ then: () => {} }, /^\$\.then cannot travel/],
   [loop, /^\$\.self\.self.* cannot travel: it is nested more than 128 levels deep, or contains itself/],
   [{ huge: 2n ** 70_000n }, /^\$\.huge cannot travel: it is a bigint/],
-  [{ re: /x/ }, /^\$\.re cannot travel: it is an instance of RegExp/],
+  [{ query: new URLSearchParams() }, /^\$\.query cannot travel: it is an instance of URLSearchParams/],
 ]
 
 for (const [value, message] of refusedValues) {
@@ -285,8 +285,8 @@ test('encoded bytes are not changed by later encoding', () => {
   assert.deepEqual(first, copy)
 })
 
-test('bytes are decoded as a plain Uint8Array, even if a Buffer was encoded', () => {
-  const bytes = decode(Buffer.from(encode(Buffer.from('hola')))) as Uint8Array
+test('plain bytes are decoded as a Uint8Array, even from a Buffer', () => {
+  const bytes = decode(Buffer.from(encode(Uint8Array.of(1, 2)))) as Uint8Array
   assert.equal(bytes.constructor, Uint8Array)
 })
 

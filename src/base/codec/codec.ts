@@ -2,25 +2,26 @@
  * The codec for arguments and results: converts values to bytes and back.
  *
  * JSON values, undefined, Date, bytes and 64-bit bigints are encoded as plain MessagePack. Any other value uses a second
- * form, `tagged.ts`: one that contains a Map, Set, Error, another typed array, a large bigint or an instance of a
+ * form, `tagged.ts`: one that contains a Map, Set, Error, URL, RegExp, another typed array, a large bigint or an instance of a
  * registered class, or something that msgpackr writes wrongly (an object with over 65,535 fields, long text that was cut
  * inside an emoji). That form begins with 0xc1, a byte that MessagePack never uses. msgpackr's own extensions are not
  * used: their registry is global, so ours would change how a user's program reads its own data.
  * Encoding refuses values that cannot be sent and names their path. Decoding is strict and uses our own reader
  * (`msgpack-reader.ts`), so a peer cannot produce any type that is not listed here. `-0` arrives as 0.
+ * Both forms tell a Buffer from other bytes: see `buffer-marks.ts`.
  */
 import { Packr } from '#msgpackr'
+import { asBuffer, buffersIn, largeSizeMin, markBuffers, markBytesMax, nextToken, taggedForm } from './buffer-marks.ts'
 import { plainView } from '../bytes.ts'
 import { CardumenError, isCardumenError } from '../cardumen-error.ts'
 import { messageOf } from '../thrown.ts'
 import { readMessagePack } from './msgpack-reader.ts'
 import { writeSmallValue } from './msgpack-writer.ts'
 import { tagged, taggedDepthMax, untagged } from './tagged.ts'
-import { type Culprit, depthMax, findCulprit, kindOf } from './sendable.ts'
+import { type Culprit, depthMax, findCulprit, kindOf, met } from './sendable.ts'
 
 export { registerClass, type RegisteredClass } from './registered-classes.ts'
 
-const taggedForm = 0xc1
 const packr = new Packr({ useRecords: false, mapsAsObjects: true, useToJSON: false, moreTypes: false })
 const reuseBuffer = 512
 /** The Buffer that msgpackr wrote to last. Asking a Buffer for its memory takes as long as packing a small value. */
@@ -34,10 +35,12 @@ export function encode(value: unknown): Uint8Array {
   try {
     const small = writeSmallValue(value)
     if (small !== undefined) return small
+    const buffersBefore = met.buffers
     const kind = kindOf(value, 0)
-    if (kind === 'plain') return packed(value)
-    if (kind === 'tagged') return afterMark(packed(tagged(value)))
-    throw refusalOf(findCulprit(value, '$', 0))
+    if (kind === 'refused') throw refusalOf(findCulprit(value, '$', 0))
+    const form = kind === 'plain' ? value : tagged(value)
+    if (met.buffers !== buffersBefore) return packedWithBuffers(form, kind === 'tagged')
+    return kind === 'plain' ? packed(form) : afterMark(packed(form))
   } catch (cause) {
     if (isCardumenError(cause)) throw cause
     throw new CardumenError('cannot-travel', `The value could not be read: ${messageOf(cause)}`, { cause })
@@ -57,7 +60,8 @@ export function decode(bytes: Uint8Array): unknown {
   const source = bytes.constructor === Uint8Array ? bytes : plainView(bytes)
   try {
     if (source[0] !== taggedForm) return readMessagePack(source, 0, depthMax)
-    return untagged(readMessagePack(source, 1, taggedDepthMax))
+    const form = readMessagePack(source, 1, taggedDepthMax)
+    return form instanceof Uint8Array ? asBuffer(form) : untagged(form)
   } catch (cause) {
     throw new CardumenError('frame-refused', 'The bytes are not a valid encoded value.', { cause })
   }
@@ -68,6 +72,16 @@ function packed(value: unknown): Uint8Array {
   const buffer = packr.pack(value, reuseBuffer)
   if (buffer !== target?.buffer) target = { buffer, memory: buffer.buffer, offset: buffer.byteOffset }
   return new Uint8Array(target.memory, target.offset + buffer.start, buffer.end - buffer.start)
+}
+
+/** Packs the value behind a filler, into which it grows by its marks. That saves a copy of large bytes. */
+function packedWithBuffers(form: unknown, isTagged: boolean): Uint8Array {
+  const areBuffers = buffersIn(form)
+  const filler = ' '.repeat(areBuffers.length * markBytesMax)
+  const bytes = packed([filler, form])
+  let start = markBuffers(bytes, nextToken(bytes, 1), areBuffers, isTagged)
+  if (isTagged || (ArrayBuffer.isView(form) && form.byteLength >= largeSizeMin)) bytes[--start] = taggedForm
+  return bytes.subarray(start)
 }
 
 function afterMark(body: Uint8Array): Uint8Array {

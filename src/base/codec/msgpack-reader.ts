@@ -6,6 +6,7 @@
  * before it is called. This reader accepts only the types that `codec.ts` names, requires string keys, and checks each
  * size against the remaining bytes. For speed, short texts are built without the decoder, and keys are cached.
  */
+import { asBuffer, largeSizeMin } from './buffer-marks.ts'
 import { fromUtf8Lenient } from '../text.ts'
 import { isRefusedName } from './sendable.ts'
 
@@ -22,6 +23,7 @@ export class MalformedValue extends Error {}
 /** The reader's input. Module state is safe here: reading is synchronous and calls nothing that could start another read. */
 let source: Uint8Array = new Uint8Array(0)
 let position = 0
+let areLargeBytesBuffers = false
 const numberBytes = new Uint8Array(8)
 const numberView = new DataView(numberBytes.buffer)
 
@@ -35,6 +37,7 @@ const cachedKeys: (CachedKey | undefined)[] = Array.from({ length: cachedKeysMax
 export function readMessagePack(bytes: Uint8Array, start: number, depthMax: number): unknown {
   source = bytes
   position = start
+  areLargeBytesBuffers = false
   try {
     const value = readValue(depthMax)
     if (position !== bytes.length) throw new MalformedValue('more or fewer bytes than the value needs')
@@ -68,17 +71,17 @@ function readLong(token: number, depth: number): unknown {
     case 0xc5:
       return readBytes(readU16())
     case 0xc6:
-      return readBytes(readU32())
+      return readWideBytes(readU32())
     case 0xd9:
       return readText(readU8())
     case 0xda:
       return readText(readU16())
     case 0xdb:
-      return readText(readU32())
+      return readText(readWideSize())
     case 0xdc:
       return readArray(readU16(), depth)
     case 0xdd:
-      return readArray(readU32(), depth)
+      return readArray(readWideSize(), depth)
     case 0xde:
       return readMap(readU16(), depth)
     case 0xdf:
@@ -179,7 +182,7 @@ function readKey(): string {
   if (token >= 0xa0 && token < 0xc0) return readShortKey(token & 0x1f)
   if (token === 0xd9) return readText(readU8())
   if (token === 0xda) return readText(readU16())
-  if (token === 0xdb) return readText(readU32())
+  if (token === 0xdb) return readText(readWideSize())
   throw new MalformedValue('a key that is not a string')
 }
 
@@ -252,6 +255,17 @@ function codeAt(lead: number, at: number, size: number): number {
   if (size === 3) return code < 0x800 ? -1 : code
   const fourth = (source[at + 2] ?? 0) ^ 0x80
   return fourth > 0x3f || lead > 0xf4 || code < 0x400 || code > 0x43ff ? -1 : (code << 6) | fourth
+}
+
+/** A size that did not need its 32 bits is a mark: see `buffer-marks.ts`. */
+function readWideSize(): number {
+  const size = readU32()
+  if (size < largeSizeMin) areLargeBytesBuffers = !areLargeBytesBuffers
+  return size
+}
+
+function readWideBytes(size: number): Uint8Array {
+  return size < largeSizeMin || areLargeBytesBuffers ? asBuffer(readBytes(size)) : readBytes(size)
 }
 
 function readBytes(size: number): Uint8Array {

@@ -1,10 +1,11 @@
 /**
- * Writes small, plain values in one pass, with exactly the bytes that msgpackr would write.
+ * Writes small, plain values in one pass, with exactly the bytes that msgpackr would write, and the marks of Buffers.
  *
  * Most messages and rows are a few short texts and numbers. For these, checking the value and then packing it takes
  * several times as long: msgpackr looks up `charCodeAt` for each character, and tries its extensions for each byte array.
  * This writer gives up at anything else, such as a long array or a Date, and leaves all refusals to `codec.ts`.
  */
+import { bufferPrototype } from './buffer-marks.ts'
 import { isRefusedName } from './sendable.ts'
 
 declare class TextEncoder {
@@ -63,6 +64,7 @@ function writeValue(value: unknown, at: number, depth: number): number {
   const prototype: unknown = Object.getPrototypeOf(value)
   if (prototype === Array.prototype) return writeArray(value as readonly unknown[], at, depth - 1)
   if (prototype === Object.prototype) return writeFields(value as Record<string, unknown>, at, depth - 1)
+  if (prototype === bufferPrototype) return writeBuffer(value as Uint8Array, at)
   return prototype === Uint8Array.prototype ? writeBytes(value as Uint8Array, at) : givenUp
 }
 
@@ -131,6 +133,14 @@ function writeBytes(bytes: Uint8Array, at: number): number {
   const start = length < 0x100 ? writeU8(0xc4, length, at) : writeU16(0xc5, length, at)
   slab.set(bytes, start)
   return start + length
+}
+
+function writeBuffer(bytes: Uint8Array, at: number): number {
+  const { length } = bytes
+  if (!hasRoom(at, length)) return givenUp
+  view.setUint32(writeByte(0xc6, at), length)
+  slab.set(bytes, at + 5)
+  return at + 5 + length
 }
 
 function writeByte(byte: number, at: number): number {

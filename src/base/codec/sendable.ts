@@ -4,6 +4,7 @@
  * `kindOf` walks a value once without recording a path, since nearly every value is fine. Only after a refusal does
  * `findCulprit` walk it again to find its path. A cycle is detected as nesting over the limit.
  */
+import { bufferPrototype } from './buffer-marks.ts'
 import { isError } from '../thrown.ts'
 import { registeredClassOf } from './registered-classes.ts'
 
@@ -24,6 +25,23 @@ export const keptCharactersMax = 63
 /** Whether msgpackr would change this text: it is long and contains a lone surrogate. */
 export function isCutText(text: string): boolean {
   return text.length > keptCharactersMax && !text.isWellFormed()
+}
+
+/** Counts the Buffers that checks and conversions have passed, so that `encode` need not search values that have none. */
+export const met = { buffers: 0 }
+
+declare const URL: { readonly prototype: object; new (href: string): object }
+
+export function isUrl(value: object): value is { readonly href: string } {
+  return Object.getPrototypeOf(value) === URL.prototype
+}
+
+export function urlOf(href: string): object {
+  return new URL(href)
+}
+
+export function isRegExp(value: object): value is RegExp {
+  return Object.getPrototypeOf(value) === RegExp.prototype
 }
 
 export type Kind = 'plain' | 'tagged' | 'refused'
@@ -68,11 +86,13 @@ function kindOfObject(value: object, depth: number): Kind {
   if (prototype === Map.prototype) return tagging(kindOfEntries(value as ReadonlyMap<unknown, unknown>, depth + 1))
   if (prototype === Set.prototype) return tagging(kindOfItems([...(value as ReadonlySet<unknown>)], depth + 1))
   if (isError(value) || prototype === ArrayBuffer.prototype || isTypedArray(value)) return 'tagged'
+  if (isUrl(value) || isRegExp(value)) return 'tagged'
   return registeredClassOf(value) === undefined ? 'refused' : 'tagged'
 }
 
 /** Whether the object cannot contain other values; MessagePack also treats it as a single value. */
 function isLeaf(value: object, prototype: unknown): boolean {
+  if (prototype === bufferPrototype) met.buffers++
   // oxlint-disable-next-line no-restricted-globals -- a Date is a sendable value; nothing here reads a clock
   return value instanceof Uint8Array || prototype === Date.prototype
 }

@@ -6,6 +6,8 @@
  * `[2, …items]` and so on, see `tagOf`. Objects and simple values are not changed. The conversion copies the whole value,
  * but only values that contain such types pay for it. Tags are part of the protocol: never reuse one.
  */
+import { plainView } from '../bytes.ts'
+import { asBuffer, isBuffer } from './buffer-marks.ts'
 import { CardumenError } from '../cardumen-error.ts'
 import { isErrorCode } from '../error-codes.ts'
 import { asError, attempt, fieldNamesOf, fieldOf, isError, isInstance, messageOf, textOf } from '../thrown.ts'
@@ -22,6 +24,10 @@ import {
   kindOf,
   plainFieldsMax,
   typedArrayClasses,
+  isRegExp,
+  isUrl,
+  met,
+  urlOf,
 } from './sendable.ts'
 
 const tagOf = {
@@ -30,6 +36,10 @@ const tagOf = {
   cutText: 8,
   /** `[9, key, value, …]`: an object with such a text as a key. */
   fields: 9,
+  /** `[10, href]` */
+  url: 10,
+  /** `[11, source, flags]` */
+  regExp: 11,
 } as const
 
 /** Limits for what an error carries: nested causes, levels of nested data, errors, and characters and bytes. */
@@ -64,7 +74,7 @@ export function tagged(value: unknown, room?: Room): unknown {
   }
   const part = (each: unknown): unknown => tagged(each, inside)
   // What an error carries is copied: structured clone would send the whole memory behind a view.
-  const bytesToSend = (bytes: Uint8Array): Uint8Array => (room === undefined ? bytes : new Uint8Array(bytes))
+  const bytesToSend = (bytes: Uint8Array): Uint8Array => (room === undefined ? bytes : copyOf(bytes))
   const prototype: unknown = Object.getPrototypeOf(value)
   if (prototype === Object.prototype || prototype === null) return taggedFields(Object.entries(value), part)
   // oxlint-disable-next-line no-restricted-globals -- a Date is a sendable value; nothing here reads a clock
@@ -78,9 +88,18 @@ export function tagged(value: unknown, room?: Room): unknown {
     const kind = typedArrayClasses.findIndex((typedArray) => value instanceof typedArray)
     return [tagOf.typedArray, kind, bytesToSend(new Uint8Array(value.buffer, value.byteOffset, value.byteLength))]
   }
+  // Errors leave these out: earlier releases must be able to read every error, and a URL may contain a password.
+  if (room === undefined && isUrl(value)) return [tagOf.url, value.href]
+  if (room === undefined && isRegExp(value)) return [tagOf.regExp, tagged(value.source), value.flags]
   const registered = registeredClassOf(value)
   if (registered === undefined) throw new TypeError('an instance of a class cannot be sent')
-  return [tagOf.registered, registered.tag, registered.toBytes(value)]
+  return [tagOf.registered, registered.tag, plainView(registered.toBytes(value))]
+}
+
+function copyOf(bytes: Uint8Array): Uint8Array {
+  if (!isBuffer(bytes)) return new Uint8Array(bytes)
+  met.buffers++
+  return asBuffer(new Uint8Array(bytes))
 }
 
 /**
@@ -112,6 +131,10 @@ export function untagged(value: unknown, depth = 0): unknown {
       return untaggedInstance(items[1], bytesOf(items[2]))
     case tagOf.fields:
       return untaggedObject(items, depth + 1)
+    case tagOf.url:
+      return urlOf(stringOf(items[1]))
+    case tagOf.regExp:
+      return new RegExp(stringOf(untagged(items[1], depthMax)), stringOf(items[2]))
     default:
       throw malformed('an array without a known tag')
   }
@@ -301,7 +324,7 @@ function untaggedError(items: readonly unknown[]): Error {
   if (typeof code === 'string' || typeof code === 'number') Object.assign(error, { code })
   for (const [key, value] of Object.entries(untaggedOwnFields(items[6])))
     if (!sentApart.has(key) && !(key in Object.prototype)) define(error, key, value, !hiddenFields.includes(key))
-  if (items[8] instanceof Uint8Array) errorNotes.set(error, items[8].slice())
+  if (items[8] instanceof Uint8Array) errorNotes.set(error, new Uint8Array(items[8]))
   return error
 }
 
@@ -341,6 +364,11 @@ function untaggedInstance(tag: unknown, bytes: Uint8Array): object {
 
 function bytesOf(value: unknown): Uint8Array {
   if (!(value instanceof Uint8Array)) throw malformed('a part without its bytes')
+  return isBuffer(value) ? plainView(value) : value
+}
+
+function stringOf(value: unknown): string {
+  if (typeof value !== 'string') throw malformed('a part without its text')
   return value
 }
 

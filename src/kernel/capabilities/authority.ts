@@ -7,7 +7,7 @@
  * the service does.
  */
 import { concatBytes, equalBytes } from '../../base/bytes.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import { Capability, caveatsIn, decodeHeader, encodeHeader, headerBytes, objectMax, objectStart } from './capability.ts'
 import { type Caveat, decodeCaveat, holderBytes } from './caveats.ts'
 import { branchOf, firstTail, nextTail, objectKeysOf, systemBytes, tailBytes } from './chain.ts'
@@ -52,7 +52,10 @@ export class Authority {
   /** @throws CardumenError `option-invalid` if `object` is not a valid object number. */
   mint(object: number, rights: number): Capability {
     if (!Number.isInteger(object) || object < 0 || object > objectMax) {
-      throw new CardumenError('option-invalid', `${object} is not a valid object number: use a whole number from 0.`)
+      throw new CardumenError(
+        'option-invalid',
+        `${literalOf(object)} is not a valid object number: use a whole number from 0.`,
+      )
     }
     const header = this.#headerOf(object, rights)
     return Capability.fromHeader(header, this.#firstTailOf(header))

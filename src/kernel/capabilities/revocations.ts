@@ -7,7 +7,7 @@
  * Branches of earlier generations no longer matter and are forgotten, as is a branch some time after its own expiry.
  */
 import type { Condition, Engine, Operation } from '../../platform/engine.ts'
-import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, restated, literalOf } from '../../base/cardumen-error.ts'
 import type { Port, Revision } from '../../base/identifiers.ts'
 import { pagesOf, unreadableRow } from '../engine-rows.ts'
 import { objectMax } from './capability.ts'
@@ -181,7 +181,7 @@ export class Revocations {
 /** An invalid object number would revoke nothing, but look as if it had. */
 function checkObject(object: number): void {
   if (Number.isInteger(object) && object >= 0 && object <= objectMax) return
-  throw new CardumenError('option-invalid', `${String(object)} is not a valid object number.`)
+  throw new CardumenError('option-invalid', `${literalOf(object)} is not a valid object number.`)
 }
 
 function tooMany(what: string): CardumenError {

@@ -5,7 +5,7 @@
  * service defines the upper sixteen itself. An operation states which bits it needs, and a capability carries the bits
  * it grants. Every restriction is a logical "and", so rights are never added.
  */
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 
 /** Named bits that all services share. Bits from 0x1_0000 up belong to the service. */
 export const rights = {
@@ -61,5 +61,8 @@ function bitOf(name: unknown): number {
 
 function checkedBits(bits: number): number {
   if (Number.isInteger(bits) && bits >= 0 && bits <= allRights) return bits
-  throw new CardumenError('option-invalid', `${bits} is not a valid set of rights: use a whole number of 32 bits.`)
+  throw new CardumenError(
+    'option-invalid',
+    `${literalOf(bits)} is not a valid set of rights: use a whole number of 32 bits.`,
+  )
 }

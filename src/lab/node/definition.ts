@@ -1,6 +1,6 @@
 /** What the lab runs: one of its algorithms by name, the argument of `protocol()`, or the export of a user's file. */
 import { resolve } from 'node:path'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import { exerciseOfFile } from '../course/exercises.ts'
 import type { AnyAlgorithm } from '../protocol/algorithm.ts'
 import { checkAlgorithm } from '../protocol/check-algorithm.ts'
@@ -68,7 +68,10 @@ export function checkMembers({ algorithm }: Variant, members: number): void {
   const { min, max } = algorithm.members
   if (Number.isInteger(members) && members >= min && members <= max) return
   const range = min === max ? min : `${min} to ${max}`
-  throw new CardumenError('option-invalid', `"${algorithm.name}" runs with ${range} members, not ${members}.`)
+  throw new CardumenError(
+    'option-invalid',
+    `"${algorithm.name}" runs with ${range} members, not ${literalOf(members)}.`,
+  )
 }
 
 /** A file that is named after an exercise, and brings no clients or claims of its own, is a solution to it. */

@@ -14,6 +14,7 @@
  * These are functions over plain data instead of a state machine with a `step`, because the banker has no peers and no
  * timers. The state can be copied, stored and sent. No function throws: a refusal is returned with an error code.
  */
+import { literalOf } from '../../base/cardumen-error.ts'
 
 /** Units by kind, such as `{ printer: 2, scanner: 1 }`: whole numbers, 0 or more. Kinds that are not named count as 0. */
 export type Amounts = Readonly<Record<string, number>>
@@ -225,7 +226,7 @@ function wrongAmounts(kinds: readonly string[] | undefined, amounts: Amounts): R
     if (!Number.isSafeInteger(units) || units < 0)
       return refused(
         'option-invalid',
-        `${String(units)} is not a valid number of units of "${kind}": use a whole number, 0 or more.`,
+        `${literalOf(units)} is not a valid number of units of "${kind}": use a whole number, 0 or more.`,
       )
   }
   return undefined

@@ -45,6 +45,7 @@ import {
   type ReadOptions,
   sharedStoreFeature,
   type StoredValue,
+  referenceToValue,
 } from './interface.ts'
 import { asCardumenError, LocalStore, type Staged, sumsName, throwIfCancelled } from './local-store.ts'
 import type { Location } from './object-rows.ts'
@@ -126,7 +127,8 @@ export class Contents {
    * @throws CardumenError `too-large`, `disk-full`, `disk-failed`, `store-failed`, `unreachable`, `cancelled`, and those of the engine.
    */
   async store(bytes: Uint8Array, holder: string, signal?: Signal): Promise<StoredValue> {
-    return bytes.length <= inlineBytesMax ? bytes : await this.storeFile(bytes, holder, signal)
+    if (bytes.length <= inlineBytesMax) return bytes
+    return referenceToValue(await this.storeFile(bytes, holder, signal), bytes, this.#member.crypto)
   }
 
   /** Like `store`, but small values become files too. */

@@ -6,7 +6,9 @@
  * which is the key of any row in the engine, and is kept while that row exists.
  * The row `content/<digest>/<holder>`, a *hold*, records this.
  */
-import { equalBytes } from '../../base/bytes.ts'
+import type { Crypto } from '../../platform/crypto.ts'
+import { unmarked } from '../../base/codec/buffer-marks.ts'
+import { equalBytes, toHex } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import { isDigest } from '../../platform/content-files.ts'
@@ -32,6 +34,8 @@ export interface ContentReference {
   /** SHA-256, in hexadecimal. */
   readonly digest: string
   readonly sizeBytes: number
+  /** Only for a value that contains a Buffer: the digest that it would have with plain bytes. */
+  readonly unmarkedDigest?: string
 }
 
 /** What a row contains in place of a value. */
@@ -110,6 +114,16 @@ export function checkValueSize({ length: sizeBytes }: Uint8Array): void {
   throw new CardumenError('too-large', `The value has ${sizeBytes} bytes; at most ${contentBytesMax} can be stored.`, {
     hint: 'Keep the data in a file or an object store, and pass its name.',
   })
+}
+
+/** Completes the reference to an encoded value, so that a repeated start can be compared with it without reading it. */
+export function referenceToValue(
+  reference: ContentReference,
+  bytes: Uint8Array,
+  crypto: Pick<Crypto, 'sha256'>,
+): ContentReference {
+  const plain = unmarked(bytes)
+  return plain === bytes ? reference : { ...reference, unmarkedDigest: toHex(crypto.sha256(plain)) }
 }
 
 export function isSameValue(left: StoredValue, right: StoredValue): boolean {

@@ -2,7 +2,14 @@
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { Lazy } from '../../base/lazy.ts'
 import type { Values } from './client.ts'
-import { checkValueSize, type ContentReference, encodeHold, holdKey, inlineBytesMax } from './interface.ts'
+import {
+  checkValueSize,
+  type ContentReference,
+  encodeHold,
+  holdKey,
+  inlineBytesMax,
+  referenceToValue,
+} from './interface.ts'
 import type { SharedStoreParts } from './shared-store.ts'
 
 export function sharedValues(parts: SharedStoreParts): Values {
@@ -16,7 +23,7 @@ export function sharedValues(parts: SharedStoreParts): Values {
     const store = await shared.get()
     const target = await store.target()
     const reference = target && (await store.addBytes(target, bytes, { rowsOf }))
-    if (reference !== undefined) return reference
+    if (reference !== undefined) return referenceToValue(reference, bytes, parts.crypto)
     throw new CardumenError(
       'too-large',
       `The system keeps values over ${inlineBytesMax} bytes on its hosts' disks, which a client cannot reach.`,

@@ -2,7 +2,7 @@
  * Decides when a workstation is lent: from the moment its owner has been away for long enough, until the first sign of them.
  * A probe that fails or is late counts as such a sign, because the owner matters more than the work.
  */
-import { ignoreCardumenError } from '../../base/cardumen-error.ts'
+import { ignoreCardumenError, literalOf } from '../../base/cardumen-error.ts'
 import { type Signal, type SignalSource, signalSource } from '../../base/signal.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { settlesWithin, sleep } from '../../kernel/sleep.ts'
@@ -70,7 +70,7 @@ export async function lendWhileIdle({ clock, afterMs, probe, work, onChange }: L
 export async function readingOf(probe: Lender['probe'], isLent: boolean): Promise<number | string> {
   try {
     const idleMs: unknown = await probe(isLent)
-    return typeof idleMs === 'number' && idleMs >= 0 ? idleMs : `The probe gave ${String(idleMs)}, not milliseconds.`
+    return typeof idleMs === 'number' && idleMs >= 0 ? idleMs : `The probe gave ${literalOf(idleMs)}, not milliseconds.`
   } catch (error) {
     return messageOf(error) || 'The probe has failed.'
   }

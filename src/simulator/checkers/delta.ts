@@ -2,7 +2,7 @@
  * Checks delta consistency: a read may be stale, but only by a given time. This is the Δ-atomicity of Golab, Li & Shah
  * (2011): the history is linearizable once the invocation of each read has been moved that much earlier.
  */
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import { checkLinearizable, type CheckOptions } from './linearizable.ts'
 import type { Model } from './models/model.ts'
 import { timelineText } from './operation-text.ts'
@@ -22,7 +22,10 @@ export function checkDelta(
   options: CheckOptions = {},
 ): Verdict {
   if (!Number.isFinite(delta) || delta < 0)
-    throw new CardumenError('option-invalid', `The delta ${delta} is not valid: give a finite time of 0 or more.`)
+    throw new CardumenError(
+      'option-invalid',
+      `The delta ${literalOf(delta)} is not valid: give a finite time of 0 or more.`,
+    )
   if (delta > 0 && history.length > 1 && history.every((each) => each.invokedTime === 0 && !each.returnedTime))
     return undecided(claim, 'The history has no times, so the age of a read is unknown.')
   const originals = withEarlierReads(history, model, delta)

@@ -5,7 +5,7 @@
  * kind overlap, the later one applies; partitions add up. Each world decides what a loss or a cut means: a machine's
  * message is lost, while a stream's segment is retransmitted.
  */
-import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, literalOf } from '../../base/cardumen-error.ts'
 import { Interconnect, type Traffic } from '../topologies/interconnect.ts'
 import { checkTopology, type TopologyOptions } from '../topologies/topology.ts'
 import { isDistribution } from './check-script.ts'
@@ -40,7 +40,7 @@ export function checkedNetwork(given: Partial<NetworkOptions> = {}): NetworkOpti
   if (typeof network.bytesPerMs !== 'number' || !(network.bytesPerMs > 0))
     throw new CardumenError(
       'option-invalid',
-      `network.bytesPerMs is ${String(network.bytesPerMs)}, but must be above 0.`,
+      `network.bytesPerMs is ${literalOf(network.bytesPerMs)}, but must be above 0.`,
     )
   checkHops(network, true)
   return network

@@ -4,7 +4,7 @@
  * Every wait of the director is an event on the timeline. When the timeline is empty, there is therefore nothing left
  * that the director could be waiting for. Open waits are recorded, so that the report of a stuck run can list them.
  */
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
 import type { System } from '../../services/system.ts'
 import { HistoryRecorder } from '../checkers/history-recorder.ts'
@@ -103,7 +103,7 @@ export class DirectedWorld implements SimulationWorld {
   sleep(ms: number): Promise<void> {
     if (!Number.isFinite(ms) || ms < 0)
       return Promise.reject(
-        new CardumenError('option-invalid', `Cannot sleep for ${ms} ms: use a finite number, 0 or more.`),
+        new CardumenError('option-invalid', `Cannot sleep for ${literalOf(ms)} ms: use a finite number, 0 or more.`),
       )
     return new Promise((resolve) => {
       this.#log.sleeps++
@@ -119,7 +119,10 @@ export class DirectedWorld implements SimulationWorld {
     { withinMs, what = 'a condition' }: { readonly withinMs: number; readonly what?: string },
   ): Promise<void> {
     if (!(withinMs >= 0))
-      throw new CardumenError('option-invalid', `Cannot wait ${withinMs} ms for ${what}: use a number, 0 or more.`)
+      throw new CardumenError(
+        'option-invalid',
+        `Cannot wait ${literalOf(withinMs)} ms for ${what}: use a number, 0 or more.`,
+      )
     const endMs = this.nowMs + withinMs
     const wait = {}
     this.#log.waits.set(wait, what)

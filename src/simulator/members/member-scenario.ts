@@ -7,7 +7,7 @@
  *
  * If the director never returns, the run fails once no event is left, or at a limit in virtual time.
  */
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, literalOf } from '../../base/cardumen-error.ts'
 import { keepStacksAside } from '../../base/error-stacks.ts'
 import { isName } from '../../base/name.ts'
 import { allFaultKinds, memberFaultKinds, needsHosts } from '../faults/check-script.ts'
@@ -37,7 +37,7 @@ export function memberScenario(options: MemberScenarioOptions, director: Directo
   const usual = typeof members === 'number' ? members : members.length
   const most = options.hosts === undefined ? membersMax : membersOnHostsMax
   if (!Number.isInteger(usual) || usual < 1 || usual > most)
-    throw refused(`A simulated system has 1 to ${most} members, not ${usual}.`)
+    throw refused(`A simulated system has 1 to ${most} members, not ${literalOf(usual)}.`)
   if (typeof name !== 'string' || !/^[a-z0-9][a-z0-9-]{0,63}$/.test(name))
     throw refused(`"${String(name)}" is not a name for a simulation: use 1 to 64 characters of a-z, 0-9 and "-".`)
   if (typeof director !== 'function') throw refused('A simulation needs a function that acts on its world.')
@@ -50,7 +50,7 @@ export function memberScenario(options: MemberScenarioOptions, director: Directo
   const { membersMin = 1, reaches = [] } = options
   if (!Array.isArray(reaches)) throw refused('reaches must be a list of labels.')
   if (!Number.isInteger(membersMin) || membersMin < 1)
-    throw refused(`membersMin must be a whole number from 1, not ${membersMin}.`)
+    throw refused(`membersMin must be a whole number from 1, not ${literalOf(membersMin)}.`)
   checkedNetwork(options.network)
   const placed = { ...(names !== undefined && { names }), layout: { hosts: options.hosts, sites: options.sites } }
   const { hasHosts } = layoutOf(placed, { members: usual })

@@ -2,7 +2,7 @@
  * Turns a seed and options into a plan: the number of members, the duration and the faults. A run depends on nothing
  * but its plan.
  */
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import { checkScript } from '../faults/check-script.ts'
 import type { Fault } from '../faults/fault.ts'
 import { withHostKinds } from '../faults/layout.ts'
@@ -26,7 +26,10 @@ export function planOf(scenario: Scenario, seed: number, options: PlanOptions = 
   const members = options.members ?? scenario.members.usual
   const { min, max } = scenario.members
   if (!Number.isInteger(members) || members < min || members > max)
-    throw new CardumenError('option-invalid', `"${scenario.name}" runs with ${min} to ${max} members, not ${members}.`)
+    throw new CardumenError(
+      'option-invalid',
+      `"${scenario.name}" runs with ${min} to ${max} members, not ${literalOf(members)}.`,
+    )
   const durationMs = options.durationMs ?? scenario.durationMs
   if (!(durationMs > 0 && durationMs <= durationMsMax))
     throw new CardumenError(
@@ -58,5 +61,8 @@ export function planOf(scenario: Scenario, seed: number, options: PlanOptions = 
 /** @throws CardumenError `option-invalid`. */
 export function checkSeed(seed: number): void {
   if (Number.isInteger(seed) && seed >= 0 && seed < 2 ** 32) return
-  throw new CardumenError('option-invalid', `A seed is a whole number from 0 to ${2 ** 32 - 1}, not ${seed}.`)
+  throw new CardumenError(
+    'option-invalid',
+    `A seed is a whole number from 0 to ${2 ** 32 - 1}, not ${literalOf(seed)}.`,
+  )
 }

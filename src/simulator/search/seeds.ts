@@ -4,7 +4,7 @@
  * The totals are for the reports of tests and soaks: virtual time, injected faults and checked operations. A failing
  * plan is returned as it was drawn; `shrink.ts` reduces it.
  */
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import type { FaultCounts } from '../faults/fault.ts'
 import type { Plan, Report, Scenario, Surroundings } from '../scenario.ts'
 import type { Traffic } from '../topologies/interconnect.ts'
@@ -58,7 +58,7 @@ export async function runSeeds(
 /** Checks the whole range of seeds before the first one runs. */
 function checkSeeds(first: number, count: number): void {
   if (!Number.isInteger(count) || count < 1)
-    throw new CardumenError('option-invalid', `${count} is not a number of seeds to run.`)
+    throw new CardumenError('option-invalid', `${literalOf(count)} is not a number of seeds to run.`)
   checkSeed(first)
   checkSeed(first + count - 1)
 }

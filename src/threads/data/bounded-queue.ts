@@ -6,6 +6,7 @@
  * puts its position into the queue. Items of one producer come out in the order in which it put them. If a thread dies
  * while taking or putting an item, that item and one record are lost; there are 64 spare records.
  */
+import { deserializeValue, serializeValue } from '../sending/serialized.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { checkBytes, checkCount, warnOfUnknownOptions } from '../../base/options.ts'
 import { isShareable, pack, type Packed, type Shareable } from '../sending/shareable.ts'
@@ -15,7 +16,6 @@ import { aligned, claimMemory, HEADER_BYTES, LINE_BYTES, type Region, type Place
 import { Doorbell } from './doorbell.ts'
 import { NumberQueue, slotsFor } from './number-queue.ts'
 import { RecordPool } from './record-pool.ts'
-import { deserialize, serialize } from 'node:v8'
 
 /** The options of a `BoundedQueue`. */
 export interface QueueOptions extends Placement {
@@ -187,7 +187,7 @@ export class BoundedQueue<T = unknown> implements Shareable {
   }
 
   #decode(encoded: number | Uint8Array): T {
-    return (this.#of === 'values' ? deserialize(encoded as Uint8Array) : encoded) as T
+    return (this.#of === 'values' ? deserializeValue(encoded as Uint8Array) : encoded) as T
   }
 
   #tryPutEncoded(encoded: number | Uint8Array): boolean {
@@ -265,7 +265,7 @@ function serialized(item: unknown): Uint8Array {
   if (isShareable(item))
     throw new CardumenError('cannot-travel', 'locks, shared arrays and other shared objects cannot be put into a queue')
   try {
-    return serialize(item)
+    return serializeValue(item)
   } catch (error) {
     throw new CardumenError('cannot-travel', 'the value contains something that structured clone does not support', {
       cause: error,

@@ -4,7 +4,7 @@
  * A cell encodes into its own buffer before the map is touched, and decodes from a copy of what was read, so the map
  * only compares and copies bytes. Cells are whole words; the bytes after a shorter value have no meaning.
  */
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import { checkBytes, checkCount } from '../../base/options.ts'
 import { aligned } from './claimed-memory.ts'
 
@@ -43,7 +43,7 @@ function numberCell(minusZero: number): Cell<number> {
   return {
     ...buffers(numbers.buffer),
     encode(item) {
-      if (typeof item !== 'number') throw new CardumenError('option-invalid', `${String(item)} is not a number`)
+      if (typeof item !== 'number') throw new CardumenError('option-invalid', `${literalOf(item)} is not a number`)
       numbers[0] = Object.is(item, -0) ? minusZero : item
       if (item !== item) numbers[0] = Number.NaN
       return 8

@@ -11,7 +11,7 @@
  * and biguint64 can tear unless they are accessed with the atomic methods. `fill`, `copyFrom` and `slice` are many
  * separate accesses.
  */
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import { checkCount } from '../../base/options.ts'
 import { type Packed, pack, type Shareable } from '../sending/shareable.ts'
 import { findMemory, memoryBytesMax, type Region, type Placement } from './claimed-memory.ts'
@@ -160,12 +160,15 @@ export class SharedArray<K extends NumberKind = Exclude<NumberKind, 'bigint64' |
 
   #requireRange(start: number, end: number): void {
     if (!Number.isInteger(start) || !Number.isInteger(end) || start < 0 || end < start || end > this.length) {
-      throw new CardumenError('out-of-bounds', `from ${start} to ${end} is outside an array of ${this.length}`)
+      throw new CardumenError(
+        'out-of-bounds',
+        `from ${literalOf(start)} to ${literalOf(end)} is outside an array of ${this.length}`,
+      )
     }
   }
 
   #outside(index: number): CardumenError {
-    return new CardumenError('out-of-bounds', `index ${index} is outside an array of ${this.length}`)
+    return new CardumenError('out-of-bounds', `index ${literalOf(index)} is outside an array of ${this.length}`)
   }
 }
 

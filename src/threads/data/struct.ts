@@ -9,7 +9,7 @@
  * Every field access is separate: `balance += 1` is a read and a write, and other threads can run in between. Only
  * `row.atomic` makes such a change in one step, for integer fields. docs/guides/threads/shared-memory.md says which fields can tear.
  */
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import { checkCount } from '../../base/options.ts'
 import { type Packed, pack, type Shareable } from '../sending/shareable.ts'
 import { claimMemory, HEADER_BYTES, memoryBytesMax, type Region, type Placement } from './claimed-memory.ts'
@@ -222,5 +222,5 @@ function rowClasses(layout: Layout): RowClasses {
 }
 
 function outside(index: number, length: number): CardumenError {
-  return new CardumenError('out-of-bounds', `row ${index} is outside an array of ${length}`)
+  return new CardumenError('out-of-bounds', `row ${literalOf(index)} is outside an array of ${length}`)
 }

@@ -10,7 +10,7 @@
  * `tryAcquire` is allowed in any order, because it never waits.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import {
   addLock,
   emptyLockOrder,
@@ -38,7 +38,10 @@ export class OrderedLocks {
    */
   add(lock: Lockable, rank?: number): OrderedLock {
     if (rank !== undefined && !Number.isFinite(rank))
-      throw new CardumenError('option-invalid', `The rank of "${lock.name}" is ${rank}; it must be a finite number.`)
+      throw new CardumenError(
+        'option-invalid',
+        `The rank of "${lock.name}" is ${literalOf(rank)}; it must be a finite number.`,
+      )
     if (this.#order.followers.has(lock.name))
       throw new CardumenError('option-invalid', `This order already has a lock named "${lock.name}".`, {
         hint: 'Give each lock a different name: the order identifies locks by name.',

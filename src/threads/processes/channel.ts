@@ -13,7 +13,7 @@
  * the first waiting thread. So waking costs nothing if no thread waits, and the deadlock detector sees which threads wait
  * for messages.
  */
-import { deserialize, serialize } from 'node:v8'
+import { deserializeValue, serializeValue } from '../sending/serialized.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { BoundedQueue, unpackBoundedQueue } from '../data/bounded-queue.ts'
 import { arena } from '../memory/arena.ts'
@@ -248,11 +248,11 @@ function newChannel(options: ChannelOptions): ChannelState {
 
 function written(message: unknown): Uint8Array {
   checkSendable(message, 'the message')
-  return serialize(message)
+  return serializeValue(message)
 }
 
 function read<Message>(bytes: unknown): Message {
-  return deserialize(bytes as Uint8Array) as Message
+  return deserializeValue(bytes as Uint8Array) as Message
 }
 
 function bytesOf(argument: unknown): Uint8Array {

@@ -7,7 +7,7 @@
  * an order that all threads agree on. Plain reads would not work: the compiler may move them out of a loop that waits
  * for a change.
  */
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 
 /** Numbered words that several parties read and write. */
 export interface Registers {
@@ -26,7 +26,10 @@ export interface Registers {
 /** @throws CardumenError `out-of-bounds` */
 export function assertRegister({ count }: Pick<Registers, 'count'>, register: number): void {
   if (Number.isInteger(register) && register >= 0 && register < count) return
-  throw new CardumenError('out-of-bounds', `There is no register ${register}; valid registers are 0 to ${count - 1}.`)
+  throw new CardumenError(
+    'out-of-bounds',
+    `There is no register ${literalOf(register)}; valid registers are 0 to ${count - 1}.`,
+  )
 }
 
 /** Registers in shared memory, which threads share. */

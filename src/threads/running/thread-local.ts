@@ -7,7 +7,7 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { arena, header } from '../memory/arena.ts'
-import { packArguments } from '../sending/arguments.ts'
+import { packArguments, type PackedArguments, unpackNow } from '../sending/arguments.ts'
 import { pack, type Packed, type Shareable, type Unpack } from '../sending/shareable.ts'
 
 /**
@@ -18,7 +18,7 @@ const arrivedMax = 4_096
 
 interface ThreadLocalState {
   readonly key: number
-  readonly initial: unknown
+  readonly initial: PackedArguments
   /** The arena of its process. In another process, `key` would identify a different object. */
   readonly memory: SharedArrayBuffer
 }
@@ -43,10 +43,10 @@ export class ThreadLocal<Value> implements Shareable {
 
 function newState(initial: unknown): ThreadLocalState {
   const key = Atomics.add(arena().words, header.sequence, 1)
-  const { shared } = packArguments([initial], { what: () => 'the first value' })
-  if (shared.length > 0)
+  const packed = packArguments([initial], { what: () => 'the first value' })
+  if (packed.shared.length > 0)
     throw new CardumenError('cannot-travel', 'The initial value of a ThreadLocal cannot contain shared objects.')
-  return { key, initial: structuredClone(initial), memory: arena().buffer }
+  return { key, initial: structuredClone(packed), memory: arena().buffer }
 }
 
 const arrived = new Map<number, ThreadLocal<unknown>>()
@@ -57,7 +57,7 @@ export const unpackThreadLocal: Unpack = (state: ThreadLocalState) => {
   if (arrived.size >= arrivedMax)
     throw new CardumenError('capacity-reached', `A thread can receive at most ${arrivedMax} ThreadLocals.`)
   // A copy, so that changes to the value do not affect `state`, which is passed on to further threads.
-  const made = new ThreadLocal<unknown>(structuredClone(state.initial), state)
+  const made = new ThreadLocal<unknown>(unpackNow(structuredClone(state.initial))[0], state)
   arrived.set(state.key, made)
   return made
 }

@@ -100,7 +100,7 @@ for (const [what, value, text] of [
   ['an instance of a class', new Map([['a', new Invoice()]]), 'argument 2 value 0 is an instance of Invoice'],
   ['an instance as a key', new Map([[new Invoice(), 1]]), 'argument 2 key 0 is an instance of Invoice'],
   ['an instance in a set', new Set([1, new Invoice()]), 'argument 2[1] is an instance of Invoice'],
-  ['an address, which would arrive empty', new URL('http://a/'), 'argument 2 is an instance of URL'],
+  ['a query, which would arrive empty', new URLSearchParams('a'), 'argument 2 is an instance of URLSearchParams'],
   ['a generator', [yieldsOne()], 'argument 2[0] is a generator'],
   ['a proxy', new Proxy({}, {}), 'argument 2 is a proxy'],
   ['a function as a cause', new Error('a', { cause: () => 1 }), 'argument 2.cause is a function'],

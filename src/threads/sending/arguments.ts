@@ -10,6 +10,7 @@
  */
 import { types } from 'node:util'
 import type { Transferable } from 'node:worker_threads'
+import { isUrl } from '../../base/codec/sendable.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { type PackedError, packError, unpackError } from '../../base/codec/tagged.ts'
 import { kinds } from './kinds.ts'
@@ -22,6 +23,10 @@ export interface PackedArguments {
   readonly shared: readonly PackedShareable[]
   /** The errors in `values`, if any, with the name and fields that structured clone drops. */
   readonly errors?: readonly (readonly [Error, PackedError])[]
+  /** The Buffers in `values`, if any, which structured clone turns into plain bytes. */
+  readonly buffers?: readonly Uint8Array[]
+  /** The objects in `values` that stand for URLs, if any. */
+  readonly urls?: readonly { readonly href: string }[]
 }
 
 interface PackedShareable extends Packed {
@@ -44,15 +49,20 @@ export function packArguments(values: readonly unknown[], options: PackOptions =
   const check = new SendableCheck(to, new Set(transfer))
   values.forEach((value, index) => check.look(value, what(index)))
   // In the usual case there is nothing to replace, and so nothing to copy.
-  const copies = check.hasShared ? new Copies() : undefined
-  const packed = { values: copies ? values.map((value) => copies.of(value)) : values, shared: copies?.shared ?? [] }
+  const copies = check.needsPlaceholders ? new Copies() : undefined
+  let packed: PackedArguments = {
+    values: copies ? values.map((value) => copies.of(value)) : values,
+    shared: copies?.shared ?? [],
+  }
+  if (check.buffers.length > 0) packed = { ...packed, buffers: check.buffers }
+  if (copies !== undefined && copies.urls.length > 0) packed = { ...packed, urls: copies.urls }
   if (check.errors.length === 0) return packed
   return { ...packed, errors: check.errors.map((error) => [error, packError(error)]) }
 }
 
 /** Whether `values` can be sent and used without the rest. */
-export function isOnlyValues({ shared, errors }: PackedArguments): boolean {
-  return shared.length === 0 && errors === undefined
+export function isOnlyValues({ shared, errors, buffers, urls }: PackedArguments): boolean {
+  return shared.length === 0 && (errors ?? buffers ?? urls) === undefined
 }
 
 /**
@@ -68,9 +78,10 @@ export async function unpackArguments(packed: PackedArguments): Promise<unknown[
  * Like `unpackArguments`, but synchronous: only for kinds that this thread has loaded (`loadUnpackers`).
  * @throws CardumenError `thread-state`
  */
-export function unpackNow({ values, shared, errors = [] }: PackedArguments): unknown[] {
+export function unpackNow({ values, shared, errors = [], buffers = [], urls = [] }: PackedArguments): unknown[] {
   for (const [clone, packed] of errors) complete(clone, unpackError(packed))
-  const things = new Map<unknown, unknown>()
+  for (const bytes of buffers) Object.setPrototypeOf(bytes, Buffer.prototype as object)
+  const things = new Map<unknown, unknown>(urls.map((placeholder) => [placeholder, new URL(placeholder.href)]))
   for (const { placeholder, kind, state } of shared) things.set(placeholder, unpackerOf(kind)(state as never))
   if (things.size > 0) fill(values, things, new Set())
   return [...values]
@@ -113,12 +124,14 @@ function unpackerOf(kind: string): Unpack {
 class Copies {
   readonly #copies = new Map<object, object>()
   readonly shared: PackedShareable[] = []
+  readonly urls: { readonly href: string }[] = []
 
   of(value: unknown): unknown {
     if (typeof value !== 'object' || value === null) return value
     const known = this.#copies.get(value)
     if (known !== undefined) return known
     if (isShareable(value)) return this.#takeOut(value, value[pack]())
+    if (isUrl(value)) return this.#url(value)
     if (types.isMap(value)) return this.#map(value)
     if (types.isSet(value)) return this.#set(value)
     if (Array.isArray(value)) return this.#entries(value, emptyArray(value.length))
@@ -129,6 +142,13 @@ class Copies {
     const placeholder = {}
     this.#copies.set(value, placeholder)
     this.shared.push({ placeholder, kind, state })
+    return placeholder
+  }
+
+  #url(url: { readonly href: string }): object {
+    const placeholder = { href: url.href }
+    this.#copies.set(url, placeholder)
+    this.urls.push(placeholder)
     return placeholder
   }
 

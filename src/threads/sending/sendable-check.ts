@@ -7,6 +7,7 @@
  */
 import { types } from 'node:util'
 import { MessagePort } from 'node:worker_threads'
+import { isUrl } from '../../base/codec/sendable.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { isShareable } from './shareable.ts'
@@ -23,8 +24,10 @@ export class SendableCheck {
   readonly #seen = new Set<object>()
   readonly #to: Destination
   readonly #transfer: ReadonlySet<unknown>
-  /** Whether a `Shareable` object was found. */
-  hasShared = false
+  #errorDepth = 0
+  /** Whether a `Shareable` object or a URL was found. */
+  needsPlaceholders = false
+  readonly buffers: Uint8Array[] = []
   readonly errors: Error[] = []
 
   /** `transfer`: objects that are transferred with the message. */
@@ -54,7 +57,8 @@ export class SendableCheck {
     if (typeof value !== 'object' || value === null || this.#seen.has(value)) return
     if (depth > depthMax) return this.#refuse(path, `nested more than ${depthMax} deep`)
     this.#seen.add(value)
-    if (isShareable(value)) this.hasShared = true
+    if (Buffer.isBuffer(value)) this.buffers.push(value)
+    if (isShareable(value) || (isUrl(value) && this.#errorDepth === 0)) this.needsPlaceholders = true
     else if (!this.#isLeaf(value, path)) this.#inside(value, path, depth + 1)
   }
 
@@ -76,12 +80,14 @@ export class SendableCheck {
     }
   }
 
-  /** Structured clone copies an error's cause, but shareable objects in it cannot be replaced. */
+  /** Structured clone copies an error's cause, but shareable objects and URLs in it cannot be replaced. */
   #insideError(error: Error, path: string, depth: number): void {
     const { cause } = error
     this.errors.push(error)
     if (isShareable(cause)) return this.#refuse(`${path}.cause`, 'a shared object in an error')
+    this.#errorDepth++
     this.#at(cause, `${path}.cause`, depth)
+    this.#errorDepth--
   }
 
   #isLeaf(value: object, path: string): boolean {

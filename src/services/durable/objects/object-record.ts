@@ -2,6 +2,7 @@
  * Writes an object for its owner. One commit is in flight at a time, and the changes that are made meanwhile share the
  * next one. Each builds on the one before, so after any failure the record is over and the object must be opened again.
  */
+import { unmarked } from '../../../base/codec/buffer-marks.ts'
 import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, ignoreCardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../base/chunks.ts'
@@ -201,7 +202,8 @@ export class ObjectRecord {
     const entry = await member.engine.get(answerPrefixOf(id) + name)
     if (entry === undefined) return undefined
     const answer = decodeRow(entry) as AnswerRow
-    if (answer.operation === operation && answer.checksum === crc32(input)) return contents.load(answer.result)
+    if (answer.operation === operation && answer.checksum === crc32(unmarked(input)))
+      return contents.load(answer.result)
     const other = answer.operation === operation ? 'with another argument' : `of ${answer.operation}`
     throw new CardumenError('key-reused', `The key ${JSON.stringify(key)} of ${path} belongs to a call ${other}.`, {
       hint: 'Give each call a key of its own.',
@@ -221,7 +223,7 @@ export class ObjectRecord {
     if (answerName !== undefined) {
       const key = answerPrefixOf(id) + answerName
       const result = await contents.store(bytes, key)
-      const answer: AnswerRow = { operation, checksum: crc32(input), result, atMs: member.clock.wallMs() }
+      const answer: AnswerRow = { operation, checksum: crc32(unmarked(input)), result, atMs: member.clock.wallMs() }
       conditions.push(...heldConditions(result, key))
       then.push({ kind: 'put', key, value: encodeRow(answer) })
     }
@@ -406,7 +408,11 @@ function oneForEachKey(plans: readonly PlannedStart[]): PlannedStart[] {
     const first = kept.find(({ key }) => key === plan.key) ?? plan
     if (first === plan) return true
     const isSameFunction = first.url === plan.url && first.functionName === plan.functionName
-    if (isSameFunction && (plan.onConflict === 'use-existing' || equalBytes(first.input, plan.input))) return false
+    if (
+      isSameFunction &&
+      (plan.onConflict === 'use-existing' || equalBytes(unmarked(first.input), unmarked(plan.input)))
+    )
+      return false
     throw new CardumenError(
       'run-exists',
       `Two different runs have the key ${JSON.stringify(plan.key)}; give each its own.`,

@@ -5,6 +5,7 @@
  * them again. Where that cannot be right, the state is refused and the error names the field. An object without unknown
  * fields pays for none of this in its changes.
  */
+import { unmarked } from '../../../base/codec/buffer-marks.ts'
 import { equalBytes, toHex } from '../../../base/bytes.ts'
 import { CardumenError, type Executed, isCardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
@@ -341,7 +342,7 @@ function pathTexts(paths: readonly Path[]): string[] {
 }
 
 function textOf(value: unknown): string {
-  return toHex(encode(value))
+  return toHex(unmarked(encode(value)))
 }
 
 function childOf(parent: unknown, key: unknown): unknown {

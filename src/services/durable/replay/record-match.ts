@@ -248,7 +248,7 @@ export class RecordMatch {
   #compareHash(step: PendingStep, entry: StepEntry | undefined): void {
     if (entry === undefined && this.#reassigned.size === 0) return
     const { id, identity, location } = step
-    const isWhole = location.item !== undefined && (entry === undefined ? this.#hasWholeItems : 'item' in entry)
+    const isWhole = location.item !== undefined && (entry === undefined ? this.#hasWholeItems : hasWholeItem(entry))
     const hash = isWhole ? location.item : hashOfStep(step)
     const recorded = entry && hashOfEntry(entry)
     if (hash === undefined || hash === recorded) return
@@ -307,6 +307,11 @@ function isLeftOut({ isOptional, isTaken }: Recorded): boolean {
 
 function hashOfStep({ request, location }: PendingStep): number | undefined {
   return request.type === 'call' || request.type === 'start' ? hashOfCall(request) : location.hash
+}
+
+/** The hashes are equal if the item could not be encoded. A later release may be able to, as with a URL. */
+function hasWholeItem(entry: StepEntry): boolean {
+  return 'item' in entry && entry.item !== entry.hash
 }
 
 function hashOfEntry(entry: StepEntry): number | undefined {

@@ -2,6 +2,7 @@
  * Notes where the function asks for each step. The note is stored with the step's entries, so that after a change of code
  * `record-match.ts` can tell the steps of one name apart.
  */
+import { unmarked } from '../../../base/codec/buffer-marks.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { attempt } from '../../../base/thrown.ts'
 import type { StepIdentity, StepLocation } from '../../../platform/journal.ts'
@@ -37,7 +38,7 @@ export class StepLocations<Step extends Located> {
     if (body === undefined) return { after: this.after }
     const source = body[bodySourceKey] ?? body
     if (!Array.isArray(source)) return { after: this.after, hash: hashOf(Function.prototype.toString.call(source)) }
-    const [hash, bytes] = [hashOf(itemTextOf(source[0])), attempt(() => encode(source[0]))]
+    const [hash, bytes] = [hashOf(itemTextOf(source[0])), attempt(() => unmarked(encode(source[0])))]
     return { after: this.after, hash, item: bytes === undefined ? hash : hashOf(bytes) }
   }
 
@@ -76,7 +77,8 @@ function fieldTextOf(value: unknown): string {
 
 /** For a child it is not stored, since the entry has the call itself. */
 export function hashOfCall({ functionName, value }: { functionName: string; value: Uint8Array }): number {
-  return hashOf(`${functionName} ${value.length} ${value.subarray(0, bytesHashedMax).join()}`)
+  const bytes = unmarked(value)
+  return hashOf(`${functionName} ${bytes.length} ${bytes.subarray(0, bytesHashedMax).join()}`)
 }
 
 /** FNV-1a, cut to a small integer. Hashes are stored, so this must not change. */

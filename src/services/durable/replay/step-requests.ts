@@ -240,7 +240,7 @@ function transactionRequest(
     throw invalid(
       'The database',
       'not valid',
-      'a Pool of pg, an sql of postgres, a database of Drizzle or Kysely, or a PrismaClient, and not a transaction or a single client',
+      'a Pool of pg, an sql of postgres, a database of Drizzle or Kysely, a PrismaClient, a Sequelize or a DataSource of TypeORM, and not a transaction or a single client',
     )
   if (typeof body !== 'function') throw invalid('The body', `of type ${typeof body}`, 'a function')
   checkOptions(options, ['attempts', 'backoff', 'timeoutMs', 'cancellable', 'isolation'], invalid)
@@ -375,5 +375,6 @@ function timeoutOf(name: string, timeoutMs: number | undefined): number | undefi
 }
 
 function refusalOf(name: string): Refusal {
-  return (option, value, expected) => invalidOption(`${option} of step "${name}"`, textOf(value), expected)
+  return (option, value, expected) =>
+    invalidOption(`${option} of step "${name}"`, Object(value) === value ? textOf(value) : value, expected)
 }

@@ -2,6 +2,7 @@
  * The type of `step`, and the variable in which the imported `step` finds the run that calls it.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
+import type { IfUnstorable, NotInferred } from '../../../base/codec/storable.ts'
 import type { Signal } from '../../../base/signal.ts'
 import type { RunHistory, RunOrigin } from '../../../platform/journal.ts'
 import type { SqlDatabase, TransactionOf } from '../../../platform/sql-libraries.ts'
@@ -109,8 +110,23 @@ export function currentRunOf({ key, attempt = 1, attempts = 1, startedAtMs = 0 }
 
 /** The type of `step`, which records what a durable function does, so that a replay does not repeat it. */
 export interface Step {
+  /** @deprecated This result cannot be stored: it has a function, a promise, a symbol or an instance of a class. Use plain data. */
+  <Result = NotInferred>(
+    this: IfUnstorable<Awaited<Result>>,
+    name: string,
+    body: (context: StepContext) => Result,
+    options?: StepOptions,
+  ): Promise<Awaited<Result>>
   /** Runs `body` and records its outcome. When the run continues elsewhere, the record is returned instead. */
   <Result>(name: string, body: (context: StepContext) => Result, options?: StepOptions): Promise<Awaited<Result>>
+  /** @deprecated This result cannot be stored: it has a function, a promise, a symbol or an instance of a class. Use plain data. */
+  transaction<Database extends SqlDatabase, Result = NotInferred>(
+    this: IfUnstorable<Awaited<Result>>,
+    name: string,
+    database: Database,
+    body: (transaction: TransactionOf<Database>, context: StepContext) => Result,
+    options?: TransactionStepOptions,
+  ): Promise<Awaited<Result>>
   /**
    * Runs `body` in a transaction of a PostgreSQL database, and commits its result with its writes. So they happen once,
    * whatever crashes. If `body` throws, they are rolled back.
@@ -141,6 +157,14 @@ export interface Step {
     schemas: Schemas,
     options?: ReceiveOptions,
   ): Promise<Received<Schemas>>
+  /** @deprecated This result cannot be stored: it has a function, a promise, a symbol or an instance of a class. Use plain data. */
+  map<Item, Result = NotInferred>(
+    this: IfUnstorable<Awaited<Result>>,
+    name: string,
+    items: Iterable<Item>,
+    body: (item: Item, context: StepContext, index: number) => Result,
+    options?: StepMapOptions,
+  ): Promise<Awaited<Result>[]>
   /**
    * Runs `body` for each item, as the steps `name.0`, `name.1` and so on, and returns the results in the order of the items.
    * When one fails, no more begin; those under way finish, and then the first error is thrown. A retry repeats all that

@@ -3,6 +3,7 @@
  *
  * To the rest of the system a work is a module whose identifier is `work:NAME`, so its runs have the same rows.
  */
+import type { IfUnstorable } from '../../../base/codec/storable.ts'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { functionsByName } from '../../../base/logged.ts'
 import { checkName } from '../../../base/name.ts'
@@ -56,7 +57,22 @@ export interface WorkOptions {
 export type WorkClient<Functions> = {
   readonly [Name in keyof Functions as Functions[Name] extends Callable
     ? Name
-    : never]: Functions[Name] extends Callable ? WorkFunction<Functions[Name]> : never
+    : never]: Functions[Name] extends Callable ? MarkOf<Functions[Name]> & WorkFunction<Functions[Name]> : never
+}
+
+type MarkOf<Function extends Callable> = IfUnstorable<
+  Parameters<Function> | [Awaited<ReturnType<Function>>],
+  UnstorableFunction<Function>,
+  unknown
+>
+
+/** Marks a function whose values cannot be stored. It has the signatures of `WorkFunction`, so that the types stay assignable to each other. */
+export interface UnstorableFunction<Function extends Callable> {
+  /** @deprecated An argument or the result cannot be stored: it has a function, a promise, a symbol or an instance of a class. Use plain data. */
+  (...args: Parameters<Function>): Promise<Awaited<ReturnType<Function>>>
+  /** @deprecated An argument or the result cannot be stored: it has a function, a promise, a symbol or an instance of a class. Use plain data. */
+  start(...args: Parameters<Function>): Promise<StartedRun<Awaited<ReturnType<Function>>>>
+  with(options: StartOptions & RunCallOptions): UnstorableFunction<Function> & WorkFunction<Function>
 }
 
 /** A function of a work, as its callers see it. */

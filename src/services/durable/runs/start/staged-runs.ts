@@ -4,6 +4,7 @@
  * What can be refused already is refused before it is staged, so that the program can still roll back. A large value stays
  * in the staged row until that takes effect, so a rollback leaves nothing behind.
  */
+import { unmarked } from '../../../../base/codec/buffer-marks.ts'
 import { toHex } from '../../../../base/bytes.ts'
 import type { Applier } from '../../../../store/absorber.ts'
 import { type Request, request, WriteGuard } from '../../../../store/request.ts'
@@ -114,7 +115,7 @@ async function wouldCreate(
   const run = await readRun(engine, key)
   if (run === undefined || isFree(run, clock.wallMs(), replace ?? (hasMessage ? ['ended'] : []))) return true
   if (replace?.includes('pending') === true && (await isPending(engine, run))) return true
-  const bytes = template.input
+  const bytes = unmarked(template.input)
   const input =
     bytes.length <= inlineBytesMax ? bytes : { digest: toHex(crypto.sha256(bytes)), sizeBytes: bytes.length }
   const spec = starts.specOf(template, hasMessage ? run.row.input : input)

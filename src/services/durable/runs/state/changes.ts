@@ -2,10 +2,13 @@
  * The changes of a durable run, each as the conditions and operations of a transaction, so that several can be committed
  * together. If a condition fails, the writer reads the run again and builds a new change.
  */
+import { sha256 } from '@noble/hashes/sha2.js'
+import { toHex } from '../../../../base/bytes.ts'
+import { unmarked } from '../../../../base/codec/buffer-marks.ts'
 import type { Address } from '../../../../base/identifiers.ts'
 import type { Condition, Operation } from '../../../../platform/engine.ts'
 import { encodeRow } from '../../../../store/rows.ts'
-import { heldConditions, isSameValue } from '../../../contents/interface.ts'
+import { heldConditions, isSameValue, type StoredValue } from '../../../contents/interface.ts'
 import { endMarkOf } from './end-marks.ts'
 import { jobKeyOf, jobRowOf } from './queue-rows.ts'
 import {
@@ -95,7 +98,12 @@ export function startOf(key: string, row: RunRow): RunChange {
 
 export function isSameCall(left: RunSpec, right: RunSpec): boolean {
   const isSameFunction = left.module === right.module && left.functionName === right.functionName
-  return isSameFunction && isSameValue(left.input, right.input)
+  return isSameFunction && (isSameValue(left.input, right.input) || digestOf(left.input) === digestOf(right.input))
+}
+
+/** A Buffer equals a Uint8Array with the same bytes, which is how earlier releases stored it. */
+function digestOf(input: StoredValue): string {
+  return input instanceof Uint8Array ? toHex(sha256(unmarked(input))) : (input.unmarkedDigest ?? input.digest)
 }
 
 /**

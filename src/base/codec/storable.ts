@@ -1,0 +1,47 @@
+/**
+ * Finds, in a type, what the codec would refuse: functions, and so promises and instances with methods, and symbols.
+ *
+ * A type may promise more than its value has, as when parsed JSON is cast to a class, and such a program works. So the
+ * finding only selects an overload that editors strike through and linters report. It never fails a compilation.
+ */
+
+/** Types that travel although they have methods. A URL and a capability are not declared in this layer. */
+type Whole =
+  | string
+  | number
+  | bigint
+  | boolean
+  | Date
+  | RegExp
+  | Error
+  | ArrayBufferLike
+  | ArrayBufferView
+  | { readonly href: string; readonly searchParams: unknown }
+  | { readonly restrict: unknown; readonly equals: unknown }
+
+/** `true`, or `never` if nothing is found in the first five levels. The limit ends recursive types. */
+type Refused<Value, Levels extends readonly 0[] = []> = unknown extends Value
+  ? never
+  : Levels['length'] extends 5
+    ? never
+    : Value extends Whole | null | undefined
+      ? never
+      : Value extends symbol | ((...args: never) => unknown)
+        ? true
+        : Refused<PartOf<Value>, [...Levels, 0]>
+
+type PartOf<Value> =
+  Value extends ReadonlyMap<infer Key, infer Item>
+    ? Key | Item
+    : Value extends readonly (infer Item)[] | ReadonlySet<infer Item>
+      ? Item
+      : { [Name in keyof Value & string]: unknown extends Value[Name] ? never : Value[Name] }[keyof Value & string]
+
+/** With its defaults, as the type of `this`, it lets an overload match only if `Value` cannot be stored. */
+export type IfUnstorable<Value, Then = unknown, Else = never> = [Refused<Value>] extends [never] ? Else : Then
+
+/**
+ * The default for a result in such an overload. The compiler first tries an overload without reading a callback that has
+ * untyped parameters, and would drop it for a result of `unknown`.
+ */
+export type NotInferred = symbol | object | string | number | bigint | boolean | null | undefined

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { BoundedQueue } from '../data/bounded-queue.ts'
+import { Pool } from '../pools/pool.ts'
+import { Channel } from '../processes/channel.ts'
+import { Process } from '../processes/process.ts'
+import { Thread } from '../running/thread.ts'
+
+const work = new URL('../pools/fixtures/odd-work.ts', import.meta.url)
+const value = { file: Buffer.from('hi'), bytes: Uint8Array.of(1), urls: new Map([[/a/g, new URL('https://a.test/')]]) }
+
+test('a Buffer, a URL and a RegExp come back from a thread, a pool and a process', async () => {
+  await using pool = new Pool(work, { threads: 1 })
+  for (const each of [value, value.file, value.urls]) assert.deepEqual(await pool.run('same', each), each)
+  for (const runner of [new Thread(work, 'same', { args: [value] }), new Process(work, 'same', { args: [value] })]) {
+    runner.start()
+    assert.deepEqual(await runner.joinAsync(), value)
+  }
+})
+
+test('they pass through a queue and a channel', async () => {
+  const [queue, channel] = [BoundedQueue.ofValues(1_024, { capacity: 1 }), new Channel()]
+  await queue.putAsync(value)
+  assert.deepEqual(await queue.takeAsync(), value)
+  await channel.sendAsync(value)
+  assert.deepEqual(await channel.receiveAsync(), value)
+})
