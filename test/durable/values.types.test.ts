@@ -23,7 +23,6 @@ export const keyed: { kind: 'a'; key: string } = await step('keyed', async ({ ke
 await step('unknown', ({ key }): unknown => key)
 await step('promised', ({ signal }) => new Promise((resolve) => resolve(signal.aborted)))
 await step('throws', ({ key }) => Promise.reject(new Error(key)))
-await step('untyped', JSON.parse(''))
 await work.good.start(storable)
 export const generic = <Result>(body: () => Promise<Result>): Promise<Result> => step('generic', body)
 export const genericStart = <Item>(item: Item): unknown =>

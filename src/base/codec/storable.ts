@@ -20,7 +20,7 @@ type Whole =
   | { readonly restrict: unknown; readonly equals: unknown }
 
 /** `true`, or `never` if nothing is found in the first five levels. The limit ends recursive types. */
-type Refused<Value, Levels extends readonly 0[] = []> = unknown extends Value
+type Refused<Value, Levels extends readonly 0[] = []> = 0 extends 1 & Value
   ? never
   : Levels['length'] extends 5
     ? never
@@ -42,6 +42,6 @@ export type IfUnstorable<Value, Then = unknown, Else = never> = [Refused<Value>]
 
 /**
  * The default for a result in such an overload. The compiler first tries an overload without reading a callback that has
- * untyped parameters, and would drop it for a result of `unknown`.
+ * untyped parameters, and would drop it for a result of `unknown`. This type accepts the same values.
  */
-export type NotInferred = symbol | object | string | number | bigint | boolean | null | undefined
+export type NotInferred = symbol | {} | null | undefined
