@@ -1,6 +1,7 @@
+/** A Buffer keeps its class, and without its marks has the bytes that earlier releases wrote. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import { fc } from '../../../test/support/seeded-properties.ts'
 import { unmarked } from './buffer-marks.ts'
 import { decode, encode } from './codec.ts'
 
@@ -30,7 +31,7 @@ test('a mark is found after any value', () => {
     assert.ok((decode(bytes) as unknown[]).slice(1).every((each) => Buffer.isBuffer(each)))
     assert.deepEqual(unmarked(bytes), encode([value, Uint8Array.of(1), large]))
   })
-  fc.assert(property, { seed: 1 })
+  fc.assert(property)
 })
 
 test('the stored forms stay, and a Buffer needs nothing but MessagePack', () => {

@@ -1,3 +1,4 @@
+/** Values that structured clone would change or empty arrive as they were sent. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { BoundedQueue } from '../data/bounded-queue.ts'
