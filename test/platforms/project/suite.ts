@@ -133,7 +133,8 @@ describe('a system with a daemon', () => {
 
   it('notices the commit of another member', async (test) => {
     await using other = await join(at(home))
-    const commits = other.internals.member.engine.watch('bell/')[Symbol.asyncIterator]()
+    const from = await other.internals.member.engine.put('before-bell', new Uint8Array(1))
+    const commits = other.internals.member.engine.watch('bell/', { from })[Symbol.asyncIterator]()
     const delaysMs: number[] = []
     for (let round = 0; round < 21; round++) {
       const next = commits.next()
