@@ -137,7 +137,7 @@ const programDefinition: CommandDefinition = {
 
 /** These may precede or follow the command: `cardumen --home X status` and `cardumen status --home X` are the same. */
 const standardOptions = [
-  option('--home <folder>', 'state folder (default: CARDUMEN_HOME, else .cardumen beside the nearest package.json)'),
+  option('--home <folder>', 'state folder (default: CARDUMEN_HOME, else .cardumen in the project or its workspace)'),
   option('--system <name>', 'name of the system in the state folder (default: CARDUMEN_SYSTEM, else main)'),
   option('--no-color', 'print no colours; NO_COLOR does the same'),
 ]

@@ -64,6 +64,8 @@ import {
 import { type Logger, logOf, type MemberLog } from './logger.ts'
 import { drawMemberName } from './member-name.ts'
 import { rejoiningOf } from './rejoining.ts'
+import { type JoinSite, joinSite } from './reloads/join-site.ts'
+import { joinShared, noteServed } from './reloads/joins.ts'
 
 /** Late enough not to delay the first calls. */
 const cacheFlushDelayMs = 500
@@ -132,7 +134,8 @@ export interface JoinOptions extends SystemLocation {
 
 /**
  * Makes this process a member of the system, and creates the system if there is none yet. In a step or a job, it borrows
- * the member that is there already, unless the options ask for a different one.
+ * the member that is there already, unless the options ask for a different one. A call that a dev server evaluates again
+ * gets the member that it got before.
  * @throws CardumenError `name-taken`, `name-invalid`, `state-unwritable`, `state-newer`, `state-damaged`, `disk-full`, `cancelled`,
  * `capability-invalid` (in the capabilities that the process was started with); with PostgreSQL or etcd also `engine-failed`,
  * `engine-refused` and `option-invalid`; in a user process, `right-missing`.
@@ -153,7 +156,18 @@ export async function join(options: JoinOptions = {}): Promise<System> {
     (isPlain || agree(options, threadMember.options, stateFolderOf(threadMember.options)))
   )
     return await borrow(() => threadMember.joined(), signal)
-  return await outsideRequests(() => joinNow(options))
+  const site = joinSite(join)
+  const joinHere = (): Promise<System> => outsideRequests(() => joinNow(options, undefined, site))
+  if (site?.version === undefined || jobThread !== undefined) return await joinHere()
+  if (signal?.aborted === true) throw joiningCancelled(signal)
+  return await joinShared(site, memberKeyOf(options), joinHere)
+}
+
+function memberKeyOf(options: JoinOptions): string {
+  const { name, engine, contents, network, tags, leaseTtlMs, release, rejoin, capabilities } = options
+  const rights = capabilities && Object.entries(capabilities).map(([key, each]) => [key, Capability.toText(each)])
+  const folder = stateFolderOf(options)
+  return JSON.stringify([folder, name, engine, contents, network, tags, leaseTtlMs, release, rejoin, rights])
 }
 
 /** For commands that only look: like `join`, but a database without a system fails with `system-absent`. */
@@ -215,7 +229,7 @@ async function borrow(lender: () => System | Promise<System>, signal: Signal | u
 }
 
 /** @param thread - set for the member that the jobs of this thread share. */
-async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread): Promise<System> {
+async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread, site?: JoinSite): Promise<System> {
   if (isUserProcess())
     throw new CardumenError('right-missing', 'A user process cannot join, because it cannot open the engine.', {
       hint: "Use userSystem(), or start this program with kind: 'system'.",
@@ -298,6 +312,11 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread)
         workers,
         onImported,
         onFirstImport,
+        onServed(work) {
+          const isDeliberate = options.name !== undefined || options.release !== undefined
+          const warning = site === undefined || isDeliberate ? undefined : noteServed(site, system, work)
+          if (warning !== undefined) log.warn(warning)
+        },
         pagerOfProcess,
         capabilities,
         copy,

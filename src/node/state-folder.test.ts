@@ -1,10 +1,12 @@
 /** Which engine, state folder and host some options select. */
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
-import { basename } from 'node:path'
+import { mkdirSync, realpathSync, writeFileSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 import { test } from 'node:test'
+import { temporaryFolder } from '../../test/support/temporary-folder.ts'
 import { hostIdentityOf } from './hosts/host-identity.ts'
-import { engineAddressOf, isHostFolder, stateFolderOf } from './state-folder.ts'
+import { engineAddressOf, isHostFolder, stateFolderOf, workingProjectOf } from './state-folder.ts'
 
 const home = '/state'
 const folderOf = (engine: string): string => stateFolderOf({ home, engine })
@@ -43,3 +45,27 @@ test('the processes of one machine are one host only if they share the state fol
   assert.deepEqual(hostIdentityOf('/a'), hostIdentityOf('/a'))
   assert.notEqual(hostIdentityOf('/a').name, hostIdentityOf('/b').name)
 })
+
+const npm = { 'package.json': '{ "workspaces": ["apps/*"] }' }
+for (const [situation, files, expected] of [
+  ['of npm', npm, '.'],
+  ['of Yarn', { 'package.json': '{ "workspaces": { "packages": ["./apps/web/"] } }' }, '.'],
+  ['of pnpm', { 'pnpm-workspace.yaml': 'packages:\n  - apps/**\n' }, '.'],
+  ['that does not list it', { 'package.json': '{ "workspaces": ["packages/*"] }' }, 'apps/web'],
+  ['that excludes it', { 'pnpm-workspace.yaml': "packages: [apps/*, '!**/web/**']" }, 'apps/web'],
+  ['with a broken manifest', { 'package.json': 'null' }, 'apps/web'],
+  ['where it has state', { ...npm, '.cardumen/main/state.db': '', 'apps/web/.cardumen/main/state.db': '' }, 'apps/web'],
+  ['where it has used PostgreSQL', { ...npm, 'apps/web/.cardumen/postgres-0123456789ab/log': '' }, '.'],
+] as const)
+  test(`a package in a workspace ${situation} has its state in "${expected}"`, (context) => {
+    const [before, root] = [process.cwd(), realpathSync(temporaryFolder().path)]
+    for (const [path, text] of Object.entries({ ...files, 'apps/web/package.json': '{}' })) {
+      mkdirSync(dirname(join(root, path)), { recursive: true })
+      writeFileSync(join(root, path), text)
+    }
+    process.chdir(join(root, 'apps/web'))
+    context.after(() => process.chdir(before))
+    const chosen = stateFolderOf({ home: '', engine: '', system: 'main' })
+    assert.equal(chosen, join(root, expected, '.cardumen/main'))
+    assert.equal(workingProjectOf(chosen), join(root, expected))
+  })

@@ -3,13 +3,13 @@
  *
  * The `home` option has priority, then `CARDUMEN_HOME`, then `.cardumen/` beside the nearest package.json, in the working
  * folder or above it (in the working folder itself if there is none). Each system has its own folder inside. A project
- * without state of its own uses `~/.cardumen/` if that is enrolled as a host.
+ * without state of its own uses `~/.cardumen/` if that is enrolled as a host, and otherwise the root of its workspace.
  *
  * A system in PostgreSQL needs its folder only for the logs and records of daemons and for unpacked bundles, so it may never
  * be created. It is named after the URL, and is in the temporary folder if the project is read-only.
  */
 import * as nodeCrypto from 'node:crypto'
-import { accessSync, constants, existsSync, lstatSync, statSync } from 'node:fs'
+import { accessSync, constants, existsSync, lstatSync, readdirSync, statSync } from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import { CardumenError } from '../base/cardumen-error.ts'
@@ -19,6 +19,7 @@ import { redacted } from '../base/safe-text.ts'
 import { isPostgresAddress } from '../engines/engine-address.ts'
 import type { Password } from '../engines/shared-password.ts'
 import { currentFolder } from '../os/working-folder.ts'
+import { workspaceRootOf } from './workspaces.ts'
 
 export const engineVariable = 'CARDUMEN_ENGINE'
 export const hostNameVariable = 'CARDUMEN_HOST_NAME'
@@ -42,7 +43,7 @@ export interface SystemLocation {
    * connection, so it can return short-lived tokens.
    */
   readonly password?: Password | undefined
-  /** The state folder; default `CARDUMEN_HOME`, else `.cardumen/` beside the nearest package.json. */
+  /** The state folder; default `CARDUMEN_HOME`, else `.cardumen/` at the root of the project or its workspace. */
   readonly home?: string
   /** The name of the system in the state folder; default `CARDUMEN_SYSTEM`, else `main`. In PostgreSQL, the URL's `schema` does that. */
   readonly system?: string
@@ -107,8 +108,7 @@ export function stateFolderOf(options: SystemLocation): string {
 export function enrolmentFolderOf(options: SystemLocation & { readonly global?: boolean }): string {
   if (postgresAddressOf(options) !== undefined) throw needsNoEnrolment()
   const { own, shared } = candidatesOf(options)
-  if (options.global !== true)
-    return existsSync(join(own, '../../package.json')) || hasState(own) ? own : (shared ?? own)
+  if (options.global !== true) return isProject(join(own, '../..')) || hasState(own) ? own : (shared ?? own)
   if (shared !== undefined) return shared
   throw new CardumenError('option-invalid', '--global needs a home folder, and excludes --home and CARDUMEN_HOME.')
 }
@@ -174,12 +174,25 @@ function candidatesOf(options: SystemLocation): { readonly own: string; readonly
   checkName(system)
   const given = options.home ?? process.env['CARDUMEN_HOME']
   if (given !== undefined && given !== '') return { own: resolve(given, system) }
-  const own = join(projectFolder(process.cwd()), '.cardumen', system)
-  try {
-    return { own, shared: resolve(homedir(), '.cardumen', system) }
-  } catch {
-    return { own } // The user has no home, as in some containers.
-  }
+  // In some containers the user has no home.
+  const shared = attempt(() => resolve(homedir(), '.cardumen', system))
+  const project = projectFolder(process.cwd())
+  const isHost = shared !== undefined && isEnrolled(shared)
+  const root = isHost || hasOwnHome(project) ? undefined : workspaceRootOf(project)
+  const own = join(root !== undefined && canHoldState(root) ? root : project, '.cardumen', system)
+  return { own, ...(shared !== undefined && { shared }) }
+}
+
+/** An empty `.cardumen` counts, as a new volume does. One with only the logs of systems in PostgreSQL does not. */
+function hasOwnHome(project: string): boolean {
+  const home = join(project, '.cardumen')
+  const names = attempt(() => readdirSync(home))?.filter((name) => !name.startsWith('.')) ?? []
+  return names.length === 0 ? existsSync(home) : !names.every(isPostgresFolder)
+}
+
+function canHoldState(project: string): boolean {
+  const home = join(project, '.cardumen')
+  return isWritable(existsSync(home) ? home : project)
 }
 
 /** Neither a new password nor another order of the hosts changes the folder. */
@@ -193,7 +206,7 @@ function postgresFolderOf(options: SystemLocation, url: string): string {
   if (given !== undefined && given !== '') return resolve(given, name)
   const project = projectFolder(currentFolder() ?? '/')
   const home = join(project, '.cardumen')
-  if (isWritable(existsSync(home) ? home : project)) return join(home, name)
+  if (canHoldState(project)) return join(home, name)
   const temporary = [tmpdir(), '/dev/shm']
     .filter(isWritable)
     .map((folder) => join(folder, `cardumen-${process.getuid?.() ?? 'user'}`))
@@ -219,8 +232,20 @@ function shortHash(text: string): string {
 /** The project whose modules a member runs: the one that contains its state folder, or else its working folder. */
 export function projectFolderOf(stateFolder: string): string {
   const home = dirname(stateFolder)
-  const isInProject = basename(home) === '.cardumen' && existsSync(join(dirname(home), 'package.json'))
+  const isInProject = basename(home) === '.cardumen' && isProject(dirname(home))
   return isInProject ? dirname(home) : projectFolder(currentFolder() ?? '/')
+}
+
+/** The project in the working folder, or its workspace if that has the state: the paths of modules then begin there. */
+export function workingProjectOf(stateFolder: string): string {
+  const project = projectFolder(currentFolder() ?? '/')
+  const root = projectFolderOf(stateFolder)
+  return root !== project && root === workspaceRootOf(project) ? root : project
+}
+
+/** The root of a pnpm workspace needs no package.json. */
+function isProject(folder: string): boolean {
+  return ['package.json', 'pnpm-workspace.yaml'].some((name) => existsSync(join(folder, name)))
 }
 
 export function projectFolder(from: string): string {

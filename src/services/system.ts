@@ -284,6 +284,7 @@ export class System implements AsyncDisposable {
         : this.#memberships.keep(`the objects of ${service.name}`, (wiring) =>
             wiring.objects.serve(service, handlers as object, options),
           ))
+      if (isWork(service)) this.#machine.onServed?.(service)
       if (this.#machine.copy !== undefined) await this.#wiring.kept.reportReady(isWork(service) ? undefined : service)
       return objects
     }

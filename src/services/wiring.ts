@@ -138,6 +138,8 @@ export interface SystemEnvironment extends BundleEnvironment {
   readonly Groups?: typeof Groups
   /** Set for the member of a job's thread. Its owner executes the runs of what it imports, or threads would nest without end. */
   readonly onImported?: ((url: string) => void) | undefined
+  /** Called when the program has begun to serve a work. */
+  readonly onServed?: ((work: Work) => void) | undefined
   /** Called when the program first imports a module. */
   readonly onFirstImport?: (() => void) | undefined
   /** Left out for a member whose owner deals with its end: that of a command, a job's thread or a simulated supervisor. */
@@ -375,8 +377,10 @@ export class Wiring {
     for (const [url, isByJob] of former.#imported) this.onImported(url, isByJob)
   }
 
-  openWork(work: Work): object {
-    return workClient({ start: (...call) => this.#system.internals.runs.start(...call) }, work)
+  /** @param ready - starts wait for it. */
+  openWork(work: Work, ready?: Promise<unknown>): object {
+    const start: Wiring['runs']['start'] = (...call) => this.#system.internals.runs.start(...call)
+    return workClient({ start: ready === undefined ? start : (...call) => ready.then(() => start(...call)) }, work)
   }
 
   async serveWork(work: Work, options: ServeWorkOptions | undefined, serving: string): Promise<ServedWork> {

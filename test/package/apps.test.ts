@@ -4,10 +4,11 @@
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
-import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { json, text } from 'node:stream/consumers'
 import { describe, it } from 'node:test'
+import { makePackage } from '../../scripts/package.ts'
 import { assertUsable, launchBrowser, newPage, withBrowser } from '../console/fixtures/browser.ts'
 import { slow } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
@@ -19,7 +20,7 @@ import { type AppProcess, Balancer, InstalledApp, mockServer, send, textAt } fro
 const patient = { timeout: 900_000 }
 
 describe('the example applications', { ...slow, concurrency: true }, () => {
-  it('Next.js builds, passes its Vitest tests, and continues an order after kill -9', patient, async (test) => {
+  it('Next.js builds, passes its Vitest tests, continues after kill -9, and follows edits', patient, async (test) => {
     const app = await InstalledApp.install(test, 'nextjs')
     if (app === undefined) return
     const [, tested] = await Promise.all([app.run('npm run build && test ! -e .cardumen'), app.run('npm test')])
@@ -35,7 +36,77 @@ describe('the example applications', { ...slow, concurrency: true }, () => {
     await submit(await second.url(), 'Packed')
     assert.match(await textAt(await second.url()), /tea shipped with receipt order-\S+\/charge/)
     assert.equal((first.output + second.output).match(/charged for tea/g)?.length, 1)
+    await second.kill('SIGKILL')
+
+    await using dev = app.start(command.with(1, 'dev'))
+    const url = await dev.url()
+    for (const word of ['receipt', 'voucher', 'ticket']) {
+      app.edit('lib/payments.ts', /return `\w+/, `return \`${word}`)
+      if (word === 'ticket') app.edit('lib/system.ts', 'let ', '\nexport const edited = true\nlet ')
+      app.edit('app/page.tsx', /<h1>\w+/, `<h1>${word}`)
+      await eventually(async () => assert.match(await textAt(url), new RegExp(`<h1>${word}`)))
+      await submit(url, 'Order', { item: word })
+      await submit(url, 'Packed')
+      assert.match(await textAt(url), new RegExp(`${word} shipped with ${word}`))
+    }
+    assert.equal(await app.countMembers(), 1)
   })
+
+  it(
+    'in a pnpm workspace, a Vite server starts work for another package, and both follow edits',
+    patient,
+    async (test) => {
+      const app = await InstalledApp.install(test, 'vite-workspace', 'test/package/fixtures')
+      if (app === undefined) return
+      // npm has only fetched pnpm, which replaces node_modules.
+      await app.run('mv node_modules .tools')
+      await app.run(
+        `.tools/.bin/pnpm add --recursive --include-workspace-root --prefer-offline --store-dir .store '${await makePackage()}'`,
+      )
+      await app.checkTypes()
+      await using web = app.start(['node_modules/vite/bin/vite.js'], {}, 'apps/web')
+      await using worker = app.start(['node_modules/tsx/dist/cli.mjs', 'watch', 'main.ts'], {}, 'packages/worker')
+      const url = `${await web.printed(/http:\/\/127\.0\.0\.1:\d+\//)}api`
+      const untilQuoted = (total: number) =>
+        eventually(async () => assert.equal(await textAt(`${url}/quote`), `${total}`))
+      await textAt(`${url}/bill`)
+      await untilQuoted(110)
+
+      for (const net of [200, 300, 400, 500]) {
+        if (net === 500) app.edit('apps/web/routes.ts', 'const system', '\n$&')
+        // Vite's watcher drops a change that closely follows another, so the file is saved until Vite has seen it.
+        await eventually(async () => {
+          const quoted = await textAt(`${url}/quote`)
+          if (Number(quoted) < net) app.edit('apps/web/prices.ts', /\d+/, `${net}`)
+          assert.equal(quoted, `${net + net / 10}`)
+        })
+      }
+      app.edit('packages/worker/tax.ts', '10', '20')
+      await worker.printed(/is ready[^]*is ready/)
+      assert.equal(await textAt(`${url}/quote`), '600')
+      assert.equal(await textAt(`${url}/pay`), '"110 paid"')
+      await eventually(async () => assert.equal(await textAt(`${url}/health`), '{"members":2}'))
+      const withState = ['.', 'apps/web', 'packages/worker'].filter((each) =>
+        existsSync(join(app.folder, each, '.cardumen')),
+      )
+      assert.deepEqual(withState, ['.'])
+
+      await test.test('and so does a Vite server that is its own worker', async () => {
+        await worker.kill('SIGTERM')
+        app.edit(
+          'apps/web/routes.ts',
+          /import type([^]*await join\(\))/,
+          'import$1\nawait system.serve(invoices)\nconsole.log("It is a worker.")',
+        )
+        await eventually(async () => assert.match((await textAt(`${url}/health`)) + web.output, /is a worker/))
+        assert.equal(await textAt(`${url}/quote`), '600')
+        app.edit('packages/worker/tax.ts', '20', '30')
+        await untilQuoted(650)
+        for (let count = 0; count < 8; count++) assert.equal(await textAt(`${url}/quote`), '650')
+        assert.equal(await app.countMembers(), 1)
+      })
+    },
+  )
 
   it(
     'NestJS builds, passes its Jest test, continues an order after kill -9, and leaves on SIGTERM',

@@ -1,5 +1,4 @@
 /** `cardumen work check`: says which runs, schedules and objects the code in this folder would stop. */
-import process from 'node:process'
 import { usageError } from '../../admin/errors.ts'
 import { counted } from '../../admin/units.ts'
 import { oneLine } from '../../base/safe-text.ts'
@@ -43,13 +42,18 @@ export const checkCommand = defineCommand({
     const { memberSettingsOf } = await import('../shell/member-settings.ts')
     const { memberEnvironmentOf } = await import('../../node/daemons/member-environment.ts')
     const { ProjectFiles } = await import('../../node/jobs/project-files.ts')
-    const { projectFolder } = await import('../../node/state-folder.ts')
+    const { workingProjectOf } = await import('../../node/state-folder.ts')
     const { CheckProcess } = await import('./check-process.ts')
     const { Checker } = await import('./checker.ts')
     const environment = memberEnvironmentOf({ ...options, ...(await memberSettingsOf(options)) })
     await using system = await joinExisting(options)
     await using code = new CheckProcess(environment, options.timeout)
-    const checker = new Checker(system, code, new ProjectFiles(projectFolder(process.cwd())), options.skip ?? [])
+    const checker = new Checker(
+      system,
+      code,
+      new ProjectFiles(workingProjectOf(system.stateFolder)),
+      options.skip ?? [],
+    )
     for (const file of files) await checker.addFile(file)
     for (const [name, exportName] of providers) await checker.addProvider(name, exportName)
     const report = new Report(options.json === true)

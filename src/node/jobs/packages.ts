@@ -16,6 +16,7 @@ import {
   type Packages,
   type Project,
 } from '../../platform/project.ts'
+import { workspaceMembersOf } from '../workspaces.ts'
 
 interface Package {
   readonly folder: string
@@ -125,27 +126,6 @@ export class ProjectPackages implements Packages {
       if (members.length > 0) yield* [folder, ...members]
     }
   }
-}
-
-/** Empty unless the folder is the root of a workspace of npm, Yarn or pnpm. */
-function workspaceMembersOf(folder: string): string[] {
-  const { workspaces } = manifestOf(join(folder, 'package.json'))
-  const listed = Array.isArray(workspaces) ? workspaces : (workspaces as { packages?: unknown } | undefined)?.packages
-  const yaml = attempt(() => fs.readFileSync(join(folder, 'pnpm-workspace.yaml'), 'utf8')) ?? ''
-  const section = /^packages:(.*(?:\r?\n(?:[ \t#-].*)?)*)/m.exec(yaml)?.[1]?.replaceAll(/#.*/g, '') ?? ''
-  const patterns = [...(Array.isArray(listed) ? (listed as unknown[]) : []), ...(section.match(/[^\s'",[\]]+/g) ?? [])]
-    .filter((pattern) => typeof pattern === 'string')
-    .filter((pattern) => pattern !== '-' && !pattern.startsWith('!'))
-  if (patterns.length === 0) return []
-  const options = { cwd: folder, exclude: (path: string) => basename(path) === 'node_modules' }
-  const manifests =
-    attempt(() =>
-      fs.globSync(
-        patterns.map((pattern) => `${pattern}/package.json`),
-        options,
-      ),
-    ) ?? []
-  return manifests.toSorted().map((manifest) => join(folder, dirname(manifest)))
 }
 
 function upwards(folder: string): string[] {

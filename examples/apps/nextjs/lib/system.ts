@@ -1,8 +1,8 @@
-/** The one member of this process. It is global, because Next.js loads a module once for each bundle and each reload. */
+/** Joins at the first use, so that `next build` does not. */
 import { join, type System } from 'cardumen'
 
-const shared = globalThis as { cardumenSystem?: Promise<System> }
+let system: Promise<System> | undefined
 
 export function getSystem(): Promise<System> {
-  return (shared.cardumenSystem ??= join())
+  return (system ??= join())
 }
