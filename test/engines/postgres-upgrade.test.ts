@@ -26,7 +26,7 @@ it('the version of the procedures changes with their text', () => {
   const digest = createHash('sha256').update(routinesSql.replaceAll(/--.*/g, '').replaceAll(/\s+/g, ' ')).digest('hex')
   assert.deepEqual(
     [routinesVersion, digest.slice(0, 12)],
-    [3, 'e2b12fb7de40'],
+    [3, 'a84c4cc6f37b'],
     'Raise routinesVersion, unless it is not released yet.',
   )
 })

@@ -6,6 +6,8 @@ import { CardumenError, ignoreCardumenError } from '../../src/base/cardumen-erro
 import { revision } from '../../src/base/identifiers.ts'
 import { fromUtf8Lenient } from '../../src/base/text.ts'
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
+import { StoredSystem } from '../../src/engines/postgres/stored-system.ts'
+import { Watches } from '../../src/engines/postgres/watches.ts'
 import type { Engine, Listing, WatchBatch } from '../../src/platform/engine.ts'
 import { casOf } from '../../src/scenarios/kernel/register-service.ts'
 import { HistoryRecorder } from '../../src/simulator/checkers/history-recorder.ts'
@@ -155,6 +157,33 @@ describe('concurrent writers', needsPostgres, () => {
     assert.deepEqual([(await lister?.list('k/'))?.revision, await flushes()], [orphan, 2])
     await writer.grantLease({ ttlMs: 60_000 })
     assert.deepEqual(await watch.takeKeys(1), ['k/orphan'])
+  })
+
+  it('a watch gets a notified commit whose mark as flushed was lost in a crash', async (t) => {
+    await using engines = await enginesOn(server, 1)
+    const [writer] = engines
+    const watches = new Watches(new StoredSystem(writer.systemId, assert.ifError), writer.database, writer.staging)
+    t.after(() => watches.close())
+    const earlier = await writer.put('k/earlier', bytes('x'))
+    watches.ring({ span: { after: earlier, upTo: await putWithoutFlush(server, writer, 'k/unmarked') } })
+    const watch = new WatchReader(watches.add('k/', false, Promise.resolve(1), undefined))
+    assert.deepEqual(await watch.takeKeys(1), ['k/earlier'])
+    await writer.put('k/later', bytes('x'))
+    await writer.grantLease({ ttlMs: 60_000 })
+    watches.ring()
+    assert.deepEqual(await watch.takeKeys(1), ['k/unmarked'])
+  })
+
+  it('the end of a lease is shown at once if it has the revision of a request that failed at its commit', async () => {
+    await using engines = await enginesOn(server, 2)
+    const [holder, reader] = engines
+    const lease = await holder.grantLease({ ttlMs: 60_000 })
+    const held = await holder.put('k', bytes('x'), { lease: lease.id })
+    await crowd(server, holder)
+    await editRoutine(server, holder, 'take_place', /return head/, "raise 'it has failed'")
+    await assert.rejects(holder.put('failed', bytes('x')), /it has failed/)
+    await lease.revoke()
+    assert.equal((await reader.list('other')).revision, held + 1)
   })
 
   it("a request that finds the server's table of locks full takes the turn", async () => {

@@ -380,6 +380,9 @@ begin
 end $$;
 `
 
+/** Follows a commit that has made `head` durable. A request that has failed may have left `pending` at or above it. */
+const markHead = `if @.durable(head, 0) < head then perform set_config('synchronous_commit', 'off', true), @.mark(head, null); commit; end if;`
+
 const leases = `
 -- Grants a lease if "new_ttl_ms" is given, and renews these. Answers with every lease: its id, its beat, its time to live, and
 -- whether it has been overdue for that time. Since it must first be found overdue, one jump of the clock ends no lease.
@@ -402,7 +405,7 @@ begin
   select coalesce(string_agg(@.num(id) || @.num(beat) || @.num(ms) || @.num((overdue + ms * interval '1 ms' < clock_timestamp())::int), ''), '')
     into answer from @.leases, lateral (select ttl_ms::bigint + case when beat >> 32 in (0, stamp) then 0 else ${poolerRetryMs} end) t(ms);
   commit;
-  if @.durable(head, 0) < head then perform set_config('synchronous_commit', 'off', true), @.mark(head, null); commit; end if;
+  ${markHead}
 end $$;
 
 -- Ends each lease that still has this beat, or any if that is -1. The lock of its row decides between this and a renewal.
@@ -420,6 +423,7 @@ begin
   end loop;
   if topics is not null then insert into @.commits (revision, seq) values (head, head); end if;
   commit;
+  if topics is not null then ${markHead} end if;
   ${ring('0', "''")}
 end $$;
 `

@@ -270,6 +270,7 @@ export class Watches {
       byteas([...new Set([...keys, ...prefixes].map(topicOf))].map(cut)),
       byteas(prefixes.filter((prefix) => prefix.split('/', 3).length < 3).map(cut)),
     ]
+    const notified = Math.max(...this.#spans.values()) - 1
     const row = await this.#system.read(this.#database, changesSql, [...values, this.#staging.floor.position])
     const answer = new Answer(row.answer)
     this.#staging.floor.onDrawn(Number(row.drawn))
@@ -281,6 +282,8 @@ export class Watches {
     ]
     if (answer.number() === 1) this.#staging.onFound()
     this.#system.see(head)
+    // A crash can lose the mark that a notified commit was flushed. These watches then stop before it, and must not pass over it.
+    if (head < notified) this.#spans.clear()
     const logged = loggedOf(answer)
     for (const watch of waiting) {
       if (watch.end !== undefined) continue
