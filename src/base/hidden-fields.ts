@@ -1,0 +1,121 @@
+/**
+ * The rule for fields whose values are not shown or searched, such as `password`.
+ *
+ * It goes by names alone, so it cannot find a secret that is an argument of its own. Hide before you shorten or match.
+ */
+import { invalidOption } from './cardumen-error.ts'
+
+export const hiddenMark = '[hidden]'
+
+const usualNames = [
+  'password passwords passwd pwd passphrase passwordHash passwordConfirm passwordConfirmation secret secrets token jwt',
+  'authorization cookie cookies credential credentials apiKey accessKey privateKey secretKey connectionString',
+  'cardNumber cvc cvv',
+].flatMap((line) => line.split(' '))
+
+const colour = String.raw`(?:\x1b\[[\d;]*m)?`
+/** A name and what follows it in JSON, in the output of `console.log`, in a header or in a query. */
+const label = new RegExp(
+  String.raw`(?<![\p{L}\d_-])([\p{L}\d_-]+)(\\*["'])?${colour}( => |=|:(?=[\s"'\\[{])|(?<=["']):)\s*${colour}`,
+  'gu',
+)
+
+export class HiddenFields {
+  readonly #names: readonly string[]
+
+  /**
+   * @param redact - names to hide beside the usual ones; `false` hides nothing.
+   * @throws CardumenError `option-invalid`.
+   */
+  constructor(redact: readonly string[] | false = []) {
+    const given: unknown = redact
+    const isList = Array.isArray(given) && given.every((name) => typeof name === 'string' && folded(name) !== '')
+    if (!isList && redact !== false) throw invalidOption('redact', redact, 'a list of names of fields, or false')
+    this.#names = redact === false ? [] : [...usualNames, ...redact].map(folded)
+  }
+
+  /** Only the end of a name counts, without case or punctuation: `token` hides `ACCESS_TOKEN`, but not `tokens`. */
+  has(name: unknown): boolean {
+    if (typeof name !== 'string') return false
+    const whole = folded(name)
+    return this.#names.some((each) => whole.endsWith(each))
+  }
+
+  /** Copies a decoded value, with `mark` for each hidden one: in objects, errors, maps, pairs and texts. */
+  inValue(value: unknown, mark = hiddenMark): unknown {
+    if (typeof value === 'string') return this.inText(value, mark)
+    if (typeof value !== 'object' || value === null) return value
+    const inner = (each: unknown): unknown => this.inValue(each, mark)
+    const field = (name: unknown, each: unknown): unknown =>
+      each !== undefined && each !== null && this.has(name) ? mark : inner(each)
+    if (Array.isArray(value))
+      return value.map((each: unknown) => (isPair(each) ? [inner(each[0]), field(...each)] : inner(each)))
+    if (value instanceof Map) return new Map(Array.from(value, ([name, each]) => [inner(name), field(name, each)]))
+    if (value instanceof Set) return new Set(Array.from(value, inner))
+    if (Object.prototype.toString.call(value) === '[object URL]') return inner(Reflect.get(value, 'href'))
+    const prototype = Object.getPrototypeOf(value) as object | null
+    const isError = value instanceof Error
+    if (!isError && prototype !== null && Object.getPrototypeOf(prototype) !== null) return value
+    const copy = Object.create(prototype) as object
+    for (const name of new Set([...Object.getOwnPropertyNames(value), ...(isError ? ['name', 'message', 'code'] : [])]))
+      Object.defineProperty(copy, name, {
+        value: field(name, Reflect.get(value, name)),
+        enumerable: Object.prototype.propertyIsEnumerable.call(value, name),
+      })
+    return copy
+  }
+
+  /** Hides the fields that a message or a line of a log quotes, also if the text was cut inside one. */
+  inText(text: string, mark = hiddenMark): string {
+    let shown = ''
+    let from = 0
+    for (const { 0: whole, 1: name = '', 2: nameQuote, 3: separator, index } of text.matchAll(label)) {
+      if (index < from || !this.has(name)) continue
+      const start = index + whole.length
+      const rest = text.slice(start)
+      const quote = /^\\*["'`]/.exec(rest)?.[0]
+      // In "resetPassword: timed out", the name is that of a function.
+      const isProse = separator === ':' && nameQuote === undefined && /^\p{L}/u.test(rest)
+      if (isProse && !this.#names.includes(folded(name.replace(/^(x|set|proxy)-(auth-)?/i, '')))) continue
+      const length = quote === undefined ? unquotedLength(rest, isProse) : quotedLength(rest, quote)
+      if (length === 0) continue
+      const around = quote ?? nameQuote ?? ''
+      shown += text.slice(from, start) + around + mark + around
+      from = start + length
+    }
+    return shown + text.slice(from)
+  }
+}
+
+function folded(name: string): string {
+  return name.toLowerCase().replaceAll(/[^\p{L}\d]/gu, '')
+}
+
+function isPair(value: unknown): value is [unknown, unknown] {
+  return Array.isArray(value) && value.length === 2
+}
+
+/** @param quote - has backslashes if the text is JSON inside JSON. */
+function quotedLength(text: string, quote: string): number {
+  let backslashes = 0
+  for (let at = quote.length; at < text.length; at++) {
+    if (text[at] === quote.at(-1) && backslashes % (2 * quote.length) === quote.length - 1) return at + 1
+    backslashes = text[at] === '\\' ? backslashes + 1 : 0
+  }
+  return text.length
+}
+
+function unquotedLength(text: string, mayHaveSpaces: boolean): number {
+  if (/^(null|undefined)\b/.test(text)) return 0
+  if (!/^[[{]/.test(text))
+    return (mayHaveSpaces ? /^[^\p{Cc}"\\]*/u : /^(Bearer |Basic )?[^\s\p{Cc}"'\\&,}]*/u).exec(text)?.[0].length ?? 0
+  let depth = 0
+  for (let at = 0; at < text.length; at++) {
+    const quote = /^\\{0,7}["']/.exec(text.slice(at, at + 8))?.[0]
+    if (quote !== undefined) at += quotedLength(text.slice(at), quote) - 1
+    else if (text[at] === '\u001B') at++
+    else if ('[{'.includes(text.charAt(at))) depth++
+    else if (']}'.includes(text.charAt(at)) && --depth === 0) return at + 1
+  }
+  return text.length
+}
