@@ -9,6 +9,7 @@
  *
  * An error that nothing catches, or a call of `process.exit`, fails only the job whose code it came from.
  */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import * as nodeModule from 'node:module'
 import { MessageChannel, parentPort, setEnvironmentData, workerData } from 'node:worker_threads'
 import { endExecution } from '../../services/durable/replay/execution-span.ts'
@@ -150,6 +151,8 @@ const work = workLoop({
 })
 
 threadGlobals[jobThreadKey] = thread
+// A function may first load the package after it was called, which is too late to enter the scope.
+sharedByCopies[stepScopeKey] ??= new AsyncLocalStorage()
 setEnvironmentData(arenaKey, undefined)
 owner.on('message', onMessage)
 process.once('exit', flush)

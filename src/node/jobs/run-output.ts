@@ -80,7 +80,7 @@ function withoutCapture<Result>(work: () => Result): Result {
   }
 }
 
-/** A job has no scope if its module has not imported the package. */
+/** The thread of an earlier release has no scope until a module imports the package. */
 function currentSource(): Source | undefined {
   const scope = sharedByCopies[stepScopeKey]?.getStore()
   const [step, body] = typeof scope === 'object' ? [scope.step, scope.context] : [scope, undefined]
