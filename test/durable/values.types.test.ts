@@ -23,6 +23,12 @@ export const keyed: { kind: 'a'; key: string } = await step('keyed', async ({ ke
 await step('unknown', ({ key }): unknown => key)
 await step('promised', ({ signal }) => new Promise((resolve) => resolve(signal.aborted)))
 await step('throws', ({ key }) => Promise.reject(new Error(key)))
+type Untyped = ReturnType<typeof JSON.parse>
+declare const untyped: Untyped
+// oxlint-disable-next-line typescript/no-unsafe-argument -- such a body must not be marked
+await Promise.all([step('untyped', untyped), step.map('untyped', [1], untyped)])
+await step<Untyped>('stated', ({ key }) => key)
+export const expected: Promise<Untyped> = step('expected', ({ key }) => key)
 await work.good.start(storable)
 export const generic = <Result>(body: () => Promise<Result>): Promise<Result> => step('generic', body)
 export const genericStart = <Item>(item: Item): unknown =>

@@ -45,3 +45,6 @@ export type IfUnstorable<Value, Then = unknown, Else = never> = [Refused<Value>]
  * untyped parameters, and would drop it for a result of `unknown`. This type accepts the same values.
  */
 export type NotInferred = symbol | {} | null | undefined
+
+/** Accepts what `Callback` does, but infers a result of `any`, instead of the default, from a callback of type `any`. */
+export type OrUntyped<Callback, Result> = Callback | (0 extends 1 & Result ? Result & Callback : never)

@@ -2,7 +2,7 @@
  * The type of `step`, and the variable in which the imported `step` finds the run that calls it.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import type { IfUnstorable, NotInferred } from '../../../base/codec/storable.ts'
+import type { IfUnstorable, NotInferred, OrUntyped } from '../../../base/codec/storable.ts'
 import type { Signal } from '../../../base/signal.ts'
 import type { RunHistory, RunOrigin } from '../../../platform/journal.ts'
 import type { SqlDatabase, TransactionOf } from '../../../platform/sql-libraries.ts'
@@ -114,7 +114,7 @@ export interface Step {
   <Result = NotInferred>(
     this: IfUnstorable<Awaited<Result>>,
     name: string,
-    body: (context: StepContext) => Result,
+    body: OrUntyped<(context: StepContext) => Result, Result>,
     options?: StepOptions,
   ): Promise<Awaited<Result>>
   /** Runs `body` and records its outcome. When the run continues elsewhere, the record is returned instead. */
@@ -124,7 +124,7 @@ export interface Step {
     this: IfUnstorable<Awaited<Result>>,
     name: string,
     database: Database,
-    body: (transaction: TransactionOf<Database>, context: StepContext) => Result,
+    body: OrUntyped<(transaction: TransactionOf<Database>, context: StepContext) => Result, Result>,
     options?: TransactionStepOptions,
   ): Promise<Awaited<Result>>
   /**
@@ -162,7 +162,7 @@ export interface Step {
     this: IfUnstorable<Awaited<Result>>,
     name: string,
     items: Iterable<Item>,
-    body: (item: Item, context: StepContext, index: number) => Result,
+    body: OrUntyped<(item: Item, context: StepContext, index: number) => Result, Result>,
     options?: StepMapOptions,
   ): Promise<Awaited<Result>[]>
   /**
