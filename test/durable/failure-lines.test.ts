@@ -1,6 +1,7 @@
 /** What a real member tells its logger. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { setTimeout } from 'node:timers/promises'
 import { defineWork, join, type Logger } from 'cardumen'
 import { slow } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
@@ -47,6 +48,22 @@ describe('the logger of a member', () => {
       printed.mock.calls.map((call) => call.arguments),
       [['cardumen: The run "a" of send in work:mails failed: down']],
     )
+  })
+
+  it('is told of root causes, of a new end in the past, and of a hook that ends during the closing', slow, async () => {
+    using folder = temporaryFolder()
+    const lines: string[] = []
+    await using system = await join({ home: folder.path, logger: loggerInto(lines) })
+    const cause = new AggregateError([new Error('connect ECONNREFUSED')])
+    const pages = defineWork('pages', { load: () => Promise.reject(new TypeError('fetch failed', { cause })) })
+    await system.serve(pages, { onFailed: () => setTimeout(200).then(() => assert.fail('late')) })
+    const { load } = system.open(pages)
+    for (const endAtMs of [60_000, 60_000]) await system.schedule('/schedules/a', { every: 1_000 }, load, { endAtMs })
+    await assert.rejects(load())
+    await system.close()
+    assert.match(lines[0] ?? '', /The schedule of load has already ended, at 1970/)
+    assert.match(lines[1] ?? '', /failed: fetch failed \(connect ECONNREFUSED\)$/)
+    assert.match(lines[2] ?? '', /The hook onFailed .*: late$/)
   })
 
   it('is warned of a call that waits for a paused queue', slow, async () => {

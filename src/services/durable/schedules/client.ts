@@ -116,11 +116,13 @@ export class ScheduleClient implements Schedules {
         ? checkedInterval(when, timeZone)
         : await this.#checkedPattern(target, when, timeZone, options)
     const pattern = typeof timing === 'string' && (endAtMs ?? runsMax) === undefined ? timing : newerPattern
+    let isNewEnd = false
     await this.#request(target, 'declare', options, async (resource, guard) => {
       // Each run gets a trace of its own, rather than the one that declared the schedule.
       const template = await durable.starts.templateOf({ ...plan, signal: guard.signal, traceContext: undefined })
       await removeIfDamaged(member.engine, resource.id)
       await this.#edit(resource.id, guard, (row) => {
+        isNewEnd = row?.endAtMs !== endAtMs
         const goesOn = row && timingOf(row) === timing && row.timeZone === timeZone && row.nextAtMs !== Infinity
         const keepsTime = row && (row.nextAtMs === undefined || goesOn)
         const runs = runsMax === undefined ? undefined : { max: runsMax, count: row?.runs?.count ?? 0 }
@@ -137,6 +139,10 @@ export class ScheduleClient implements Schedules {
         return { ...names, ...declared, template, ...times, skipped: row?.skipped }
       })
     })
+    if (isNewEnd && endAtMs !== undefined && endAtMs < member.clock.wallMs())
+      this.#parts.warn?.(
+        `The schedule of ${plan.functionName} has already ended, at ${instantText(endAtMs)}. If that is a mistake, give endAtMs in milliseconds since 1970.`,
+      )
     return handle
   }
 

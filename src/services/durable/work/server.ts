@@ -70,7 +70,9 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
     release: parts.release,
     queues: ids,
     slots: new Slots(member.clock, concurrency ?? Infinity),
-    onFailed: onFailed && ((error, run) => parts.runAsJob(new RunningJob(), () => void tell(error, run))),
+    onFailed:
+      onFailed &&
+      ((error, run) => new Promise((resolve) => parts.runAsJob(new RunningJob(), () => resolve(tell(error, run))))),
     execute: (request, events) => executor.execute(request, events),
   }
   const close = async ({ timeoutMs = closeTimeoutMsDefault }: CloseOptions = {}): Promise<void> => {

@@ -19,7 +19,7 @@ export interface LocalWork extends Executable {
   readonly queues: readonly string[] | undefined
   readonly slots: Slots
   /** It never throws. */
-  readonly onFailed?: ((error: CardumenError, run: FailedRun) => void) | undefined
+  readonly onFailed?: ((error: CardumenError, run: FailedRun) => Promise<void>) | undefined
 }
 
 export type Code =

@@ -15,13 +15,13 @@ import type { Values } from '../../../contents/client.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 import type { Code, LocalWork } from '../code/code.ts'
 import type { Runners } from '../code/runners.ts'
-import { failureTextOf } from '../state/failure-text.ts'
+import { failureTextOf, withRootCause } from '../state/failure-text.ts'
 import { encodeRun, type EndedState, runKeyOf, type RunRow, stoppedRun } from '../state/rows.ts'
 
 /** In each period, a function gets this many lines about failed runs, and one that sums up the rest. */
 const linesMax = 20
 const periodMs = 10_000
-/** A report that must read a large value, or reach a worker, delays the closing of its member by at most this. */
+/** A report that must read a large value, reach a worker or await `onFailed` delays the closing of its member by at most this. */
 const reportMsMax = 2_000
 
 type Fields = Readonly<Record<string, string>>
@@ -93,13 +93,13 @@ export class FailureReports {
     const state = row.state.kind === 'stopped' ? 'stopped' : 'failed'
     const { error, cause } = await this.#errorOf(row)
     const subject = `of ${oneLine(functionName)} in ${module} ${state}`
-    const text = `The run ${JSON.stringify(key)} ${subject}: ${cause}`
+    const text = `The run ${JSON.stringify(key)} ${subject}: ${withRootCause(cause, error)}`
     this.#print(`runs ${subject}`, text, { module, functionName, state }, key, error.cause)
     if (work?.onFailed === undefined) return
     const bytes = await this.#load(input)
     const args = (attempt(() => bytes && decode(bytes.slice())) ?? []) as unknown[]
     const counts = { attempt: (row.failures?.count ?? 0) + 1, attempts: row.retries?.attempts ?? 1 }
-    work.onFailed(error, { key, ...counts, startedAtMs, functionName, args, state })
+    await work.onFailed(error, { key, ...counts, startedAtMs, functionName, args, state })
   }
 
   async #errorOf({ state }: RunRow): Promise<{ readonly error: CardumenError; readonly cause: string }> {

@@ -2,7 +2,7 @@
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { decode } from '../../../../base/codec/codec.ts'
 import { oneLine, redacted } from '../../../../base/safe-text.ts'
-import { attempt, messageOf } from '../../../../base/thrown.ts'
+import { attempt, fieldOf, isError, messageOf } from '../../../../base/thrown.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 
 const charactersMax = 300
@@ -15,6 +15,27 @@ export function failureTextOf(value: StoredValue): string {
   const error = attempt(() => decode(value)) ?? 'an error that cannot be read'
   const code = isCardumenError(error) && error.code !== 'handler-failed' ? `${error.code}: ` : ''
   const message = messageOf(error).replace(runSubject, (_, failed?: string) => (failed === undefined ? 'The run ' : ''))
-  const text = oneLine(redacted(code + message))
+  return shortLine(code + message)
+}
+
+/**
+ * Adds the innermost message, which Node's network errors hide behind "fetch failed" or an AggregateError without one.
+ * @param error - was decoded, so its causes have no cycle.
+ */
+export function withRootCause(text: string, error: Error): string {
+  let root = error
+  for (let inner = innerOf(root); isError(inner); inner = innerOf(root)) root = inner
+  const message = messageOf(root)
+  const isKnown = root === error.cause || error.message.includes(message)
+  return isKnown ? text : `${text.trimEnd()} (${shortLine(message)})`.trimStart()
+}
+
+function innerOf(error: Error): unknown {
+  const errors = fieldOf(error, 'errors')
+  return error.cause ?? (Array.isArray(errors) ? errors[0] : undefined)
+}
+
+function shortLine(message: string): string {
+  const text = oneLine(redacted(message))
   return (text.length > charactersMax ? `${text.slice(0, charactersMax)}…` : text).toWellFormed()
 }
