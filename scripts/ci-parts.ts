@@ -102,7 +102,7 @@ export const parts: Readonly<Record<string, Part>> = {
     tests: [
       'examples/',
       'test/install/',
-      ...['apps', 'tutorials', 'ways-to-install'].map((name) => `test/package/${name}`),
+      ...['apps', 'console-servers', 'tutorials', 'ways-to-install'].map((name) => `test/package/${name}`),
     ],
   },
   'newer-etcd': {

@@ -3,6 +3,7 @@
  */
 import './check-node.ts'
 
+export type { ConsoleAccess } from './console/access.ts'
 export { type ConsoleHandler, consoleHandler, type ConsoleOptions } from './console/handler.ts'
 export { type MetricsHandler, metricsHandler, type MetricsOptions } from './console/metrics/handler.ts'
 export { serveConsole, type ServeConsoleOptions, type ServedConsole } from './console/serve.ts'

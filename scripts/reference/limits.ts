@@ -48,7 +48,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Objects of a server with revocations', 'src/kernel/capabilities/revocations.ts', 'revokedObjectsMax'],
   ['Refused capabilities of one peer, after a first 200', 'src/kernel/capabilities/refusals.ts', 'refusedPerSecondMax'],
   ['Capabilities that a process starts with', 'src/services/naming/environment.ts', 'capabilitiesMax'],
-  ['Entries in the audit', 'src/kernel/standard/audit.ts', 'auditRowsMax'],
+  ['Entries of one action in the audit', 'src/kernel/standard/audit.ts', 'auditRowsMax'],
   ['Length of a name', 'src/services/naming/directory/names.ts', 'nameLengthMax'],
   ['Names in a path', 'src/services/naming/directory/interface.ts', 'pathComponentsMax'],
   ['Rows of a directory', 'src/services/naming/directory/interface.ts', 'rowsPerDirectoryMax'],

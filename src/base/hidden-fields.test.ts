@@ -34,7 +34,13 @@ describe('hidden fields', () => {
   })
 
   it('leave the rest as it is', () => {
-    const texts = ['reset-password:42', 'resetPassword: timed out', '{"token":"[hidden]"}', 'token=[hidden]']
+    const texts = [
+      'reset-password:42',
+      'resetPassword: timed out',
+      '{"token":"[hidden]"}',
+      'token=[hidden]',
+      '["Your password:","a"]',
+    ]
     const value = { texts, at: new Date(0), bytes: Uint8Array.of(1), id: 1n, token: null }
     assert.deepEqual(usual.inValue(value), value)
   })

@@ -57,7 +57,7 @@ export class HiddenFields {
     const isError = value instanceof Error
     if (!isError && prototype !== null && Object.getPrototypeOf(prototype) !== null) return value
     const copy = Object.create(prototype) as object
-    for (const name of new Set([...Object.getOwnPropertyNames(value), ...(isError ? ['name', 'message', 'code'] : [])]))
+    for (const name of new Set([...Reflect.ownKeys(value), ...(isError ? ['name', 'message', 'code'] : [])]))
       Object.defineProperty(copy, name, {
         value: field(name, Reflect.get(value, name)),
         enumerable: Object.prototype.propertyIsEnumerable.call(value, name),
@@ -74,6 +74,8 @@ export class HiddenFields {
       const start = index + whole.length
       const rest = text.slice(start)
       const quote = /^\\*["'`]/.exec(rest)?.[0]
+      // The quote in ["Your password:"] ends a text.
+      if (nameQuote === undefined && /^"(,["\n]|[\]}\n]|$)/.test(rest)) continue
       // In "resetPassword: timed out", the name is that of a function.
       const isProse = separator === ':' && nameQuote === undefined && /^\p{L}/u.test(rest)
       if (isProse && !this.#names.includes(folded(name.replace(/^(x|set|proxy)-(auth-)?/i, '')))) continue

@@ -5,6 +5,10 @@
  */
 import process from 'node:process'
 import { Argument, Command, CommanderError, Help } from 'commander'
+import { hideInProcess } from '../admin/hiding.ts'
+import { HiddenFields } from '../base/hidden-fields.ts'
+import { redactedNames } from './shell/hiding-options.ts'
+import { audited } from './shell/audited.ts'
 import { cardumenVersion } from '../base/version.ts'
 import { type CommandDefinition, option, type StandardOptions } from './shell/command.ts'
 import { auditCommand } from './naming/audit.ts'
@@ -161,7 +165,10 @@ function commandLine(onEnd: (code: number) => void): Command {
     return command.action(async () => {
       const given = { ...program.opts(), ...command.parent?.opts(), ...command.opts() }
       const options: StandardOptions = { ...given, command: program.args[0] ?? name, program }
-      onEnd((await definition.run(options as never, ...(command.processedArgs as never[]))) ?? exitCode.ok)
+      hideInProcess(new HiddenFields(given['reveal'] === true ? false : redactedNames(given)))
+      const run = async (all: StandardOptions): Promise<number> =>
+        (await definition.run(all as never, ...(command.processedArgs as never[]))) ?? exitCode.ok
+      onEnd(await audited(command, options, run))
     })
   }
   return build(program, programDefinition)

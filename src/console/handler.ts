@@ -4,9 +4,12 @@
  * Every operation is a POST of JSON. It is checked in this order: `Host`, `Origin`, the session, the capability, the
  * permission to make changes, and the schema of its input. An upload is checked like a change, but its body is the file.
  * A download is a GET, which has no `Origin`, so the browser must say in another header that the page has asked for it.
+ * Roles, hidden fields and the audit apply here, so a new operation has them without any code of its own.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import process from 'node:process'
+import { hiddenFields, whileHiding } from '../admin/hiding.ts'
+import { HiddenFields } from '../base/hidden-fields.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../base/cardumen-error.ts'
 import { linkedSignal } from '../base/signal.ts'
 import { redacted, safeText } from '../base/safe-text.ts'
@@ -18,6 +21,8 @@ import { Capability } from '../kernel/capabilities/capability.ts'
 import { hasRights, rights } from '../kernel/capabilities/rights.ts'
 import type { Files } from '../services/files/interface.ts'
 import type { System } from '../services/system.ts'
+import { type ConsoleAccess, SignedOut, type Visitor, visitorOf } from './access.ts'
+import { ActionLog, type Input } from './action-log.ts'
 import { consoleAssets } from './assets.ts'
 import { CapabilityCheck } from './capability-check.ts'
 import { download, type Transfer, upload } from './files/transfers.ts'
@@ -38,8 +43,10 @@ export interface ConsoleOptions {
   readonly url?: string | URL
   /** Paths of saved traces that the view Traces offers. The console reads no other trace from disk. */
   readonly traceFiles?: readonly string[]
-  /** Decides who may use the page, in place of links with tokens. */
-  readonly authorize?: (request: IncomingMessage) => boolean | Promise<boolean>
+  /** Decides who may use the page, and in which role, in place of links with tokens. */
+  readonly authorize?: (request: IncomingMessage) => ConsoleAccess | Promise<ConsoleAccess>
+  /** Names of fields to hide beside `password`, `token` and the like. `false` hides none. */
+  readonly redact?: readonly string[] | false
   /** Called when a browser has used a link. */
   readonly onLinkUsed?: () => void
 }
@@ -59,10 +66,17 @@ export interface ConsoleHandler extends Disposable {
 /** The answer to `api/session`. */
 export interface Session {
   readonly allowsChanges: boolean
+  readonly allowsReveal?: true
+  /** Both are set if `authorize` has named the user. */
+  readonly user?: string
+  readonly role?: 'viewer' | 'operator'
 }
 
 export const requestBytesMax = 65_536
 const queryMsMax = 30_000
+const nothingHidden = new HiddenFields(false)
+/** The page sends these fields of an answer back, so they must stay as they are. */
+const identifiers: ReadonlySet<string> = new Set(['key', 'id', 'path', 'name', 'tag', 'after'])
 const headers = new Map([
   [
     'content-security-policy',
@@ -96,12 +110,16 @@ class ConsoleServer {
   readonly #currentOperations: () => Readonly<Record<string, Operation>>
   readonly #capability: CapabilityCheck
   readonly #files: Files
+  readonly #hidden: HiddenFields
+  readonly #actions: ActionLog
 
   constructor(system: System, options: ConsoleOptions) {
     const capability = checkedCapability(options)
     this.#capability = new CapabilityCheck(system, capability)
     this.#files = system.files.at(capability)
     this.#options = options
+    this.#hidden = new HiddenFields(options.redact)
+    this.#actions = new ActionLog(system)
     this.#url = options.url === undefined ? undefined : pageUrl(options.url)
     const traceFiles = checkedTraceFiles(options)
     this.#currentOperations = system.memberships.perMember(({ member }) => {
@@ -124,13 +142,18 @@ class ConsoleServer {
     this.#closing.abort()
   }
 
-  async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    return whileHiding(this.#hidden, () => this.#handle(request, response))
+  }
+
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     dropUnreadBody(request, response)
     try {
       response.setHeaders(headers)
       await this.#route(request, response)
     } catch (error) {
       if (response.headersSent) response.destroy()
+      else if (error instanceof SignedOut) answer(response, 401, { ...failureOf(error), loginUrl: error.loginUrl })
       else answer(response, statusOf(error), failureOf(error))
     }
   }
@@ -141,7 +164,13 @@ class ConsoleServer {
     const { originalUrl = request.url ?? '' } = request as { readonly originalUrl?: string }
     const [whole = ''] = originalUrl.split('?')
     if (`${whole}/` === page.pathname) return void response.writeHead(308, { location: page.pathname }).end()
-    const path = whole.startsWith(page.pathname) ? whole.slice(page.pathname.length) : undefined
+    const path = pathsBelow(page, whole).find((each) => this.#assets.has(each) || each.startsWith('api/'))
+    if (path === '' && request.method === 'GET') {
+      // The page itself explains any other refusal.
+      const refusal = await this.#admit(request, page).catch((error: unknown) => error)
+      if (refusal instanceof SignedOut && refusal.loginUrl !== null)
+        return void response.writeHead(302, { location: refusal.loginUrl }).end()
+    }
     const asset = path === undefined ? undefined : this.#assets.get(path)
     if (asset !== undefined && (request.method === 'GET' || request.method === 'HEAD')) return asset(request, response)
     const isDownload = request.method === 'GET' && path === 'api/download'
@@ -151,24 +180,31 @@ class ConsoleServer {
       throw new Refusal(403, 'origin-refused', `The console answers only its own page, at ${page.href}.`)
     const name = path.slice('api/'.length)
     if (name === 'session') return answer(response, 200, await this.#openSession(request, response, page))
-    await this.#admit(request)
-    if (!isDownload && name !== 'upload')
-      return answer(response, 200, await this.#run(name, request, response), this.#operations[name]?.isChange)
-    await this.#permit({ isChange: !isDownload })
+    const visitor = await this.#admit(request, page)
     const parameters = new URLSearchParams(originalUrl.slice(whole.length))
+    if (!isDownload && name !== 'upload') return await this.#run(visitor, name, { request, response, parameters })
+    await this.#permit(visitor, { isChange: !isDownload })
     const transfer: Transfer = { request, response, parameters, signal: this.#whileAwaited(response) }
     if (isDownload) return await download(this.#files, transfer)
-    await upload(this.#files, transfer)
+    await this.#actions.change(visitor, name, { path: parameters.get('path') }, () => upload(this.#files, transfer))
     answer(response, 200, null)
   }
 
   async #openSession(request: IncomingMessage, response: ServerResponse, page: URL): Promise<Session> {
     const cookie = this.#redeem(await jsonOf(request, response), page)
-    if (cookie === undefined) await this.#admit(request)
-    else response.setHeader('set-cookie', cookie)
+    const { user, isOperator } = cookie === undefined ? await this.#admit(request, page) : this.#linkHolder
+    if (cookie !== undefined) response.setHeader('set-cookie', cookie)
     // The check runs while a page that has just got its session draws itself.
     void this.#capability.begin()
-    return { allowsChanges: this.#options.allowChanges === true }
+    return {
+      allowsChanges: isOperator && this.#options.allowChanges === true,
+      ...(isOperator && this.#options.redact !== false && { allowsReveal: true }),
+      ...(user !== undefined && { user, role: isOperator ? 'operator' : 'viewer' }),
+    }
+  }
+
+  get #linkHolder(): Visitor {
+    return { user: undefined, isOperator: this.#options.allowChanges === true }
   }
 
   #pageOf(request: IncomingMessage): URL {
@@ -176,18 +212,28 @@ class ConsoleServer {
     const page =
       this.#url ?? (isForLoopback(request) ? URL.parse(`${isEncrypted(request) ? 'https' : 'http'}://${host}/`) : null)
     if (page !== null && page.host === host) return page
-    throw new Refusal(403, 'host-refused', `The console answers only at ${this.#url?.host ?? 'a loopback address'}.`)
+    throw new Refusal(
+      403,
+      'host-refused',
+      `The console answers only at ${this.#url?.host ?? 'a loopback address'}. A proxy must pass on the header Host.`,
+    )
   }
 
-  async #admit(request: IncomingMessage): Promise<void> {
+  async #admit(request: IncomingMessage, page: URL): Promise<Visitor> {
+    if (this.#options.authorize === undefined) {
+      if (this.#sessions.admits(request.headers.cookie)) return this.#linkHolder
+      throw new Refusal(401, 'session-absent', 'This browser has no session, and each link works only once.')
+    }
+    let visitor: Visitor | SignedOut
     try {
-      if (await (this.#options.authorize?.(request) ?? this.#sessions.admits(request.headers.cookie))) return
+      visitor = visitorOf(await this.#options.authorize(request), this.#options.allowChanges === true, page)
     } catch (error) {
       // Anyone can send this request, so the error goes only to the program.
       process.emitWarning(`The console's authorize failed: ${safeText(messageOf(error))}`, { type: 'CardumenWarning' })
       throw new Refusal(500, 'internal', 'The server could not check who you are.')
     }
-    throw new Refusal(401, 'session-absent', 'This browser has no session, and each link works only once.')
+    if (visitor instanceof SignedOut) throw visitor
+    return visitor
   }
 
   #redeem(input: unknown, page: URL): string | undefined {
@@ -198,31 +244,52 @@ class ConsoleServer {
     return cookie
   }
 
-  async #run(name: string, request: IncomingMessage, response: ServerResponse): Promise<unknown> {
+  async #run(
+    visitor: Visitor,
+    name: string,
+    { request, response, parameters }: Omit<Transfer, 'signal'>,
+  ): Promise<void> {
     const operation = Object.hasOwn(this.#operations, name) ? this.#operations[name] : undefined
     if (operation === undefined) throw new Refusal(404, 'not-found', 'The console has no such operation.')
-    await this.#permit(operation)
+    await this.#permit(visitor, operation)
     const checked = await operation.input['~standard'].validate(await jsonOf(request, response))
     if (checked.issues !== undefined) {
       const [issue] = checked.issues
       throw new CardumenError('input-refused', `${['input', ...(issue?.path ?? [])].join('.')} ${issue?.message}.`)
     }
+    const input = checked.value as Input
     // A change continues when its page is closed.
-    if (operation.isChange) return await operation.run(checked.value as never, this.#closing.signal)
+    if (operation.isChange) {
+      const run = (): unknown => operation.run(input as never, this.#closing.signal)
+      return answer(response, 200, await this.#actions.change(visitor, name, input, run), true)
+    }
     const ended = new AbortController()
     const timer = setTimeout(() => ended.abort(), queryMsMax).unref()
     try {
-      return await operation.run(checked.value as never, this.#whileAwaited(response, ended))
+      await whileHiding(await this.#hiddenFrom(visitor, parameters, input), async () =>
+        answer(response, 200, await operation.run(input as never, this.#whileAwaited(response, ended))),
+      )
     } finally {
       clearTimeout(timer)
     }
   }
 
-  async #permit({ isChange }: Pick<Operation, 'isChange'>): Promise<void> {
+  /** Only a query about one thing reveals, so the audit can name it, and a search never matches a hidden value. */
+  async #hiddenFrom(visitor: Visitor, parameters: URLSearchParams, { key, path, id }: Input): Promise<HiddenFields> {
+    const subject = key ?? path ?? id
+    if (!parameters.has('reveal') || typeof subject !== 'string') return this.#hidden
+    if (!visitor.isOperator) throw new Refusal(403, 'read-only', 'Only an operator can reveal hidden fields.')
+    await this.#actions.reveal(visitor, subject)
+    return nothingHidden
+  }
+
+  async #permit({ user, isOperator }: Visitor, { isChange }: Pick<Operation, 'isChange'>): Promise<void> {
     if (this.#closing.signal.aborted) throw new Refusal(503, 'console-closed', 'The console has left its system.')
     await this.#capability.pass()
     if (isChange && this.#options.allowChanges !== true)
       throw new Refusal(403, 'read-only', 'This console can only read. Start it with --allow-changes.')
+    if (isChange && !isOperator)
+      throw new Refusal(403, 'read-only', `Only an operator can make changes, and ${user ?? 'this user'} is a viewer.`)
   }
 
   /** Aborts with `ended`, when the browser no longer waits for the response, or when the console closes. */
@@ -231,6 +298,13 @@ class ConsoleServer {
     if (response.destroyed) ended.abort()
     return AbortSignal.any([ended.signal, this.#closing.signal])
   }
+}
+
+/** What a request's path may mean, since a proxy may have stripped the page's path, or the start of it. */
+function pathsBelow({ pathname }: URL, whole: string): readonly string[] {
+  return Array.from(pathname.matchAll(/\//g), ({ index }) => pathname.slice(index))
+    .filter((prefix) => whole.startsWith(prefix))
+    .map((prefix) => whole.slice(prefix.length))
 }
 
 /** Browsers send `Sec-Fetch-Site` only over HTTPS and to loopback addresses. No other site can forge either header. */
@@ -274,7 +348,10 @@ async function jsonOf(request: IncomingMessage, response: ServerResponse): Promi
 
 /** Only the result of a change keeps its secrets: it may be a capability that the user has just created. */
 function answer(response: ServerResponse, status: number, body: unknown, keepsSecrets = false): void {
-  const json = JSON.stringify(body ?? null)
+  const hidden = hiddenFields()
+  const json = JSON.stringify(body ?? null, (name, value: unknown) =>
+    typeof value === 'string' && name !== '' && !identifiers.has(name) ? hidden.inText(value) : value,
+  )
   const text = keepsSecrets ? json : redacted(json)
   if (status === 413) response.setHeader('connection', 'close')
   response.writeHead(status, { 'content-type': 'application/json' }).end(text)

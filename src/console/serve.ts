@@ -11,7 +11,7 @@ import { metricsHandler } from './metrics/handler.ts'
 
 /** The options of `serveConsole`. */
 export interface ServeConsoleOptions
-  extends Pick<ConsoleOptions, 'allowChanges' | 'traceFiles'>,
+  extends Pick<ConsoleOptions, 'allowChanges' | 'traceFiles' | 'redact'>,
     Omit<ListenOptions, 'listen'> {
   /** Opens the first link in a browser, if there is a desktop. */
   readonly open?: boolean
@@ -37,15 +37,17 @@ export async function serveConsole(system: System, options: ServeConsoleOptions)
     'open',
     'allowChanges',
     'traceFiles',
+    'redact',
     'onLink',
   ])
-  const { port, cert, key, accessLog, open = false, allowChanges = false, traceFiles = [] } = options
+  const { port, cert, key, accessLog, open = false, allowChanges = false, traceFiles = [], redact = [] } = options
   const view = traceFiles[0] === undefined ? '' : `/traces?${new URLSearchParams({ file: traceFiles[0] }).toString()}`
   const onLinkUsed = (): void => options.onLink(handler.link(url) + view)
   const handler = consoleHandler(system, {
     capability: system.directory.capability,
     allowChanges,
     traceFiles,
+    redact,
     onLinkUsed,
   })
   const metrics = metricsHandler(system)

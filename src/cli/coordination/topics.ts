@@ -1,4 +1,5 @@
 /** `cardumen work topics`: lists topics and their subscriptions, and steers one subscription. */
+import { hidingOptions } from '../shell/hiding-options.ts'
 import { usageError } from '../../admin/errors.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { checked } from '../../kernel/schemas.ts'
@@ -39,6 +40,7 @@ export const topicsCommand = defineCommand({
     option('--cancel', 'give up its failed messages'),
     option('--message <number>', 'with --retry or --cancel: only this one', wholeNumber(1, Number.MAX_SAFE_INTEGER)),
     option('--remove', 'remove the subscription'),
+    ...hidingOptions,
     option('--json', 'print JSON, one line per topic or subscription'),
   ],
   examples: [

@@ -1,4 +1,5 @@
 /** `cardumen work objects`: lists durable objects, shows one with its state, and skips a call that does not end. */
+import { hidingOptions } from '../shell/hiding-options.ts'
 import { usageError } from '../../admin/errors.ts'
 import type { ObjectSummary } from '../../services/durable/objects/inspect.ts'
 import { argument, defineCommand, option, type OptionsOf, wholeNumber } from '../shell/command.ts'
@@ -25,6 +26,7 @@ const inputs = [
     wholeNumber(1, 1e9),
   ),
   option('--skip', "fail the object's running calls, without their changes"),
+  ...hidingOptions,
   option('--json', 'print JSON, one line per object'),
 ]
 

@@ -1,5 +1,7 @@
 /** `cardumen work queues`: lists queues, shows one or its failed jobs, and steers it. */
 import { InvalidArgumentError } from 'commander'
+import { hiddenFields } from '../../admin/hiding.ts'
+import { hidingOptions } from '../shell/hiding-options.ts'
 import { parseDuration } from '../../admin/units.ts'
 import { usageError } from '../../admin/errors.ts'
 import { oneLine } from '../../base/safe-text.ts'
@@ -50,6 +52,7 @@ export const queuesCommand = defineCommand({
     option('--older-than <time>', 'with --clean: only those that ended this long ago, such as 1d', durationArgument),
     option('--count-done', 'also count its done jobs, which takes longer'),
     option('--follow', 'print each job that ends from now on'),
+    ...hidingOptions,
     option('--json', 'print JSON, one line per queue or job'),
   ],
   examples: [
@@ -160,7 +163,12 @@ async function listFailed(jobs: AsyncIterable<FailedJob>, isJson: boolean): Prom
       .catch(noteIfUnreadable)
     if (run === undefined) continue
     isEmpty = false
-    const cells = [timeText(job.failedAtMs), run.key, run.functionName, run.problem ?? valueText(run.error)]
+    const cells = [
+      timeText(job.failedAtMs),
+      run.key,
+      run.functionName,
+      hiddenFields().inText(run.problem ?? valueText(run.error)),
+    ]
     print(isJson ? JSON.stringify(plain(run, false, errorFacts)) : oneLine(cells.join('  ')))
     await outputDrained()
   }

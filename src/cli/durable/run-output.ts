@@ -1,4 +1,5 @@
 /** Prints the events of a run, and its log. */
+import { hiddenFields } from '../../admin/hiding.ts'
 import { oneLine, safeLine } from '../../base/safe-text.ts'
 import { plain } from '../../node/plain-value.ts'
 import { isOfStep } from '../../platform/run-output.ts'
@@ -16,7 +17,8 @@ const stepsNamedMax = 10
 export async function printEvents(run: RunHandle, { after, follow, json }: Options): Promise<void> {
   let isEmpty = true
   for await (const event of run.events({ after, follow: follow ?? false })) {
-    const { offset, step, kind, value } = event
+    const { offset, step, kind } = event
+    const value = hiddenFields().inValue(event.value)
     const what = kind === 'drop' ? 'begins again: its earlier events are dropped' : JSON.stringify(plain(value, false))
     isEmpty = false
     print(safeLine(json === true ? JSON.stringify(plain(event, false)) : `${offset}  ${step || '-'}  ${what}`))

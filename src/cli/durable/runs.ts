@@ -1,4 +1,5 @@
 /** `cardumen work runs`: lists the runs of durable functions, shows one with its steps, and retries, cancels or purges them. */
+import { hidingOptions } from '../shell/hiding-options.ts'
 import { usageError } from '../../admin/errors.ts'
 import { lastArgument, shellWord } from '../../os/command-word.ts'
 import {
@@ -84,6 +85,7 @@ const inputs = [
   option('--step <name>', 'with --logs: only the lines of this step'),
   option('-f, --follow', 'with --events or --logs: wait for more until the run ends'),
   passwordOption,
+  ...hidingOptions,
   option('--json', 'print JSON, one line per run, event or line'),
 ]
 

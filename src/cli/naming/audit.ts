@@ -11,24 +11,28 @@ const limitMax = 100_000
 
 export const auditCommand = defineCommand({
   name: 'audit',
-  summary: 'show who changed names and capabilities',
+  summary: 'show who changed names, capabilities and work',
   description:
-    'Shows who entered, replaced, restricted, revoked and destroyed what, newest first.\nThe system keeps about the last 10,000 records.',
+    'Shows who entered, replaced, restricted, revoked and destroyed what, and who retried, cancelled, sent or paused what, newest first.\nThe system keeps about the last 10,000 records of each action.',
   inputs: [
     option('-n, --limit <n>', 'how many records to show', wholeNumber(1, limitMax)).default(limitDefault),
+    option('--what <action>', 'only this action, such as retried or revoked'),
     option('--json', 'print JSON, one line per record'),
   ],
   examples: [
     ['cardumen audit', 'the last hundred records'],
-    ['cardumen audit --limit 10000 | grep revoked', 'everything that was revoked'],
+    ['cardumen audit --what cancelled', 'who cancelled what'],
     [`cardumen audit --json | jq -r 'select(.user=="ada").name'`, 'what one user did'],
   ],
   async run(options) {
     await using system = await joinExisting(options)
     const records: AuditRecord[] = []
-    for await (const record of system.audit.read({ entriesMax: options.limit })) records.push(record)
+    for await (const record of system.audit.read()) {
+      if (record.what === (options.what ?? record.what)) records.push(record)
+      if (records.length === options.limit) break
+    }
     if (options.json === true) for (const record of records) print(JSON.stringify(record))
-    else if (records.length === 0) note('There are no records yet.')
+    else if (records.length === 0) note(`There are no ${options.what === undefined ? '' : 'such '}records yet.`)
     else print(tableOf(columns, records))
   },
 })

@@ -2,6 +2,7 @@
  * `cardumen console`: joins as an observer, and serves the console's page on a loopback port until it is interrupted.
  */
 import { statSync } from 'node:fs'
+import { redactedNames, redactOption } from '../shell/hiding-options.ts'
 import { systemErrorText, usageError } from '../../admin/errors.ts'
 import { argument, defineCommand, option, wholeNumber } from '../shell/command.ts'
 import { Interruption } from '../shell/interruption.ts'
@@ -19,6 +20,7 @@ export const consoleCommand = defineCommand({
     option('--port <number>', 'port to listen on (default: a free one)', wholeNumber(1, 65_535)),
     option('--allow-changes', 'let the page kill members, retry runs, revoke capabilities and so on'),
     option('--no-open', 'do not open a browser'),
+    redactOption,
     ...tlsOptions,
     accessLogOption,
   ],
@@ -35,7 +37,14 @@ export const consoleCommand = defineCommand({
     const { serveConsole } = await import('../../console/serve.ts')
     await using system = await joinAs(options)
     const { open, allowChanges = false } = options
-    using _served = await serveConsole(system, { ...listening, open, allowChanges, traceFiles, onLink: print })
+    using _served = await serveConsole(system, {
+      ...listening,
+      open,
+      allowChanges,
+      traceFiles,
+      redact: redactedNames(options),
+      onLink: print,
+    })
     note(
       `Each link works once; then the next is printed. ${allowChanges ? 'Changes are allowed.' : 'The page can only read.'}`,
     )

@@ -7,6 +7,7 @@
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import { usageError } from '../../admin/errors.ts'
 import { duration, parseDuration } from '../../admin/units.ts'
+import type { System } from '../../services/system.ts'
 
 export type Example = readonly [line: string, meaning: string]
 
@@ -40,6 +41,8 @@ export interface StandardOptions {
   /** The name of the running command. */
   readonly command: string
   readonly program: Command
+  /** `joinExisting` awaits it before the command can act. */
+  readonly onJoined?: (system: System) => Promise<void>
 }
 
 /** An option whose type says what its command gets. `parsed` and `isAlwaysSet` exist only for the compiler. */

@@ -1,4 +1,5 @@
 /** How the commands of `cardumen work` show stored values, times and names. */
+import { hiddenFields } from '../../admin/hiding.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { oneLine, redacted } from '../../base/safe-text.ts'
 import { headlineOf } from '../../base/thrown.ts'
@@ -10,7 +11,7 @@ const valueCharactersMax = 200
 
 /** Prints a line for each fact that has a text. */
 export function printFacts(facts: readonly (readonly [title: string, text: string | undefined])[]): void {
-  for (const [title, text] of facts) if (text) print(`${title.padEnd(10)}${oneLine(text)}`)
+  for (const [title, text] of facts) if (text) print(`${title.padEnd(10)}${oneLine(hiddenFields().inText(text))}`)
 }
 
 /** Prints the rows in the order of their paths, as a table or as a line of JSON each. */
@@ -33,7 +34,8 @@ export function countColumn<Name extends string>(name: Name): Column<Readonly<Re
   return { title: name.toUpperCase(), align: 'right', cell: (row) => String(row[name]) }
 }
 
-export function valueText(value: unknown): string {
+export function valueText(given: unknown): string {
+  const value = hiddenFields().inValue(given)
   if (value === undefined) return ''
   if (isCardumenError(value)) return `${value.code}: ${value.message}`
   const text = redacted(value instanceof Error ? headlineOf(value) : JSON.stringify(plain(value, false)))

@@ -26,11 +26,16 @@ const servingCommands: ReadonlySet<unknown> = new Set(['dav', 'export', 'gateway
 export async function joinExisting(options: StandardOptions, signal?: AbortSignal): Promise<System> {
   existingFolderOf(options)
   const { joinWithoutCreating } = await import('../../node/join.ts')
-  return await joinWithoutCreating({
+  const system = await joinWithoutCreating({
     ...locationOf(options),
     ...(signal && { signal }),
     tags: { [commandTag]: options.command },
   })
+  await options.onJoined?.(system).catch(async (error: unknown) => {
+    await system.close()
+    throw error
+  })
+  return system
 }
 
 /** Like `joinExisting`, but resolves to undefined if the engine of this host is full, since joining writes rows. */

@@ -1,5 +1,7 @@
 /** Prints the logs of runs and of kept services: first what is stored, then with `--follow` what comes. */
 import { InvalidArgumentError } from 'commander'
+import { hiddenFields } from '../../admin/hiding.ts'
+import { hidingOptions } from './hiding-options.ts'
 import { parseDuration } from '../../admin/units.ts'
 import { safeLine } from '../../base/safe-text.ts'
 import { option, type OptionsOf, wholeNumber } from './command.ts'
@@ -12,6 +14,7 @@ export const logInputs = [
   ),
   option('--since <time>', 'only lines of the last 10m, or since 2027-01-31T03:00Z', instantOf),
   option('--raw', 'print only the text, without its time and source').conflicts('json'),
+  ...hidingOptions,
 ] as const
 
 export type LogOptions = OptionsOf<typeof logInputs>
@@ -74,7 +77,7 @@ async function printLine<Each extends Line>(log: Log<Each>, line: Each, { json, 
     const head = raw
       ? ''
       : `${styled('dim', `${new Date(line.atMs).toISOString()}  ${safeLine(log.sourceOf(line))}`)}  `
-    for (const text of line.text.split('\n')) printColoured(head, text)
+    for (const text of hiddenFields().inText(line.text).split('\n')) printColoured(head, text)
   }
   await outputDrained()
 }

@@ -6,6 +6,7 @@
  * of titles and values.
  */
 import { stripVTControlCharacters } from 'node:util'
+import { hiddenFields } from '../../admin/hiding.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import { styled, terminalText, terminalWidth, widthOf } from './terminal.ts'
 
@@ -36,7 +37,7 @@ export function tableOf<Row>(
   rows: readonly Row[],
   { width = terminalWidth(), hasHeading = columns.some(({ title }) => title !== '') }: TableOptions = {},
 ): string {
-  const cells = rows.map((row) => columns.map((column) => terminalText(oneLine(column.cell(row)))))
+  const cells = rows.map((row) => columns.map((column) => terminalText(oneLine(textOf(column, row)))))
   const natural = columns.map(({ title }, at) =>
     cells.reduce((most, line) => Math.max(most, widthOf(line[at] ?? '')), widthOf(title)),
   )
@@ -45,6 +46,11 @@ export function tableOf<Row>(
   const lineOf = (line: readonly string[]): string => lineIn(columns, line, widths)
   const heading = hasHeading ? [styled('bold', lineOf(columns.map(({ title }) => title)))] : []
   return [...heading, ...cells.map(lineOf)].join('\n')
+}
+
+/** A whole cell is a name, which the user may have to pass to the next command. */
+function textOf<Row>(column: Column<Row>, row: Row): string {
+  return column.isWhole === true ? column.cell(row) : hiddenFields().inText(column.cell(row))
 }
 
 /** Shrinks the widest columns until the table fits. Undefined if it cannot fit. */

@@ -4,6 +4,7 @@
  * Each target is a path from the console's directory, so they can do only what a holder of its capability could. The
  * text of a capability leaves the server only as the result of `narrow`, which is therefore a change.
  */
+import { hiddenFields } from '../../admin/hiding.ts'
 import { usageError } from '../../admin/errors.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { redacted } from '../../base/safe-text.ts'
@@ -58,7 +59,9 @@ export function namesOperations({ system, capability: top }: ConsoleContext) {
         // A capability may allow only `std.info`.
         standard.status(undefined, options).catch(() => ({})),
       ])
-      const figures = Object.entries(status).map(([name, value]) => [told(name), told(String(value))] as const)
+      const figures = Object.entries(hiddenFields().inValue(status) as object).map(
+        ([name, value]) => [told(name), told(String(value))] as const,
+      )
       return { info: told(info), figures }
     }),
 

@@ -3,11 +3,12 @@
  *
  * Views poll, and only while they are visible. So a page holds no connection, and a hidden one costs nothing.
  */
-import { signal } from '@preact/signals'
+import { computed, signal } from '@preact/signals'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { Session } from '../handler.ts'
 import type { Failure } from '../../http/failure.ts'
 import type { Operations } from '../operations.ts'
+import { currentView, parameter } from './address.ts'
 
 export type InputOf<Name extends keyof Operations> = Parameters<Operations[Name]['run']>[0]
 export type ResultOf<Name extends keyof Operations> = Awaited<ReturnType<Operations[Name]['run']>>
@@ -30,7 +31,23 @@ export class RequestFailed extends Error {
 export const session = signal<Session | undefined>(undefined)
 /** A failure that concerns the whole page. The shell shows it, so views do not. */
 export const connectionProblem = signal<'unreachable' | 'session-absent' | 'console-closed' | undefined>(undefined)
+/** Set if the program's own login has refused this browser: its page, or null if it has named none. */
+export const loginUrl = signal<string | null | undefined>(undefined)
+const revealedPlace = signal<string | undefined>(undefined)
 const changesMade = signal(0)
+
+const place = computed(() => JSON.stringify([currentView(), parameter('id')]))
+// Fields are hidden again as soon as the operator turns to something else.
+place.subscribe(() => (revealedPlace.value = undefined))
+
+export function isRevealing(): boolean {
+  return revealedPlace.value === place.value
+}
+
+export function toggleRevealing(): void {
+  revealedPlace.value = isRevealing() ? undefined : place.value
+  refresh()
+}
 
 export async function openSession(token: string | undefined): Promise<void> {
   session.value = (await post('session', { token })) as Session
@@ -106,7 +123,12 @@ async function post(name: string, input: unknown, signal: AbortSignal | null = n
   let body: unknown
   try {
     const headers = { 'content-type': 'application/json' }
-    response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify(input), signal })
+    response = await fetch(`api/${name}${isRevealing() ? '?reveal' : ''}`, {
+      method: 'POST',
+      headers,
+      body: JSON.stringify(input),
+      signal,
+    })
     body = await response.json()
   } catch (error) {
     if (signal?.aborted !== true) connectionProblem.value = 'unreachable'
@@ -114,6 +136,7 @@ async function post(name: string, input: unknown, signal: AbortSignal | null = n
   }
   const code = response.ok ? undefined : (body as Failure).code
   connectionProblem.value = code === 'session-absent' || code === 'console-closed' ? code : undefined
+  if (code === 'session-absent') loginUrl.value = (body as { readonly loginUrl?: string | null }).loginUrl
   if (!response.ok) throw new RequestFailed(body as Failure)
   return body
 }

@@ -28,12 +28,14 @@ const t = words(
     back: 'Go back',
     working: 'Working…',
     done: 'done',
+    viewer: 'Only an operator can make changes.',
     readOnly: 'This console can only read. Start it with --allow-changes.',
   },
   {
     back: 'Volver',
     working: 'En curso…',
     done: 'hecho',
+    viewer: 'Solo un operador puede hacer cambios.',
     readOnly: 'Esta consola solo puede leer. Iníciela con --allow-changes.',
   },
 )
@@ -50,7 +52,7 @@ export function ChangeButton(change: Change): JSX.Element {
       type="button"
       class={change.isDangerous === true ? 'dangerous' : undefined}
       disabled={!isAllowed}
-      title={isAllowed ? undefined : t.readOnly}
+      title={isAllowed ? undefined : session.value?.role === 'viewer' ? t.viewer : t.readOnly}
       aria-label={visible(change.title)}
       aria-haspopup="dialog"
       onClick={() => (pending.value = change)}

@@ -2,10 +2,19 @@
 import { type JSX, render } from 'preact'
 import { useEffect, useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks'
 import { addressOf, currentView, go, isCallId, parameter, selectionNames } from './address.ts'
-import { connectionProblem, openSession, refresh, session, useQuery } from './api.ts'
+import {
+  connectionProblem,
+  isRevealing,
+  loginUrl,
+  openSession,
+  refresh,
+  session,
+  toggleRevealing,
+  useQuery,
+} from './api.ts'
 import { Confirmations } from './change-button.tsx'
 import { counted, language, number, words } from './language.ts'
-import { Empty, Problem, Text, visible } from './parts.tsx'
+import { Button, Empty, Problem, Text, visible } from './parts.tsx'
 import { views } from './views.ts'
 import { placeOf, problems } from './system/problem-list.tsx'
 import './console.css'
@@ -18,6 +27,12 @@ const t = words(
     problems: (count: number) => counted(count, 'problem'),
     find: 'Find',
     readOnly: 'read only',
+    viewer: 'viewer',
+    operator: 'operator',
+    reveal: 'Reveal hidden fields',
+    hide: 'Hide them again',
+    signedOut: 'You are not signed in, or may not use this console.',
+    signIn: 'Sign in',
     selected: 'Selected:',
     member: 'member',
     call: 'call',
@@ -35,6 +50,12 @@ const t = words(
     problems: (count) => counted(count, 'problema'),
     find: 'Buscar',
     readOnly: 'solo lectura',
+    viewer: 'lector',
+    operator: 'operador',
+    reveal: 'Revelar campos ocultos',
+    hide: 'Volver a ocultarlos',
+    signedOut: 'No ha iniciado sesión, o no tiene acceso a esta consola.',
+    signIn: 'Iniciar sesión',
     selected: 'Selección:',
     member: 'miembro',
     call: 'llamada',
@@ -71,17 +92,20 @@ function Shell(): JSX.Element {
           <img src="icon.svg" alt="" width={22} height={22} /> Cardumen
         </span>
         <Menu current={view.name} />
-        {session.value?.allowsChanges === false && <span class="quiet">{t.readOnly}</span>}
+        <User />
         <Search />
       </header>
       <main ref={main} tabIndex={-1}>
         <div class="heading">
           <h1>{view.title}</h1>
           <Selection />
+          {session.value?.allowsReveal && parameter('id') !== undefined && (
+            <Button onClick={toggleRevealing}>{isRevealing() ? t.hide : t.reveal}</Button>
+          )}
         </div>
         <div role="alert">
           {connectionProblem.value === 'session-absent' ? (
-            <Empty command="npx cardumen console">{t[connectionProblem.value]}</Empty>
+            <NoSession />
           ) : (
             connectionProblem.value !== undefined && <p class="notice warning">{t[connectionProblem.value]}</p>
           )}
@@ -90,6 +114,21 @@ function Shell(): JSX.Element {
         <Confirmations />
       </main>
     </>
+  )
+}
+
+function User(): JSX.Element | undefined {
+  const { user, role, allowsChanges } = session.value ?? {}
+  const facts = [user, role && t[role], allowsChanges === false && role !== 'viewer' && t.readOnly].filter(Boolean)
+  return facts.length === 0 ? undefined : <span class="quiet user">{visible(facts.join(' · '))}</span>
+}
+
+function NoSession(): JSX.Element {
+  if (loginUrl.value === undefined) return <Empty command="npx cardumen console">{t['session-absent']}</Empty>
+  return (
+    <p class="notice warning">
+      {t.signedOut} {loginUrl.value !== null && <a href={loginUrl.value}>{t.signIn}</a>}
+    </p>
   )
 }
 

@@ -1,4 +1,5 @@
-/** Values of users as texts of bounded length, without the secret of any capability. */
+/** Values of users as texts of bounded length, without hidden fields or the secret of any capability. */
+import { hiddenFields } from '../../admin/hiding.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { redacted } from '../../base/safe-text.ts'
 import { headlineOf } from '../../base/thrown.ts'
@@ -44,11 +45,11 @@ function headOf(error: Error): string {
 }
 
 function jsonOf(value: unknown, indent?: number): string {
-  return JSON.stringify(plain(value, false), undefined, indent)
+  return JSON.stringify(plain(hiddenFields().inValue(value), false), undefined, indent)
 }
 
 function cut(whole: string, charactersMax: number): string {
-  const text = redacted(whole)
+  const text = redacted(hiddenFields().inText(whole))
   if (text.length <= charactersMax) return text
   return `${text.slice(0, charactersMax).toWellFormed()}… [+${text.length - charactersMax}]`
 }

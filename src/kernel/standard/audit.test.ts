@@ -159,6 +159,18 @@ describe('the audit', () => {
     assert.ok(length <= auditRowsMax + 1, `${length} rows`)
   })
 
+  it('keeps a rare act however many of another follow', async () => {
+    const audit = auditOf('server')
+    await audit.record({ ...note('/payroll'), what: 'revoked' })
+    const names = Array.from({ length: auditRowsMax - 1 }, String)
+    for (let round = 0; round < 2; round++) await engine.transact({ then: [audit.operation(note('/many'), names)] })
+    const next = auditOf('next')
+    await next.record({ ...note('order-1'), what: 'retried' })
+    await Promise.all([audit.settled(), next.settled()])
+    const records = await read()
+    assert.deepEqual([records.length, records.at(-1)?.what], [auditRowsMax + 2, 'revoked'])
+  })
+
   it('skips malformed rows', notQuick, async () => {
     for (const [index, text] of ['', 'null', '[]', '{"what":1}', 'not json'].entries())
       await engine.put(`audit/000000000000${index}/x#1/0`, new TextEncoder().encode(text))

@@ -1,5 +1,5 @@
 /**
- * The audit: who did what to names and capabilities. The engine keeps a bounded number of records.
+ * The audit: who did what to names, capabilities and work. The engine keeps a bounded number of records of each act.
  *
  *     audit/<ms, 13 digits>/<address of the writer>/<n>          the note, as JSON
  *     audit/<ms, 13 digits>/<address of the writer>/<n>+<more>   the same act on `more` further names, in `moreNames`
@@ -19,7 +19,7 @@ import type { Address, Port } from '../../base/identifiers.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
 import { pagesOf } from '../engine-rows.ts'
 
-/** Records that remain after trimming. Between two trimmings, each writer may add a few hundred. */
+/** Records of one act that remain after trimming. Between two trimmings, each writer may add a few hundred. */
 export const auditRowsMax = 10_000
 export const auditTrimEvery = 256
 /** A writer reads all rows again after so many trimmings, to find those of members whose clocks are behind. */
@@ -52,12 +52,27 @@ export type AuditAct =
   | 'partner-called'
   | 'partner-refused'
   | 'connected'
+  | 'retried'
+  | 'cancelled'
+  | 'sent'
+  | 'paused'
+  | 'resumed'
+  | 'forked'
+  | 'ran-now'
+  | 'unpinned'
+  | 'skipped'
+  | 'replayed'
+  | 'purged'
+  | 'revealed'
+  | 'requested'
 
 /** What was done, as reported by the server that did it. */
 export interface AuditNote {
   readonly what: AuditAct
   /** The member that asked: `context.caller`. */
   readonly who: Address
+  /** The person for whom the member asked, if a console knows one. */
+  readonly user?: string
   readonly port?: Port
   readonly object?: number
   /** The name of the directory's row, or of the service. */
@@ -66,11 +81,11 @@ export interface AuditNote {
   readonly branch?: string
 }
 
-/** One change of a name or capability, as `system.audit` reports it. */
+/** One change of a name or capability, or one action of an operator, as `system.audit` reports it. */
 export interface AuditRecord extends AuditNote {
   /** Milliseconds since 1970, by the clock of the server that did it. */
   readonly atMs: number
-  /** The operating-system user of the member that asked. */
+  /** The console's user, or else the operating-system user of the member that asked. */
   readonly user: string
   /** Set if the act failed after it was recorded: the error code. */
   readonly failed?: string
@@ -91,7 +106,8 @@ export interface AuditOptions {
 
 /** A row that was written. Call `failed` to correct it if the act fails. */
 export interface Recorded {
-  failed(code: string): Promise<void>
+  /** @param engine - for a writer that has closed its own. */
+  failed(code: string, engine?: Engine): Promise<void>
 }
 
 export class Audit {
@@ -99,8 +115,8 @@ export class Audit {
   #written = 0
   #trimming: Promise<void> | undefined
   #isTrimDue = false
-  /** The keys that the last trimming has left, the oldest first. A busy writer keeps them, and reads only recent rows. */
-  #known: Set<string> | undefined
+  /** The keys that the last trimming has left, with their acts, the oldest first. A busy writer keeps them, and reads only recent rows. */
+  #known: Map<string, AuditAct | undefined> | undefined
   /** When the last two trimmings began. The next reads from the earlier, since rows are committed some time after their key is made. */
   #trimmedAtMs: readonly [number, number] = [0, 0]
   #trimsSinceListing = 0
@@ -128,15 +144,15 @@ export class Audit {
     const record = this.#recordOf(note)
     await this.#options.engine.transact({ then: [this.#put(key, record)] })
     return {
-      failed: async (code) => {
-        await this.#options.engine.transact({ then: [this.#put(key, { ...record, failed: code })] })
+      failed: async (code, engine = this.#options.engine) => {
+        await engine.transact({ then: [this.#put(key, { ...record, failed: code })] })
       },
     }
   }
 
   /** Yields the records, newest first. Reads all rows before the first one: a few megabytes. */
   async *read(options: { readonly entriesMax?: number } = {}): AsyncGenerator<AuditRecord> {
-    const { entriesMax = auditRowsMax } = options
+    const { entriesMax = Infinity } = options
     const records = (await this.#rows()).flatMap(({ value }) => recordsIn(value))
     yield* records.toReversed().slice(0, entriesMax)
   }
@@ -174,7 +190,7 @@ export class Audit {
       ...note,
       ...(name !== undefined && { name: shortened(name) }),
       atMs: this.#nowMs(),
-      user: userOf(note.who) ?? 'unknown',
+      user: shortened(note.user ?? userOf(note.who) ?? 'unknown'),
     }
   }
 
@@ -198,7 +214,7 @@ export class Audit {
   }
 
   /**
-   * Two members can trim at once: both delete the same oldest rows. A row goes only when enough newer ones have been
+   * Two members can trim at once: both delete the same oldest rows. A row goes only when enough newer ones of its act have been
    * seen, so a trimming that misses rows deletes too few, never too many.
    */
   async #trim(): Promise<void> {
@@ -207,10 +223,13 @@ export class Audit {
     this.#trimmedAtMs = [this.#trimmedAtMs[1], this.#nowMs()]
     this.#trimsSinceListing = known === undefined ? 0 : this.#trimsSinceListing + 1
     this.#known = undefined
-    const keys = known ?? new Set<string>()
-    for (const { key } of await this.#rows(known && keyPrefixAt(sinceMs))) keys.add(key)
-    const old = [...keys]
-    for (let kept = 0; kept < auditRowsMax && old.length > 0; ) kept += recordCountOf(old.pop() ?? '')
+    const keys = known ?? new Map<string, AuditAct | undefined>()
+    for (const { key, value } of await this.#rows(known && keyPrefixAt(sinceMs)))
+      if (!keys.has(key)) keys.set(key, recordsIn(value)[0]?.what)
+    const old = [...Map.groupBy(keys.keys(), (key) => keys.get(key)).values()].flatMap((alike) => {
+      for (let kept = 0; kept < auditRowsMax && alike.length > 0; ) kept += recordCountOf(alike.pop() ?? '')
+      return alike
+    })
     await Promise.all(
       chunksOf(old, operationsPerTransactionMax).map((some) =>
         this.#options.engine.transact({ then: some.map((key) => ({ kind: 'delete', key })) }),

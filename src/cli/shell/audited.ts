@@ -1,0 +1,43 @@
+/** Gives each command of `cardumen work` that has the flag of an action one entry in the audit, however much it changes. */
+import type { Command } from 'commander'
+import { actsByAction, subjectText } from '../../admin/audited-actions.ts'
+import { ignoreCardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import type { Recorded } from '../../kernel/standard/audit.ts'
+import type { System } from '../../services/system.ts'
+import type { StandardOptions } from './command.ts'
+import { exitCode } from './exit-code.ts'
+import { joinExisting, openExisting } from './joined.ts'
+
+const unrecordedFlag = /^(home|system|color|yes|redact|reveal)$|password/i
+
+/** The entry is written when the command joins, so one that is killed half-way has it too. */
+export async function audited(
+  command: Command,
+  options: StandardOptions,
+  run: (options: StandardOptions) => Promise<number>,
+): Promise<number> {
+  const flags = Object.entries(command.opts()).filter(([name]) => command.getOptionValueSource(name) === 'cli')
+  const [action] = flags.find(([name]) => actsByAction.has(name)) ?? []
+  const what = actsByAction.get(action)
+  if (options.command !== 'work' || what === undefined || 'dryRun' in options) return await run(options)
+  const details = flags.filter(([name, value]) => !unrecordedFlag.test(name) && (name !== action || value !== true))
+  const name = subjectText(command.processedArgs, Object.fromEntries(details))
+  let entry: Recorded | undefined
+  const onJoined = async ({ internals: { member } }: System): Promise<void> => {
+    entry ??= await member.audit.record({ what, who: member.address, name })
+  }
+  const fail = async (code: string): Promise<void> => {
+    if (entry === undefined) return
+    await using engine = await openExisting(options)
+    await entry.failed(code, engine)
+  }
+  const code = await run({ ...options, onJoined }).catch(async (error: unknown) => {
+    await fail(isCardumenError(error) ? error.code : 'internal').catch(ignoreCardumenError)
+    throw error
+  })
+  if (code !== exitCode.ok) await fail(`exit-${code}`).catch(ignoreCardumenError)
+  // A purge does not join, since the engine may have no room until it is done.
+  else if (entry === undefined)
+    await joinExisting({ ...options, onJoined }).then((system) => system.close(), ignoreCardumenError)
+  return code
+}

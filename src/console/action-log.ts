@@ -1,0 +1,67 @@
+/** Enters what the console's users do in the audit. The handler passes every change through it, so none can be left out. */
+import { actsByAction, subjectText } from '../admin/audited-actions.ts'
+import { BoundedMap } from '../base/bounded-map.ts'
+import { ignoreCardumenError } from '../base/cardumen-error.ts'
+import { failureOf } from '../http/failure.ts'
+import type { AuditAct, Recorded } from '../kernel/standard/audit.ts'
+import type { System } from '../services/system.ts'
+import type { Visitor } from './access.ts'
+
+export type Input = Readonly<Record<string, unknown>>
+
+/** A page polls, so one entry covers what a user sees of one thing for this long. */
+const revealMs = 600_000
+const revealsMax = 1_000
+/** These must work while the engine takes no writes: a stopped member may be what blocks it. */
+const urgentOperation = /^(signalMember$|revoke)/
+const actionsByOperation: Readonly<Record<string, string>> = { workRunNow: 'runNow', workSkipCalls: 'skip' }
+
+export class ActionLog {
+  readonly #system: System
+  readonly #reveals = new BoundedMap<string, { readonly atMs: number; readonly written: Promise<unknown> }>(revealsMax)
+
+  constructor(system: System) {
+    this.#system = system
+  }
+
+  /** Writes one entry before the change, however much it changes, and corrects it if the change fails. */
+  async change(visitor: Visitor, operation: string, input: Input, run: () => unknown): Promise<unknown> {
+    const { key, path, id: _id, action, isPaused, ...details } = input
+    const pausing = isPaused === undefined ? undefined : isPaused === true ? 'pause' : 'resume'
+    const what = actsByAction.get(action ?? pausing ?? actionsByOperation[operation])
+    const name = subjectText(what === undefined ? [operation, action, key, path] : [key, path], details)
+    const written = this.#record(visitor, what ?? 'requested', name)
+    const isUrgent = urgentOperation.test(operation)
+    if (isUrgent) written.catch(ignoreCardumenError)
+    else await written
+    const fail = async (code: string): Promise<void> => {
+      const corrected = written.then((entry) => entry.failed(code)).catch(ignoreCardumenError)
+      if (!isUrgent) await corrected
+    }
+    try {
+      const result = await run()
+      if (result === false) await fail('unchanged')
+      return result
+    } catch (error) {
+      await fail(failureOf(error).code)
+      throw error
+    }
+  }
+
+  async reveal(visitor: Visitor, subject: string): Promise<void> {
+    const key = JSON.stringify([visitor.user, subject])
+    const atMs = performance.now()
+    let last = this.#reveals.get(key)
+    if (last === undefined || atMs - last.atMs > revealMs) {
+      last = { atMs, written: this.#record(visitor, 'revealed', subjectText([subject], {})) }
+      this.#reveals.set(key, last)
+      last.written.catch(() => this.#reveals.delete(key))
+    }
+    await last.written
+  }
+
+  #record({ user }: Visitor, what: AuditAct, name: string): Promise<Recorded> {
+    const { audit, address: who } = this.#system.internals.member
+    return audit.record({ what, who, name, ...(user !== undefined && { user }) })
+  }
+}
