@@ -39,6 +39,7 @@ describe('hidden fields', () => {
       'resetPassword: timed out',
       '{"token":"[hidden]"}',
       'token=[hidden]',
+      '{"token":"[hid… [+9]',
       '["Your password:","a"]',
     ]
     const value = { texts, at: new Date(0), bytes: Uint8Array.of(1), id: 1n, token: null }

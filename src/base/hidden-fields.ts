@@ -19,6 +19,8 @@ const label = new RegExp(
   String.raw`(?<![\p{L}\d_-])([\p{L}\d_-]+)(\\*["'])?${colour}( => |=|:(?=[\s"'\\[{])|(?<=["']):)\s*${colour}`,
   'gu',
 )
+/** What is left of a value that was hidden, and then shortened. */
+const cutMark = /^\\*["'`]?(\[[hiden]*\]?\\*)?…/
 
 export class HiddenFields {
   readonly #names: readonly string[]
@@ -76,6 +78,7 @@ export class HiddenFields {
       const quote = /^\\*["'`]/.exec(rest)?.[0]
       // The quote in ["Your password:"] ends a text.
       if (nameQuote === undefined && /^"(,["\n]|[\]}\n]|$)/.test(rest)) continue
+      if (cutMark.test(rest)) continue
       // In "resetPassword: timed out", the name is that of a function.
       const isProse = separator === ':' && nameQuote === undefined && /^\p{L}/u.test(rest)
       if (isProse && !this.#names.includes(folded(name.replace(/^(x|set|proxy)-(auth-)?/i, '')))) continue

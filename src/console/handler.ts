@@ -76,7 +76,7 @@ export const requestBytesMax = 65_536
 const queryMsMax = 30_000
 const nothingHidden = new HiddenFields(false)
 /** The page sends these fields of an answer back, so they must stay as they are. */
-const identifiers: ReadonlySet<string> = new Set(['key', 'id', 'path', 'name', 'tag', 'after'])
+const identifiers: ReadonlySet<string> = new Set(['key', 'id', 'path', 'name', 'tag', 'pattern', 'after'])
 const headers = new Map([
   [
     'content-security-policy',

@@ -1,4 +1,5 @@
 /** `cardumen work check`: says which runs, schedules and objects the code in this folder would stop. */
+import { hiddenFields } from '../../admin/hiding.ts'
 import { usageError } from '../../admin/errors.ts'
 import { counted } from '../../admin/units.ts'
 import { oneLine } from '../../base/safe-text.ts'
@@ -134,7 +135,7 @@ class Report {
         print(
           `${styled(verdict === 'unsure' && kind === 'object' ? 'yellow' : 'red', verdict)}: ${counted(count, kind)}${code && ` of ${oneLine(code)}`}: ${oneLine(names)}`,
         )
-        print(`  ${oneLine(problem)}`)
+        print(`  ${oneLine(hiddenFields().inText(problem))}`)
       }
       if (this.#ungrouped > 0) print(`--json lists ${this.#ungrouped} more.`)
       const parts = [

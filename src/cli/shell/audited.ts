@@ -1,4 +1,4 @@
-/** Gives each command of `cardumen work` that has the flag of an action one entry in the audit, however much it changes. */
+/** Gives each command of `cardumen work` that has the name or the flag of an action one entry in the audit, however much it changes. */
 import type { Command } from 'commander'
 import { actsByAction, subjectText } from '../../admin/audited-actions.ts'
 import { ignoreCardumenError, isCardumenError } from '../../base/cardumen-error.ts'
@@ -17,11 +17,12 @@ export async function audited(
   run: (options: StandardOptions) => Promise<number>,
 ): Promise<number> {
   const flags = Object.entries(command.opts()).filter(([name]) => command.getOptionValueSource(name) === 'cli')
-  const [action] = flags.find(([name]) => actsByAction.has(name)) ?? []
+  const [action = command.name()] = flags.find(([name]) => actsByAction.has(name)) ?? []
   const what = actsByAction.get(action)
   if (options.command !== 'work' || what === undefined || 'dryRun' in options) return await run(options)
   const details = flags.filter(([name, value]) => !unrecordedFlag.test(name) && (name !== action || value !== true))
-  const name = subjectText(command.processedArgs, Object.fromEntries(details))
+  const operands = command.processedArgs.filter((_, at) => command.registeredArguments[at]?.name() !== 'value')
+  const name = subjectText(operands, Object.fromEntries(details))
   let entry: Recorded | undefined
   const onJoined = async ({ internals: { member } }: System): Promise<void> => {
     entry ??= await member.audit.record({ what, who: member.address, name })

@@ -3,6 +3,7 @@
  *
  * The checks are in `doctor-checks.ts`. This command prints each result as soon as it is known, and fails if a check fails.
  */
+import { hiddenFields } from '../../admin/hiding.ts'
 import { defineCommand, jsonOption, option, type StandardOptions } from '../shell/command.ts'
 import { usageError } from '../../admin/errors.ts'
 import type { Finding } from '../../admin/finding.ts'
@@ -56,6 +57,8 @@ async function printUpgradeSql(options: StandardOptions): Promise<void> {
 
 function tell({ check, result, detail, next }: Finding): void {
   const told = (text: string): string => wrapped(text, terminalWidth() - indentation.length, indentation)
-  print(`${styled(styles[result], result.padEnd(4))}  ${told(`${styled('bold', check)}: ${detail}`)}`)
+  print(
+    `${styled(styles[result], result.padEnd(4))}  ${told(`${styled('bold', check)}: ${hiddenFields().inText(detail)}`)}`,
+  )
   if (next !== undefined) print(indentation + told(`${styled('dim', 'next:')} ${next}`))
 }

@@ -4,6 +4,7 @@
  * The data comes from the members themselves (`member-reports.ts`); this command prints it as a table or as JSON.
  */
 import { setTimeout as delay } from 'node:timers/promises'
+import { hiddenFields } from '../../admin/hiding.ts'
 import { membersOf } from '../../admin/members.ts'
 import type { HostReport } from '../../node/hosts/host-rows.ts'
 import { isHostFolder, postgresAddressOf, stateFolderOf } from '../../node/state-folder.ts'
@@ -202,7 +203,7 @@ function problemLines(problems: readonly Problem[]): string[] {
     .slice(0, problemsShownMax)
     .flatMap((each) => [
       `\n${styled(each.severity === 'error' ? 'red' : 'yellow', `${each.severity}:`)} ${visible(headingOf(each))}`,
-      ...[each.why, each.next].map((text) => indented(visible(text.replaceAll(/\s+/g, ' ')))),
+      ...[hiddenFields().inText(each.why), each.next].map((text) => indented(visible(text.replaceAll(/\s+/g, ' ')))),
       ...each.commands.map((command) => `    ${styled('cyan', visible(command))}`),
     ])
   const rest = problems.length - problemsShownMax

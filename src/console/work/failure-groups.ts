@@ -1,4 +1,5 @@
 /** Groups failed runs whose errors differ only in ids and numbers. */
+import { hiddenFields } from '../../admin/hiding.ts'
 import type { RunSummary } from '../../services/durable/types.ts'
 
 const functionsShownMax = 3
@@ -29,7 +30,10 @@ export function patternOf(run: RunSummary): string | undefined {
   if (run.failure === undefined) return undefined
   const pattern =
     patterns.get(run) ??
-    (run.failure.replace(word, (text) => (text === run.key || variable.test(text) ? '…' : text)) || '…')
+    (hiddenFields()
+      .inText(run.failure)
+      .replace(word, (text) => (text === run.key || variable.test(text) ? '…' : text)) ||
+      '…')
   patterns.set(run, pattern)
   return pattern
 }
@@ -50,5 +54,5 @@ export function failureGroupsOf(runs: readonly RunSummary[]): FailureGroup[] {
 }
 
 export function failedWith({ failure }: RunSummary, text: string): boolean {
-  return failure?.toLowerCase().includes(text.toLowerCase()) === true
+  return failure !== undefined && hiddenFields().inText(failure).toLowerCase().includes(text.toLowerCase())
 }
