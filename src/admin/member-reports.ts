@@ -50,6 +50,8 @@ export interface MemberReport {
   readonly nodeVersion?: string
   /** The version of Cardumen; the first release does not report it. */
   readonly version?: string | undefined
+  readonly release?: ProcessStatus['release']
+  readonly runningSteps?: ProcessStatus['runningSteps']
 }
 
 const answerTimeoutMs = 1_500
@@ -140,12 +142,23 @@ function linksOf(system: System, status: ProcessStatus): NonNullable<MemberRepor
 }
 
 function liveReport(entry: MemberEntry, status: ProcessStatus, earlier: MemberReport | undefined): MemberReport {
-  const { upMs, residentBytes, cpuMs, callsInFlight, refusals, nodeVersion, version } = status
+  const { upMs, residentBytes, cpuMs, callsInFlight, refusals, nodeVersion, version, release, runningSteps } = status
   const usedMs = cpuMs - (earlier?.cpuMs ?? 0)
   const elapsedMs = upMs - (earlier?.upMs ?? 0)
   return {
     ...factsOf(entry),
-    ...{ state: 'live', upMs, residentBytes, cpuMs, callsInFlight, refusals, nodeVersion, version },
+    ...{
+      state: 'live',
+      upMs,
+      residentBytes,
+      cpuMs,
+      callsInFlight,
+      refusals,
+      nodeVersion,
+      version,
+      release,
+      runningSteps,
+    },
     cpuPercent: elapsedMs > 0 ? Math.round((usedMs / elapsedMs) * 1_000) / 10 : 0,
     services: [...new Set(status.services)].filter((name) => !standingServices.includes(name)).toSorted(),
   }

@@ -4,8 +4,8 @@ import type { Runs } from '../services/durable/types.ts'
 
 export const changesAtOnce = 64
 
-/** Without `retry` or `unpin`, the runs are cancelled. */
-export type ChangeOptions = Readonly<Partial<Record<'retry' | 'unpin' | 'skipUnasked' | 'force', boolean>>>
+/** Without `retry`, `runNow` or `unpin`, the runs are cancelled. */
+export type ChangeOptions = Readonly<Partial<Record<'retry' | 'unpin' | 'runNow' | 'skipUnasked' | 'force', boolean>>>
 
 export const unlessRemoved = recoverWith(undefined, 'run-unknown')
 
@@ -13,8 +13,9 @@ export const unlessRemoved = recoverWith(undefined, 'run-unknown')
 export function changeQuietly(
   runs: Runs,
   key: string,
-  { retry, unpin, skipUnasked, force }: ChangeOptions,
+  { retry, unpin, runNow, skipUnasked, force }: ChangeOptions,
 ): Promise<boolean> {
+  if (runNow) return runs.get(key).runNow()
   if (unpin) return runs.get(key).unpin()
   return retry ? runs.get(key).retry({ skipUnasked, force }) : runs.get(key).cancel({ force })
 }

@@ -20,6 +20,7 @@ import type {
   Outcome,
   ReplayEnd,
   RunHistory,
+  RunningBody,
   RunOrigin,
   StepIdentity,
 } from './journal.ts'
@@ -27,7 +28,7 @@ import type { OutputItem } from './run-output.ts'
 import type { JobRequest } from './workers.ts'
 
 export type ToReplayer =
-  | { readonly kind: 'recorded' | 'drain' }
+  | { readonly kind: 'recorded' | 'drain' | 'inspect' }
   | { readonly kind: 'claimed'; readonly origin: RunOrigin }
   | { readonly kind: 'arrival'; readonly arrival: Arrival }
   | { readonly kind: 'cancel'; readonly reason: CancelReason }
@@ -49,6 +50,8 @@ export type FromReplayer =
   | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
   | { readonly kind: 'output'; readonly item: OutputItem }
   | Timing
+  /** The answer to `inspect`. */
+  | { readonly kind: 'bodies'; readonly bodies: readonly RunningBody[] }
   | { readonly kind: 'attempting'; readonly limit: AttemptLimit }
   | { readonly kind: 'trouble'; readonly trouble: string | undefined }
   | { readonly kind: 'timed'; readonly id: string }

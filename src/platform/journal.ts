@@ -97,7 +97,12 @@ export type StepEntry = StepIdentity &
         readonly traceContext?: TraceContext
       }
     /** An attempt failed. If the step has attempts left, the next is due at `untilMs`. Attempt 0 only stores `patches`. */
-    | (AttemptEnd & { readonly kind: 'attempt'; readonly untilMs: number })
+    | (AttemptEnd & {
+        readonly kind: 'attempt'
+        readonly untilMs: number
+        /** `runNow` has repeated the step's last entry with an earlier `untilMs`. */
+        readonly isCopy?: true
+      })
     /** The step's outcome. With this entry the owner removes `arrival` from the inbox. */
     | (AttemptEnd & {
         readonly kind: 'done' | 'failed'
@@ -262,6 +267,12 @@ export type ExecutionEnd =
   /** `function-unknown`, `module-failed`, `worker-exited`, or `address-unknown` if the member is leaving. */
   | { readonly kind: 'lost'; readonly failure: JobFailure }
 
+export interface RunningBody {
+  readonly name: string
+  readonly sinceMs: number
+  readonly hasTimeout: boolean
+}
+
 export interface ExecutionEvents {
   /** Append these, then call `recorded`. No other batch comes before that, but `onEnd` may. */
   onEntries(entries: readonly Entry[]): void
@@ -289,6 +300,8 @@ export interface Execution {
   deliver(arrival: Arrival): void
   /** Rejects the pending steps, and lets the function clean up when they have ended. */
   cancel(reason: CancelReason): void
+  /** Asks the thread which bodies have run longest. One that is blocked, or ends first, never answers. */
+  runningBodies?(): Promise<readonly RunningBody[]>
   /** Lets the running steps finish and begins no others; the execution then ends as `suspended`. */
   drain(): void
   /** Aborts the signals of the running steps. No event follows. */

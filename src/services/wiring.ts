@@ -4,6 +4,7 @@
  * They are a third of a member's modules, so `System` gets this class from its environment instead of importing it.
  * `join` loads it while the engine starts, and a thread that only imports `step` never does.
  */
+import { messageOf } from '../base/thrown.ts'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { CardumenError, ignoreCardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { Lazy } from '../base/lazy.ts'
@@ -149,6 +150,9 @@ export interface SystemEnvironment extends BundleEnvironment {
   /** Shows people an error that no caller could catch. */
   warn(text: string): void
 }
+
+/** A short program never loads the sampler. */
+const samplingDelayMs = 3_000
 
 export class Wiring {
   readonly member: Member
@@ -305,8 +309,14 @@ export class Wiring {
       )
     await serveMember(this.member, {
       contents: contentHandlers(this.contents),
-      waits: waitHandlers(this.member, [{ addWaits: (to) => this.#waitQueues?.addWaits(to) }, this.jobs.joins]),
+      waits: waitHandlers(this.member, [
+        { addWaits: (to) => this.#waitQueues?.addWaits(to) },
+        { addWaits: (to) => this.#objects?.addWaits(to) },
+        this.jobs.joins,
+      ]),
       presence: this.presence,
+      release: this.versions.release,
+      runMeter: this.runMeter,
       measure: this.measure,
       ensureServed: (capability) => this.directories.connection.ensure(capability),
       processStatus: () => this.#machine.processStatus(),
@@ -395,12 +405,25 @@ export class Wiring {
         runAsJob,
         onHookFailed: (...failure) => this.#reports.onHookFailed(...failure),
         serving,
+        onServing: (closed) => this.#offerSampling(closed),
         release: this.versions.release,
         queueIdOf: (path) => queues.idOf(path),
       },
       work,
       options,
     )
+  }
+
+  /** Workers keep the history where no daemon does. A simulation has no project, and samples only on request. */
+  #offerSampling(closed: Signal): void {
+    if (this.#machine.project === undefined) return
+    const offer = (): void => {
+      if (closed.aborted || this.#isLeaving) return
+      import('./sampling.ts')
+        .then(({ offerSampling }) => offerSampling(this.member, closed, { isSparing: true }))
+        .catch((error: unknown) => this.#machine.warn(`This member has stopped sampling: ${messageOf(error)}`))
+    }
+    this.member.clock.after(samplingDelayMs, offer, { background: true })
   }
 
   fileStore(): Promise<FileStore> {

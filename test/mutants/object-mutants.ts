@@ -20,7 +20,7 @@ const ofObjects: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'objects-changes-overlap',
     breaks: 'A change begins while the one before it is still running.',
     file: 'src/services/durable/objects/live-object.ts',
-    find: 'if (taken !== undefined) await taken',
+    find: 'await taken',
     replace: 'taken?.catch(task.fail)',
   },
   {

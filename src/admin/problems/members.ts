@@ -86,8 +86,8 @@ export async function deadlockProblems(system: System): Promise<Problem[]> {
     )
     const shortestMs = Math.min(...own.map(({ forMs = Infinity }) => forMs))
     const edges = cycle.map(
-      ({ member, holds, waitsFor }) =>
-        `${member} ${holds === undefined ? '' : `holds ${holds} and `}waits for ${waitsFor}`,
+      ({ member, task, holds, waitsFor }) =>
+        `${member} ${holds === undefined ? `(${task}) ` : `holds ${holds} and `}waits for ${waitsFor}`,
     )
     const doubt = isSuspected(cycle) ? ' It is real if the code that holds is also the code that waits.' : ''
     return problem('deadlock', {

@@ -69,7 +69,7 @@ const kinds = {
   deadlock: [
     'error',
     ({ subject }) => `Deadlock in ${subject}`,
-    'End one of these members, and then make the code take its locks in one order.',
+    'End one of these members, and then make the code take its locks, and call its objects, in one order.',
   ],
   'service-failed': [
     'error',
@@ -110,6 +110,16 @@ const kinds = {
     'error',
     (facts) => `Stuck: ${many(facts, 'run')} of ${facts.subject}`,
     'They continue by themselves when code that fits them is alive. After any other cause, retry or cancel them.',
+  ],
+  'steps-failing': [
+    'warning',
+    (facts) => `Failing again and again: ${many(facts, 'run')} of ${facts.subject}`,
+    'Fix the cause. They are tried again by themselves, or you can run them now.',
+  ],
+  'steps-slow': [
+    'warning',
+    (facts) => `Running far too long: ${many(facts, 'step')} of ${facts.subject}`,
+    'Look at what the step waits for. If it hangs, cancel and retry the run, and give the step a timeoutMs.',
   ],
   'queue-paused': [
     'warning',

@@ -14,6 +14,7 @@ import { type MemberReport, reportsOf } from '../member-reports.ts'
 import { type EngineFacts, type EngineReader, openEngineReader } from './engine.ts'
 import { deadlockProblems, deathProblems, lendingProblems, memberProblems } from './members.ts'
 import { byUrgency, type Problem, problem } from './problem.ts'
+import { failingStepProblems, slowStepProblems } from './steps.ts'
 import { togetherProblems } from './together.ts'
 import { networkProblems, tupleProblems } from './tuples-and-networks.ts'
 import {
@@ -93,6 +94,7 @@ export class Surveyor implements AsyncDisposable {
       inSystem('services', serviceProblems),
       inSystem('deaths', deathProblems),
       inSystem('runs', runProblems),
+      inSystem('steps', failingStepProblems),
       inSystem('alarms', alarmProblems),
       inSystem('tuples', tupleProblems),
       inSystem('networks', networkProblems),
@@ -103,7 +105,10 @@ export class Surveyor implements AsyncDisposable {
       inSystem('segments', segmentProblems),
       inSystem('workstations', lendingProblems),
       inSystem('waits', deadlockProblems),
-      inSystem('members', async (joined) => memberProblems(await (reports ?? reportsOf(joined)))),
+      inSystem('members', async (joined) => {
+        const all = await (reports ?? reportsOf(joined))
+        return [...memberProblems(all), ...slowStepProblems(all, nowMs)]
+      }),
     ])
     const problems = [
       ...[engine, queues, schedules, subscriptions, services, deaths].flatMap((each) => each?.problems ?? []),
@@ -128,7 +133,7 @@ export class Surveyor implements AsyncDisposable {
     this.#seenMs = new Map()
     return problems.map((each) => {
       if (each.sinceMs !== undefined) return each
-      const id = `${each.kind} ${each.subject} ${each.example}`
+      const id = `${each.kind} ${each.subject} ${each.kind === 'steps-failing' ? '' : each.example}`
       this.#seenMs.set(id, earlier.get(id) ?? nowMs)
       return { ...each, sinceMs: earlier.get(id) }
     })

@@ -41,8 +41,11 @@ export async function change(runs: Runs, key: string, options: Options): Promise
   return isChanged
 }
 
-export function printChange(key: string, isChanged: boolean, { retry, unpin, force, json }: Options): void {
-  if (json === true) print(JSON.stringify({ key, [retry ? 'retried' : unpin ? 'unpinned' : 'cancelled']: isChanged }))
+export function printChange(key: string, isChanged: boolean, { retry, unpin, runNow, force, json }: Options): void {
+  if (json === true)
+    print(JSON.stringify({ key, [retry ? 'retried' : unpin ? 'unpinned' : runNow ? 'woken' : 'cancelled']: isChanged }))
+  else if (runNow && isChanged) print(`${oneLine(key)}: due now`)
+  else if (runNow) note(`${oneLine(key)}: not changed, since it is not waiting for a delay or for its next attempt`)
   else if (unpin && isChanged) print(`${oneLine(key)}: unpinned`)
   else if (unpin) note(`${oneLine(key)}: not unpinned, since it is done or has no pin`)
   else if (isChanged) print(`${oneLine(key)}: ${retry ? 'retried' : force ? 'cancelled' : 'asked to cancel'}`)

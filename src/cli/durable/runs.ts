@@ -7,6 +7,7 @@ import {
   type RunDescription,
   type RunFilter,
   type Runs,
+  retryingText,
   runStates,
   type RunSummary,
   type StepDescription,
@@ -29,7 +30,7 @@ type Options = OptionsOf<typeof inputs>
 
 const tableRowsDefault = 100
 const rowsPerPage = 1_000
-const notWithOutput = ['retry', 'cancel', 'unpin', 'purge', 'limit']
+const notWithOutput = ['retry', 'cancel', 'runNow', 'unpin', 'purge', 'limit']
 const inputs = [
   argument('[key]', 'the key of one run'),
   option('--state <state>', 'only runs in this state').choices(runStates),
@@ -66,6 +67,13 @@ const inputs = [
     'fork',
     'purge',
   ]),
+  option('--run-now', 'end the delay of runs, or the pause before their next attempt').conflicts([
+    'retry',
+    'cancel',
+    'unpin',
+    'fork',
+    'purge',
+  ]),
   option('--fork <step>', 'start a new run that has the records before this step').conflicts([
     'retry',
     'cancel',
@@ -93,7 +101,7 @@ export const runsCommand = defineCommand({
   name: 'runs',
   summary: 'list, show, retry, cancel and purge runs of durable functions',
   description:
-    'Lists the runs in the order of their keys, or shows one with its steps.\n--retry, --cancel and --unpin apply to the run with the key, or to all that match the filters.\n--purge removes the runs that are done or cancelled, and failed ones if the key or --state names them. Their keys become free.\nIf etcd is 70 % full or more, --purge then compacts and defragments it, with its root password, and lets it take writes again.',
+    'Lists the runs in the order of their keys, or shows one with its steps.\n--retry, --run-now, --cancel and --unpin apply to the run with the key, or to all that match the filters.\n--purge removes the runs that are done or cancelled, and failed ones if the key or --state names them. Their keys become free.\nIf etcd is 70 % full or more, --purge then compacts and defragments it, with its root password, and lets it take writes again.',
   inputs,
   examples: [
     ['cardumen work runs --stuck', 'the runs that need you'],
@@ -115,7 +123,7 @@ export const runsCommand = defineCommand({
       return await (options.events ? printEvents : printLog)(system.runs.get(key), options)
     }
     if (options.fork !== undefined) return await fork(options, key, options.fork)
-    if (options.retry ?? options.cancel ?? options.unpin) {
+    if (options.retry ?? options.cancel ?? options.unpin ?? options.runNow) {
       await using system = await joinExisting(options)
       if (key === undefined) return await changeAll(system.runs, options)
       return (await change(system.runs, key, options)) ? exitCode.ok : exitCode.failed
@@ -167,11 +175,13 @@ function checkUsage(options: Options, key: string | undefined): void {
     throw usageError('--older-than and --password-file need --purge.')
   if (options.purge && !['done', 'failed', 'cancelled'].includes(options.state ?? 'done'))
     throw usageError(`A run that is ${options.state} cannot be purged, since it has not ended.`, 'Cancel it first.')
-  const isChange = [options.retry, options.cancel, options.unpin, options.purge, options.fork].some(Boolean)
+  const isChange = [options.retry, options.cancel, options.runNow, options.unpin, options.purge, options.fork].some(
+    Boolean,
+  )
   const isPaged = (options.after ?? options.limit) !== undefined
   if (key !== undefined && (hasFilter || (isPaged && isChange) || options.olderThan !== undefined))
     throw usageError('Give either a key or the options of a list, not both.')
-  if (key === undefined && !hasFilter && (options.retry || options.cancel || options.unpin))
+  if (key === undefined && !hasFilter && (options.retry || options.cancel || options.unpin || options.runNow))
     throw usageError('Say which runs to change: give a key, or a filter such as --state.')
 }
 
@@ -320,8 +330,11 @@ const runColumns: readonly Column<RunSummary>[] = [
   {
     title: 'DETAILS',
     isProse: true,
-    cell: ({ problem, failure, member, wakeAtMs }) =>
-      problem ?? failure ?? detailsText({ on: member, until: timeText(wakeAtMs) }),
+    cell: ({ problem, failure, retrying, member, wakeAtMs }) =>
+      problem ??
+      failure ??
+      (retrying && retryingText(retrying)) ??
+      detailsText({ on: member, until: timeText(wakeAtMs) }),
   },
 ]
 

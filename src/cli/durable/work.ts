@@ -10,6 +10,7 @@ import { queuesCommand } from './queues.ts'
 import { releasesCommand } from './releases.ts'
 import { runsCommand } from './runs.ts'
 import { schedulesCommand } from './schedules.ts'
+import { sendCommand } from './send.ts'
 import { stagedCommand } from './staged.ts'
 import { topicsCommand } from '../coordination/topics.ts'
 
@@ -25,6 +26,7 @@ export const workCommand: CommandDefinition = {
   ],
   parts: [
     runsCommand,
+    sendCommand,
     objectsCommand,
     queuesCommand,
     schedulesCommand,

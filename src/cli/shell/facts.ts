@@ -2,7 +2,7 @@
 import { hiddenFields } from '../../admin/hiding.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { oneLine, redacted } from '../../base/safe-text.ts'
-import { headlineOf } from '../../base/thrown.ts'
+import { errorLineOf } from '../../base/error-details.ts'
 import { plain } from '../../node/plain-value.ts'
 import { type Column, tableOf } from './table.ts'
 import { note, print } from './terminal.ts'
@@ -37,8 +37,8 @@ export function countColumn<Name extends string>(name: Name): Column<Readonly<Re
 export function valueText(given: unknown): string {
   const value = hiddenFields().inValue(given)
   if (value === undefined) return ''
-  if (isCardumenError(value)) return `${value.code}: ${value.message}`
-  const text = redacted(value instanceof Error ? headlineOf(value) : JSON.stringify(plain(value, false)))
+  if (isCardumenError(value)) return errorLineOf(value)
+  const text = redacted(value instanceof Error ? errorLineOf(value) : JSON.stringify(plain(value, false)))
   return text.length > valueCharactersMax ? `${text.slice(0, valueCharactersMax)}…` : text
 }
 

@@ -93,7 +93,7 @@ function remarksOf({ fromMs, toMs, sampledMs, gaps, isComplete, queues, hasMoreQ
   if (isComplete) return remarks
   const sampled = sampledMs === 0 ? 'none' : duration(sampledMs)
   remarks.push(
-    `The load was observed for ${sampled} of the ${duration(toMs - fromMs)}: only daemons and consoles take samples.`,
+    `The load was observed for ${sampled} of the ${duration(toMs - fromMs)}: only daemons, workers and consoles take samples.`,
   )
   for (const gap of gaps.slice(-gapsShownMax))
     remarks.push(`  not observed from ${timeText(gap.fromMs)} to ${timeText(gap.toMs)}`)

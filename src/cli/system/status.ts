@@ -211,7 +211,9 @@ function problemLines(problems: readonly Problem[]): string[] {
 }
 
 function membersText(reports: readonly MemberReport[], width = terminalWidth()): string {
-  return reports.length === 0 ? 'No members are running.' : tableOf(columns, reports, { width })
+  const hasReleases = reports.some(({ release }) => release !== undefined)
+  const shown = columns.filter(({ title }) => hasReleases || title !== 'RELEASE')
+  return reports.length === 0 ? 'No members are running.' : tableOf(shown, reports, { width })
 }
 
 /** `hosts` is sorted by site, and those without one come first. */
@@ -273,6 +275,7 @@ const columns: readonly Column<MemberReport>[] = [
   { title: 'MEMORY', align: 'right', cell: ({ residentBytes }) => figure(residentBytes, size) },
   { title: 'CPU', align: 'right', cell: ({ cpuPercent }) => figure(cpuPercent, (share) => `${Math.round(share)} %`) },
   { title: 'CALLS', align: 'right', cell: ({ callsInFlight }) => figure(callsInFlight, String) },
+  { title: 'RELEASE', cell: ({ release = '-' }) => visible(release) },
   { title: 'SERVICES', cell: ({ services, detail }) => detail ?? services.join(', ') },
 ]
 

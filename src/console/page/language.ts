@@ -36,6 +36,7 @@ export const terms = words(
     owner: 'Owner',
     paused: 'paused',
     problem: 'Problem',
+    release: 'Release',
     resume: 'Resume',
     rights: 'Rights',
     started: 'Started',
@@ -64,6 +65,7 @@ export const terms = words(
     owner: 'Propietario',
     paused: 'en pausa',
     problem: 'Problema',
+    release: 'Versión del código',
     resume: 'Reanudar',
     rights: 'Derechos',
     started: 'Inicio',
@@ -78,7 +80,8 @@ const numbers = new Intl.NumberFormat(locale, { maximumFractionDigits: 2, useGro
 const rounded = new Intl.NumberFormat(locale, { maximumSignificantDigits: 3, useGrouping: 'always' })
 const decimalSign = numbers.formatToParts(0.5).find(({ type }) => type === 'decimal')?.value ?? '.'
 const times = new Intl.DateTimeFormat(locale, { timeStyle: 'medium' })
-const dates = new Intl.DateTimeFormat(locale, { dateStyle: 'medium', timeStyle: 'medium' })
+const zonedTimes = new Intl.DateTimeFormat(locale, { timeStyle: 'long' })
+const dates = new Intl.DateTimeFormat(locale, { dateStyle: 'medium', timeStyle: 'long' })
 const calendarDays = new Intl.DateTimeFormat(locale, { dateStyle: 'medium' })
 const minutes = new Intl.DateTimeFormat(locale, { timeStyle: 'short' })
 const days = new Intl.DateTimeFormat(locale, { day: 'numeric', month: 'short' })
@@ -129,11 +132,11 @@ export function size(bytes: number): string {
   return inUnit(bytes, sizeUnits) ?? '0 B'
 }
 
-/** Includes the date unless it is today's. */
+/** Includes the browser's zone, and the date unless it is today's. */
 export function time(atMs: number): string {
   const moment = new Date(atMs)
   if (Number.isNaN(moment.getTime())) return String(atMs)
-  return (moment.toDateString() === new Date().toDateString() ? times : dates).format(moment)
+  return (moment.toDateString() === new Date().toDateString() ? zonedTimes : dates).format(moment)
 }
 
 /** For an axis: without the date, and with seconds only where there are any. */

@@ -15,6 +15,12 @@ it('a pattern leaves out numbers, ids, addresses and the key of the run', () => 
     'connect ECONNREFUSED 127.0.0.1:5432': 'connect ECONNREFUSED …',
     'bo@example.com has bounced for ana': '… has bounced for …',
     'at step "pack.17": the carrier is closed': 'at step "pack.…": the carrier is closed',
+    'Request 17 failed with status code 503': 'Request … failed with status code 503',
+    'HTTP 402 for order 402': 'HTTP 402 for order …',
+    'at step "ask": 429 slow down': 'at step "ask": 429 slow down',
+    'GET /7 502 Bad Gateway': 'GET /… 502 Bad Gateway',
+    'row 12 is refused (code 23505)': 'row … is refused (code 23505)',
+    'no zip code 90210 after 500 ms': 'no zip code … after … ms',
     '': '…',
   }))
     assert.equal(patternOf(failed(failure)), pattern)

@@ -1,4 +1,5 @@
-/** Groups failed runs whose errors differ only in ids and numbers. */
+/** Groups failed runs whose errors differ only in ids and numbers. Status codes and error codes keep them apart. */
+import { STATUS_CODES } from 'node:http'
 import { hiddenFields } from '../../admin/hiding.ts'
 import type { RunSummary } from '../../services/durable/types.ts'
 
@@ -7,6 +8,11 @@ const functionsShownMax = 3
 const word = /[\w.+-]+@\w[\w.-]*\w|[\p{L}\p{N}_-]+(?:(?<=\d)[.,:]\d[\w-]*)*/gu
 /** It has a digit, is a mail address, or is hexadecimal that happens to have no digit. */
 const variable = /\p{N}|@|^[a-f]{8,}$/u
+const codeLabel =
+  /(?:status|(?<!(?:zip|postal|coupon|promo|discount)[ _]?)code|errno|sqlstate|\bHTTP(?:\/[\d.]+)?)["':= ]+$/i
+/** What comes before an HTTP status that has no label: the start of a message, a bracket, or a word such as "returned". */
+const statusLead = /(?:^|: |[([]|\b(?:error|with|returned|responded|response|answered|replied|got|received) )$/i
+const evidentCode = /^(?:E\d{5}|ORA-\d{5}|ERR_\w+)$/
 const failedStep = /^at step(?:\.\w+)? "(.*?)"(?: \(number (\d+)\))?: /
 
 const patterns = new WeakMap<RunSummary, string>()
@@ -32,10 +38,20 @@ export function patternOf(run: RunSummary): string | undefined {
     patterns.get(run) ??
     (hiddenFields()
       .inText(run.failure)
-      .replace(word, (text) => (text === run.key || variable.test(text) ? '…' : text)) ||
+      .replace(word, (text, at: number, whole: string) =>
+        (text === run.key || variable.test(text)) && !isCode(text, whole.slice(0, at), whole.slice(at + text.length))
+          ? '…'
+          : text,
+      ) ||
       '…')
   patterns.set(run, pattern)
   return pattern
+}
+
+function isCode(text: string, before: string, after: string): boolean {
+  if (evidentCode.test(text) || codeLabel.test(before)) return true
+  const phrase = /^[3-5]\d\d$/.test(text) ? STATUS_CODES[text] : undefined
+  return phrase !== undefined && (statusLead.test(before) || after.replace(/^\W+/, '').startsWith(phrase))
 }
 
 /** The largest first. */

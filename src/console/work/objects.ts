@@ -1,5 +1,5 @@
 /** Durable objects for the view Work. It asks only owners that have an object active, so it wakes none. */
-import { recoverWith } from '../../base/cardumen-error.ts'
+import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../base/identifiers.ts'
 import { objectOf } from '../../kernel/schemas.ts'
 import {
@@ -12,7 +12,7 @@ import { claimTable } from '../../services/naming/resources/inspect.ts'
 import { change, type ConsoleContext, query } from '../operation.ts'
 import { CostlyAnswer, described, pageOf, rowsPerPage, scan, type Scanned } from './listing.ts'
 import { idText, listInput, pathInput, type ResourceFinder } from './resources.ts'
-import { longText, problemText } from './value-text.ts'
+import { longText, problemText, wholeText } from './value-text.ts'
 
 const stateBytesMax = 262_144
 
@@ -43,6 +43,11 @@ export function objectOperations({ system }: ConsoleContext, resources: Resource
         resource && (await describeObject(system.internals, resource.capability, stateBytesMax).catch(unlessUnused))
       if (resource === undefined || object === undefined) return null
       return { ...shown(resource.id, object), path, state: longText(object.state) }
+    }),
+    workObjectState: query(pathInput, async ({ path }) => {
+      const resource = await resources.at(path, ['object'])
+      if (resource === undefined) throw new CardumenError('object-unknown', `There is no object at ${path}.`)
+      return wholeText((await describeObject(system.internals, resource.capability, Infinity)).state)
     }),
     /** Resolves to the operations of the calls that were running. */
     workSkipCalls: change(objectOf({ id: idText, path: idText }), async (object) =>

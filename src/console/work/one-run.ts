@@ -2,10 +2,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { BoundedMap } from '../../base/bounded-map.ts'
 import { recoverWith } from '../../base/cardumen-error.ts'
-import { objectOf, optional, truth, wholeNumber } from '../../kernel/schemas.ts'
+import { finiteNumber, objectOf, oneOf, optional, truth, wholeNumber } from '../../kernel/schemas.ts'
 import type { Engine } from '../../platform/engine.ts'
 import {
   existingRun,
+  isDelayed,
   lastEventOffset,
   outlineOf,
   type StepChoice,
@@ -13,12 +14,13 @@ import {
   type TimedStep,
   Timeline,
   type TimelinePage,
+  wholeValueOf,
 } from '../../services/durable/runs/read/inspect.ts'
 import type { LogLine, RunEvent, RunHandle } from '../../services/durable/types.ts'
 import { type ConsoleContext, query } from '../operation.ts'
 import { rowsPerPage } from './listing.ts'
 import { idText } from './resources.ts'
-import { longText, problemText, shortText } from './value-text.ts'
+import { longText, problemText, shortText, wholeText } from './value-text.ts'
 
 const messagesMax = 20
 const linesMax = 500
@@ -37,9 +39,15 @@ const runInput = objectOf({
   step: optional(idText),
 })
 
+const valueInput = objectOf({
+  key: idText,
+  part: oneOf('input', 'continued', 'progress', 'result', 'error', 'messages'),
+  step: optional(objectOf({ name: idText, occurrence: wholeNumber(), atMs: optional(finiteNumber()) })),
+})
+
 /** Each resolves to null if there is no such run. */
 export function oneRunOperations({ system }: ConsoleContext) {
-  const { member, runs } = system.internals
+  const { member, runs, contents } = system.internals
   const timelines = new Timelines(member.engine)
   // The handle checks the key.
   const about = async <Result>(key: string, read: (run: RunHandle) => Promise<Result>): Promise<Result | null> =>
@@ -55,6 +63,7 @@ export function oneRunOperations({ system }: ConsoleContext) {
         return {
           ...{ ...rest, counts, orders, last, hasOutput },
           problem: problemText(problem),
+          canRunNow: isDelayed(run.row) || (state.kind === 'waiting' && rest.retrying !== undefined),
           input: longText(input),
           progress: longText(progress),
           result: longText(result),
@@ -72,6 +81,8 @@ export function oneRunOperations({ system }: ConsoleContext) {
         }
       }),
     ),
+
+    workRunValue: query(valueInput, async (choice) => wholeText(await wholeValueOf(member.engine, contents, choice))),
 
     /** The last lines; `omitted` counts the earlier ones that are kept. */
     workRunLog: query(objectOf({ key: idText, step: optional(idText) }), ({ key, step }, signal) =>

@@ -1,4 +1,5 @@
 /** What the page can do to a run, whether it has chosen one or many. */
+import { parseExactJson } from '../../base/exact-json.ts'
 import { changeQuietly } from '../../admin/run-changes.ts'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
@@ -6,7 +7,7 @@ import { objectOf, oneOf, optional, text, truth, wholeNumber } from '../../kerne
 import type { Runs } from '../../services/durable/types.ts'
 
 export const actionFields = {
-  action: oneOf('retry', 'cancel', 'send', 'fork'),
+  action: oneOf('retry', 'cancel', 'send', 'fork', 'runNow'),
   force: optional(truth()),
   skipUnasked: optional(truth()),
   /** Of the message, or of the step at which the fork begins. */
@@ -26,6 +27,7 @@ export function actorOf(runs: Runs, given: RunAction): (key: string) => Promise<
   const { action, force = false, skipUnasked = false, name = '', json = '', occurrence } = given
   if (action === 'retry' || action === 'cancel')
     return (key) => changeQuietly(runs, key, { retry: action === 'retry', force, skipUnasked })
+  if (action === 'runNow') return (key) => runs.get(key).runNow()
   if (name === '')
     throw new CardumenError('input-refused', `Give the name of the ${action === 'send' ? 'message' : 'step'}.`)
   if (action === 'fork') return async (key) => (await runs.get(key).fork(name, { occurrence })).key
@@ -39,7 +41,7 @@ export function actorOf(runs: Runs, given: RunAction): (key: string) => Promise<
 
 function valueOf(json: string): unknown {
   try {
-    return json.trim() === '' ? undefined : JSON.parse(json)
+    return json.trim() === '' ? undefined : parseExactJson(json)
   } catch (error) {
     throw new CardumenError('input-refused', `The value is not valid JSON: ${messageOf(error)}.`, {
       hint: 'Put a text in double quotes.',

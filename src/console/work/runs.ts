@@ -24,7 +24,7 @@ import { problemText } from './value-text.ts'
 
 /** In the order of the list. A run is stuck if it has a problem, whatever its state. */
 const groups = ['stuck', 'running', 'failed', 'ready', 'waiting', 'ended'] as const
-const actions = ['retry', 'cancel', 'send', 'fork'] as const
+const actions = ['retry', 'cancel', 'send', 'fork', 'runNow'] as const
 const idleMs = 15_000
 const firstAnswerMs = 100
 const rereadMsMin = 30_000
@@ -90,6 +90,7 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
           cancel: allowing('cancel'),
           send: allowing('send'),
           fork: allowing('fork'),
+          runNow: allowing('runNow'),
         },
         progress,
         revision,
@@ -248,8 +249,13 @@ function isEnd(state: RunSummary['state']): boolean {
   return state === 'done' || state === 'failed' || state === 'cancelled'
 }
 
-function allows({ summary: { state }, problem, isHeldUp }: Match, action: Action, filter: RunFilter): boolean {
+function allows(
+  { summary: { state, wakeAtMs }, problem, isHeldUp }: Match,
+  action: Action,
+  filter: RunFilter,
+): boolean {
   if (action === 'fork') return true
+  if (action === 'runNow') return wakeAtMs !== undefined && problem === undefined
   if (action === 'retry')
     return state === 'failed' || state === 'cancelled' || (problem !== undefined && isHeldUp !== true)
   return !isEnd(state) && !(isHeldUp === true && filter.state === 'stuck')

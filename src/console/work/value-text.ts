@@ -2,7 +2,7 @@
 import { hiddenFields } from '../../admin/hiding.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { redacted } from '../../base/safe-text.ts'
-import { headlineOf } from '../../base/thrown.ts'
+import { errorLineOf } from '../../base/error-details.ts'
 import { plain } from '../../node/plain-value.ts'
 
 const valueCharactersMax = 4_000
@@ -17,10 +17,15 @@ export function longText(value: unknown): string | undefined {
   return cut(indented.length > lineCharactersMax / 2 ? indented : jsonOf(value), valueCharactersMax)
 }
 
+/** For a download. */
+export function wholeText(value: unknown): string {
+  return cut(value instanceof Error ? errorText(value) : jsonOf(value, 2), Infinity)
+}
+
 export function shortText(value: unknown): string | undefined {
   return value === undefined
     ? undefined
-    : cut(value instanceof Error ? headOf(value) : jsonOf(value), lineCharactersMax)
+    : cut(value instanceof Error ? errorLineOf(value) : jsonOf(value), lineCharactersMax)
 }
 
 /** For a text that may quote a user's error. */
@@ -30,18 +35,17 @@ export function problemText(problem: string | undefined): string | undefined {
 
 function errorText(error: Error): string {
   const { name: _name, message: _message, stack, cause, ...fields } = error
-  const lines = [headOf(error)]
+  const lines = [errorLineOf(error)]
   if (isCardumenError(error)) lines.push(`executed: ${error.executed}`)
   else {
     if (Object.keys(fields).length > 0) lines.push(jsonOf(fields))
     lines.push(...(String(stack).match(/^ +at .*/gm) ?? []).slice(0, framesMax))
   }
+  const inner: unknown = Reflect.get(error, 'errors')
+  if (Array.isArray(inner))
+    for (const each of inner) if (each instanceof Error) lines.push(`[inner] ${errorLineOf(each)}`)
   if (cause !== undefined) lines.push(`[cause] ${cause instanceof Error ? errorText(cause) : jsonOf(cause)}`)
   return lines.join('\n')
-}
-
-function headOf(error: Error): string {
-  return isCardumenError(error) ? `${error.code}: ${error.message}` : headlineOf(error)
 }
 
 function jsonOf(value: unknown, indent?: number): string {

@@ -116,6 +116,7 @@ function handleOf(key: string, opened: Opened): RunHandle {
     cancel: async (options) => await (await run(options)).cancel(options),
     retry: async (options) => await (await run(options)).retry(options),
     unpin: async (options) => await (await run(options)).unpin(options),
+    runNow: async (options) => await (await run(options)).runNow(options),
     fork: async (step, options) => await (await run(options)).fork(step, options),
     describe: async (options) => await (await run(options)).describe(options),
     async *events(options) {

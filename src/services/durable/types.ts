@@ -165,6 +165,11 @@ export interface RunHandle<Result = unknown> {
    */
   unpin(options?: RunCallOptions): Promise<boolean>
   /**
+   * Ends the run's delay, or the pause before the next attempt of the run or of its steps. The limits of its queue still
+   * apply, and a `step.sleep` is not cut short. Resolves to false unless the run is waiting in such a delay or pause.
+   */
+  runNow(options?: RunCallOptions): Promise<boolean>
+  /**
    * Starts a new run with the records of the steps that had ended before this one, which is executed again, like all later
    * ones. This run stays as it is. The new one has its arguments, queue, attempts, retention and tags, and the same time to
    * its deadline. It has no parent, and none of the later messages, events or tokens: fork at `createToken` for a new one.
@@ -246,6 +251,8 @@ export interface RunSummary {
   readonly problem?: string
   /** Why it has failed, in one line of at most 300 characters. `describe` has the whole `error`. */
   readonly failure?: string
+  /** Set while a step, or else the whole run, has failed and has attempts left. `failure` is the last error, in one line. */
+  readonly retrying?: { readonly step?: string; readonly failures: number; readonly failure: string }
   /** Set if the problem is that of a run which this one awaits, directly or through others: the key of that run. */
   readonly stuckChild?: string
 }
@@ -487,4 +494,8 @@ export interface LogLine {
   readonly level: LogLevel
   /** Without the secrets of Cardumen, and without control characters other than line feeds and tabs. */
   readonly text: string
+}
+
+export function retryingText({ step, failures, failure }: NonNullable<RunSummary['retrying']>): string {
+  return `${step === undefined ? 'The run' : `The step "${step}"`} has failed ${failures === 1 ? 'once' : `${failures} times`}: ${failure}`
 }

@@ -1,5 +1,8 @@
 /** Counts the durable runs that have ended on a member, times them and their steps, and sums up the work for each queue. */
 import { BoundedMap } from '../../base/bounded-map.ts'
+import { settlesWithin } from '../../kernel/sleep.ts'
+import type { Clock } from '../../platform/clock.ts'
+import type { Execution, RunningBody } from '../../platform/journal.ts'
 
 /** The upper bounds of the histograms' buckets: 5 ms to a day. One more bucket has the rest. */
 export const durationBoundsMs: readonly number[] = [
@@ -11,6 +14,11 @@ export const functionsMeteredMax = 64
 export const otherFunctions = '(other)'
 export const meteredNameLengthMax = 100
 const queuesMeteredMax = 256
+const stepKindsMax = 1_024
+const executionsAskedMax = 256
+/** Younger executions are not asked for their steps. */
+const askedAfterMs = 1_000
+const answerMsMax = 250
 
 type EndState = (typeof endStates)[number]
 
@@ -48,6 +56,18 @@ interface MeteredRun {
   readonly job?: { readonly queue: string } | undefined
 }
 
+export interface RunningStep extends RunningBody {
+  readonly key: string
+  readonly functionName: string
+  /** The mean time of the steps of its kind that have succeeded on this member, if any has. */
+  readonly usualMs: number | undefined
+}
+
+interface Executed {
+  readonly run: { readonly key: string; readonly row: MeteredRun }
+  readonly beganMs: number
+}
+
 interface Histogram {
   readonly counts: number[]
   sumMs: number
@@ -58,6 +78,9 @@ type Counters = Record<EndState, number> & { readonly name: string } & Record<'r
 export class RunMeter {
   /** Gets every duration, for a monitoring system that keeps histograms of its own. */
   onDuration: ((of: 'runs' | 'steps', functionName: string, tookMs: number) => void) | undefined
+  /** Those that are under way, oldest first. */
+  readonly executions = new Map<Execution, Executed>()
+  readonly #stepKinds = new BoundedMap<string, { count: number; sumMs: number }>(stepKindsMax)
   readonly #functions = new Map<string, Counters>()
   readonly #queues = new BoundedMap<string, { served: number; busyMs: number }>(queuesMeteredMax)
 
@@ -71,6 +94,29 @@ export class RunMeter {
 
   onStep(run: MeteredRun, tookMs: number): void {
     this.#time(this.#countersOf(run.functionName), 'steps', tookMs, 1)
+  }
+
+  onStepDone({ functionName }: MeteredRun, name: string, tookMs: number): void {
+    const kind = stepKindOf(functionName, name)
+    const times = this.#stepKinds.get(kind) ?? { count: 0, sumMs: 0 }
+    if (times.count++ === 0) this.#stepKinds.set(kind, times)
+    times.sumMs += tookMs
+  }
+
+  /** Nothing is written or sent when a step begins, so this asks the threads. Undefined if there is none to ask. */
+  runningSteps(clock: Clock): Promise<RunningStep[]> | undefined {
+    const steps: RunningStep[] = []
+    const answers = [...this.executions]
+      .filter(([, { beganMs }]) => clock.now() - beganMs >= askedAfterMs)
+      .slice(0, executionsAskedMax)
+      .map(async ([execution, { run }]) => {
+        const { functionName } = run.row
+        for (const body of (await execution.runningBodies?.()) ?? []) {
+          const times = this.#stepKinds.get(stepKindOf(functionName, body.name))
+          steps.push({ ...body, key: run.key, functionName, usualMs: times && times.sumMs / times.count })
+        }
+      })
+    return answers.length === 0 ? undefined : settlesWithin(clock, answerMsMax, Promise.all(answers)).then(() => steps)
   }
 
   /** @param queue - undefined for a run that is not a job. */
@@ -118,6 +164,11 @@ export class RunMeter {
     if (work === undefined) this.#queues.set(queue, (work = { served: 0, busyMs: 0 }))
     return work
   }
+}
+
+/** Names that differ only in numbers, such as those of a `step.map`, are of one kind. */
+function stepKindOf(functionName: string, name: string): string {
+  return `${functionName} ${name.replaceAll(/\d+/g, '')}`
 }
 
 function emptyHistogram(): Histogram {

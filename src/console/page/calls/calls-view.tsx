@@ -5,6 +5,7 @@ import type { SeenCall } from '../../calls/call-window.ts'
 import type { TraceEvent } from '../../../platform/trace.ts'
 import { adjust, go, isCallId, parameter } from '../address.ts'
 import { counted, number, terms, words } from '../language.ts'
+import { saveFile } from '../download.tsx'
 import { Answered, Badge, Button, Empty, Text } from '../parts.tsx'
 import { SpaceTime } from '../space-time/space-time.tsx'
 import { CallDetails } from './call-details.tsx'
@@ -53,8 +54,6 @@ const t = words(
 )
 
 const outdatedShownMax = 10
-/** The browser has begun to save the file by then. */
-const fileKeptMs = 60_000
 
 export function CallsView(): JSX.Element {
   const isPaused = parameter('paused') !== undefined
@@ -149,9 +148,8 @@ function concerns({ caller, server }: SeenCall, member: string): boolean {
 
 /** In the format of `cardumen trace`. */
 function save(events: readonly TraceEvent[]): void {
-  const link = document.createElement('a')
-  link.href = URL.createObjectURL(new Blob(events.map((event) => `${JSON.stringify(event)}\n`)))
-  link.download = 'calls.jsonl'
-  link.click()
-  setTimeout(() => URL.revokeObjectURL(link.href), fileKeptMs)
+  saveFile(
+    'calls.jsonl',
+    events.map((event) => `${JSON.stringify(event)}\n`),
+  )
 }

@@ -71,7 +71,7 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
   ],
   deadlock: ({ subject }) => [
     `Interbloqueo en ${subject}`,
-    'Termine uno de estos miembros, y haga que el código tome los cerrojos siempre en el mismo orden.',
+    'Termine uno de estos miembros, y haga que el código tome los cerrojos y llame a los objetos siempre en el mismo orden.',
   ],
   'service-failed': ({ subject }) => [
     `El servicio ${subject} ha fallado`,
@@ -104,6 +104,14 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
   'runs-stuck': (each) => [
     `Sin poder avanzar: ${many(each, 'ejecución', 'ejecuciones')} de ${each.subject}`,
     'Siguen solas cuando hay código que les sirve. Si la causa es otra, reinténtelas o cancélelas.',
+  ],
+  'steps-failing': (each) => [
+    `Con fallos repetidos: ${many(each, 'ejecución', 'ejecuciones')} de ${each.subject}`,
+    'Corrija la causa. Se reintentan solas, o puede ejecutarlas ahora.',
+  ],
+  'steps-slow': (each) => [
+    `Con una duración excesiva: ${many(each, 'paso')} de ${each.subject}`,
+    'Mire a qué espera el paso. Si está colgado, cancele y reintente la ejecución, y ponga un timeoutMs al paso.',
   ],
   'queue-paused': ({ subject }) => [
     `Hay tareas esperando en la cola en pausa ${subject}`,
@@ -157,6 +165,7 @@ export function placeOf({ kind, subject, example }: Problem): readonly [view: st
   const at = (view: string, to: Parameters) => [view, { member: undefined, id: undefined, ...to }] as const
   if (family === 'runs')
     return at('work', { kind: 'runs', state: what, function: subject === 'an unknown function' ? undefined : subject })
+  if (family === 'steps') return at('work', { kind: 'runs', function: subject, id: example })
   if (family === 'queue' || family === 'schedule') return at('work', { kind: `${family}s`, id: subject })
   if (family === 'subscription' || family === 'messages') return at('work', { kind: 'topics', id: subject })
   if (family === 'alarm') return at('work', { kind: 'objects', id: example })
@@ -181,7 +190,7 @@ export function ProblemList(): JSX.Element {
             <>
               {all.map((each) => (
                 <Shown
-                  key={`${each.kind} ${each.subject} ${each.kind.startsWith('runs') || each.example}`}
+                  key={`${each.kind} ${each.subject} ${/^(runs|steps)-/.test(each.kind) || each.example}`}
                   problem={each}
                   nowMs={nowMs}
                 />

@@ -143,7 +143,8 @@ function columnsFor(workers: number): readonly Column<ShownMember>[] {
       cell: (member) => (member.isMember ? holdingsOf(member) : <span class="quiet">{t.noMember}</span>),
     },
     { title: t.age, isNumber: true, cell: ({ upMs }) => upMs !== undefined && duration(upMs - (upMs % 1_000)) },
-    { title: terms.version, cell: ({ version }) => version },
+    { title: terms.release, cell: ({ release }) => release !== undefined && <Text>{release}</Text> },
+    { title: 'Cardumen', cell: ({ version }) => version },
     {
       title: terms.actions,
       cell: (member) => <Actions member={member} isLast={workers === 1 && member.jobs !== undefined} />,

@@ -1,5 +1,7 @@
 /** A value of a user as indented JSON with colours. The text may be cut short, so it is scanned and not parsed. */
 import type { JSX } from 'preact'
+import { ask, type InputOf } from '../api.ts'
+import { DownloadWhole } from '../download.tsx'
 import { visible } from '../parts.tsx'
 
 const token = /("(?:[^"\\]|\\.)*"?:?|-?\d[\d.eE+-]*|true|false|null)/
@@ -8,6 +10,7 @@ const token = /("(?:[^"\\]|\\.)*"?:?|-?\d[\d.eE+-]*|true|false|null)/
 export function JsonValue(props: {
   readonly title: string
   readonly text: string
+  readonly source: InputOf<'workRunValue'>
   readonly isError?: boolean
 }): JSX.Element {
   const text = visible(props.text)
@@ -19,6 +22,12 @@ export function JsonValue(props: {
           ? text
           : text.split(token).map((part, at) => (at % 2 === 0 ? part : <span class={classOf(part)}>{part}</span>))}
       </pre>
+      <DownloadWhole
+        title={props.title}
+        shown={props.text}
+        fileName={`${props.source.part}.${props.isError === true ? 'txt' : 'json'}`}
+        read={() => ask('workRunValue', props.source)}
+      />
     </figure>
   )
 }

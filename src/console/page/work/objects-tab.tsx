@@ -1,6 +1,7 @@
 /** The tab Objects: durable objects with owner, state and calls. */
 import type { JSX } from 'preact'
 import { parameter } from '../address.ts'
+import { DownloadWhole } from '../download.tsx'
 import { ask, type ResultOf, useQuery } from '../api.ts'
 import { ChangeButton } from '../change-button.tsx'
 import { duration, number, size, terms, time, words } from '../language.ts'
@@ -102,6 +103,12 @@ export function ObjectsTab(): JSX.Element {
                 ],
                 [terms.state, object.state === undefined ? t.tooLarge : <Value of={object.state} />],
               ]}
+            />
+            <DownloadWhole
+              title={terms.state}
+              shown={object.state}
+              fileName="state.json"
+              read={() => ask('workObjectState', { path: object.path })}
             />
           </>
         )}

@@ -8,9 +8,10 @@ export type Action = RunAction['action']
 
 const t = words(
   {
-    one: { retry: 'Retry', cancel: 'Cancel', send: 'Send a message', fork: 'Start again from here' },
+    one: { retry: 'Retry', runNow: 'Run now', cancel: 'Cancel', send: 'Send a message', fork: 'Start again from here' },
     many: {
       retry: (runs: string) => `Retry ${runs}`,
+      runNow: (runs: string) => `Run ${runs} now`,
       cancel: (runs: string) => `Cancel ${runs}`,
       send: (runs: string) => `Send a message to ${runs}`,
       fork: (runs: string) => `Start ${runs} again`,
@@ -21,6 +22,8 @@ const t = words(
         'Steps that are done are not repeated; the rest runs again. The code on the console’s host becomes the current version.',
       cancel:
         'Running steps are told to stop, and the code can clean up. Child runs that are awaited are cancelled too.',
+      runNow:
+        'The delay, or the pause before the next attempt, ends now. The limits of a queue still apply. A run that only sleeps stays as it is.',
       send: 'The message is stored until the run receives it. It cannot be taken back.',
       fork: 'A new run begins with the results of the earlier steps. This step and all later ones run again, with their effects. The original stays as it is.',
     },
@@ -30,9 +33,16 @@ const t = words(
     occurrence: 'Which of the steps with that name',
   },
   {
-    one: { retry: 'Reintentar', cancel: 'Cancelar', send: 'Enviar un mensaje', fork: 'Repetir desde aquí' },
+    one: {
+      retry: 'Reintentar',
+      runNow: 'Ejecutar ahora',
+      cancel: 'Cancelar',
+      send: 'Enviar un mensaje',
+      fork: 'Repetir desde aquí',
+    },
     many: {
       retry: (runs: string) => `Reintentar ${runs}`,
+      runNow: (runs: string) => `Adelantar ${runs}`,
       cancel: (runs: string) => `Cancelar ${runs}`,
       send: (runs: string) => `Enviar un mensaje a ${runs}`,
       fork: (runs: string) => `Repetir ${runs}`,
@@ -43,6 +53,8 @@ const t = words(
         'Los pasos terminados no se repiten; el resto se ejecuta de nuevo. El código de la máquina de la consola pasa a ser la versión actual.',
       cancel:
         'Se pide a los pasos en curso que paren, y el código puede hacer limpieza. También se cancelan las ejecuciones hijas que se estén esperando.',
+      runNow:
+        'El retraso, o la pausa antes del siguiente intento, termina ahora. Los límites de la cola se mantienen. Una ejecución que solo duerme queda como está.',
       send: 'El mensaje se guarda hasta que la ejecución lo reciba. No se puede retirar.',
       fork: 'Una ejecución nueva empieza con los resultados de los pasos anteriores. Este paso y los siguientes se ejecutan de nuevo, con sus efectos. La original queda como está.',
     },

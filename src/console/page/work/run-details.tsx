@@ -20,6 +20,7 @@ const t = {
   ...words(
     {
       cancelling: 'asked to cancel',
+      failures: 'Failed attempts',
       on: 'on',
       parent: 'Started by',
       forkedFrom: 'Fork of',
@@ -45,6 +46,7 @@ const t = {
     },
     {
       cancelling: 'cancelación solicitada',
+      failures: 'Intentos fallidos',
       on: 'en',
       parent: 'Iniciada por',
       forkedFrom: 'Bifurcación de',
@@ -102,6 +104,14 @@ export function RunDetails(): JSX.Element {
               <Text>{run.problem}</Text>
             </p>
           )}
+          {run.retrying !== undefined && (
+            <p class="notice warning">
+              {t.failures}: {number(run.retrying.failures)}.{' '}
+              <span lang="en">
+                <Text>{[run.retrying.step, run.retrying.failure].filter(Boolean).join(': ')}</Text>
+              </span>
+            </p>
+          )}
           <RunFacts run={run} />
           <Timeline run={run} />
           <RunValues run={run} />
@@ -140,20 +150,22 @@ function RunFacts({ run }: { readonly run: Run }): JSX.Element {
 }
 
 function RunValues({ run }: { readonly run: Run }): JSX.Element {
-  const { messages, messageCount, error } = run
+  const { key, messages, messageCount, error } = run
   const unread = messages.map(({ name, value = '' }) => `${JSON.stringify(name)}: ${value}`)
   if (messageCount > messages.length) unread.push(`… [+${number(messageCount - messages.length)}]`)
   const values = [
-    [t.input, run.input],
-    [t.continuedInput, run.continued?.input],
-    [t.progress, run.progress],
-    [t.result, run.result],
-    [t.unread, unread.join('\n')],
+    [t.input, run.input, 'input'],
+    [t.continuedInput, run.continued?.input, 'continued'],
+    [t.progress, run.progress, 'progress'],
+    [t.result, run.result, 'result'],
+    [t.unread, unread.join('\n'), 'messages'],
   ] as const
   return (
     <div class="work-values">
-      {values.map(([title, text]) => text && <JsonValue key={title} {...{ title, text }} />)}
-      {error !== undefined && <JsonValue title={t.error} text={error} isError />}
+      {values.map(
+        ([title, text, part]) => text && <JsonValue key={title} {...{ title, text }} source={{ key, part }} />,
+      )}
+      {error !== undefined && <JsonValue title={t.error} text={error} source={{ key, part: 'error' }} isError />}
     </div>
   )
 }
@@ -174,6 +186,7 @@ function Changes({ run }: { readonly run: Run }): JSX.Element {
     <>
       {(isStuck || state === 'failed' || state === 'cancelled') && button({ action: 'retry' })}
       {state === 'stopped' && lastResort(t.skip, `${t.skipSays} ${retrySays}`, { action: 'retry', skipUnasked: true })}
+      {run.canRunNow && button({ action: 'runNow' })}
       {isOpen && button({ action: 'send', name: awaitedMessages[0] })}
       {isOpen && state !== 'stopped' && !isCancelling && button({ action: 'cancel' })}
       {isOpen && (isStuck || isCancelling) && lastResort(t.force, t.forceSays, { action: 'cancel', force: true })}

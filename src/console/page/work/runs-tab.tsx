@@ -78,7 +78,7 @@ const t = {
 }
 
 const states = Object.keys(tones) as ShownState[]
-const actions: readonly Action[] = ['retry', 'cancel', 'send', 'fork']
+const actions: readonly Action[] = ['retry', 'cancel', 'send', 'fork', 'runNow']
 /** As many as the server takes in one request. */
 const ticksMax = 200
 const example = "await system.import('./orders.ts').fulfil.with({ key: 'order-42' }).start(42)"

@@ -258,6 +258,11 @@ function Moved({ from }: { readonly from: string | undefined }): JSX.Element | u
 
 function StepDetails({ step, frame: { run, endMs } }: { readonly step: Step; readonly frame: Frame }): JSX.Element {
   const { name, occurrence, tag, input, result, spans, omitted } = step
+  const sourceOf = (part: 'input' | 'result' | 'error', atMs?: number) => ({
+    key: run.key,
+    part,
+    step: { name, occurrence, atMs },
+  })
   return (
     <div class="timeline-details">
       {omitted > 0 && <p class="quiet">{`${t.omitted} ${number(omitted)}`}</p>}
@@ -268,12 +273,14 @@ function StepDetails({ step, frame: { run, endMs } }: { readonly step: Step; rea
             {` · ${time(span.fromMs)} · ${tookText([span], endMs)}`}
             {span.member !== undefined && [` ${t.on} `, <MemberLink name={span.member} />]}
           </p>
-          {span.error !== undefined && <JsonValue title={t.error} text={span.error} isError />}
+          {span.error !== undefined && (
+            <JsonValue title={t.error} text={span.error} isError source={sourceOf('error', span.toMs)} />
+          )}
         </div>
       ))}
       <div class="work-values">
-        {input !== undefined && <JsonValue title={t.input} text={input} />}
-        {result !== undefined && <JsonValue title={t.result} text={result} />}
+        {input !== undefined && <JsonValue title={t.input} text={input} source={sourceOf('input')} />}
+        {result !== undefined && <JsonValue title={t.result} text={result} source={sourceOf('result')} />}
       </div>
       {run.hasOutput && <RunLog run={run} step={tag} />}
       <div class="tools">

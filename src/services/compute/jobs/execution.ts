@@ -19,6 +19,7 @@ import type {
   ExecutionEvents,
   ExecutionRequest,
   ReplayEnd,
+  RunningBody,
   RunOrigin,
 } from '../../../platform/journal.ts'
 import {
@@ -77,6 +78,7 @@ export class JobExecution implements Execution, PoolRun {
   /** The `once` steps that have begun in this execution and have no outcome yet. */
   #onceSteps: Set<string> | undefined
   #problem: string | undefined
+  #bodies: PromiseWithResolvers<readonly RunningBody[]> | undefined
   #isCancelled = false
   #isEnded = false
 
@@ -147,6 +149,13 @@ export class JobExecution implements Execution, PoolRun {
     this.#events.onEnd(this.#isUntouched ? outcomeOfCancellation(this.#key, reason) : dueAtOnce([]))
   }
 
+  runningBodies(): Promise<readonly RunningBody[]> {
+    if (this.#bodies !== undefined) return this.#bodies.promise
+    const { promise } = (this.#bodies = Promise.withResolvers())
+    this.#tell({ kind: 'inspect' })
+    return promise
+  }
+
   drain(): void {
     this.#tell({ kind: 'drain' })
   }
@@ -171,6 +180,10 @@ export class JobExecution implements Execution, PoolRun {
         this.#held = undefined
         return held?.forEach((each) => this.#tell(each))
       }
+      case 'bodies':
+        this.#bodies?.resolve(message.bodies)
+        this.#bodies = undefined
+        return
       case 'claim':
         return this.#events.onClaimNeeded?.()
       case 'entries':

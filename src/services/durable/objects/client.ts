@@ -16,6 +16,7 @@ import {
   type Operations,
   type Service,
 } from '../../../kernel/service.ts'
+import type { Waits } from '../../../kernel/waits.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import { encodeRow } from '../../../store/rows.ts'
 import {
@@ -73,6 +74,10 @@ export class Objects {
       ownersOf: (service) => this.ownersOf(service),
       onSeen: (id) => this.#onSeen(id),
     })
+  }
+
+  addWaits(to: Waits): void {
+    for (const object of this.#waitingCalls.busy) object.addWaits(to)
   }
 
   ownersOf(service: string): ObjectOwners {

@@ -12,6 +12,7 @@ import { encode } from '../../../base/codec/codec.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { messageOf } from '../../../base/thrown.ts'
+import type { Begun, Waits } from '../../../kernel/waits.ts'
 import type { Cancel } from '../../../platform/clock.ts'
 import type { PlannedStart, RunChange } from '../runs/client.ts'
 import { definitionOf, type Effect, guardIsFalse, Invocation, type Snapshot, withoutAlarm } from './invocation.ts'
@@ -59,6 +60,7 @@ export interface ObjectActivity {
 }
 
 interface Task {
+  readonly call?: ObjectCall
   /** The next task begins when this has ended. */
   take(): Promise<void> | undefined
   fail(error: unknown): void
@@ -85,6 +87,8 @@ export class LiveObject {
   /** Transactions that hold the object or wait for it. */
   #holds = 0
   #isRunningTasks = false
+  /** Tasks that follow each other all run on behalf of the first one's call, so `task` need not be that of `call`. */
+  #turn: (Begun & { readonly call: ObjectCall | undefined }) | undefined
   #isClosed = false
   /** While set, a transaction may have committed a state that this member has not seen. */
   #inDoubt: PromiseWithResolvers<void> | undefined
@@ -163,6 +167,22 @@ export class LiveObject {
     return { running, waiting: this.#tasks.length, guarded: this.#guarded.size }
   }
 
+  /** The running handler holds the object, and its queued calls wait for it. */
+  addWaits({ holds, waits, names }: Waits): void {
+    if (this.#turn?.task === undefined) return
+    const { member, service, id, path } = this.#parts
+    const { task, sinceMs, call: current } = this.#turn
+    const node = `object ${id}`
+    const on = [{ member: member.address, node }]
+    holds.push({ task, sinceMs, node, path })
+    names.set(task, `${service.name}${current === undefined ? '' : `.${current.operation}`} of ${path}`)
+    for (const call of [current, ...this.#tasks.map((each) => each.call)]) {
+      if (call === undefined || call.context === task) continue
+      names.set(call.context, `a call of ${service.name}.${call.operation}`)
+      waits.push({ task: call.context, sinceMs, kind: 'turn', what: `the object ${path}`, on })
+    }
+  }
+
   /** Fails the calls that are running, and returns their operations. */
   skip(): string[] {
     return [...this.#running].map((running) => {
@@ -219,6 +239,7 @@ export class LiveObject {
         return result instanceof Promise ? result.then(succeed) : succeed(result)
       }
       const task: Task = {
+        call,
         take: earlier === undefined ? run : () => earlier.then((result) => (result ? succeed(result) : run())),
         fail: (error) => {
           if (error !== guardIsFalse) return finish(() => reject(error))
@@ -243,11 +264,16 @@ export class LiveObject {
   }
 
   async #runTasks(): Promise<void> {
+    const { member, waitingCalls } = this.#parts
     this.#isRunningTasks = true
     for (let task = this.#tasks.shift(); task !== undefined; task = this.#tasks.shift()) {
       try {
+        const sinceMs = member.clock.now()
         const taken = task.take()
-        if (taken !== undefined) await taken
+        if (taken === undefined) continue
+        this.#turn = { task: member.currentTask(), sinceMs, call: task.call }
+        waitingCalls.busy.add(this)
+        await taken
       } catch (error) {
         task.fail(error)
         if (error === guardIsFalse && ++this.#guardTests % guardTestsPerPause === 0)
@@ -255,6 +281,8 @@ export class LiveObject {
       }
     }
     this.#isRunningTasks = false
+    if (this.#turn !== undefined) waitingCalls.busy.delete(this)
+    this.#turn = undefined
   }
 
   /** Runs the handler and applies its effect. The result is not committed yet. */

@@ -6,6 +6,7 @@ import { CardumenError } from '../../../base/cardumen-error.ts'
 import { Counters } from '../../../base/counters.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Signal } from '../../../base/signal.ts'
+import type { Waits } from '../../../kernel/waits.ts'
 
 const waitingCallsMax = 768
 /** Each attempt waits for one object at a time. */
@@ -18,6 +19,8 @@ export const tooManyWait = new CardumenError(
 
 /** The owner's side, for the objects of all its services. */
 export class WaitingCalls {
+  /** The objects whose current task is asynchronous, so that calls may wait behind it. */
+  readonly busy = new Set<{ addWaits(to: Waits): void }>()
   readonly #counts = new Counters()
 
   /** If it returns true, `leave` must follow. */

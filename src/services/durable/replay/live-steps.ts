@@ -11,7 +11,7 @@ import { afterAnyDelay, type Cancel, type Clock } from '../../../platform/clock.
 import type { TraceContext } from '../../../platform/tracer.ts'
 import { graceMs } from './cleanup.ts'
 import type { JournalWriter } from './journal-writer.ts'
-import type { Arrival, RunHistory, RunOrigin, StepEntry, StepIdentity } from '../../../platform/journal.ts'
+import type { Arrival, RunHistory, RunningBody, RunOrigin, StepEntry, StepIdentity } from '../../../platform/journal.ts'
 import { attemptTimedOut, type FromReplayer, type Timing } from '../../../platform/execution-messages.ts'
 import type { HasOutput } from '../../../platform/run-output.ts'
 import type { Origin } from './output-writer.ts'
@@ -23,6 +23,8 @@ import type { StepErrors } from './step-errors.ts'
 import type { Located } from './step-locations.ts'
 import { type AttemptFacts, attemptFactsKey, type StepContext } from './step.ts'
 import type { System } from '../../system.ts'
+
+const bodiesReportedMax = 8
 
 export interface PendingStep extends Located {
   readonly id: string
@@ -170,6 +172,16 @@ export class LiveSteps {
   get stoppingBodies(): PendingStep[] {
     const cancelled = [...this.running.values()].filter(({ isCancelled }) => isCancelled === true)
     return [...cancelled, ...this.#aborted.keys()].map(({ step }) => step)
+  }
+
+  get oldestBodies(): RunningBody[] {
+    return [...this.running.keys()]
+      .slice(0, bodiesReportedMax)
+      .flatMap(({ identity: { name }, request, beganAtMs: sinceMs }) =>
+        request.type === 'step' && sinceMs !== undefined
+          ? { name, sinceMs, hasTimeout: request.timeoutMs !== undefined }
+          : [],
+      )
   }
 
   get isRunning(): boolean {

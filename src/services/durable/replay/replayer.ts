@@ -245,6 +245,8 @@ export class Replayer {
 
   onMessage(message: ToReplayer): void {
     switch (message.kind) {
+      case 'inspect':
+        return this.#send({ kind: 'bodies', bodies: this.#live.oldestBodies })
       case 'recorded':
         this.#writer.onRecorded()
         break

@@ -1,15 +1,18 @@
-/** Cancels, retries and unpins a run from outside, whether or not it has an owner. */
+/** Cancels, retries, wakes and unpins a run from outside, whether or not it has an owner. */
 import { CardumenError, recoverWith } from '../../../base/cardumen-error.ts'
+import { chunksBySize } from '../../../base/chunks.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Participant } from '../../../store/participant.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import { blockedMsMin, type Engine } from '../../../platform/engine.ts'
 import { deliveryOf, noChange, retryOf, together, updateOf } from './state/changes.ts'
+import { isDelayed, openAttemptsOf } from './read/backoffs.ts'
 import type { Endings } from './read/endings.ts'
 import { awaitedChildren, reportToParent, withdrawalFromParent } from './state/children.ts'
 import type { WriteGuard } from '../../../store/request.ts'
 import type { MessageParts as Parts } from './state/messages.ts'
+import { appended, commitBytesMax } from './state/decisions.ts'
 import { type Hold, holdJob, runnersWithJobs } from './state/holds.ts'
 import {
   notificationPrefixOf,
@@ -207,5 +210,22 @@ export async function unpinRun({ engine, clock }: Participant, key: string, guar
       ...('isMisfit' in state && { state: enter.ready('resume', clock.wallMs()) }),
     })
     if ((await guard.transact(change)).succeeded) return true
+  }
+}
+
+/** A replay takes a step's pause from its latest entry, in every release. So a copy of that entry can end the pause. */
+export async function runNow({ engine, clock }: Participant, key: string, guard: WriteGuard): Promise<boolean> {
+  for (;;) {
+    const run = await unpackedRun(engine, key, ({ row }) => isDelayed(row))
+    const { state, versions } = run.row
+    if (state.kind !== 'waiting' || state.trouble !== undefined) return false
+    const nowMs = clock.wallMs()
+    const paused = openAttemptsOf(await readJournal(engine, key, run.row)).filter(({ untilMs }) => untilMs > nowMs)
+    if (paused.length === 0 && !isDelayed(run.row)) return false
+    const copies = paused.map(({ patches: _, ...entry }) => ({ ...entry, untilMs: entry.atMs, isCopy: true as const }))
+    const [first = []] = chunksBySize(copies, (entry) => encode(entry).length, commitBytesMax)
+    const { row, writes } = appended(key, run.row, first, versions.at(-1) ?? '')
+    const change = updateOf(run, { pages: row.pages, tail: row.tail, state: enter.ready('wake', nowMs) })
+    if ((await guard.transact(together(change, { conditions: [], then: writes }))).succeeded) return true
   }
 }

@@ -58,7 +58,7 @@ import {
 } from './state/rows.ts'
 import { type FirstOwner, type Runners } from './code/runners.ts'
 import { type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
-import { afterTrial, endsAsBefore, cancelRun, failsAgain, retryRun, unpinRun } from './cancel-and-retry.ts'
+import { afterTrial, endsAsBefore, cancelRun, failsAgain, retryRun, runNow, unpinRun } from './cancel-and-retry.ts'
 import { dependsOnUndoneChild } from './state/children.ts'
 import { describeRun, type PageReader, readerOf, storedProblemOf, summariesOf } from './read/inspect.ts'
 import type { Situation } from './read/stuck-children.ts'
@@ -326,6 +326,11 @@ export class DurableClient implements Runs {
         warnOfRequestOptions('unpin', options)
         const { member } = this.#latest.#parts
         return request(member, about('unpin', key, options), (guard) => unpinRun(member, key, guard))
+      },
+      runNow: (options = {}) => {
+        warnOfRequestOptions('runNow', options)
+        const { member } = this.#latest.#parts
+        return request(member, about('runNow', key, options), (guard) => runNow(member, key, guard))
       },
       fork: (step, options = {}) => this.#latest.#fork(key, step, options),
       describe: (options = {}) => this.#latest.#describe(key, options),

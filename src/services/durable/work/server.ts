@@ -6,6 +6,7 @@ import { decode } from '../../../base/codec/codec.ts'
 import { attempt } from '../../../base/thrown.ts'
 import { functionUnknown } from '../../../base/module-errors.ts'
 import { checkCount, checkOptionNames } from '../../../base/options.ts'
+import { type Signal, signalSource } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { type CloseOptions, closeTimeoutMsDefault } from '../../../kernel/closing-time.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -37,6 +38,7 @@ export interface WorkParts {
   readonly release: string | undefined
   /** Identifies this serving. It stays the same when the system joins again. */
   readonly serving: string
+  onServing?(closed: Signal): void
   onHookFailed(hook: string, module: string, key: string, error: unknown): void
   queueIdOf(this: void, path: string): Promise<string>
 }
@@ -75,7 +77,9 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
       ((error, run) => new Promise((resolve) => parts.runAsJob(new RunningJob(), () => resolve(tell(error, run))))),
     execute: (request, events) => executor.execute(request, events),
   }
+  const closed = signalSource()
   const close = async ({ timeoutMs = closeTimeoutMsDefault }: CloseOptions = {}): Promise<void> => {
+    closed.abort()
     runner.remove(local)
     await executor.close(timeoutMs)
   }
@@ -87,6 +91,7 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
   }
   const served = { concurrency, close, setConcurrency, [Symbol.asyncDispose]: () => close() }
   await runner.add(local)
+  parts.onServing?.(closed.signal)
   return served
 }
 

@@ -20,6 +20,7 @@ import {
   type PresenceRow,
   putMark,
 } from '../history-rows.ts'
+import { lastSampledMs } from './history.ts'
 import type { Reading } from './readings.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -64,7 +65,7 @@ export interface Death {
   readonly member: string
   readonly host: string
   readonly isDaemon: boolean
-  /** Undefined until a sampler has marked it. */
+  /** Until a sampler has marked it: undefined for a daemon, and the time of the last sample for a program. */
   readonly atMs: number | undefined
 }
 
@@ -73,12 +74,15 @@ export async function readDeaths(member: Member): Promise<Death[]> {
   const { engine } = member
   // A sampler replaces a row by its mark, so the rows are read first.
   const { entries } = await engine.list(presencePrefix, { entriesMax: marksKeptMax })
+  let sampledMs: number | undefined
   const ends = new Map<string, Death | undefined>()
   for (const entry of entries) {
     const [address, row] = [entry.key.slice(presencePrefix.length) as Address, valueOf(presenceRow, entry)]
     // A member that leaves deletes its row before its lease ends.
-    if (row?.isDaemon === true && !(await member.isMember(address)) && (await engine.get(entry.key)) !== undefined)
-      ends.set(memberOf(address), { member: memberOf(address), host: row.host, isDaemon: true, atMs: undefined })
+    if (row === undefined || (await member.isMember(address)) || (await engine.get(entry.key)) === undefined) continue
+    const { host, sinceMs, isDaemon = false } = row
+    const atMs = isDaemon ? undefined : Math.max(sinceMs, (sampledMs ??= await lastSampledMs(engine)))
+    ends.set(memberOf(address), { member: memberOf(address), host, isDaemon, atMs })
   }
   for (const mark of await readMarks(engine)) {
     if (mark.kind === 'deployed' || ends.has(mark.member)) continue

@@ -26,6 +26,7 @@ import { totalOf, type Usage, usageBetween } from './usage.ts'
 export const samplerKey = 'metrics/sampler'
 /** A program that ends sooner than this after joining is never called, and writes no presence row. */
 export const newcomerMs = 1_000
+const reviewEveryMs = 120_000
 const expireEveryMs = 600_000
 /** Rates over a shorter time would be mostly noise. */
 const sampledMsMin = 1_000
@@ -33,6 +34,8 @@ const departuresKeptMax = 1_024
 
 /** What the sampler reads of the services above it. */
 export interface Subjects {
+  /** While no daemon runs and no member joins, look for deployments and missed deaths only every `reviewEveryMs`. */
+  readonly isSparing?: boolean
   readonly modules: ModuleTable
   queues(this: void, member: Member): Promise<readonly QueueLevel[]>
   copies(this: void, member: Member): Promise<readonly ServingCopy[]>
@@ -75,13 +78,14 @@ class Sampler {
   /** @throws CardumenError when the term ends. */
   async run(): Promise<void> {
     const { clock, engine, joined, left } = this.#member
-    const { modules, queues, copies } = this.#subjects
+    const { modules, queues, copies, isSparing = false } = this.#subjects
     const listeners = [
       joined.add((entry) => void this.#onJoined(entry).catch(ignoreCardumenError)),
       left.add((entry) => void this.#onLeft(entry).catch(ignoreCardumenError)),
     ]
     try {
       let readMs = clock.now()
+      let reviewedMs = readMs
       const first = this.#readings.all()
       const gauge = new LoadGauge(await queues(this.#member))
       await this.#deaths.mark(this.#owned, this.#signal)
@@ -92,14 +96,18 @@ class Sampler {
         const atMs = await this.#untilStepEnds()
         const sampledMs = clock.now() - readMs
         readMs = clock.now()
+        // Only daemons run the copies of kept services.
+        const spares = isSparing && this.#member.members().every(({ tags }) => tags['daemon'] === undefined)
+        const reviews = !spares || this.#newcomers.size > 0 || readMs - reviewedMs >= reviewEveryMs
+        if (reviews) reviewedMs = readMs
         const [readings, levels, serving] = await Promise.all([
           this.#readings.all(),
           queues(this.#member),
-          copies(this.#member),
+          spares ? [] : copies(this.#member),
         ])
         const sample = this.#sampleOf(atMs, sampledMs, readings, (all) => gauge.next(sampledMs, all, levels, serving))
-        await this.#deaths.mark(this.#owned, this.#signal)
-        const marks = await markDeployments(engine, modules, readings, clock.wallMs())
+        if (reviews) await this.#deaths.mark(this.#owned, this.#signal)
+        const marks = reviews ? await markDeployments(engine, modules, readings, clock.wallMs()) : []
         await this.#commit([...(sample === undefined ? [] : writer.add(sample)), ...marks])
         if (readMs - expiredMs < expireEveryMs) continue
         expiredMs = readMs

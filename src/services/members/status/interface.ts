@@ -24,7 +24,7 @@ import {
   wholeNumber,
 } from '../../../kernel/schemas.ts'
 import { contentOperations } from '../content-operations.ts'
-import { meteredNameLengthMax, type RunCounts } from '../run-meter.ts'
+import { meteredNameLengthMax, type RunCounts, type RunningStep } from '../run-meter.ts'
 import { waitOperations } from '../wait-operations.ts'
 
 /** A member records for this long after it was last asked. */
@@ -105,6 +105,9 @@ export interface ProcessStatus extends MemberStatus, ProcessUse {
   readonly nodeVersion: string
   /** The version of Cardumen. Missing in the first release, which also lacks `measure`. */
   readonly version?: string
+  /** The release of its own code that the program has stated. */
+  readonly release?: string | undefined
+  readonly runningSteps?: readonly RunningStep[]
 }
 
 /** Counts run from the moment the member joined. */

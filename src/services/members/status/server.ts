@@ -1,6 +1,7 @@
 /**
  * The server of the `member` service. It runs in every member and reports on its own process.
  */
+import type { RunMeter } from '../run-meter.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type { MemberEntry } from '../../../kernel/membership.ts'
 import type { Operation } from '../../../platform/engine.ts'
@@ -27,6 +28,8 @@ export interface ServeMemberOptions {
   readonly contents: Handlers<typeof contentOperations>
   readonly waits: Handlers<typeof waitOperations>
   readonly presence: Presence
+  readonly release: string | undefined
+  readonly runMeter: RunMeter
   measure(): Measurements
   ensureServed(capability: Capability): Promise<unknown>
   /** The part of the status that comes from the operating system. */
@@ -43,7 +46,11 @@ export async function serveMember(member: Member, options: ServeMemberOptions): 
     {
       ...options.contents,
       ...options.waits,
-      status: () => ({ ...member.status(), ...options.processStatus(), version }),
+      status: () => {
+        const { release, runMeter } = options
+        const status = { ...member.status(), ...options.processStatus(), version, ...(release && { release }) }
+        return runMeter.runningSteps(member.clock)?.then((runningSteps) => ({ ...status, runningSteps })) ?? status
+      },
       measure: ({ isRecorded }) => {
         if (isRecorded) options.presence.announce()
         return options.measure()

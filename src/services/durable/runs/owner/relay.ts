@@ -48,13 +48,14 @@ export class Relay implements ExecutionEvents {
   /** Resolves to the end of the execution, or to undefined if the ownership is lost or in doubt. */
   async run(execution: Execution, code: Code, trial: Trial | undefined): Promise<ExecutionEnd | undefined> {
     const record = this.#record
-    const { member, closed, memory } = record.context
+    const { member, closed, memory, meter } = record.context
     let isLost = false
     const stopListening = record.owned.whenLost(() => {
       isLost = true
       execution.abandon()
       record.wake?.()
     })
+    meter.executions.set(execution, { run: record, beganMs: member.clock.now() })
     try {
       for (;;) {
         const [entries, annotation] = [this.#entries, this.#annotation]
@@ -82,6 +83,7 @@ export class Relay implements ExecutionEvents {
         else await new Promise<void>((resolve) => (record.wake = resolve))
       }
     } finally {
+      meter.executions.delete(execution)
       stopListening()
       execution.abandon()
       const end = this.#end

@@ -326,6 +326,7 @@ export class RunRecord {
     for (const entry of entries) {
       this.inbox.delete(arrivalOf(entry) ?? '')
       if ('attempt' in entry && entry.type === 'step' && entry.attempt > 0) meter.onStep(row, entry.tookMs ?? 0)
+      if (entry.kind === 'done' && entry.type === 'step') meter.onStepDone(row, entry.name, entry.tookMs ?? 0)
     }
     if (hasEnded(row.state)) meter.onEnded(row, row.state)
     this.context.reports.onStored(this.key, row, this.code)

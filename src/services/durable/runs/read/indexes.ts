@@ -7,7 +7,7 @@ import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import { compareCodePoints } from '../../../../base/text.ts'
 import { partsUnder } from '../../../../kernel/engine-rows.ts'
 import type { Engine, Entry, Listing } from '../../../../platform/engine.ts'
-import type { RunFilter, RunState } from '../../types.ts'
+import { retryingText, type RunFilter, type RunState } from '../../types.ts'
 import { failureTextOf } from '../state/failure-text.ts'
 import { repairIndexRows } from '../state/index-repair.ts'
 import {
@@ -40,6 +40,7 @@ import {
 } from '../state/rows.ts'
 import { drawnKeysOf, isSegmentKey, jobCountOf } from '../state/segment-keys.ts'
 import { isStateIndexComplete } from '../state/state-index.ts'
+import { retryingOf } from './backoffs.ts'
 import type { ProblemOf } from './stuck-children.ts'
 
 const queuesPrefix = 'queue/'
@@ -53,6 +54,8 @@ const headRowsMax = 32
 const rowsReadMax = 256
 /** A member that is just starting gets this long to take a run. */
 const graceMs = 10_000
+/** Fewer failures in a row are what attempts are for. */
+const failuresMin = 3
 
 export interface Candidate {
   readonly key: string
@@ -260,6 +263,41 @@ export async function stuckRuns(engine: Engine, nowMs: number, problemOf: Proble
       sinceMs: byAge[0]?.sinceMs,
     }
   })
+}
+
+/** The runs that keep failing and have attempts left, among those that are running or are due first. */
+export async function failingRuns(engine: Engine): Promise<ProblemRuns[]> {
+  const queues = (await idsWithRows(engine)).slice(0, partsMax)
+  const listings = await Promise.all([
+    engine.list(livePrefix, { entriesMax: rowsReadMax }),
+    headsOfParts(engine, readyPrefix, headRowsMax),
+    headsOfParts(engine, timerPrefix, rowsReadMax),
+    ...queues.map((id) =>
+      engine.list(queuePrefixOf(id, 'waiting'), { entriesMax: queues.length > 8 ? headRowsMax : rowsReadMax }),
+    ),
+  ])
+  const isCutAt = new Map(
+    listings.flat().flatMap(({ entries, more }) => entries.map(({ key }) => [runOfIndexKey(key), more])),
+  )
+  const runs = await readableRunsAt(
+    engine,
+    [...isCutAt.keys()].filter((key) => !isSegmentKey(key)),
+  )
+  const looks = runs.map(async (run) => {
+    const retrying = await retryingOf(engine, run)
+    return retrying === undefined || retrying.failures < failuresMin ? [] : [{ ...run, retrying }]
+  })
+  const failing = (await Promise.all(looks)).flat()
+  return Array.from(
+    Map.groupBy(failing, ({ row }) => row.functionName),
+    ([functionName, all]) => {
+      const { key, retrying } = all.reduce((worst, each) =>
+        each.retrying.failures > worst.retrying.failures ? each : worst,
+      )
+      const isCut = all.some((each) => isCutAt.get(each.key) === true)
+      return { functionName, count: all.length, isCut, sinceMs: undefined, key, cause: retryingText(retrying) }
+    },
+  )
 }
 
 /** Undefined for a run that waits as it should. */

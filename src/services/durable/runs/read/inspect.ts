@@ -9,6 +9,7 @@ import { continuedCountOf } from '../../../../platform/run-output.ts'
 import { type RowTable, valueOf } from '../../../../store/rows.ts'
 import type { Contents } from '../../../contents/client.ts'
 import { type Candidate, candidatesOf, forgetCandidates } from './indexes.ts'
+import { retryingOf } from './backoffs.ts'
 import { failureTextOf } from '../state/failure-text.ts'
 import { readHead } from '../state/output-rows.ts'
 import { repairIndexRows } from '../state/index-repair.ts'
@@ -74,6 +75,9 @@ export {
   runsOfModule,
 } from '../code/module-moves.ts'
 export { countRuns, failedRuns, headsOfParts, type RunCounts, stuckRuns } from './indexes.ts'
+export { isDelayed } from './backoffs.ts'
+export { failingRuns } from './indexes.ts'
+export { wholeValueOf } from './whole-values.ts'
 export { holdupBy } from './stuck-children.ts'
 export { unpinnableProblemOf } from '../code/pins.ts'
 export { isPinned } from '../../replay/pinned.ts'
@@ -175,9 +179,15 @@ async function hasTimedOut(engine: Engine, { key, row }: StoredRun): Promise<boo
   return lastOrder?.kind === 'cancelled'
 }
 
-async function problemFieldsOf(engine: Engine, run: StoredRun, problemOf: ProblemOf): Promise<Partial<Holdup>> {
+async function problemFieldsOf(
+  engine: Engine,
+  run: StoredRun,
+  problemOf: ProblemOf,
+): Promise<Partial<Holdup> & Pick<RunSummary, 'retrying'>> {
   const problem = await problemOf(run.row)
-  return problem === undefined ? ((await holdupOf(engine, run, problemOf)) ?? {}) : { problem }
+  if (problem !== undefined) return { problem }
+  const retrying = await retryingOf(engine, run)
+  return { ...(await holdupOf(engine, run, problemOf)), ...(retrying && { retrying }) }
 }
 
 async function readableInbox(engine: Engine, key: string): Promise<{ items: InboxItem[]; problem?: string }> {

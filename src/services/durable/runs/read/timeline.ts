@@ -186,7 +186,13 @@ function spansOf(history: readonly StoredEntry[]): Span[] {
   let open: StepRecord | undefined
   let cancelled: StepRecord | undefined
   for (const entry of history) {
-    if (entry.kind === 'threw' || 'cancels' in entry || (entry.kind === 'attempt' && entry.attempt === 0)) continue
+    if (
+      entry.kind === 'threw' ||
+      'cancels' in entry ||
+      'isCopy' in entry ||
+      (entry.kind === 'attempt' && entry.attempt === 0)
+    )
+      continue
     if (entry.kind === 'retried') {
       if (cancelled !== undefined) [open, cancelled] = [{ ...cancelled, atMs: entry.atMs }, undefined]
     } else if (entry.kind === 'cancelled') {

@@ -1,6 +1,7 @@
 /** Why a run has failed, in one line. It leaves out the run's key, so that runs which fail alike have the same text. */
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { decode } from '../../../../base/codec/codec.ts'
+import { codesOf, missingMessageOf } from '../../../../base/error-details.ts'
 import { oneLine, redacted } from '../../../../base/safe-text.ts'
 import { attempt, fieldOf, isError, messageOf } from '../../../../base/thrown.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
@@ -15,7 +16,9 @@ export function failureTextOf(value: StoredValue): string {
   const error = attempt(() => decode(value)) ?? 'an error that cannot be read'
   const code = isCardumenError(error) && error.code !== 'handler-failed' ? `${error.code}: ` : ''
   const message = messageOf(error).replace(runSubject, (_, failed?: string) => (failed === undefined ? 'The run ' : ''))
-  return shortLine(code + message)
+  const text = code + message + missingMessageOf(error)
+  const codes = redacted(codesOf(error, text.slice(0, charactersMax / 2))).slice(0, charactersMax / 2)
+  return shortLine(text, charactersMax - codes.length) + codes
 }
 
 /**
@@ -26,7 +29,7 @@ export function withRootCause(text: string, error: Error): string {
   let root = error
   for (let inner = innerOf(root); isError(inner); inner = innerOf(root)) root = inner
   const message = messageOf(root)
-  const isKnown = root === error.cause || error.message.includes(message)
+  const isKnown = root === error.cause || error.message.includes(message) || text.includes(message)
   return isKnown ? text : `${text.trimEnd()} (${shortLine(message)})`.trimStart()
 }
 
@@ -35,7 +38,7 @@ function innerOf(error: Error): unknown {
   return error.cause ?? (Array.isArray(errors) ? errors[0] : undefined)
 }
 
-function shortLine(message: string): string {
+function shortLine(message: string, lengthMax = charactersMax): string {
   const text = oneLine(redacted(message))
-  return (text.length > charactersMax ? `${text.slice(0, charactersMax)}…` : text).toWellFormed()
+  return (text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text).toWellFormed()
 }

@@ -1,0 +1,52 @@
+/** What tells an error from others with the same message: its codes, and those of its causes. */
+import { isCardumenError } from './cardumen-error.ts'
+import { fieldOf, headlineOf, isError, messageOf } from './thrown.ts'
+
+const depthMax = 8
+const innerErrorsMax = 3
+const codeShape = /^[\w.-]{1,64}$/
+
+/** Such as ` (code ECONNRESET, status 503)`. It leaves out what `text` says already, and may be empty. */
+export function codesOf(error: unknown, text: string): string {
+  const codes = new Set<string>()
+  for (const each of chainOf(error).filter((link) => !isCardumenError(link))) {
+    const response = Object(fieldOf(each, 'response')) as object
+    const statuses = [each, response].flatMap((part) => [fieldOf(part, 'status'), fieldOf(part, 'statusCode')])
+    for (const [label, value] of Object.entries({ code: fieldOf(each, 'code'), status: statuses.find(Boolean) })) {
+      const code = typeof value === 'string' || typeof value === 'number' ? String(value) : ''
+      // Digits without a label could be an id.
+      const forms = /\d/.test(code) ? ['code', 'status', 'HTTP'].map((word) => `${word} ${code}`) : [code]
+      if (codeShape.test(code) && !forms.some((form) => text.includes(form))) codes.add(`${label} ${code}`)
+    }
+  }
+  return codes.size === 0 ? '' : ` (${[...codes].join(', ')})`
+}
+
+/** The message. An error without one is described by its inner errors, or else by its class. */
+function explanationOf(error: unknown, depth = 0): string {
+  const message = messageOf(error)
+  if (message.trim() !== '' || !isError(error)) return message
+  const errors = fieldOf(error, 'errors')
+  const inner = [...(Array.isArray(errors) ? errors.slice(0, innerErrorsMax) : []), fieldOf(error, 'cause')]
+  const texts = depth < 2 ? inner.filter(Boolean).map((each) => explanationOf(each, depth + 1)) : []
+  return (headlineOf(error) + [...new Set(texts)].join('; ')).replace(/:\s*$/, '')
+}
+
+/** What to append to the message of an error, or of one that quotes it, if that message is empty. */
+export function missingMessageOf(error: unknown): string {
+  const own = chainOf(error).find((link) => !isCardumenError(link, 'handler-failed'))
+  return own !== undefined && messageOf(own).trim() === '' ? explanationOf(own) : ''
+}
+
+/** One line with the class or Cardumen's code, the message, and the codes. */
+export function errorLineOf(error: Error): string {
+  const missing = missingMessageOf(error)
+  const text = isCardumenError(error) ? `${error.code}: ${error.message}${missing}` : missing || headlineOf(error)
+  return text + codesOf(error, text)
+}
+
+function chainOf(error: unknown): Error[] {
+  const chain: Error[] = []
+  for (let link = error; isError(link) && chain.length < depthMax; link = fieldOf(link, 'cause')) chain.push(link)
+  return chain
+}

@@ -1,0 +1,49 @@
+/** The steps and jobs that have failed and will be tried again, as their journals and rows tell. */
+import type { Engine } from '../../../../platform/engine.ts'
+import type { RunSummary } from '../../types.ts'
+import { failureTextOf } from '../state/failure-text.ts'
+import {
+  hasEnded,
+  hasRecords,
+  readJournal,
+  type RunRow,
+  type StoredEntry,
+  type StoredRun,
+  unlessUnreadable,
+} from '../state/rows.ts'
+import { idOf } from './step-pages.ts'
+
+type Attempt = Extract<StoredEntry, { readonly kind: 'attempt' }>
+
+/** The last failed attempt of each step that has no outcome. */
+export function openAttemptsOf(journal: readonly StoredEntry[]): Attempt[] {
+  const open = new Map<string, Attempt>()
+  for (const entry of journal) {
+    if (entry.kind === 'cancelled' || entry.kind === 'retried') open.clear()
+    else if (entry.kind === 'attempt' && entry.attempt > 0) open.set(idOf(entry), entry)
+    else open.delete(idOf(entry))
+  }
+  return [...open.values()]
+}
+
+/** Whether the run waits for its first or next attempt as a whole. One in the backlog of a schedule waits for another run. */
+export function isDelayed(row: RunRow): boolean {
+  const { state, failures, delayMs, deadlineAtMs = Infinity } = row
+  if (state.kind !== 'waiting' || state.trouble !== undefined) return false
+  if (!hasRecords(row)) return delayMs !== Infinity || failures !== undefined
+  const untilMs = failures?.latest?.at(-1)?.untilMs
+  return untilMs !== undefined && state.wakeAtMs === Math.ceil(Math.min(untilMs, deadlineAtMs))
+}
+
+/** Reads at most the last page of the journal. Of several steps, it returns the one that has failed most often. */
+export async function retryingOf(engine: Engine, { key, row }: StoredRun): Promise<RunSummary['retrying']> {
+  const { state, pages, failures } = row
+  if (hasEnded(state) || state.kind === 'stopped' || (state.kind === 'waiting' && state.wakeAtMs === undefined))
+    return undefined
+  const journal = (await readJournal(engine, key, row, Math.max(0, pages - 1)).catch(unlessUnreadable)) ?? []
+  const [step] = openAttemptsOf(journal).sort((left, right) => right.attempt - left.attempt)
+  if (step !== undefined) return { step: step.name, failures: step.attempt, failure: failureTextOf(step.value) }
+  const last = failures?.latest?.at(-1)
+  const hasMovedOn = !isDelayed(row) && journal.some(({ atMs }) => atMs > (last?.atMs ?? 0))
+  return last === undefined || hasMovedOn ? undefined : { failures: last.attempt, failure: last.failure }
+}
