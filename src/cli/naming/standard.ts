@@ -3,6 +3,9 @@
  *
  * The server gives the type of each parameter. Values are parsed accordingly, and the server checks all before it sets any.
  */
+import { hidingOptions } from '../shell/hiding-options.ts'
+import { hiddenMark } from '../../base/hidden-fields.ts'
+import { hiddenFields } from '../../admin/hiding.ts'
 import { usageError } from '../../admin/errors.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Parameter, ParameterValue } from '../../kernel/standard/standard-objects.ts'
@@ -17,7 +20,7 @@ export const infoCommand = defineCommand({
   name: 'info',
   summary: 'ask an object what it is',
   description: 'Asks the object for its one-line description. This needs a genuine capability with the right "read".',
-  inputs: [targetArgument, option('--status', 'also print the figures of its server'), jsonOption],
+  inputs: [targetArgument, option('--status', 'also print the figures of its server'), ...hidingOptions, jsonOption],
   notes: [targetHelp],
   examples: [
     ['cardumen info /services/mail', 'its description'],
@@ -31,7 +34,8 @@ export const infoCommand = defineCommand({
     if (options.json === true) print(JSON.stringify({ info, status }))
     else {
       print(info)
-      for (const [name, value] of Object.entries(status ?? {})) print(`${name}=${String(value)}`)
+      for (const [name, value] of Object.entries(hiddenFields().inValue(status ?? {}) as object))
+        print(`${name}=${String(value)}`)
     }
   },
 })
@@ -65,7 +69,7 @@ export const paramsCommand = defineCommand({
   name: 'params',
   summary: 'show or set the parameters of an object',
   description: 'Shows the parameters of the object. With NAME=VALUE, sets them first.',
-  inputs: [targetArgument, argument('[setting...]', 'such as level=3'), jsonOption],
+  inputs: [targetArgument, argument('[setting...]', 'such as level=3'), ...hidingOptions, jsonOption],
   notes: [targetHelp],
   examples: [
     ['cardumen params /services/mail', 'show them'],
@@ -87,7 +91,7 @@ export const paramsCommand = defineCommand({
 const columns: readonly Column<FoundRow>[] = [
   { title: 'NAME', cell: ({ name }) => name },
   { title: 'TYPE', cell: ({ type, isReadOnly }) => (isReadOnly ? `${type}, read only` : type) },
-  { title: 'VALUE', cell: ({ value }) => textOf(value) },
+  { title: 'VALUE', cell: ({ name, value }) => (hiddenFields().has(name) ? hiddenMark : textOf(value)) },
   { title: 'DESCRIPTION', isProse: true, cell: ({ description }) => description },
 ]
 
