@@ -28,6 +28,7 @@ const unrecorded: ReadonlySet<string> = new Set(['json', 'value', 'revision'])
 export function subjectText(names: readonly unknown[], details: object): string {
   const facts = Object.entries(details)
     .filter(([name, value]) => value !== undefined && value !== false && value !== '' && !unrecorded.has(name))
+    .filter(([, value]) => typeof value !== 'string' || !value.startsWith('cap:'))
     .map(([name, value]) => `${name}=${JSON.stringify(value)}`)
   const words = [...names.filter((name) => typeof name === 'string'), hiddenFields().inText(facts.join(' '))]
   return redacted(words.join(' ').trim())

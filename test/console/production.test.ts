@@ -83,9 +83,9 @@ describe('the console in production', slow, () => {
   })
 
   it('hides fields in values, errors, logs and events, until an operator reveals them', async () => {
-    for (const name of ['workRun', 'workRunLog', 'workRunEvents']) {
-      assert.match(await ask(operator, `${name}?reveal`, { key }), /swordfish/)
-      const shown = await ask(operator, name, { key })
+    for (const name of ['workRun', 'workRunLog', 'workRunEvents', 'workRunValue']) {
+      assert.match(await ask(operator, `${name}?reveal`, { key, part: 'input' }), /swordfish/)
+      const shown = await ask(operator, name, { key, part: 'input' })
       assert.match(shown, /Lovelace.*\[hidden\]/)
       assert.doesNotMatch(shown, /swordfish/)
     }
@@ -118,10 +118,16 @@ describe('the console in production', slow, () => {
 
   it('records each action of the command line once', async () => {
     await startWaiting('shell-1', 'shell-2')
+    await sandbox.run(['work', 'send', 'shell-1', 'note', '"swordfish"'])
     await sandbox.run(['work', 'runs', '--prefix', 'shell-', '--cancel', '--force'])
     await sandbox.run(['work', 'runs', 'shell-3', '--retry'])
     await sandbox.run(['work', 'runs', 'shell-1', '--purge'])
-    const expected = ['cancelled prefix="shell-" force=true', 'retried shell-3 run-unknown', 'purged shell-1']
+    const expected = [
+      'sent shell-1 note',
+      'cancelled prefix="shell-" force=true',
+      'retried shell-3 run-unknown',
+      'purged shell-1',
+    ]
     assert.deepEqual(
       await entries('shell-'),
       expected.map((each) => `${userInfo().username} ${each}`),
