@@ -241,6 +241,8 @@ export type {
   RunCallOptions,
   RunDescription,
   RunFilter,
+  RunSearch,
+  RunSearchPage,
   RunHandle,
   Runs,
   RunState,

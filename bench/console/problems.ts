@@ -41,7 +41,7 @@ export async function measureProblems({ effort, progress, diskFolder }: Context)
 }
 
 /** 2 % have failed, 8 % are delayed and have rows of their own, 30 % are ready in a paused queue, and the others are done. */
-async function fill(home: string, runs: number): Promise<void> {
+export async function fill(home: string, runs: number): Promise<void> {
   await using system = await joinSystem({ home })
   await system.serve(work)
   const { nothing, fail } = system.open(work)

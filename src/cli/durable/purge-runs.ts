@@ -6,17 +6,20 @@ import type { HostFile } from '../../node/hosts/host-file.ts'
 import type { PasswordOptions } from '../../node/hosts/root-access.ts'
 import { stateFolderOf } from '../../node/state-folder.ts'
 import { hostOf } from '../../node/join.ts'
-import { describeRun, purgeMatching } from '../../services/durable/runs/read/inspect.ts'
+import { describeRun, listRuns, purgeMatching } from '../../services/durable/runs/read/inspect.ts'
 import type { RunFilter, RunSummary } from '../../services/durable/types.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { Interruption } from '../shell/interruption.ts'
 import { openExisting } from '../shell/joined.ts'
-import { note, print } from '../shell/terminal.ts'
+import { confirmsMany, mayAsk } from '../shell/question.ts'
+import { note, outputDrained, print } from '../shell/terminal.ts'
 import { counted } from '../../admin/units.ts'
 
 interface PurgeOptions extends StandardOptions, PasswordOptions {
   readonly olderThan?: number
+  readonly dryRun?: boolean
+  readonly yes?: boolean
 }
 
 const noteEveryMs = 10_000
@@ -33,12 +36,27 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
     if (isSpared) failed.add(run.key)
     return !isSpared
   }
+  const scope = key === undefined ? filter : { prefix: key }
+  const listed = options.dryRun === true || mayAsk(options) ? new Set<string>() : undefined
+  if (listed !== undefined) {
+    for await (const run of listRuns(engine, scope)) {
+      if (run.endedAtMs === undefined || !isChosen(run)) continue
+      listed.add(run.key)
+      if (options.dryRun === true) print(options.json === true ? JSON.stringify(run) : oneLine(run.key))
+      await outputDrained()
+    }
+    if (options.dryRun === true) {
+      note(`This would purge ${counted(listed.size, 'run')}. Nothing was changed.`)
+      return exitCode.ok
+    }
+    if (!(await confirmsMany(`Purge ${counted(listed.size, 'run')}?`, listed.size))) return exitCode.failed
+  }
   let purged = 0
   {
     // Ctrl-C must not leave a run with half of its rows.
     using interruption = new Interruption()
     using _progress = setInterval(() => note(`Purged ${counted(purged, 'run')} so far…`), noteEveryMs)
-    for await (const count of purgeMatching(engine, key === undefined ? filter : { prefix: key }, isChosen)) {
+    for await (const count of purgeMatching(engine, scope, (run) => isChosen(run) && listed?.has(run.key) !== false)) {
       purged += count
       if (interruption.signal.aborted) break
     }

@@ -20,8 +20,15 @@ export async function changeEach(runs: Runs, found: AsyncIterable<Keyed>, option
   return count
 }
 
-export async function changeSome(runs: Runs, page: readonly Keyed[], options: Options): Promise<void> {
-  await Promise.all(page.map(({ key }) => change(runs, key, options).catch(unlessRemoved).catch(noteIfUnreadable)))
+export async function changeSome(
+  runs: Runs,
+  page: readonly Keyed[],
+  options: Options,
+  beforeLine?: () => void,
+): Promise<void> {
+  const changeOne = async ({ key }: Keyed): Promise<void> =>
+    printChange(key, await changeQuietly(runs, key, options).finally(beforeLine), options)
+  await Promise.all(page.map((run) => changeOne(run).catch(unlessRemoved).catch(noteIfUnreadable)))
   await outputDrained()
 }
 

@@ -1,5 +1,8 @@
 /** `cardumen work runs`: lists the runs of durable functions, shows one with its steps, and retries, cancels or purges them. */
-import { hidingOptions } from '../shell/hiding-options.ts'
+import { InvalidArgumentError } from 'commander'
+import { ProgressBar } from '../shell/progress-bar.ts'
+import { confirmsMany, mayAsk } from '../shell/question.ts'
+import { hidingOptions, redactedNames } from '../shell/hiding-options.ts'
 import { usageError } from '../../admin/errors.ts'
 import { lastArgument, shellWord } from '../../os/command-word.ts'
 import {
@@ -21,13 +24,15 @@ import { plain } from '../../node/plain-value.ts'
 import { changesAtOnce } from '../../admin/run-changes.ts'
 import { type Column, tableOf } from '../shell/table.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
-import { duration } from '../../admin/units.ts'
+import { counted, duration, parseDuration } from '../../admin/units.ts'
 import { change, changeSome } from './run-changes.ts'
 import { printEvents, printLog } from './run-output.ts'
 import { keyOfText } from '../../platform/run-keys.ts'
 
 type Options = OptionsOf<typeof inputs>
+type Finder = Pick<Runs, 'list' | 'search'>
 
+const noteEveryMs = 2_000
 const tableRowsDefault = 100
 const rowsPerPage = 1_000
 const notWithOutput = ['retry', 'cancel', 'runNow', 'unpin', 'purge', 'limit']
@@ -37,6 +42,13 @@ const inputs = [
   option('--function <name>', 'only runs of this function'),
   option('--tag <tag>', 'only runs with this tag'),
   option('--prefix <text>', 'only runs whose key begins with this'),
+  option('--queue <path>', 'only jobs of this queue'),
+  option('--release <release>', 'only runs that this release has worked on'),
+  option('--since <time>', 'only runs that ended, or else started, since then: 1h, or 2026-05-01T09:00Z', instantOf),
+  option('--until <time>', 'like --since, but before then', instantOf),
+  option('--error <text>', 'only runs whose error contains this'),
+  option('--awaits <message>', 'only runs that are waiting for this message'),
+  option('--search <text>', 'only runs with this in their key, tags or arguments; lists the newest first'),
   option(
     '--pinned-to <release>',
     'only runs that are pinned to this release, or to a version that begins with this hash',
@@ -44,7 +56,7 @@ const inputs = [
   option('--stuck', 'only runs that are stopped or damaged, that no live member can take, or that await such a run'),
   option(
     '--after <key>',
-    'continue a list after this key, or the steps of one run after this cursor, or its events or logs after this offset',
+    'continue a list after this key, or a search or the steps of one run after this cursor, or its events or logs after this offset',
   ),
   option(
     '-n, --limit <n>',
@@ -88,6 +100,8 @@ const inputs = [
     'limit',
   ]),
   timeOption('--older-than <time>', 'with --purge: only runs that ended at least this long ago'),
+  option('--dry-run', 'list the runs that a change would apply to, and change nothing').conflicts('fork'),
+  option('-y, --yes', 'do not ask in a terminal before changing more than 10 runs'),
   option('--events', 'print what one run has emitted').conflicts(notWithOutput),
   option('--logs', 'print the lines that one run has printed').conflicts(['events', ...notWithOutput]),
   option('--step <name>', 'with --logs: only the lines of this step'),
@@ -105,6 +119,7 @@ export const runsCommand = defineCommand({
   inputs,
   examples: [
     ['cardumen work runs --stuck', 'the runs that need you'],
+    ['cardumen work runs --search ana@example.com --since 1d', "one customer's runs"],
     ['cardumen work runs order-42', 'one run and its steps'],
     ['cardumen work runs order-42 --logs --step charge', 'what one step has printed'],
     ['cardumen work runs order-42 --cancel', 'cancel it'],
@@ -123,7 +138,7 @@ export const runsCommand = defineCommand({
       return await (options.events ? printEvents : printLog)(system.runs.get(key), options)
     }
     if (options.fork !== undefined) return await fork(options, key, options.fork)
-    if (options.retry ?? options.cancel ?? options.unpin ?? options.runNow) {
+    if (verbOf(options) !== undefined && (key === undefined || !options.dryRun)) {
       await using system = await joinExisting(options)
       if (key === undefined) return await changeAll(system.runs, options)
       return (await change(system.runs, key, options)) ? exitCode.ok : exitCode.failed
@@ -143,26 +158,54 @@ async function fork(options: Options, key: string | undefined, step: string): Pr
 }
 
 async function readWhileFull(options: Options, key: string | undefined): Promise<void> {
-  const { describeRun, listRuns } = await import('../../services/durable/runs/read/inspect.ts')
+  const { describeRun, listRuns, searchRuns } = await import('../../services/durable/runs/read/inspect.ts')
   await using engine = await openExisting(options)
-  if (key === undefined) await list({ list: (filter = {}) => listRuns(engine, filter) }, options)
+  if (key === undefined)
+    await list(
+      { list: (filter = {}) => listRuns(engine, filter), search: (search = {}) => searchRuns(engine, search) },
+      options,
+    )
   else await show((range) => describeRun(engine, keyOfText(key), range), options)
   note('The engine is out of space, so no run can continue. "cardumen work runs --purge" makes room.')
 }
 
-function filterOf({ state, function: functionName, tag, prefix, after }: Options): RunFilter {
-  return { state, functionName, tag, prefix, after }
+function instantOf(text: string): number {
+  const atMs = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Date.now() - (parseDuration(text) ?? Number.NaN)
+  if (Number.isNaN(atMs)) throw new InvalidArgumentError('Give an age such as 1h, or a date such as 2026-05-01T09:00Z.')
+  return atMs
+}
+
+function conditionsOf(options: Options): RunFilter {
+  const { state, function: functionName, tag, prefix, queue, release, error, awaits, since, until, search } = options
+  return {
+    state,
+    functionName,
+    tag,
+    prefix,
+    queue,
+    release,
+    error,
+    awaits,
+    sinceMs: since,
+    untilMs: until,
+    text: search,
+  }
+}
+
+function filterOf(options: Options): RunFilter {
+  return { ...conditionsOf(options), after: options.after, redact: redactedNames(options) }
+}
+
+function verbOf({ retry, cancel, unpin, runNow }: Options): string | undefined {
+  return (retry && 'Retry') ?? (cancel && 'Cancel') ?? (unpin && 'Unpin') ?? (runNow && 'Wake')
 }
 
 function checkUsage(options: Options, key: string | undefined): void {
-  const hasFilter = [
-    options.state,
-    options.function,
-    options.tag,
-    options.prefix,
-    options.stuck,
-    options.pinnedTo,
-  ].some(Boolean)
+  const hasFilter = [...Object.values(conditionsOf(options)), options.stuck, options.pinnedTo].some(Boolean)
+  if (options.dryRun && (verbOf(options) ?? options.purge) === undefined)
+    throw usageError('--dry-run needs a change, such as --retry.')
+  if (options.purge && options.search !== undefined && options.after !== undefined)
+    throw usageError('--purge cannot continue a search: leave out --after.')
   const wantsOutput = options.events ?? options.logs
   if (wantsOutput && key === undefined) throw usageError('--events and --logs need the key of a run.')
   if (options.follow && !wantsOutput) throw usageError('--follow needs --events or --logs.')
@@ -185,19 +228,38 @@ function checkUsage(options: Options, key: string | undefined): void {
     throw usageError('Say which runs to change: give a key, or a filter such as --state.')
 }
 
-async function* pagesOf(
-  runs: Pick<Runs, 'list'>,
-  options: Options,
-  size: number,
-): AsyncGenerator<readonly RunSummary[]> {
+function isWanted(run: RunSummary, options: Options): boolean {
+  if (options.stuck && run.problem === undefined) return false
+  if ((options.pinnedTo ?? options.unpin) !== undefined && !isPinnedTo(run, options.pinnedTo)) return false
+  // A parent continues by itself once its child is retried or cancelled.
+  return !(options.stuck && (options.retry ?? options.cancel) && run.stuckChild !== undefined)
+}
+
+async function* searchedPages(runs: Finder, options: Options): AsyncGenerator<readonly RunSummary[]> {
+  const { after, ...filter } = filterOf(options)
+  let [count, notedAtMs] = [0, Date.now()]
+  for await (const page of runs.search({ ...filter, cursor: after, limit: options.limit })) {
+    const wanted = page.runs.filter((run) => isWanted(run, options))
+    if (wanted.length > 0) yield wanted
+    count += page.runs.length
+    const searched = `Searched ${counted(page.scanned, 'run')}`
+    if (page.cursor === undefined) {
+      if (options.json !== true) note(`${searched}; there are no ${count === 0 ? 'such runs' : 'more'}.`)
+    } else if (count === options.limit || Date.now() - notedAtMs >= noteEveryMs) {
+      const reached = page.reachedMs === undefined ? '' : `, back to ${timeText(page.reachedMs)}`
+      note(`${searched}${reached}.${page.cursor && ` To continue from here: --after ${shellWord(page.cursor)}`}`)
+      notedAtMs = Date.now()
+    }
+  }
+}
+
+async function* pagesOf(runs: Finder, options: Options, size: number): AsyncGenerator<readonly RunSummary[]> {
+  if (options.search !== undefined) return yield* searchedPages(runs, options)
   const page: RunSummary[] = []
   let [count, last] = [0, '']
   let hasMore = false
   for await (const run of runs.list(filterOf(options))) {
-    if (options.stuck && run.problem === undefined) continue
-    if ((options.pinnedTo ?? options.unpin) !== undefined && !isPinnedTo(run, options.pinnedTo)) continue
-    // A parent continues by itself once its child is retried or cancelled.
-    if (options.stuck && (options.retry ?? options.cancel) && run.stuckChild !== undefined) continue
+    if (!isWanted(run, options)) continue
     hasMore = count++ === options.limit
     if (hasMore) break
     last = run.key
@@ -220,25 +282,37 @@ function isPinnedTo({ pinnedTo, state }: RunSummary, wanted = pinnedTo): boolean
   )
 }
 
-async function list(runs: Pick<Runs, 'list'>, options: Options): Promise<void> {
-  const limited = options.json === true ? options : { ...options, limit: options.limit ?? tableRowsDefault }
+async function list(runs: Finder, options: Options): Promise<void> {
+  const limited =
+    options.json === true || options.dryRun ? options : { ...options, limit: options.limit ?? tableRowsDefault }
   const advice = new Set<string>()
-  let hasHeading = true
+  let count = 0
   for await (const page of pagesOf(runs, limited, rowsPerPage)) {
     print(
       options.json === true
         ? page.map((run) => JSON.stringify(run)).join('\n')
-        : tableOf(runColumns, page, { hasHeading }),
+        : tableOf(runColumns, page, { hasHeading: count === 0 }),
     )
     for (const run of page) if (isStuck(run)) advice.add(adviceFor(run, 'KEY'))
-    hasHeading = false
+    count += page.length
     await outputDrained()
   }
   if (options.json !== true) for (const text of advice) note(text)
+  if (options.dryRun) note(`This would apply to ${counted(count, 'run')}. Nothing was changed.`)
 }
 
-async function changeAll(runs: Runs, options: Options): Promise<void> {
-  for await (const page of pagesOf(runs, options, changesAtOnce)) await changeSome(runs, page, options)
+/** Finds all runs first, so that those which match later, also because of the change, are left alone. */
+async function changeAll(runs: Runs, options: Options): Promise<number | void> {
+  if (options.dryRun) return await list(runs, options)
+  const found: Pick<RunSummary, 'key'>[] = []
+  for await (const page of pagesOf(runs, options, rowsPerPage)) for (const { key } of page) found.push({ key })
+  const title = `${verbOf(options)} ${counted(found.length, 'run')}`
+  if (mayAsk(options) && !(await confirmsMany(`${title}?`, found.length))) return exitCode.failed
+  using bar = new ProgressBar(title, found.length)
+  for (let start = 0; start < found.length; start += changesAtOnce) {
+    bar.advanceTo(start)
+    await changeSome(runs, found.slice(start, start + changesAtOnce), options, () => bar.clear())
+  }
 }
 
 /** Without a limit, a table has all steps, and is printed a page at a time. */

@@ -8,6 +8,8 @@ export interface Outcome {
   unchanged: number
   failed: number
   firstError?: string
+  /** Set if the change has not ended yet. */
+  continues?: boolean
 }
 
 /** @throws the first error, if all have failed. */
@@ -15,8 +17,8 @@ export async function changeMany<Item>(
   items: readonly Item[],
   change: (item: Item) => Promise<boolean | string | void>,
   signal: AbortSignal,
+  outcome: Outcome = { changed: 0, unchanged: 0, failed: 0 },
 ): Promise<Outcome> {
-  const outcome: Outcome = { changed: 0, unchanged: 0, failed: 0 }
   for (let start = 0; start < items.length; start += changesAtOnce) {
     signal.throwIfAborted()
     const some = items.slice(start, start + changesAtOnce)

@@ -1,19 +1,23 @@
 /**
- * The newest runs of each state, in memory.
+ * The newest runs of each state, in memory: of all runs, or of those that a filter matches.
  *
  * The engine's indexes order ended runs by key, not by time, and know neither members nor errors. So this reads all runs
  * once, in the background and a page at a time, and follows their changes from then on. Polls read only what it keeps.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { watchAfter } from '../../kernel/follow.ts'
 import { type Engine, type Entry, operationsPerTransactionMax } from '../../platform/engine.ts'
 import {
   candidatesOf,
+  type Criteria,
+  isMatch,
   drawnKeysOf,
   type IndexedRun,
   indexedRunOf,
   isSegmentKey,
   keyOfRun,
   readRunEntries,
+  recentPages,
   runEntriesOf,
   runningTable,
   runPrefix,
@@ -28,6 +32,7 @@ export class RunIndex {
   readonly whenRead: Promise<void>
   readonly #engine: Engine
   readonly #runsMax: number
+  readonly #criteria: Criteria | undefined
   readonly #closing = new AbortController()
   readonly #runs = new Map(runStates.map((state) => [state, new Map<string, IndexedRun>()]))
   readonly #cutStates = new Set<RunState>()
@@ -37,7 +42,8 @@ export class RunIndex {
   #revision = 0
   #failure: { readonly error: unknown } | undefined
 
-  constructor(engine: Engine, runsMax = runsPerStateMax) {
+  constructor(engine: Engine, runsMax = runsPerStateMax, criteria?: Criteria) {
+    this.#criteria = criteria
     this.#engine = engine
     this.#runsMax = runsMax
     this.whenRead = this.#read().catch((error: unknown) => this.#fail(error))
@@ -86,14 +92,20 @@ export class RunIndex {
     const live = await engine.list(runningTable.prefix, { entriesMax: operationsPerTransactionMax })
     this.#watch(live.revision).catch((error: unknown) => this.#fail(error))
     // Running and failed runs come first, wherever their keys sort.
-    const failed = (await candidatesOf(engine, { state: 'failed' }, this.#runsMax)) ?? []
+    const failed = (await candidatesOf(engine, { ...this.#criteria, state: 'failed' }, runsPerStateMax)) ?? []
     const keys = [...live.entries.map((entry) => runningTable.read(entry)), ...failed].map(({ key }) => key)
     while (keys.length > 0) this.#onListed(await readRunEntries(engine, keys.splice(0, operationsPerTransactionMax)))
-    for await (const { entries } of pagesYielding(engine, runPrefix)) {
+    for await (const entries of this.#pages()) {
       if (this.#closing.signal.aborted) return
       this.#readCount += this.#onListed(entries)
     }
     this.#changed = undefined
+  }
+
+  async *#pages(): AsyncGenerator<readonly Entry[]> {
+    if (this.#criteria === undefined)
+      for await (const { entries } of pagesYielding(this.#engine, runPrefix)) yield entries
+    else for await (const entries of recentPages(this.#engine, this.#criteria)) yield await nextTurn(entries)
   }
 
   #watch(after: number): Promise<void> {
@@ -120,7 +132,9 @@ export class RunIndex {
 
   #put(entry: Entry): void {
     this.#revision = Math.max(this.#revision, entry.revision)
-    const run = indexedRunOf(entry, this.#remove(keyOfRun(entry)))
+    const before = this.#remove(keyOfRun(entry))
+    if (this.#criteria !== undefined && !isMatch(this.#criteria, entry)) return
+    const run = indexedRunOf(entry, before)
     const { key, state } = run.summary
     const runs = this.#runs.get(state)?.set(key, run)
     if (runs === undefined || runs.size <= this.#runsMax) return

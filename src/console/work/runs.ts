@@ -1,25 +1,21 @@
 /** Runs for the view Work: the list with what needs attention first, and changes of one run or of many. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
+import { hiddenFields } from '../../admin/hiding.ts'
 import { unlessRemoved } from '../../admin/run-changes.ts'
-import { listOf, objectOf, oneOf, optional, text, wholeNumber } from '../../kernel/schemas.ts'
+import { listOf, objectOf, oneOf, optional, wholeNumber } from '../../kernel/schemas.ts'
 import type { Engine } from '../../platform/engine.ts'
-import {
-  holdupBy,
-  type IndexedRun,
-  indexedRunOf,
-  pageOfRuns,
-  type RunPage,
-} from '../../services/durable/runs/read/inspect.ts'
+import { holdupBy, type IndexedRun, type Criteria, criteriaOf } from '../../services/durable/runs/read/inspect.ts'
 import { runStates, type RunSummary } from '../../services/durable/types.ts'
 import { refusedWrites } from '../../store/staged-rows.ts'
 import { change, type ConsoleContext, query } from '../operation.ts'
-import { failedWith, failureGroupsOf, patternOf } from './failure-groups.ts'
+import { changeWithProgress, recentChanges } from './change-progress.ts'
+import { failureGroupsOf, patternOf } from './failure-groups.ts'
 import { pageOf } from './listing.ts'
 import { changeMany } from './many-changes.ts'
 import { idText } from './resources.ts'
 import { actionFields, actorOf, type RunAction } from './run-actions.ts'
-import { RunIndex } from './run-index.ts'
+import { RunIndex, runsPerStateMax } from './run-index.ts'
 import { problemText } from './value-text.ts'
 
 /** In the order of the list. A run is stuck if it has a problem, whatever its state. */
@@ -28,7 +24,9 @@ const actions = ['retry', 'cancel', 'send', 'fork', 'runNow'] as const
 const idleMs = 15_000
 const firstAnswerMs = 100
 const rereadMsMin = 30_000
-const runsOfPrefixMax = 1_000
+/** Typing leaves a search behind for each letter. */
+const searchIdleMs = 4_000
+const indexesMax = 16
 const keysMax = 200
 const failureGroupsMax = 20
 const refusedShownMax = 5
@@ -39,7 +37,13 @@ const filterSchema = objectOf({
   functionName: optional(idText),
   tag: optional(idText),
   member: optional(idText),
-  queue: optional(text(64)),
+  /** Its id or its path. */
+  queue: optional(idText),
+  release: optional(idText),
+  awaits: optional(idText),
+  text: optional(idText),
+  sinceMs: optional(wholeNumber()),
+  untilMs: optional(wholeNumber()),
   /** A part of the error's text, and the pattern of a group of errors. */
   error: optional(idText),
   pattern: optional(idText),
@@ -58,9 +62,7 @@ type Action = RunAction['action']
 export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
   return {
     workRuns: query(objectOf({ filter: filterSchema, page: optional(wholeNumber()) }), async ({ filter, page }) => {
-      const index = await finder.index(firstAnswerMs)
-      const { progress, revision } = index
-      const { runs, cutStates } = await finder.find(index, filter)
+      const { runs, cutStates, progress, revision } = await finder.find(filter)
       const counts: Partial<Record<NonNullable<RunFilter['state']>, number>> = {}
       for (const { summary, problem } of runs)
         for (const name of problem === undefined ? [summary.state] : ([summary.state, 'stuck'] as const))
@@ -83,6 +85,7 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
         counts,
         failures: failures.slice(0, failureGroupsMax),
         failureCount: failures.length,
+        changes: await recentChanges(system.internals.member.engine),
         refused: await refusedOf(system.internals.member.engine),
         cutStates,
         changeable: {
@@ -111,18 +114,21 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
       },
     ),
 
-    /** `count` and `revision` are those of the list that the user has confirmed: later runs are left alone. */
+    /** `count` and `revision` are those of the list that the user has confirmed: later runs are left alone. A cut list has no count. */
     workChangeRuns: change(
-      objectOf({ filter: filterSchema, count: wholeNumber(), revision: wholeNumber(), ...actionFields }),
+      objectOf({ filter: filterSchema, count: optional(wholeNumber()), revision: wholeNumber(), ...actionFields }),
       async ({ filter, count, revision, ...given }, signal) => {
         if (!Object.values(filter).some(Boolean))
           throw new CardumenError('input-refused', 'Say which runs to change: give a filter, such as a state.')
         const act = actorOf(system.runs, given)
-        const { runs } = await finder.find(await finder.index(Infinity), filter)
-        const wanted = runs.filter((run) => isInState(run, filter) && run.since <= revision)
-        return await changeMany(
-          wanted.filter((run) => allows(run, given.action, filter)).slice(0, count),
-          ({ summary }) => act(summary.key).catch(unlessRemoved),
+        const find = async (): Promise<string[]> =>
+          (await finder.findAll(filter))
+            .filter((run) => isInState(run, filter) && run.since <= revision && allows(run, given.action, filter))
+            .slice(0, count)
+            .map(({ summary }) => summary.key)
+        return await changeWithProgress(
+          system.internals.member.engine,
+          { action: given.action, find, act: (key) => act(key).catch(unlessRemoved) },
           signal,
         )
       },
@@ -130,87 +136,121 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
   }
 }
 
-/** Owns the index, which exists only while pages ask for it. */
+/** Owns the index of all runs and those of filters. Each exists only while pages ask for it. */
 export class RunFinder {
   readonly #context: ConsoleContext
-  #current: { readonly index: RunIndex; readonly sinceMs: number; readonly idle: NodeJS.Timeout } | undefined
+  /** By their criteria, the least recently used first. */
+  readonly #indexes = new Map<string, { readonly index: RunIndex; readonly sinceMs: number; idle?: NodeJS.Timeout }>()
 
   constructor(context: ConsoleContext) {
     this.#context = context
-    context.signal.addEventListener('abort', () => this.#stop())
+    context.signal.addEventListener('abort', () => {
+      for (const id of this.#indexes.keys()) this.#stop(id)
+    })
   }
 
   /** Waits at most `waitMsMax` for it to have read all runs. */
-  async index(waitMsMax: number): Promise<RunIndex> {
-    const old = this.#current
-    const isWornOut = old?.index.isDepleted === true && performance.now() - old.sinceMs > rereadMsMin
-    if (isWornOut || old?.index.failure !== undefined) this.#stop()
-    this.#context.signal.throwIfAborted()
-    const { index, idle } = (this.#current ??= {
-      index: new RunIndex(this.#context.system.internals.member.engine),
-      sinceMs: performance.now(),
-      idle: setTimeout(() => this.#stop(), idleMs).unref(),
-    })
+  async index(waitMsMax: number, criteria?: Criteria): Promise<RunIndex> {
     const endMs = performance.now() + waitMsMax
-    do {
-      idle.refresh()
+    for (;;) {
+      const index = this.#use(criteria)
       await Promise.race([index.whenRead, delay(firstAnswerMs, undefined, { ref: false })])
       if (index.failure !== undefined) throw index.failure.error
-      this.#context.signal.throwIfAborted()
-    } while (index.progress !== undefined && performance.now() < endMs)
-    return index
+      if (index.progress === undefined || performance.now() >= endMs) return index
+    }
   }
 
-  /** Applies all of the filter but its state. A prefix or a tag also reaches runs that are too old for the index. */
-  async find(index: RunIndex, { prefix = '', functionName, tag, member, queue, error, pattern }: RunFilter) {
-    const { system } = this.#context
-    const isIncomplete = index.cutStates.length > 0 || index.progress !== undefined
-    const { engine } = system.internals.member
-    let stored: { readonly rows: readonly IndexedRun[]; readonly isCut: boolean } | undefined
-    if (isIncomplete && (tag !== undefined || prefix !== '')) stored = await storedRuns(engine, tag, prefix)
-    const older = stored?.rows.filter(({ summary }) => !index.get(summary.key))
+  /** Applies all of the filter but its state. */
+  async find(filter: RunFilter) {
+    const criteria = await this.#criteriaOf(filter)
+    const [whole, index] = await Promise.all([this.index(firstAnswerMs), this.index(firstAnswerMs, criteria)])
+    const { cutStates, revision } = index
+    const progress = index.progress ?? (filter.state === 'stuck' ? whole.progress : undefined)
+    return { runs: await this.#matches(index, whole, filter), cutStates, progress, revision }
+  }
+
+  /** Reads the matches again and without a limit, since the list may be cut, or have come from another replica. */
+  async findAll(filter: RunFilter): Promise<Match[]> {
+    const { system, signal } = this.#context
+    const state = filter.state === 'stuck' ? undefined : filter.state
+    const criteria = { ...(await this.#criteriaOf(filter)), state, isUnfinished: filter.state === 'stuck' }
+    const index = new RunIndex(system.internals.member.engine, Infinity, criteria)
+    const close = (): void => index.close()
+    signal.addEventListener('abort', close)
+    await index.whenRead
+    signal.removeEventListener('abort', close)
+    const { failure } = index
+    close()
+    if (failure !== undefined) throw failure.error
+    return await this.#matches(
+      index,
+      await this.index(filter.state === 'stuck' || filter.member !== undefined ? Infinity : 0),
+      filter,
+    )
+  }
+
+  async #criteriaOf({
+    state: _state,
+    member: _member,
+    pattern: _pattern,
+    queue,
+    ...others
+  }: RunFilter): Promise<Criteria | undefined> {
+    if (queue === undefined && Object.values(others).every((value) => value === undefined)) return undefined
+    const { engine } = this.#context.system.internals.member
+    const named = await criteriaOf(engine, { queue }).catch(recoverWith(undefined, 'name-unknown'))
+    return { ...others, queueId: named?.queueId ?? queue, hidden: hiddenFields() }
+  }
+
+  /** @param whole - has the children that hold up a match, and knows more of the members that have worked on it. */
+  async #matches(index: RunIndex, whole: RunIndex, { member, pattern }: RunFilter): Promise<Match[]> {
     const problems = new Map<string, string | undefined>()
     const all = new Map<string, Match>()
-    for (const run of index.all().concat(older ?? [])) {
+    const own = index.all()
+    for (const run of index === whole ? own : whole.all().concat(own)) {
       const { summary, situation } = run
       if (situation !== undefined && !problems.has(situation.id))
-        problems.set(situation.id, await system.internals.runs.problemOf(situation))
-      all.set(summary.key, { problem: situation && problems.get(situation.id), ...run })
+        problems.set(situation.id, await this.#context.system.internals.runs.problemOf(situation))
+      const { members } = all.get(summary.key) ?? run
+      all.set(summary.key, { problem: situation && problems.get(situation.id), ...run, members })
     }
     markHeldUp(all)
-    const runs = [...all.values()].filter(
-      (run) =>
-        run.summary.key.startsWith(prefix) &&
-        run.summary.functionName === (functionName ?? run.summary.functionName) &&
-        (tag === undefined || run.summary.tags?.includes(tag) === true) &&
-        run.queue === (queue ?? run.queue) &&
-        (error === undefined || failedWith(run.summary, error)) &&
-        (pattern === undefined || patternOf(run.summary) === pattern) &&
-        (member === undefined || run.members.includes(member)),
-    )
-    return { runs, cutStates: stored?.isCut === false ? [] : index.cutStates }
+    return own
+      .flatMap(({ summary }) => all.get(summary.key) ?? [])
+      .filter(
+        (run) =>
+          (pattern === undefined || patternOf(run.summary) === pattern) &&
+          (member === undefined || run.members.includes(member)),
+      )
   }
 
-  #stop(): void {
-    this.#current?.index.close()
-    clearTimeout(this.#current?.idle)
-    this.#current = undefined
+  #use(criteria: Criteria | undefined): RunIndex {
+    this.#context.signal.throwIfAborted()
+    const id = JSON.stringify(criteria ?? null)
+    const old = this.#indexes.get(id)
+    const isWornOut = old?.index.isDepleted === true && performance.now() - old.sinceMs > rereadMsMin
+    if (isWornOut || old?.index.failure !== undefined) this.#stop(id)
+    const { engine } = this.#context.system.internals.member
+    const used = this.#indexes.get(id) ?? {
+      index: new RunIndex(engine, runsPerStateMax, criteria),
+      sinceMs: performance.now(),
+    }
+    clearTimeout(old?.idle)
+    const isSearching = criteria !== undefined && used.index.progress !== undefined
+    this.#indexes.delete(id)
+    this.#indexes.set(id, {
+      ...used,
+      idle: setTimeout(() => this.#stop(id), isSearching ? searchIdleMs : idleMs).unref(),
+    })
+    for (const oldest of [...this.#indexes.keys()].slice(0, -indexesMax)) this.#stop(oldest)
+    return used.index
   }
-}
 
-async function storedRuns(
-  engine: Engine,
-  tag: string | undefined,
-  prefix: string,
-): Promise<{ rows: IndexedRun[]; isCut: boolean }> {
-  const rows: IndexedRun[] = []
-  let after: string | undefined = ''
-  while (after !== undefined && rows.length < runsOfPrefixMax) {
-    const { entries, last }: RunPage = await pageOfRuns(engine, { tag, prefix, after })
-    rows.push(...entries.map((entry) => indexedRunOf(entry)))
-    after = last
+  #stop(id: string): void {
+    this.#indexes.get(id)?.index.close()
+    clearTimeout(this.#indexes.get(id)?.idle)
+    this.#indexes.delete(id)
   }
-  return { rows, isCut: after !== undefined }
 }
 
 /** Passes problems up to the runs that await them. Unlike `describe`, this reads no journal. */

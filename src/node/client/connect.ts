@@ -93,6 +93,9 @@ export function connect(options: ConnectOptions = {}): ThinSystem {
     runs: {
       get: (key) => handleOf(key, opened) as RunHandle<never>,
       completeToken: async (token, value, given) => await (await opened(given)).runs.completeToken(token, value, given),
+      async *search(search) {
+        yield* (await opened(search)).runs.search(search)
+      },
       async *list(filter) {
         yield* (await opened(filter)).runs.list(filter)
       },

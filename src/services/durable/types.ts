@@ -199,6 +199,8 @@ export interface Runs {
   get<Result = unknown>(key: string): RunHandle<Result>
   /** In the order of the keys. Reads a page at a time; `timeoutMs` applies to each. */
   list(filter?: RunFilter): AsyncIterable<RunSummary>
+  /** Finds the same runs as `list`, newest first. It also yields pages without a match, to say how far it has got. */
+  search(search?: RunSearch): AsyncIterable<RunSearchPage>
   /**
    * Stores the answer to a token of `step.createToken`, whether or not its run waits for it yet.
    * @throws CardumenError `callback-unknown`, `callback-used`, `callback-expired`, `run-ended`.
@@ -214,8 +216,43 @@ export interface RunFilter extends RunCallOptions {
   readonly tag?: string | undefined
   /** Only keys that begin with this. */
   readonly prefix?: string | undefined
+  /** The path of a queue, as `cardumen work queues` lists it. */
+  readonly queue?: string | undefined
+  /** Only runs that this release has worked on, or that are pinned to it. */
+  readonly release?: string | undefined
+  /** Only runs that ended at or after this time. A run that has not ended counts by its start. */
+  readonly sinceMs?: number | undefined
+  /** Like `sinceMs`, but before this time. */
+  readonly untilMs?: number | undefined
+  /** A part of the run's `failure`, of the reason why it is stopped, or of the error of an attempt that will be repeated. */
+  readonly error?: string | undefined
+  /** Only runs that are waiting for a message of this name. */
+  readonly awaits?: string | undefined
+  /** A text anywhere in the key, the tags or the arguments, in any case. Arguments over 64 KiB are not searched. */
+  readonly text?: string | undefined
+  /** Fields that `text` and `error` do not match, beside the usual ones such as `password`. `false` searches all. */
+  readonly redact?: readonly string[] | false | undefined
   /** Only keys after this one, to continue an earlier listing. */
   readonly after?: string | undefined
+}
+
+/** Selects the runs that `runs.search` yields. */
+export interface RunSearch extends Omit<RunFilter, 'after'> {
+  /** Continues a search with the same filter after the page that had this cursor. */
+  readonly cursor?: string | undefined
+  /** Stops after this many matches. */
+  readonly limit?: number | undefined
+}
+
+/** The next matches of a search, and how far it has got. */
+export interface RunSearchPage {
+  readonly runs: readonly RunSummary[]
+  /** How many runs this call has read so far. */
+  readonly scanned: number
+  /** In a scan of ended runs, the end of the last one that was read. */
+  readonly reachedMs: number | undefined
+  /** Undefined once all runs were searched. */
+  readonly cursor: string | undefined
 }
 
 /** `ready`: due, but no member has taken it yet. `stopped`: its code no longer fits it, and it waits for a retry. */

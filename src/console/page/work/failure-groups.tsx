@@ -5,7 +5,7 @@ import { ask, type ResultOf } from '../api.ts'
 import { number, time, words } from '../language.ts'
 import { Link, Text } from '../parts.tsx'
 import { ActionButton } from './run-actions.tsx'
-import { outcomeText, runAt } from './work-parts.tsx'
+import { atLeast, outcomeText, runAt } from './work-parts.tsx'
 
 const t = words(
   {
@@ -37,13 +37,14 @@ export function FailureGroups(props: {
 }): JSX.Element | undefined {
   const { runs, filter, mayChange } = props
   const groups = filter.state === 'failed' ? runs.failures : runs.failures.slice(0, previewMax)
+  const isCut = runs.cutStates.includes('failed')
   if (groups.length === 0) return undefined
   return (
     <section class="work-failures" aria-label={t.title}>
       <ul>
         {groups.map(({ pattern, example, key, count, firstAtMs, lastAtMs, functionNames, step }) => (
           <li key={pattern}>
-            <strong>{number(count)}</strong>
+            <strong>{atLeast(count, isCut)}</strong>
             <div>
               <Link to={{ kind: 'runs', state: 'failed', pattern, page: '' }}>{count === 1 ? example : pattern}</Link>
               <p class="quiet">
@@ -59,12 +60,12 @@ export function FailureGroups(props: {
                 ).map((of) => (
                   <ActionButton
                     key={of.action}
-                    {...{ of, count }}
+                    {...{ of, count, isCut }}
                     subject={pattern}
                     run={async (action) => {
                       const chosen = {
                         filter: { ...filter, state: 'failed', pattern },
-                        count,
+                        count: isCut ? undefined : count,
                         revision: runs.revision,
                       } as const
                       return outcomeText(await ask('workChangeRuns', { ...chosen, ...action }))

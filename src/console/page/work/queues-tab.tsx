@@ -96,7 +96,7 @@ export function QueuesTab(): JSX.Element {
           <>
             <div class="tools">
               <PauseButton kind="queue" of={queue} />
-              <Link to={tabAt('runs', { id: '', member: '', queue: queue.id })}>{t.jobs}</Link>
+              <Link to={tabAt('runs', { id: '', member: '', queue: queue.path })}>{t.jobs}</Link>
             </div>
             <Facts
               of={[

@@ -17,6 +17,7 @@ const t = words(
       fork: (runs: string) => `Start ${runs} again`,
     },
     runs: (count: number) => counted(count, 'run'),
+    orMore: ' or more',
     says: {
       retry:
         'Steps that are done are not repeated; the rest runs again. The code on the console’s host becomes the current version.',
@@ -48,6 +49,7 @@ const t = words(
       fork: (runs: string) => `Repetir ${runs}`,
     },
     runs: (count: number) => counted(count, 'ejecución', 'ejecuciones'),
+    orMore: ' o más',
     says: {
       retry:
         'Los pasos terminados no se repiten; el resto se ejecuta de nuevo. El código de la máquina de la consola pasa a ser la versión actual.',
@@ -67,11 +69,17 @@ const t = words(
 
 export const retrySays = t.says.retry
 
+export function actionTitle(action: Action, count: number | undefined): string {
+  return count === undefined ? t.one[action] : t.many[action](t.runs(count))
+}
+
 export function ActionButton(props: {
   /** Its `name` and `occurrence` are suggestions, unless one run is forked. */
   readonly of: RunAction
   /** Set for a selection. */
   readonly count?: number
+  /** More runs may match than were counted. */
+  readonly isCut?: boolean
   /** Tells the button from others with the same text. */
   readonly subject?: string
   /** Says which runs are meant. */
@@ -80,7 +88,8 @@ export function ActionButton(props: {
 }): JSX.Element {
   const { count, subject } = props
   const { action } = props.of
-  const text = count === undefined ? t.one[action] : t.many[action](t.runs(count))
+  const text =
+    count === undefined ? t.one[action] : t.many[action](t.runs(count) + (props.isCut === true ? t.orMore : ''))
   // The dialog keeps the fields and the function of one rendering, so they share this draft whatever is drawn later.
   const draft = { ...props.of }
   const says = (

@@ -1,13 +1,13 @@
 /** The tab Runs: counts by state, which also filter; failures by error; the list; and changes of a selection. */
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { RunFilter } from '../../work/runs.ts'
-import { addressOf, parameter } from '../address.ts'
+import { addressOf, adjust, parameter } from '../address.ts'
 import { ask, type ResultOf, useQuery, useSteady } from '../api.ts'
 import { duration, number, terms, time, words } from '../language.ts'
 import { Answered, Badge, Button, type Column, Facts, Link, MemberLink, Text, visible } from '../parts.tsx'
 import { FailureGroups } from './failure-groups.tsx'
-import { type Action, ActionButton } from './run-actions.tsx'
+import { type Action, ActionButton, actionTitle } from './run-actions.tsx'
 import { RunDetails } from './run-details.tsx'
 import { RunState, runWords, type ShownState, tones } from './run-words.tsx'
 import { atLeast, Filter, List, outcomeText, pageNumber, runAt } from './work-parts.tsx'
@@ -39,14 +39,21 @@ const t = {
       untick: 'Clear the selection',
       ticked: 'Selected:',
       matching: 'All that match:',
-      oneQueue: 'only the jobs of one queue',
+      text: 'Key, tag or argument contains',
+      more: 'More filters',
+      release: 'Release',
+      awaits: 'Awaited message',
+      from: 'From (local time)',
+      before: 'Before (local time)',
+      lastHour: 'Last hour',
+      changes: { running: 'under way', finished: 'finished', interrupted: 'interrupted' },
       showAll: 'show all',
       note: 'Note',
       reading: (count: string) => `Still reading the runs (${count} so far); some are missing here.`,
-      cut: 'Only the newest runs of the states marked “+” are listed, counted and changed. Type the beginning of a key to reach older ones.',
+      cut: 'Only the newest runs of the states marked “+” are listed and counted. Narrow the filter to reach older ones.',
       refused:
         'Writes were refused after their transaction was committed. “cardumen work staged” lists them all. The oldest:',
-      onlyListed: 'There may be older ones, which are left as they are.',
+      alsoOlder: 'Older runs that match are changed too, although they are not listed.',
       none: 'Runs of durable functions appear here with their steps. To start one from a program:',
     },
     {
@@ -64,14 +71,21 @@ const t = {
       untick: 'Quitar la selección',
       ticked: 'Seleccionadas:',
       matching: 'Todas las que coinciden:',
-      oneQueue: 'solo las tareas de una cola',
+      text: 'La clave, una etiqueta o un argumento contiene',
+      more: 'Más filtros',
+      release: 'Versión',
+      awaits: 'Mensaje esperado',
+      from: 'Desde (hora local)',
+      before: 'Antes de (hora local)',
+      lastHour: 'Última hora',
+      changes: { running: 'en curso', finished: 'terminado', interrupted: 'interrumpido' },
       showAll: 'ver todas',
       note: 'Nota',
       reading: (count: string) => `Aún se están leyendo las ejecuciones (van ${count}); faltan algunas.`,
-      cut: 'De los estados marcados con «+» solo se listan, cuentan y modifican las ejecuciones más recientes. Escriba el comienzo de una clave para llegar a las anteriores.',
+      cut: 'De los estados marcados con «+» solo se listan y cuentan las ejecuciones más recientes. Acote el filtro para llegar a las anteriores.',
       refused:
         'Se rechazaron escrituras después de confirmarse su transacción. «cardumen work staged» las lista todas. Las más antiguas:',
-      onlyListed: 'Puede haber otras más antiguas, que quedan como están.',
+      alsoOlder: 'También se modifican las más antiguas que coinciden, aunque no estén en la lista.',
       none: 'Aquí aparecen las ejecuciones de funciones duraderas, con sus pasos. Para iniciar una desde un programa:',
     },
   ),
@@ -81,6 +95,7 @@ const states = Object.keys(tones) as ShownState[]
 const actions: readonly Action[] = ['retry', 'cancel', 'send', 'fork', 'runNow']
 /** As many as the server takes in one request. */
 const ticksMax = 200
+const hourMs = 3_600_000
 const example = "await system.import('./orders.ts').fulfil.with({ key: 'order-42' }).start(42)"
 
 export function RunsTab(): JSX.Element {
@@ -93,7 +108,15 @@ export function RunsTab(): JSX.Element {
     queue: parameter('queue'),
     error: parameter('error'),
     pattern: parameter('pattern'),
+    text: parameter('text'),
+    release: parameter('release'),
+    awaits: parameter('awaits'),
+    sinceMs: pageNumber('since'),
+    untilMs: pageNumber('until'),
   }
+  const [wantsMore, setWantsMore] = useState(false)
+  // A filter that is in force is never out of sight.
+  const hasMore = ['queue', 'release', 'awaits', 'since', 'until'].some(parameter)
   const answer = useQuery('workRuns', { filter, page: pageNumber() })
   const shown = useSteady(answer)
   // Only the answer for this very filter may say how many runs a change concerns.
@@ -106,6 +129,7 @@ export function RunsTab(): JSX.Element {
       <div class="work-runs">
         <StateCounts runs={shown.result} current={filter.state} />
         <div class="tools work-filters">
+          <Filter kind="runs" name="text" title={t.text} />
           <Filter kind="runs" title={t.keyBegins} />
           <Filter kind="runs" name="function" title={terms.function} />
           <Filter kind="runs" name="tag" title={t.tag} />
@@ -115,12 +139,22 @@ export function RunsTab(): JSX.Element {
               {t.oneError} (<Link to={{ pattern: '', page: '' }}>{t.showAll}</Link>)
             </span>
           )}
-          {filter.queue !== undefined && (
-            <span>
-              {t.oneQueue} (<Link to={{ queue: '', page: '' }}>{t.showAll}</Link>)
-            </span>
-          )}
+          <Button onClick={() => adjust({ kind: 'runs', since: Date.now() - hourMs, until: '', page: '' })}>
+            {t.lastHour}
+          </Button>
+          <button type="button" aria-expanded={wantsMore || hasMore} onClick={() => setWantsMore(!wantsMore)}>
+            {t.more}
+          </button>
         </div>
+        {(wantsMore || hasMore) && (
+          <div class="tools work-filters" onInput={() => setWantsMore(true)}>
+            <Filter kind="runs" name="queue" title={t.queue} />
+            <Filter kind="runs" name="release" title={t.release} />
+            <Filter kind="runs" name="awaits" title={t.awaits} />
+            <TimeFilter name="since" title={t.from} />
+            <TimeFilter name="until" title={t.before} />
+          </div>
+        )}
         <Answered answer={shown}>
           {(runs) => (
             <>
@@ -129,6 +163,9 @@ export function RunsTab(): JSX.Element {
                   {t.refused} <Text>{runs.refused.join(', ')}</Text>
                 </p>
               )}
+              {runs.changes.map((each) => (
+                <Progress key={each.id} of={each} />
+              ))}
               <FailureGroups {...{ runs, filter, mayChange }} />
               {runs.total > 0 && (
                 <div class="tools">
@@ -157,6 +194,42 @@ export function RunsTab(): JSX.Element {
         </Answered>
       </div>
     </>
+  )
+}
+
+/** The address has the instant, so a link means the same runs in every zone. */
+function TimeFilter({ name, title }: { readonly name: string; readonly title: string }): JSX.Element {
+  const field = useRef<HTMLInputElement>(null)
+  const atMs = pageNumber(name) ?? Number.NaN
+  useLayoutEffect(() => {
+    // A date that is half typed must stay as it is.
+    if (field.current !== null && field.current !== document.activeElement)
+      field.current.valueAsNumber = (Math.floor(atMs / 60_000) - new Date(atMs).getTimezoneOffset()) * 60_000
+  }, [atMs])
+  return (
+    <label>
+      {title}
+      <input
+        ref={field}
+        type="datetime-local"
+        onChange={({ currentTarget }) =>
+          adjust({ kind: 'runs', [name]: Date.parse(currentTarget.value) || '', page: '' })
+        }
+      />
+    </label>
+  )
+}
+
+function Progress({ of }: { readonly of: Runs['changes'][number] }): JSX.Element {
+  const { action, total, outcome, state, atMs } = of
+  const title = actionTitle(action, total)
+  return (
+    <p class={state === 'finished' ? 'quiet' : 'notice'}>
+      {state === 'running' && (
+        <progress aria-label={title} max={total} value={outcome.changed + outcome.unchanged + outcome.failed} />
+      )}{' '}
+      <Text>{`${title}: ${t.changes[state]} (${time(atMs)}). ${outcomeText(outcome)}`}</Text>
+    </p>
   )
 }
 
@@ -249,8 +322,16 @@ function ChangeAll({ filter, runs }: { readonly filter: RunFilter; readonly runs
       key={action}
       of={{ action, ...(action === 'fork' && runs.failures[0]?.step) }}
       count={count}
+      isCut={runs.isCut}
       run={async (given) =>
-        outcomeText(await ask('workChangeRuns', { filter, count, revision: runs.revision, ...given }))
+        outcomeText(
+          await ask('workChangeRuns', {
+            filter,
+            count: runs.isCut ? undefined : count,
+            revision: runs.revision,
+            ...given,
+          }),
+        )
       }
     >
       <Facts
@@ -259,12 +340,17 @@ function ChangeAll({ filter, runs }: { readonly filter: RunFilter; readonly runs
           [t.keyBegins, filter.prefix],
           [terms.function, filter.functionName],
           [t.tag, filter.tag],
-          [t.error, filter.pattern ?? filter.error],
+          [t.error, [filter.pattern, filter.error].filter(Boolean).join(' · ') || undefined],
+          [t.text, filter.text],
+          [t.release, filter.release],
+          [t.awaits, filter.awaits],
+          [t.from, filter.sinceMs && time(filter.sinceMs)],
+          [t.before, filter.untilMs && time(filter.untilMs)],
           [terms.member, filter.member],
-          [t.queue, filter.queue && t.oneQueue],
+          [t.queue, filter.queue],
         ]}
       />
-      {runs.isCut && <p>{t.onlyListed}</p>}
+      {runs.isCut && <p>{t.alsoOlder}</p>}
     </ActionButton>
   )
   return (

@@ -36,6 +36,7 @@ const t = words(
       pause: 'No runs are started until you resume. Runs that have started continue.',
       resume: 'The next instant gets a run; those that passed during the pause get none.',
     },
+    continues: 'The change continues, also if you close this page.',
     outcome: { changed: 'Changed', unchanged: 'left as they were', failed: 'failed' },
   },
   {
@@ -61,11 +62,26 @@ const t = words(
       pause: 'No se inicia ninguna ejecución hasta que usted reanude. Las ya iniciadas continúan.',
       resume: 'El próximo instante tendrá su ejecución; los que pasaron durante la pausa, no.',
     },
+    continues: 'El cambio continúa, aunque cierre esta página.',
     outcome: { changed: 'Modificadas', unchanged: 'sin cambios', failed: 'con error' },
   },
 )
 
-const noFilter = { state: '', prefix: '', function: '', tag: '', error: '', pattern: '', queue: '', page: '' }
+const noFilter = {
+  state: '',
+  prefix: '',
+  function: '',
+  tag: '',
+  error: '',
+  pattern: '',
+  queue: '',
+  text: '',
+  release: '',
+  awaits: '',
+  since: '',
+  until: '',
+  page: '',
+}
 /** The parameters that say what is shown of one run. */
 const wholeRun = { steps: '', step: '', stepName: '', failedSteps: '', output: '' }
 
@@ -105,7 +121,8 @@ export function atLeast(count: number, isCut: boolean): string {
   return number(count) + (isCut ? '+' : '')
 }
 
-export function outcomeText({ firstError, ...counts }: Outcome): string {
+export function outcomeText({ firstError, continues, ...counts }: Outcome): string {
+  if (continues === true) return t.continues
   const names = (['changed', 'unchanged', 'failed'] as const).filter((name) => name === 'changed' || counts[name] > 0)
   return `${names.map((name) => `${t.outcome[name]}: ${number(counts[name])}`).join('; ')}. ${firstError ?? ''}`
 }

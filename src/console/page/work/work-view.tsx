@@ -46,6 +46,7 @@ const t = words(
     quotes: '“”',
     none: 'No run, function, tag, error, member, service, file or other name matches',
     cut: 'The search was cut short, so there may be more. Type more of the name, or a whole path.',
+    inRuns: 'Search the keys, tags and arguments of all runs',
     allRuns: 'Show the runs whose key begins like this',
   },
   {
@@ -78,6 +79,7 @@ const t = words(
     quotes: '«»',
     none: 'No hay ejecución, función, etiqueta, error, miembro, servicio, archivo ni otro nombre que coincida con',
     cut: 'La búsqueda se ha cortado, así que puede haber más. Escriba una parte mayor del nombre, o una ruta completa.',
+    inRuns: 'Buscar en las claves, etiquetas y argumentos de todas las ejecuciones',
     allRuns: 'Ver las ejecuciones cuya clave empieza así',
   },
 )
@@ -128,10 +130,13 @@ export function WorkView(): JSX.Element {
 function Matches({ text, found }: { readonly text: string; readonly found: ResultOf<'workSearch'> }): JSX.Element {
   const { rows, isCut } = found
   const only = rows.length === 1 && !isCut ? rows[0] : undefined
-  useLayoutEffect(() => void (only !== undefined && !(only.kind in viewOf) && adjust(addressFor(only))), [only])
+  useLayoutEffect(() => void (only !== undefined && !(only.kind in viewOf) && adjust(addressFor(only, text))), [only])
   return (
     <>
       {isCut && <p class="notice">{t.cut}</p>}
+      <p>
+        <Link to={tabAt('runs', { id: '', text })}>{t.inRuns}</Link>
+      </p>
       {rows.some(({ kind }) => kind === 'run') && (
         <p>
           <Link to={tabAt('runs', { id: '', prefix: text })}>{t.allRuns}</Link>
@@ -152,7 +157,7 @@ function Matches({ text, found }: { readonly text: string; readonly found: Resul
             {
               title: terms.name,
               cell: (each) => (
-                <Link to={addressFor(each)} view={viewOf[each.kind] ?? 'work'}>
+                <Link to={addressFor(each, text)} view={viewOf[each.kind] ?? 'work'}>
                   {each.id}
                 </Link>
               ),
@@ -166,10 +171,10 @@ function Matches({ text, found }: { readonly text: string; readonly found: Resul
   )
 }
 
-function addressFor({ kind, id }: Found): Parameters {
+function addressFor({ kind, id }: Found, text: string): Parameters {
   if (kind === 'service') return { id }
   if (kind === 'file') return { id: '', path: id }
-  if (kind === 'error') return tabAt('runs', { id: '', state: 'failed', pattern: id })
+  if (kind === 'error') return tabAt('runs', { id: '', state: 'failed', pattern: id, error: text })
   if (kind === 'member' || kind === 'function' || kind === 'tag') return tabAt('runs', { id: '', [kind]: id })
   return tabAt(kind === 'semaphore' || kind === 'leader' ? 'locks' : `${kind}s`, { id })
 }

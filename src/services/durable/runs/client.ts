@@ -60,7 +60,8 @@ import { type FirstOwner, type Runners } from './code/runners.ts'
 import { type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
 import { afterTrial, endsAsBefore, cancelRun, failsAgain, retryRun, runNow, unpinRun } from './cancel-and-retry.ts'
 import { dependsOnUndoneChild } from './state/children.ts'
-import { describeRun, type PageReader, readerOf, storedProblemOf, summariesOf } from './read/inspect.ts'
+import { describeRun, type PageReader, readerOf, searchRuns, storedProblemOf, summariesOf } from './read/inspect.ts'
+import { criteriaOf } from './read/run-filter.ts'
 import type { Situation } from './read/stuck-children.ts'
 import type { FailureReports } from './owner/failure-reports.ts'
 import type { StuckWarnings } from './owner/stuck-warnings.ts'
@@ -74,6 +75,8 @@ import {
   type RunDescription,
   type RunEvent,
   type RunFilter,
+  type RunSearch,
+  type RunSearchPage,
   type RunHandle,
   type Runs,
   runStates,
@@ -128,7 +131,22 @@ export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
 const nameCharactersMax = 256
 /** Half of the calls that can be in flight to one member, so that waiting for results holds up no other call. */
 const outcomeCallsMax = 512
-const listOptionNames = ['state', 'functionName', 'tag', 'prefix', 'after', 'signal', 'timeoutMs'] as const
+const filterNames = [
+  'state',
+  'functionName',
+  'tag',
+  'prefix',
+  'queue',
+  'release',
+  'sinceMs',
+  'untilMs',
+  'error',
+  'awaits',
+  'text',
+  'redact',
+  'signal',
+  'timeoutMs',
+] as const
 
 export interface DurableParts extends StartParts {
   readonly runners: Runners
@@ -292,19 +310,44 @@ export class DurableClient implements Runs {
 
   async *list(filter: RunFilter = {}): AsyncGenerator<RunSummary> {
     const { member } = this.#parts
-    warnOfUnknownOptions('runs.list', filter, listOptionNames)
-    const { state, tag } = filter
-    if (tag !== undefined) checkText('The tag', tag, tagCharactersMax)
-    if (state !== undefined) checkOneOf('state', state, runStates)
-    for (let next: PageReader | undefined = readerOf(member.engine, filter); next !== undefined; ) {
+    warnOfUnknownOptions('runs.list', filter, [...filterNames, 'after'])
+    checkFilter(filter)
+    const criteria = await request(member, { ...filter, subject: 'list of runs' }, () =>
+      criteriaOf(member.engine, filter),
+    )
+    for (let next: PageReader | undefined = readerOf(member.engine, criteria); next !== undefined; ) {
       const read: PageReader = next
       const page = await request(member, { ...filter, subject: 'list of runs' }, async () => {
         const listed = await read()
-        const summaries = await summariesOf(member.engine, listed.entries, filter, (row) => this.problemOf(row))
+        const summaries = await summariesOf(member.engine, listed.entries, criteria, (row) => this.problemOf(row))
         return { summaries, next: listed.next }
       })
       yield* page.summaries
       next = page.next
+    }
+  }
+
+  async *search(search: RunSearch = {}): AsyncGenerator<RunSearchPage> {
+    const { member } = this.#parts
+    warnOfUnknownOptions('runs.search', search, [...filterNames, 'cursor', 'limit'])
+    checkFilter(search)
+    if (search.limit !== undefined) checkCount('limit', search.limit, 1)
+    let { cursor, limit = Infinity } = search
+    let pages: ReturnType<typeof searchRuns> | undefined
+    const readPage = async (): Promise<RunSearchPage | void> => {
+      // A generator that has failed cannot continue, so the next attempt begins another at the cursor.
+      const current = pages ?? searchRuns(member.engine, { ...search, cursor, limit }, (row) => this.problemOf(row))
+      pages = undefined
+      const { value } = await current.next()
+      pages = current
+      return value
+    }
+    for (;;) {
+      const page = await request(member, { ...search, subject: 'search of runs' }, readPage)
+      if (page === undefined) return
+      cursor = page.cursor
+      limit -= page.runs.length
+      yield page
     }
   }
 
@@ -568,4 +611,9 @@ function asRolledBack(error: unknown): never {
 
 function about(action: string, key: string, { signal, timeoutMs }: RunCallOptions): Request {
   return { subject: `${action} run ${JSON.stringify(key)}`, signal, timeoutMs }
+}
+
+function checkFilter({ state, tag }: RunFilter): void {
+  if (tag !== undefined) checkText('The tag', tag, tagCharactersMax)
+  if (state !== undefined) checkOneOf('state', state, runStates)
 }

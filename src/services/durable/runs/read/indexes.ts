@@ -5,9 +5,9 @@
  */
 import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import { compareCodePoints } from '../../../../base/text.ts'
-import { partsUnder } from '../../../../kernel/engine-rows.ts'
+import { entriesBelow, partsUnder } from '../../../../kernel/engine-rows.ts'
 import type { Engine, Entry, Listing } from '../../../../platform/engine.ts'
-import { retryingText, type RunFilter, type RunState } from '../../types.ts'
+import { retryingText, type RunState } from '../../types.ts'
 import { failureTextOf } from '../state/failure-text.ts'
 import { repairIndexRows } from '../state/index-repair.ts'
 import {
@@ -41,6 +41,8 @@ import {
 import { drawnKeysOf, isSegmentKey, jobCountOf } from '../state/segment-keys.ts'
 import { isStateIndexComplete } from '../state/state-index.ts'
 import { retryingOf } from './backoffs.ts'
+import { markedFactsOf } from '../state/end-marks.ts'
+import { type Criteria, isInPeriod } from './run-filter.ts'
 import type { ProblemOf } from './stuck-children.ts'
 
 const queuesPrefix = 'queue/'
@@ -50,6 +52,8 @@ const segmentsPerRead = 32
 /** A survey looks at this many of the modules, functions or queues that an index is divided into. */
 const partsMax = 200
 const indexRowsMax = 1_000
+/** A filter by queue or time passes over this many index rows, which cost far less than their runs. */
+const markedRowsMax = 200_000
 const headRowsMax = 32
 const rowsReadMax = 256
 /** A member that is just starting gets this long to take a run. */
@@ -70,15 +74,21 @@ export interface Candidate {
  */
 export async function candidatesOf(
   engine: Engine,
-  { state, functionName }: RunFilter,
+  criteria: Criteria,
   countMax: number,
 ): Promise<Candidate[] | undefined> {
+  const { state, functionName } = criteria
   // No index knows that a row was damaged. Such a run counts as stopped, with an empty name for its function.
-  const takesUnreadable = (state ?? 'stopped') === 'stopped' && (functionName ?? '') === ''
+  const takesUnreadable = (state ?? 'stopped') === 'stopped' && (functionName ?? '') === '' && !isByMarks(criteria)
   if (takesUnreadable || !(await isStateIndexComplete(engine))) return undefined
-  const rows = await rowsOf(engine, state, functionName, countMax)
+  const rows = await rowsOf(
+    engine,
+    state,
+    functionName,
+    isByMarks(criteria) && countMax > indexRowsMax ? markedRowsMax : countMax,
+  )
   const found = rows
-    ?.filter((row) => mayLeadTo(row, functionName))
+    ?.filter((row) => mayLeadTo(row, functionName) && fitsMarks(row, criteria))
     .map(({ key: indexKey }) => ({ key: runOfIndexKey(indexKey), indexKey }))
   if (found === undefined || countOfRuns(found) > countMax) return undefined
   // A member of an earlier release may have joined meanwhile.
@@ -86,6 +96,31 @@ export async function candidatesOf(
   const jobs = await withKeysOfJobs(engine, found)
   const unique = jobs && [...new Map(jobs.map((job) => [job.key, job])).values()]
   return unique?.toSorted((left, right) => compareCodePoints(left.key, right.key))
+}
+
+/** Whether the filter asks for what `end-marks.ts` records. */
+export function isByMarks({ queueId, sinceMs, untilMs }: Criteria): boolean {
+  return (queueId ?? sinceMs ?? untilMs) !== undefined
+}
+
+function fitsMarks(row: Entry, criteria: Criteria): boolean {
+  const { queueId } = criteria
+  if (row.key.startsWith(queuesPrefix)) return queueId === undefined || row.key.startsWith(queuePrefixOf(queueId))
+  const facts = isByMarks(criteria) && row.key.startsWith(statePrefix) ? markedFactsOf(row) : undefined
+  if (facts === undefined) return true
+  return (
+    (queueId ?? facts.queue) === facts.queue && (facts.endedAtMs === undefined || isInPeriod(criteria, facts.endedAtMs))
+  )
+}
+
+/** The runs and segments that are ready, running, waiting or set aside. With `select`, all are of one moment. */
+export async function unfinishedKeys(engine: Engine): Promise<string[]> {
+  const prefixes = [asidePrefix, statePrefixOf('waiting'), timerPrefix, queuesPrefix, readyPrefix, livePrefix]
+  const ranges = prefixes.map((prefix) => ({ prefix, isFiltered: false }))
+  const rows =
+    (await engine.select?.({ ranges, values: [], entriesMax: 2 ** 30 })) ??
+    (await Promise.all(prefixes.map((prefix) => entriesBelow(engine, prefix)))).flat()
+  return [...new Set(rows.filter((row) => mayLeadTo(row, undefined)).map(({ key }) => runOfIndexKey(key)))]
 }
 
 /** An earlier release removes a run without its row by state, as does the removal of a damaged run. */

@@ -1,24 +1,21 @@
 /** What tools may read of runs, and their purge. It needs only the engine, so it also works when that is too full to join. */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../../../base/identifiers.ts'
-import { entriesAt, entriesOf } from '../../../../kernel/engine-rows.ts'
+import { entriesOf } from '../../../../kernel/engine-rows.ts'
 import { objectOf, optional, text } from '../../../../kernel/schemas.ts'
 import { type Engine, type Entry, keyBytesMax } from '../../../../platform/engine.ts'
 import type { Entry as JournalEntry, RunHistory } from '../../../../platform/journal.ts'
 import { continuedCountOf } from '../../../../platform/run-output.ts'
 import { type RowTable, valueOf } from '../../../../store/rows.ts'
 import type { Contents } from '../../../contents/client.ts'
-import { type Candidate, candidatesOf, forgetCandidates } from './indexes.ts'
+import { candidatesOf } from './indexes.ts'
 import { retryingOf } from './backoffs.ts'
 import { failureTextOf } from '../state/failure-text.ts'
 import { readHead } from '../state/output-rows.ts'
-import { repairIndexRows } from '../state/index-repair.ts'
 import { modulePrefix } from '../state/interface.ts'
 import { unreadOf } from '../state/messages.ts'
 import { purgeRuns } from '../state/retention.ts'
 import {
   countOfRuns,
-  encodeRun,
   existingRun,
   flawOf,
   hasEnded,
@@ -32,31 +29,32 @@ import {
   livePrefix,
   pointerOf,
   readableRunOf,
-  readableRunsAt,
   readJournal,
   readRun,
   readRunEntries,
-  runBehind,
   type RunEntry,
-  runKeyOf,
   runOf,
   runPrefix,
   type RunRow,
   type StoredEntry,
   type StoredRun,
-  tagPrefixOf,
   unlessUnreadable,
 } from '../state/rows.ts'
+import { type Criteria, criteriaOf, matches } from './run-filter.ts'
+import { isInRange, keyOfRun, pagesOfRuns } from './listing.ts'
+import { searchPages } from './search.ts'
 import { readSteps, shown, type StepRange } from './step-pages.ts'
 import { type Holdup, holdupOf, type ProblemOf, type Situation } from './stuck-children.ts'
-import type { RunDescription, RunFilter, RunSummary } from '../../types.ts'
+import type { RunDescription, RunFilter, RunSearch, RunSearchPage, RunSummary } from '../../types.ts'
 import { unpack } from '../state/segments.ts'
-import { drawnKeysOf, isSegmentKey, segmentOfDrawnKey } from '../state/segment-keys.ts'
-import { compareCodePoints } from '../../../../base/text.ts'
+import { drawnKeysOf, isSegmentKey } from '../state/segment-keys.ts'
 import { enter } from '../state/transitions.ts'
 
 export { candidatesOf, countOfRuns, drawnKeysOf, existingRun, isSegmentKey, readRunEntries, runPrefix, unreadOf }
-export type { StoredRun }
+export { criteriaOf, keyOfRun }
+export { type PageReader, pageOfRuns, readerOf, runEntriesOf } from './listing.ts'
+export { recentPages } from './search.ts'
+export type { Criteria, StoredRun }
 export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './timeline.ts'
 export { Versions } from '../code/versions.ts'
 export { afterExecution, arrivalOf, attemptLimitOf, awaitsAny } from '../state/decisions.ts'
@@ -82,28 +80,8 @@ export { holdupBy } from './stuck-children.ts'
 export { unpinnableProblemOf } from '../code/pins.ts'
 export { isPinned } from '../../replay/pinned.ts'
 
-const runsPerPage = 128
 const purgeAttempts = 3
 const membersPerRunMax = 4
-/**
- * How many keys a listing may take from the indexes, by the number of pages that it has scanned. A caller that wants the
- * first few of many matches is served sooner by the scan.
- */
-const candidatesMaxAfterPages: Readonly<Record<number, number>> = { 0: 1_000, 4: 20_000 }
-/** The scan of a tag or a prefix may end with its first page. */
-const narrowedMaxAfterPages: typeof candidatesMaxAfterPages = { 0: runsPerPage, 1: 1_000, 4: 20_000 }
-
-function matches(
-  { state, functionName, tag }: RunFilter,
-  row: Pick<RunRow, 'functionName' | 'tags'> & { readonly state: Pick<RunRow['state'], 'kind'> },
-): boolean {
-  if (tag !== undefined && row.tags?.includes(tag) !== true) return false
-  return (state ?? row.state.kind) === row.state.kind && (functionName ?? row.functionName) === row.functionName
-}
-
-function isInRange({ prefix = '', after = '' }: RunFilter, key: string): boolean {
-  return key.startsWith(prefix) && compareCodePoints(key, after) > 0
-}
 
 /** Why the run cannot continue, as far as its own row tells. */
 export function storedProblemOf({ state }: Pick<RunRow, 'state'>): string | undefined {
@@ -203,13 +181,13 @@ async function readableInbox(engine: Engine, key: string): Promise<{ items: Inbo
 export async function summariesOf(
   engine: Engine,
   entries: readonly Entry[],
-  filter: RunFilter,
+  filter: Criteria,
   problemOf: ProblemOf,
 ): Promise<RunSummary[]> {
   const runs = entries.map((entry) => ({ entry, run: readableRunOf(entry) }))
   return await Promise.all(
     runs
-      .filter(({ run }) => matches(filter, run?.row ?? { state: { kind: 'stopped' }, functionName: '' }))
+      .filter(({ entry, run }) => matches(filter, keyOfRun(entry), run?.row))
       .map(async ({ entry, run }) =>
         run === undefined
           ? summaryOfUnreadable(entry)
@@ -218,14 +196,28 @@ export async function summariesOf(
   )
 }
 
+export function isMatch(criteria: Criteria, entry: Entry): boolean {
+  return matches(criteria, keyOfRun(entry), readableRunOf(entry)?.row)
+}
+
 function summaryOfUnreadable(entry: Entry): RunSummary & { readonly problem: string } {
   const problem = flawOf(() => runOf(entry))?.message ?? ''
   return { key: keyOfRun(entry), module: '', functionName: '', state: 'stopped', startedAtMs: 0, problem }
 }
 
 export async function* listRuns(engine: Engine, filter: RunFilter): AsyncGenerator<RunSummary> {
-  for await (const entries of pagesOfRuns(engine, filter))
-    yield* await summariesOf(engine, entries, filter, storedProblemOf)
+  const criteria = await criteriaOf(engine, filter)
+  for await (const entries of pagesOfRuns(engine, criteria))
+    yield* await summariesOf(engine, entries, criteria, storedProblemOf)
+}
+
+export async function* searchRuns(
+  engine: Engine,
+  search: RunSearch,
+  problemOf: ProblemOf = storedProblemOf,
+): AsyncGenerator<RunSearchPage, void> {
+  for await (const { entries, ...progress } of searchPages(engine, search))
+    yield { runs: await summariesOf(engine, entries, {}, problemOf), ...progress }
 }
 
 /** Removes the ended runs that match and that `isChosen` accepts, and yields their number page by page. */
@@ -234,9 +226,13 @@ export async function* purgeMatching(
   filter: RunFilter,
   isChosen: (run: RunSummary) => boolean,
 ): AsyncGenerator<number> {
+  const criteria = await criteriaOf(engine, filter)
   const isPurged = (run: StoredRun): boolean =>
-    hasEnded(run.row.state) && isInRange(filter, run.key) && matches(filter, run.row) && isChosen(summaryOf(run))
-  for await (const page of pagesOfRuns(engine, filter)) {
+    hasEnded(run.row.state) &&
+    isInRange(filter, run.key) &&
+    matches(criteria, run.key, run.row) &&
+    isChosen(summaryOf(run))
+  for await (const page of pagesOfRuns(engine, criteria)) {
     let chosen = page.flatMap((entry) => readableRunOf(entry) ?? []).filter(isPurged)
     // Runs are removed in groups, and one that has changed holds back its group.
     for (let attempt = 0; chosen.length > 0 && attempt < purgeAttempts; attempt++) {
@@ -253,111 +249,6 @@ export async function* purgeMatching(
       chosen = again.filter((run) => run !== undefined).filter(isPurged)
     }
   }
-}
-
-async function* pagesOfRuns(engine: Engine, filter: RunFilter): AsyncGenerator<readonly Entry[]> {
-  for (let read: PageReader | undefined = readerOf(engine, filter); read !== undefined; ) {
-    const { entries, next }: ListedPage = await read()
-    yield entries
-    read = next
-  }
-}
-
-/** Reads one page of a listing. It may be called again after it has failed. */
-export type PageReader = () => Promise<ListedPage>
-
-interface ListedPage {
-  /** The rows of the page, some of which may not match the filter. */
-  readonly entries: readonly Entry[]
-  readonly next: PageReader | undefined
-}
-
-/** Reads the first page of a listing: from the indexes if they tell the matches, and otherwise by a scan. */
-export function readerOf(engine: Engine, filter: RunFilter, pagesScanned = 0): PageReader {
-  return async () => {
-    const { tag, prefix = '' } = filter
-    const isNarrowed = tag !== undefined || prefix !== ''
-    const countMax = (isNarrowed ? narrowedMaxAfterPages : candidatesMaxAfterPages)[pagesScanned]
-    const found = countMax === undefined ? undefined : await candidatesOf(engine, filter, countMax)
-    const candidates = found?.filter(({ key }) => isInRange(filter, key))
-    if (candidates !== undefined) return await pageOfCandidates(engine, await withTag(engine, candidates, tag), 0)
-    const { entries, last } = await pageOfRuns(engine, filter)
-    const next = last === undefined ? undefined : readerOf(engine, { ...filter, after: last }, pagesScanned + 1)
-    return { entries, next }
-  }
-}
-
-async function withTag(engine: Engine, all: Candidate[], tag: string | undefined): Promise<Candidate[]> {
-  if (tag === undefined) return all
-  const tagKeyOf = ({ key }: Candidate): string => tagPrefixOf(tag) + key
-  const tagged = new Set((await entriesAt(engine, all.map(tagKeyOf))).map(({ key }) => key))
-  return all.filter((each) => tagged.has(tagKeyOf(each)))
-}
-
-async function pageOfCandidates(engine: Engine, all: readonly Candidate[], start: number): Promise<ListedPage> {
-  const end = start + runsPerPage
-  const some = all.slice(start, end)
-  // The segments come first: once one is gone, its jobs have their own rows.
-  const segments = await readRunEntries(engine, [...new Set(some.flatMap(({ key }) => segmentOfDrawnKey(key) ?? []))])
-  const runs = new Map(segments.flatMap(runEntriesOf).map((entry) => [keyOfRun(entry), entry]))
-  const others = some.map(({ key }) => key).filter((key) => !runs.has(key))
-  for (const entry of await withJobs(engine, await readRunEntries(engine, others))) runs.set(keyOfRun(entry), entry)
-  const gone = some.filter(({ key }) => !runs.has(key))
-  await forgetCandidates(engine, gone)
-  const next = end < all.length ? () => pageOfCandidates(engine, all, end) : undefined
-  return { entries: some.flatMap(({ key }) => runs.get(key) ?? []), next }
-}
-
-export interface RunPage {
-  readonly entries: readonly Entry[]
-  /** The key of the last run that was looked at, if more follow. */
-  readonly last: string | undefined
-}
-
-/** The first rows by `tag`, `prefix` and `after`. A tag's index may lead to runs that no longer have it. */
-export async function pageOfRuns(engine: Engine, filter: RunFilter): Promise<RunPage> {
-  const { tag, prefix = '', after = '' } = filter
-  const table = tag === undefined ? runPrefix : tagPrefixOf(tag)
-  const stem = (tag === undefined ? segmentOfDrawnKey(prefix)?.slice(0, -1) : undefined) ?? prefix
-  const { entries, more } = await engine.list(table + stem, { after: table + after, entriesMax: runsPerPage })
-  const keys = entries.map(({ key }) => key.slice(table.length))
-  const last = more ? keys.at(-1) : undefined
-  if (tag === undefined || keys.length === 0)
-    return { entries: (await withJobs(engine, entries)).filter((entry) => isInRange(filter, keyOfRun(entry))), last }
-  const runs = (await readRunEntries(engine, keys)).filter((entry) => pointerOf(entry) === undefined)
-  // An earlier release removes a run without these rows, as does the removal of a damaged run.
-  const found = new Set(runs.map(keyOfRun))
-  const gone = keys.filter((key) => !found.has(key))
-  const indexKeys = gone.map((key) => table + key)
-  if (gone.length > 0) await repairIndexRows(engine, gone, indexKeys).catch(ignoreCardumenError)
-  return { entries: runs, last }
-}
-
-/** The rows of the runs that a row holds: its own, those of a segment's jobs, or none for a pointer. */
-export function runEntriesOf(entry: Entry): RunEntry[] {
-  if (!isSegmentKey(keyOfRun(entry))) return pointerOf(entry) === undefined ? [entry] : []
-  const segment = readableRunOf(entry)
-  return segment === undefined ? [entry] : jobsOf(segment).map((job) => entryOf(job, entry))
-}
-
-function entryOf({ key, row, revision, segment }: StoredRun, source: Entry): RunEntry {
-  return { ...source, key: runKeyOf(key), value: encodeRun(row), revision, segment }
-}
-
-/** Keeps the order of keys: the jobs of a segment come in its place, or in those of their pointers. */
-async function withJobs(engine: Engine, entries: readonly Entry[]): Promise<RunEntry[]> {
-  const segments = await readableRunsAt(engine, [...new Set(entries.flatMap((entry) => pointerOf(entry) ?? []))])
-  const jobs = new Map(segments.flatMap(jobsOf).map((job) => [job.key, job]))
-  const runs: RunEntry[] = []
-  for (const entry of entries) {
-    const key = keyOfRun(entry)
-    if (pointerOf(entry) !== undefined) {
-      const run = jobs.get(key) ?? (await runBehind(engine, entry).catch(unlessUnreadable))
-      if (run !== undefined) runs.push(entryOf(run, entry))
-    } else if (!isSegmentKey(key) || drawnKeysOf(key) !== undefined || readableRunOf(entry) === undefined)
-      runs.push(...runEntriesOf(entry))
-  }
-  return runs
 }
 
 export interface IndexedRun {
@@ -402,10 +293,6 @@ export function indexedRunOf(entry: RunEntry, before?: IndexedRun): IndexedRun {
       ? undefined
       : { state, module, job, pin, id: `${state.kind} ${module} ${job?.queue} ${pin?.version} ${cause}` },
   }
-}
-
-export function keyOfRun(row: Pick<Entry, 'key'>): string {
-  return row.key.slice(runPrefix.length)
 }
 
 export const runningTable: RowTable<{ readonly key: string; readonly owner: Address }> = {

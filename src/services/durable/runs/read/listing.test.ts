@@ -393,3 +393,78 @@ describe('the index by state', () => {
       assert.deepEqual(await indexRows(engine), ['failed/"f"/k'])
     }))
 })
+
+describe('the filter of runs', () => {
+  const ended = (atMs: number, fields: Partial<RunRow> = {}): RunRow =>
+    rowOf('done', { state: { kind: 'done', atMs, value }, retentionMs: farMs, ...fields })
+
+  it('selects the same runs in a listing and in a search', () =>
+    play(async ({ system, engine }) => {
+      await engine.put('queues/q', encode([1, { path: '/queues/mail' }]))
+      const rows = {
+        a: ended(10, { input: encode([{ to: ['Ana@example.com'], id: 4711, password: 'hunter2', iban: 'ES91' }]) }),
+        b: ended(20, { job, versions: ['v1+abc'], tags: ['shop:north'] }),
+        c: ended(30, {
+          state: { kind: 'failed', atMs: 30, value: encode(new Error('Bank down, token=abc')) },
+          versions: ['v10'],
+        }),
+        d: rowOf('waiting', {
+          startedAtMs: 40,
+          state: { kind: 'waiting', wakeAtMs: undefined, messages: ['paid'], children: 0 },
+        }),
+      }
+      for (const [key, row] of Object.entries(rows)) await engine.transact({ then: writesOf(key, undefined, row) })
+      const cases: [RunFilter, string][] = [
+        [{}, 'abcd'],
+        [{ text: 'ana@EX' }, 'a'],
+        [{ text: '4711' }, 'a'],
+        [{ text: 'north' }, 'b'],
+        [{ text: 'hunter' }, ''],
+        [{ text: 'hunter', redact: false }, 'a'],
+        [{ text: 'ES91', redact: ['iban'] }, ''],
+        [{ queue: '/queues/mail' }, 'b'],
+        [{ release: 'v1' }, 'b'],
+        [{ sinceMs: 20, untilMs: 40 }, 'bc'],
+        [{ sinceMs: 21 }, 'cd'],
+        [{ error: 'bank' }, 'c'],
+        [{ error: 'abc' }, ''],
+        [{ awaits: 'paid' }, 'd'],
+      ]
+      for (const [filter, keys] of cases) {
+        assert.equal((await keysOf(system.runs.list(filter))).join(''), keys, JSON.stringify(filter))
+        const found = (await Array.fromAsync(system.runs.search(filter))).flatMap(({ runs }) => runs)
+        assert.equal(
+          found
+            .map(({ key }) => key)
+            .reverse()
+            .join(''),
+          keys,
+          JSON.stringify(filter),
+        )
+      }
+      await assert.rejects(keysOf(system.runs.list({ queue: '/queues/other' })), { code: 'name-unknown' })
+      for (const search of [{ text: '' }, { sinceMs: Number.NaN }, { cursor: 'a' }, { limit: 0 }])
+        await assert.rejects(Array.fromAsync(system.runs.search(search)), { code: 'option-invalid' })
+    }))
+
+  it('continues a search at its cursor, also within a segment and within one millisecond', () =>
+    play(async ({ system, engine }) => {
+      for (let at = 1; at <= 20; at++) await store(engine, `at-${at}-`, at === 7 ? 150 : 9, ended(at ** 5))
+      await engine.transact({ then: segmentOf('s', rowOf('ready', { startedAtMs: 1e9 }), 40, true)[1] })
+      const found: RunSummary[] = []
+      let cursor: string | undefined
+      do
+        for await (const page of system.runs.search({ cursor, limit: 33 })) {
+          assert.ok(page.scanned < 300, 'it stops early')
+          found.push(...page.runs)
+          cursor = page.cursor
+        }
+      while (cursor !== undefined)
+      assert.deepEqual(found.map(({ key }) => key).sort(), await keysOf(system.runs.list()))
+      const times = found.map(({ endedAtMs, startedAtMs }) => endedAtMs ?? startedAtMs)
+      assert.deepEqual(
+        times,
+        times.toSorted((left, right) => right - left),
+      )
+    }))
+})

@@ -37,6 +37,13 @@ export function endMarkOf(row: RunRow, isEnding: boolean): Uint8Array {
   return queue === undefined ? noQueue : encodeRow([queue, row.state.atMs, isEnding, row.jobs?.keys] satisfies Mark)
 }
 
+/** What a row of the index by state says of its run. Undefined if only the run's row can tell. */
+export function markedFactsOf(row: Row): { readonly queue?: string; readonly endedAtMs?: number } | undefined {
+  if (row.value.length <= noQueue.length) return row.value.length === 0 ? undefined : {}
+  const mark = attempt(() => decodeRow(row) as Mark)
+  return mark && { queue: mark[0], ...(stateOf(row.key) !== 'stopped' && { endedAtMs: mark[1] }) }
+}
+
 /** Picks the finished jobs of a queue from rows of the index by state, in their order. */
 export async function endsAmong(engine: Engine, queue: string, rows: readonly Row[]): Promise<MarkedEnd[]> {
   const unmarked = rows.filter(({ key, value }) => value.length === 0 && stateOf(key) !== 'waiting')

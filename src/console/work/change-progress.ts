@@ -1,0 +1,84 @@
+/** The progress of changes of many runs. It is kept in the engine, so every replica and a page that is opened later show it. */
+import { randomUUID } from 'node:crypto'
+import { setTimeout as delay } from 'node:timers/promises'
+import { changesAtOnce } from '../../admin/run-changes.ts'
+import { ignoreCardumenError } from '../../base/cardumen-error.ts'
+import { sortableNumber } from '../../base/sortable-number.ts'
+import { attempt, messageOf } from '../../base/thrown.ts'
+import { entriesBelow } from '../../kernel/engine-rows.ts'
+import type { Engine } from '../../platform/engine.ts'
+import { decodeRow, encodeRow } from '../../store/rows.ts'
+import { changeMany, type Outcome } from './many-changes.ts'
+import type { RunAction } from './run-actions.ts'
+
+const prefix = 'console/change/'
+const reportEveryMs = 1_000
+/** Well below the time for which a proxy waits. */
+const answerMsMax = 15_000
+const silenceMsMax = 30_000
+const keptMs = 3_600_000
+
+export interface ChangeProgress {
+  readonly action: RunAction['action']
+  readonly outcome: Outcome
+  state: 'running' | 'finished' | 'interrupted'
+  /** Unset while the runs are being found. */
+  total?: number
+  atMs: number
+}
+
+/** Resolves when the change has ended, or else after `answerMsMax` with the outcome so far. */
+export async function changeWithProgress(
+  engine: Engine,
+  change: {
+    readonly action: RunAction['action']
+    find(): Promise<readonly string[]>
+    act(this: void, key: string): Promise<boolean | string | void>
+  },
+  signal: AbortSignal,
+): Promise<Outcome> {
+  for (const { id, atMs } of await storedChanges(engine)) if (Date.now() - atMs > keptMs) await engine.delete(id)
+  const key = `${prefix}${sortableNumber(Date.now())}.${randomUUID()}`
+  const outcome: Outcome = { changed: 0, unchanged: 0, failed: 0 }
+  const progress: ChangeProgress = { action: change.action, outcome, state: 'running', atMs: 0 }
+  const report = async (): Promise<void> => {
+    progress.atMs = Date.now()
+    await engine.put(key, encodeRow(progress)).catch(ignoreCardumenError)
+  }
+  const run = async (): Promise<Outcome> => {
+    const timer = setInterval(() => void report(), reportEveryMs).unref()
+    try {
+      const keys = await change.find()
+      progress.total = keys.length
+      if (keys.length > changesAtOnce) await report()
+      await changeMany(keys, change.act, signal, outcome)
+      progress.state = 'finished'
+      return outcome
+    } catch (error) {
+      progress.state = 'interrupted'
+      outcome.firstError ??= messageOf(error)
+      throw error
+    } finally {
+      clearInterval(timer)
+      if (progress.atMs > 0) await report()
+    }
+  }
+  return await Promise.race([
+    run(),
+    delay(answerMsMax, undefined, { ref: false }).then(() => ({ ...outcome, continues: true })),
+  ])
+}
+
+/** Those of the last hour that have not finished, and the latest that has. */
+export async function recentChanges(engine: Engine): Promise<(ChangeProgress & { readonly id: string })[]> {
+  const all = (await storedChanges(engine)).filter(({ atMs }) => Date.now() - atMs <= keptMs)
+  for (const each of all)
+    if (each.state === 'running' && Date.now() - each.atMs > silenceMsMax) each.state = 'interrupted'
+  const latest = all.findLast(({ state }) => state === 'finished')
+  return all.filter((each) => each.state !== 'finished' || each === latest)
+}
+
+async function storedChanges(engine: Engine): ReturnType<typeof recentChanges> {
+  const rows = await entriesBelow(engine, prefix)
+  return rows.flatMap((row) => attempt(() => ({ ...(decodeRow(row) as ChangeProgress), id: row.key })) ?? [])
+}

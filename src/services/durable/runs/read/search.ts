@@ -1,0 +1,172 @@
+/**
+ * Finds runs newest first, without an index of its own.
+ *
+ * If the indexes offer few runs, these are read and sorted. Otherwise only the unfinished runs are, and the others come from
+ * walking the index of expiries backwards, which every release writes. Runs with the same retention are there in the
+ * order of their ends.
+ *
+ * Each run has a position, `PHASE/TIME/KEY`, whose time counts down. A cursor is the last position that was passed.
+ */
+import { invalidOption } from '../../../../base/cardumen-error.ts'
+import { sortableDigits, sortableNumber } from '../../../../base/sortable-number.ts'
+import type { Engine, Entry } from '../../../../platform/engine.ts'
+import type { RunSearch, RunSearchPage } from '../../types.ts'
+import { endedPrefix, readableRunOf, readRunEntries } from '../state/rows.ts'
+import { compareCodePoints } from '../../../../base/text.ts'
+import { drawnKeysOf, isSegmentKey } from '../state/segment-keys.ts'
+import { isStateIndexComplete } from '../state/state-index.ts'
+import { candidatesOf, unfinishedKeys } from './indexes.ts'
+import { keyOfRun, pagesOfRuns, runEntriesOf } from './listing.ts'
+import { type Criteria, criteriaOf, matches, timeOf } from './run-filter.ts'
+
+const rowsPerRead = 128
+const sortedRunsMax = 20_000
+const typedCharactersMax = 256
+const timeMax = Number.MAX_SAFE_INTEGER
+const cursorPattern = /^(all|live|ended)\/(\d{16})\//
+
+interface Placed {
+  readonly position: string
+  readonly entry: Entry
+}
+
+interface Part {
+  readonly found: readonly Placed[]
+  readonly readCount: number
+  readonly passed?: string | undefined
+  readonly reachedMs?: number | undefined
+}
+
+/** The last page has no cursor, unless `limit` has ended the search. */
+export async function* searchPages(
+  engine: Engine,
+  search: RunSearch,
+): AsyncGenerator<Omit<RunSearchPage, 'runs'> & { readonly entries: readonly Entry[] }> {
+  let { cursor = '', limit: left = Infinity } = search
+  if (cursor !== '' && !cursorPattern.test(cursor)) throw invalidOption('cursor', cursor, 'that of an earlier search')
+  let scanned = 0
+  let reachedMs: number | undefined
+  for await (const part of partsOf(engine, await criteriaOf(engine, search), cursor)) {
+    const found = part.found.slice(0, left)
+    left -= found.length
+    scanned += part.readCount
+    reachedMs = part.reachedMs ?? reachedMs
+    cursor = (left > 0 ? part.passed : undefined) ?? found.at(-1)?.position ?? cursor
+    yield { entries: found.map(({ entry }) => entry), scanned, reachedMs, cursor }
+    if (left === 0) return
+  }
+  yield { entries: [], scanned, reachedMs, cursor: undefined }
+}
+
+/** The rows that may match, in no exact order, but recent ones early. A run may come twice. */
+export async function* recentPages(engine: Engine, criteria: Criteria): AsyncGenerator<readonly Entry[]> {
+  // A person may type what the engine refuses as part of a key.
+  const isStorable = (text = ''): boolean => text.isWellFormed() && text.length <= typedCharactersMax
+  if (isStorable(criteria.prefix) && isStorable(criteria.tag) && (await isNarrow(engine, criteria)))
+    return yield* pagesOfRuns(engine, criteria)
+  yield* unfinishedPages(engine)
+  for await (const keys of endedKeys(engine, timeMax, criteria.sinceMs))
+    yield [...(await runsByRow(engine, keys.map(runOfEndedKey))).values()].flat()
+}
+
+async function isNarrow(engine: Engine, criteria: Criteria): Promise<boolean> {
+  // Without the index by state, a run that waits only for a message is in no index.
+  if (!(await isStateIndexComplete(engine))) return true
+  return Boolean(criteria.tag ?? criteria.prefix) || (await candidatesOf(engine, criteria, sortedRunsMax)) !== undefined
+}
+
+async function* partsOf(engine: Engine, criteria: Criteria, cursor: string): AsyncGenerator<Part> {
+  const [, given, countdown] = cursorPattern.exec(cursor) ?? []
+  const phase = given ?? ((await isNarrow(engine, criteria)) ? 'all' : 'live')
+  const sorted = new Map<string, Placed>()
+  const mayBeLive = !['done', 'failed', 'cancelled'].includes(criteria.state ?? '')
+  if (phase === 'all' || (phase === 'live' && mayBeLive))
+    for await (const entries of phase === 'all' ? pagesOfRuns(engine, criteria) : unfinishedPages(engine)) {
+      for (const entry of entries) {
+        const [key, row] = [keyOfRun(entry), readableRunOf(entry)?.row]
+        if (matches(criteria, key, row))
+          sorted.set(key, { entry, position: positionOf(phase, row ? timeOf(row) : 0, key) })
+      }
+      yield { found: [], readCount: entries.length }
+    }
+  const rest = inOrderAfter([...sorted.values()], cursor)
+  for (let start = 0; start < rest.length; start += rowsPerRead)
+    yield { found: rest.slice(start, start + rowsPerRead), readCount: 0 }
+  if (phase === 'all' || ['ready', 'running', 'waiting'].includes(criteria.state ?? '')) return
+  const [fromMs, after] = phase === 'ended' ? [timeMax - Number(countdown), cursor] : [timeMax, '']
+  for await (const keys of endedKeys(engine, fromMs, criteria.sinceMs)) {
+    const runs = await runsByRow(engine, keys.map(runOfEndedKey))
+    const placed = keys.flatMap((indexKey) => {
+      const key = runOfEndedKey(indexKey)
+      return (runs.get(key) ?? []).map((entry) => ({
+        entry,
+        row: readableRunOf(entry)?.row,
+        position: positionOf('ended', expiryOf(indexKey), isSegmentKey(key) ? key + keyOfRun(entry) : key),
+      }))
+    })
+    const read = inOrderAfter(placed, after)
+    const found = read.filter(
+      ({ entry, row }) => !sorted.has(keyOfRun(entry)) && matches(criteria, keyOfRun(entry), row),
+    )
+    const last = read.at(-1)
+    yield { found, readCount: read.length, passed: last?.position, reachedMs: last?.row && timeOf(last.row) }
+  }
+}
+
+function positionOf(phase: string, atMs: number, key: string): string {
+  return `${phase}/${sortableNumber(timeMax - atMs)}/${key}`
+}
+
+function inOrderAfter<Run extends Placed>(runs: readonly Run[], cursor: string): Run[] {
+  return runs
+    .filter(({ position }) => compareCodePoints(position, cursor) > 0)
+    .sort((left, right) => compareCodePoints(left.position, right.position))
+}
+
+async function* unfinishedPages(engine: Engine): AsyncGenerator<readonly Entry[]> {
+  for (const keys = await unfinishedKeys(engine); keys.length > 0; )
+    yield [...(await runsByRow(engine, keys.splice(-rowsPerRead))).values()].flat()
+}
+
+/** By the key of a run or a segment. A segment that is gone may have been unpacked. */
+async function runsByRow(engine: Engine, keys: readonly string[]): Promise<Map<string, readonly Entry[]>> {
+  const runs = new Map((await readRunEntries(engine, keys)).map((entry) => [keyOfRun(entry), runEntriesOf(entry)]))
+  for (const key of keys.filter((each) => isSegmentKey(each) && !runs.has(each)))
+    runs.set(key, (await readRunEntries(engine, drawnKeysOf(key) ?? [])).flatMap(runEntriesOf))
+  return runs
+}
+
+/**
+ * Pages of the index from the expiry `fromMs` down. No run expires before its end, so it can stop at `sinceMs`.
+ * An engine lists only upwards, so this looks for periods that fit in one read.
+ */
+async function* endedKeys(engine: Engine, fromMs: number, sinceMs = 0): AsyncGenerator<readonly string[]> {
+  const floorMs = Math.max(0, Math.floor(sinceMs))
+  for (let [topMs, widthMs] = [fromMs, fromMs - floorMs + 1]; topMs >= floorMs; ) {
+    const bottomMs = Math.max(floorMs, topMs - widthMs + 1)
+    const read = async (after: string): Promise<string[]> => {
+      const { entries } = await engine.list(endedPrefix, { after, entriesMax: rowsPerRead })
+      return entries.map(({ key }) => key).filter((key) => expiryOf(key) <= topMs)
+    }
+    let keys = await read(endedPrefix + sortableNumber(bottomMs))
+    if (keys.length === rowsPerRead && bottomMs < topMs) {
+      widthMs = Math.ceil((topMs - expiryOf(keys[0] as string) + 1) / 2)
+      continue
+    }
+    if (keys.length < rowsPerRead / 2) widthMs = Math.min(timeMax, widthMs * 2)
+    while (keys.length > 0) {
+      yield keys
+      keys = keys.length === rowsPerRead ? await read(keys.at(-1) as string) : []
+    }
+    topMs = bottomMs - 1
+  }
+}
+
+/** NaN for the rows that are only kept below the same prefix. */
+function expiryOf(indexKey: string): number {
+  return Number(indexKey.slice(endedPrefix.length, endedPrefix.length + sortableDigits))
+}
+
+function runOfEndedKey(indexKey: string): string {
+  return indexKey.slice(endedPrefix.length + sortableDigits + 1)
+}
