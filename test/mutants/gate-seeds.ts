@@ -29,7 +29,7 @@ const seedsByScenario: Readonly<Record<string, number>> = {
   'token-ring': 40,
   topics: 8,
   transactions: 12,
-  workers: 12,
+  workers: 33,
 }
 
 export function gateSeedsOf(scenario: string): number {
