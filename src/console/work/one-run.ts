@@ -54,8 +54,8 @@ export function oneRunOperations({ system }: ConsoleContext) {
     await Promise.try(() => read(runs.get(key))).catch(unlessUnknown)
   return {
     workRun: query(runInput, ({ key, page = Infinity, step, ...choice }, signal) =>
-      about(key, async () => {
-        const [run, timeline] = await timelines.read(key, { ...choice, page, limit: rowsPerPage }, signal)
+      about(key, async (handle) => {
+        const [run, timeline] = await timelines.read(handle.key, { ...choice, page, limit: rowsPerPage }, signal)
         const outline = await outlineOf(member.engine, run, (row) => runs.problemOf(row), timeline.problem)
         const { input, progress, result, error, messages, problem, continued, ...rest } = outline
         const { steps, start, total, counts, orders, last } = timeline
@@ -82,7 +82,9 @@ export function oneRunOperations({ system }: ConsoleContext) {
       }),
     ),
 
-    workRunValue: query(valueInput, async (choice) => wholeText(await wholeValueOf(member.engine, contents, choice))),
+    workRunValue: query(valueInput, async (choice) =>
+      wholeText(await wholeValueOf(member.engine, contents, { ...choice, key: runs.get(choice.key).key })),
+    ),
 
     /** The last lines; `omitted` counts the earlier ones that are kept. */
     workRunLog: query(objectOf({ key: idText, step: optional(idText) }), ({ key, step }, signal) =>
@@ -97,7 +99,7 @@ export function oneRunOperations({ system }: ConsoleContext) {
     /** The last events, without those of attempts that were repeated. */
     workRunEvents: query(objectOf({ key: idText }), ({ key }, signal) =>
       about(key, async (run) => {
-        const skipped = Math.max(0, (await lastEventOffset(member.engine, key)) - eventsMax)
+        const skipped = Math.max(0, (await lastEventOffset(member.engine, run.key)) - eventsMax)
         const after = skipped === 0 ? 0 : ((await run.describe({ stepsLimit: 0, signal })).instance ?? 0) + skipped
         const all = (await eventsOf(run, after, signal).catch(unlessCompacted)) ?? (await eventsOf(run, 0, signal))
         const events = all
