@@ -19,7 +19,10 @@ describe('hidden fields', () => {
   it('are found wherever a value or a text has them', () => {
     const fields = { password: 'a "b\' s3cr3t\\', credentials: { a: ['}', 's3cr3t'] }, user: 'ada' }
     const map = new Map(Object.entries(fields))
+    const headers = [['Authorization', 's3cr3t'], { name: 'Cookie', value: 's3cr3t' }, ['From', 'ada']]
     for (const value of [
+      ...[headers, JSON.stringify(headers), inspect(headers)],
+      ...['user[password]=s3cr3t&a=ada', 'user%5Bpassword%5D=s3cr3t&a=ada'],
       ...[[{ fields }], map, [...map], new Set([fields]), new Error('no', { cause: fields })],
       ...[JSON.stringify(fields), JSON.stringify(JSON.stringify(fields)), inspect(map)],
       inspect(fields, { colors: true }),
@@ -39,6 +42,8 @@ describe('hidden fields', () => {
       'resetPassword: timed out',
       '{"token":"[hidden]"}',
       'token=[hidden]',
+      '["token","a"]',
+      '[["token","a","b"]]',
       '{"token":"[hid… [+9]',
       '["Your password:","a"]',
     ]

@@ -14,9 +14,14 @@ const usualNames = [
 ].flatMap((line) => line.split(' '))
 
 const colour = String.raw`(?:\x1b\[[\d;]*m)?`
-/** A name and what follows it in JSON, in the output of `console.log`, in a header or in a query. */
+const anyQuote = String.raw`\\{0,7}["']`
+/** The comma in `[["token","a"]]`. */
+const inPair = String.raw`,(?<=[[,]\s*\[\s*${anyQuote}[\p{L}\d_-]+${anyQuote},)(?=\s*${anyQuote}[^"']*(?:["']\s*\]|$))`
+/** What lies between the two texts of `{ name: 'token', value: 'a' }`. */
+const beforeValue = String.raw`,\s*(?:${anyQuote})?value(?:${anyQuote})?:`
+/** A name and what follows it in JSON, in the output of `console.log`, in a header, a query or a form. */
 const label = new RegExp(
-  String.raw`(?<![\p{L}\d_-])([\p{L}\d_-]+)(\\*["'])?${colour}( => |=|:(?=[\s"'\\[{])|(?<=["']):)\s*${colour}`,
+  String.raw`(?<![\p{L}\d_-])([\p{L}\d_-]+)(\\*["'])?${colour}( => |(?:\]|%5[Dd])?=|${inPair}|${beforeValue}|:(?=[\s"'\\[{])|(?<=["']):)\s*${colour}`,
   'gu',
 )
 /** What is left of a value that was hidden, and then shortened. */
@@ -58,10 +63,11 @@ export class HiddenFields {
     const prototype = Object.getPrototypeOf(value) as object | null
     const isError = value instanceof Error
     if (!isError && prototype !== null && Object.getPrototypeOf(prototype) !== null) return value
+    const ownName: unknown = Reflect.get(value, 'name') ?? Reflect.get(value, 'key')
     const copy = Object.create(prototype) as object
     for (const name of new Set([...Reflect.ownKeys(value), ...(isError ? ['name', 'message', 'code'] : [])]))
       Object.defineProperty(copy, name, {
-        value: field(name, Reflect.get(value, name)),
+        value: field(name === 'value' && this.has(ownName) ? ownName : name, Reflect.get(value, name)),
         enumerable: Object.prototype.propertyIsEnumerable.call(value, name),
       })
     return copy
