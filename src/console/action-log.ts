@@ -6,6 +6,8 @@ import { failureOf } from '../http/failure.ts'
 import type { AuditAct, Recorded } from '../kernel/standard/audit.ts'
 import type { System } from '../services/system.ts'
 import type { Visitor } from './access.ts'
+import type { OnContinued } from './operation.ts'
+import type { Outcome } from './work/many-changes.ts'
 
 export type Input = Readonly<Record<string, unknown>>
 
@@ -25,7 +27,12 @@ export class ActionLog {
   }
 
   /** Writes one entry before the change, however much it changes, and corrects it if the change fails. */
-  async change(visitor: Visitor, operation: string, input: Input, run: () => unknown): Promise<unknown> {
+  async change(
+    visitor: Visitor,
+    operation: string,
+    input: Input,
+    run: (onContinued: OnContinued) => unknown,
+  ): Promise<unknown> {
     const { key, path, id: _id, action, isPaused, ...details } = input
     const pausing = isPaused === undefined ? undefined : isPaused === true ? 'pause' : 'resume'
     const what = actsByAction.get(action ?? pausing ?? actionsByOperation[operation])
@@ -38,14 +45,15 @@ export class ActionLog {
       const corrected = written.then((entry) => entry.failed(code)).catch(ignoreCardumenError)
       if (!isUrgent) await corrected
     }
-    try {
-      const result = await run()
+    const onResult = async (result: unknown): Promise<void> => {
+      const { changed, unchanged, failed, continues } = Object(result) as Outcome
       if (result === false) await fail('unchanged')
-      return result
-    } catch (error) {
-      await fail(failureOf(error).code)
-      throw error
+      else if (failed > 0 && continues !== true) await fail(`${failed}-of-${changed + unchanged + failed}`)
     }
+    const onError = (error: unknown): Promise<void> => fail(failureOf(error).code)
+    const answer = Promise.try(run, (end: Promise<unknown>) => void end.then(onResult, onError))
+    await answer.then(onResult, onError)
+    return await answer
   }
 
   async reveal(visitor: Visitor, subject: string): Promise<void> {

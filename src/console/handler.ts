@@ -26,7 +26,7 @@ import { ActionLog, type Input } from './action-log.ts'
 import { consoleAssets } from './assets.ts'
 import { CapabilityCheck } from './capability-check.ts'
 import { download, type Transfer, upload } from './files/transfers.ts'
-import type { Operation } from './operation.ts'
+import type { OnContinued, Operation } from './operation.ts'
 import { operationsOf } from './operations.ts'
 import { Sessions } from './sessions.ts'
 
@@ -260,7 +260,8 @@ class ConsoleServer {
     const input = checked.value as Input
     // A change continues when its page is closed.
     if (operation.isChange) {
-      const run = (): unknown => operation.run(input as never, this.#closing.signal)
+      const run = (onContinued: OnContinued): unknown =>
+        operation.run(input as never, this.#closing.signal, onContinued)
       return answer(response, 200, await this.#actions.change(visitor, name, input, run), true)
     }
     const ended = new AbortController()

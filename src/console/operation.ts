@@ -17,11 +17,16 @@ export interface ConsoleContext {
   readonly signal: AbortSignal
 }
 
+export type OnContinued = (end: Promise<unknown>) => void
+
 export interface Operation<Input = never, Result = unknown> {
   readonly isChange: boolean
   readonly input: Schema<unknown>
-  /** @param signal - aborts when the page no longer waits, the request has taken too long, or the console closes. */
-  run(input: Input, signal: AbortSignal): Result | Promise<Result>
+  /**
+   * @param signal - aborts when the page no longer waits, the request has taken too long, or the console closes.
+   * @param onContinued - takes the final result of a change that answers before it has ended, for the audit.
+   */
+  run(input: Input, signal: AbortSignal, onContinued?: OnContinued): Result | Promise<Result>
 }
 
 /** A query must change nothing, and its result must contain no secret. */

@@ -122,11 +122,13 @@ describe('the console in production', slow, () => {
     await sandbox.run(['work', 'runs', '--prefix', 'shell-', '--cancel', '--force'])
     await sandbox.run(['work', 'runs', 'shell-3', '--retry'])
     await sandbox.run(['work', 'runs', 'shell-1', '--purge'])
+    await sandbox.run(['work', 'runs', '--prefix', 'shell-', '--search', 'swordfish', '--reveal', '--retry'])
     const expected = [
       'sent shell-1 note',
       'cancelled prefix="shell-" force=true',
       'retried shell-3 run-unknown',
       'purged shell-1',
+      'retried prefix="shell-" search="[hidden]"',
     ]
     assert.deepEqual(
       await entries('shell-'),

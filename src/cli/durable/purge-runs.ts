@@ -12,7 +12,7 @@ import type { StandardOptions } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { Interruption } from '../shell/interruption.ts'
 import { openExisting } from '../shell/joined.ts'
-import { confirmsMany, mayAsk } from '../shell/question.ts'
+import { confirmMany, mayAsk } from '../shell/question.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { counted } from '../../admin/units.ts'
 
@@ -49,7 +49,7 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
       note(`This would purge ${counted(listed.size, 'run')}. Nothing was changed.`)
       return exitCode.ok
     }
-    if (!(await confirmsMany(`Purge ${counted(listed.size, 'run')}?`, listed.size))) return exitCode.failed
+    await confirmMany(`Purge ${counted(listed.size, 'run')}?`, listed.size)
   }
   let purged = 0
   {

@@ -1,7 +1,8 @@
 /** `cardumen work runs`: lists the runs of durable functions, shows one with its steps, and retries, cancels or purges them. */
 import { InvalidArgumentError } from 'commander'
 import { ProgressBar } from '../shell/progress-bar.ts'
-import { confirmsMany, mayAsk } from '../shell/question.ts'
+import { Interruption } from '../shell/interruption.ts'
+import { confirmMany, mayAsk } from '../shell/question.ts'
 import { hidingOptions, redactedNames } from '../shell/hiding-options.ts'
 import { usageError } from '../../admin/errors.ts'
 import { lastArgument, shellWord } from '../../os/command-word.ts'
@@ -307,9 +308,11 @@ async function changeAll(runs: Runs, options: Options): Promise<number | void> {
   const found: Pick<RunSummary, 'key'>[] = []
   for await (const page of pagesOf(runs, options, rowsPerPage)) for (const { key } of page) found.push({ key })
   const title = `${verbOf(options)} ${counted(found.length, 'run')}`
-  if (mayAsk(options) && !(await confirmsMany(`${title}?`, found.length))) return exitCode.failed
+  if (mayAsk(options)) await confirmMany(`${title}?`, found.length)
+  using interruption = new Interruption()
   using bar = new ProgressBar(title, found.length)
   for (let start = 0; start < found.length; start += changesAtOnce) {
+    if (interruption.signal.aborted) return interruption.exitCode
     bar.advanceTo(start)
     await changeSome(runs, found.slice(start, start + changesAtOnce), options, () => bar.clear())
   }

@@ -2,11 +2,14 @@
 import type { Command } from 'commander'
 import { actsByAction, subjectText } from '../../admin/audited-actions.ts'
 import { ignoreCardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { hiddenMark } from '../../base/hidden-fields.ts'
 import type { Recorded } from '../../kernel/standard/audit.ts'
 import type { System } from '../../services/system.ts'
 import type { StandardOptions } from './command.ts'
 import { exitCode } from './exit-code.ts'
 import { joinExisting, openExisting } from './joined.ts'
+import { Declined } from './question.ts'
+import { note } from './terminal.ts'
 
 const unrecordedFlag = /^(home|system|color|yes|redact|reveal)$|password/i
 
@@ -21,6 +24,8 @@ export async function audited(
   const what = actsByAction.get(action)
   if (options.command !== 'work' || what === undefined || 'dryRun' in options) return await run(options)
   const details = flags.filter(([name, value]) => !unrecordedFlag.test(name) && (name !== action || value !== true))
+  // With --reveal, the text that is looked for may be a hidden value, and viewers read the audit.
+  if ('reveal' in options) for (const flag of details) if (['search', 'error'].includes(flag[0])) flag[1] = hiddenMark
   const operands = command.processedArgs.filter((_, at) => command.registeredArguments[at]?.name() !== 'value')
   const name = subjectText(operands, Object.fromEntries(details))
   let entry: Recorded | undefined
@@ -32,10 +37,16 @@ export async function audited(
     await using engine = await openExisting(options)
     await entry.failed(code, engine)
   }
-  const code = await run({ ...options, onJoined }).catch(async (error: unknown) => {
-    await fail(isCardumenError(error) ? error.code : 'internal').catch(ignoreCardumenError)
-    throw error
-  })
+  let code: number
+  try {
+    code = await run({ ...options, onJoined })
+  } catch (error) {
+    const isDeclined = error instanceof Declined
+    await fail(isDeclined ? 'declined' : isCardumenError(error) ? error.code : 'internal').catch(ignoreCardumenError)
+    if (!isDeclined) throw error
+    note(error.message)
+    return error.exitCode
+  }
   if (code !== exitCode.ok) await fail(`exit-${code}`).catch(ignoreCardumenError)
   // A purge does not join, since the engine may have no room until it is done.
   else if (entry === undefined)

@@ -1,19 +1,35 @@
 /** The question before a command changes many things. */
 import process from 'node:process'
 import { createInterface } from 'node:readline'
+import { exitCode } from './exit-code.ts'
+import { Interruption } from './interruption.ts'
 
 const unaskedMax = 10
+
+/** The user has not agreed. `audited` catches it, and marks the command's entry. */
+export class Declined extends Error {
+  readonly exitCode: number
+
+  constructor(code: number) {
+    super('Nothing was changed.')
+    this.exitCode = code
+  }
+}
 
 /** A script is never asked, since it could not answer. */
 export function mayAsk({ yes }: { readonly yes?: boolean }): boolean {
   return yes !== true && process.stdin.isTTY === true && process.stderr.isTTY === true
 }
 
-export async function confirmsMany(question: string, count: number): Promise<boolean> {
-  if (count <= unaskedMax) return true
+/** @throws Declined, also at Ctrl-C. */
+export async function confirmMany(question: string, count: number): Promise<void> {
+  if (count <= unaskedMax) return
+  using interruption = new Interruption()
   process.stderr.write(`${question} [y/N] `)
-  const lines = createInterface({ input: process.stdin })
+  const lines = createInterface({ input: process.stdin, signal: interruption.signal })
   const answer = await lines[Symbol.asyncIterator]().next()
   lines.close()
-  return answer.done !== true && /^y(es)?$/i.test(answer.value.trim())
+  if (answer.done === true) process.stderr.write('\n')
+  else if (/^y(es)?$/i.test(answer.value.trim())) return
+  throw new Declined(interruption.exitCode || exitCode.failed)
 }

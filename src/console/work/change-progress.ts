@@ -8,6 +8,7 @@ import { attempt, messageOf } from '../../base/thrown.ts'
 import { entriesBelow } from '../../kernel/engine-rows.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../store/rows.ts'
+import type { OnContinued } from '../operation.ts'
 import { changeMany, type Outcome } from './many-changes.ts'
 import type { RunAction } from './run-actions.ts'
 
@@ -36,6 +37,7 @@ export async function changeWithProgress(
     act(this: void, key: string): Promise<boolean | string | void>
   },
   signal: AbortSignal,
+  onContinued?: OnContinued,
 ): Promise<Outcome> {
   for (const { id, atMs } of await storedChanges(engine)) if (Date.now() - atMs > keptMs) await engine.delete(id)
   const key = `${prefix}${sortableNumber(Date.now())}.${randomUUID()}`
@@ -63,10 +65,11 @@ export async function changeWithProgress(
       if (progress.atMs > 0) await report()
     }
   }
-  return await Promise.race([
-    run(),
-    delay(answerMsMax, undefined, { ref: false }).then(() => ({ ...outcome, continues: true })),
-  ])
+  const end = run()
+  const final = await Promise.race([end, delay(answerMsMax, undefined, { ref: false })])
+  if (final !== undefined) return final
+  onContinued?.(end)
+  return { ...outcome, continues: true }
 }
 
 /** Those of the last hour that have not finished, and the latest that has. */

@@ -117,7 +117,7 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
     /** `count` and `revision` are those of the list that the user has confirmed: later runs are left alone. A cut list has no count. */
     workChangeRuns: change(
       objectOf({ filter: filterSchema, count: optional(wholeNumber()), revision: wholeNumber(), ...actionFields }),
-      async ({ filter, count, revision, ...given }, signal) => {
+      async ({ filter, count, revision, ...given }, signal, onContinued) => {
         if (!Object.values(filter).some(Boolean))
           throw new CardumenError('input-refused', 'Say which runs to change: give a filter, such as a state.')
         const act = actorOf(system.runs, given)
@@ -130,6 +130,7 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
           system.internals.member.engine,
           { action: given.action, find, act: (key) => act(key).catch(unlessRemoved) },
           signal,
+          onContinued,
         )
       },
     ),
@@ -290,12 +291,12 @@ function isEnd(state: RunSummary['state']): boolean {
 }
 
 function allows(
-  { summary: { state, wakeAtMs }, problem, isHeldUp }: Match,
+  { summary: { state, wakeAtMs }, mayRunNow, problem, isHeldUp }: Match,
   action: Action,
   filter: RunFilter,
 ): boolean {
   if (action === 'fork') return true
-  if (action === 'runNow') return wakeAtMs !== undefined && problem === undefined
+  if (action === 'runNow') return wakeAtMs !== undefined && mayRunNow === true && problem === undefined
   if (action === 'retry')
     return state === 'failed' || state === 'cancelled' || (problem !== undefined && isHeldUp !== true)
   return !isEnd(state) && !(isHeldUp === true && filter.state === 'stuck')

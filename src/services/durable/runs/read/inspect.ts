@@ -8,7 +8,7 @@ import { continuedCountOf } from '../../../../platform/run-output.ts'
 import { type RowTable, valueOf } from '../../../../store/rows.ts'
 import type { Contents } from '../../../contents/client.ts'
 import { candidatesOf } from './indexes.ts'
-import { retryingOf } from './backoffs.ts'
+import { isDelayed, openAttemptsOf, retryingOf } from './backoffs.ts'
 import { failureTextOf } from '../state/failure-text.ts'
 import { readHead } from '../state/output-rows.ts'
 import { modulePrefix } from '../state/interface.ts'
@@ -258,6 +258,8 @@ export interface IndexedRun {
   /** The revision at which the run was created, or has ended. */
   readonly since: number
   readonly segment?: string | undefined
+  /** False if its row shows that it only sleeps or awaits something. The pages of a long journal are not read. */
+  readonly mayRunNow?: boolean
   /** The id of its queue. */
   readonly queue?: string | undefined
   /** The key of the run that has started it, if that wants its outcome. */
@@ -285,6 +287,7 @@ export function indexedRunOf(entry: RunEntry, before?: IndexedRun): IndexedRun {
     summary: summaryOf(run),
     atMs: isEnded ? state.atMs : startedAtMs,
     since: isEnded ? entry.revision : before?.situation === undefined ? entry.createdRevision : before.since,
+    mayRunNow: state.kind === 'waiting' && (isDelayed(run.row) || run.row.pages > 0 || openAttemptsOf(tail).length > 0),
     segment: run.segment,
     queue: (job ?? formerJob)?.queue,
     awaiter: parent?.awaits === true ? parent.key : undefined,
