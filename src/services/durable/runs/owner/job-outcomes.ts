@@ -96,7 +96,7 @@ export class JobOutcomes {
     version: string,
   ): RunRow {
     const { fields } = afterExecution(before, outcome, false, this.#context.member.clock.wallMs())
-    const row = { ...before, ...fields, versions: outcome.kind === 'done' ? [version] : before.versions }
+    const row = { ...before, ...fields, versions: hasEnded(fields.state) ? [version] : before.versions }
     return output === undefined ? row : { ...row, hasOutput: true }
   }
 

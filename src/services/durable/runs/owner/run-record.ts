@@ -291,7 +291,9 @@ export class RunRecord {
       stored.push(Object.assign({ member }, isStoredAsItIs(entry) ? entry : await this.#prepare(entry)))
     const output = this.output && (await this.output.shareOf(entries))
     const isProgress = entries.length > 0 || release?.state.kind === 'done'
-    const code = isProgress ? this.code : undefined
+    // A run that was started here has had no claim to note its version.
+    const failsAtOnce = release?.state.kind === 'failed' && this.#row.versions.length === 0
+    const code = isProgress || failsAtOnce ? this.code : undefined
     const grown = code ? appended(this.key, this.#row, stored, code.version) : { row: this.#row, writes: [] }
     let row = code !== undefined && entries.length > 0 ? withRecorder(this.#row, grown.row, code) : grown.row
     if (release !== undefined) row = { ...row, ...release }
