@@ -2,7 +2,7 @@
 import { InvalidArgumentError } from 'commander'
 import { hiddenFields } from '../../admin/hiding.ts'
 import { hidingOptions } from '../shell/hiding-options.ts'
-import { parseDuration } from '../../admin/units.ts'
+import { counted, parseDuration } from '../../admin/units.ts'
 import { usageError } from '../../admin/errors.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import type { EmptiedJob } from '../../services/durable/queues/client.ts'
@@ -13,6 +13,7 @@ import { joinExisting } from '../shell/joined.ts'
 import { checkedPath } from '../../admin/path-text.ts'
 import { plain } from '../../node/plain-value.ts'
 import { ProgressBar } from '../shell/progress-bar.ts'
+import { confirmMany, mayAsk } from '../shell/question.ts'
 import type { Column } from '../shell/table.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { unlessRemoved } from '../../admin/run-changes.ts'
@@ -31,7 +32,7 @@ const actions = [
   'countDone',
 ] as const
 const cleaned = ['done', 'failed', 'cancelled'] as const
-const counted = ['ready', 'running', 'waiting', 'failed'] as const
+const countedStates = ['ready', 'running', 'waiting', 'failed'] as const
 
 export const queuesCommand = defineCommand({
   name: 'queues',
@@ -52,6 +53,8 @@ export const queuesCommand = defineCommand({
     option('--older-than <time>', 'with --clean: only those that ended this long ago, such as 1d', durationArgument),
     option('--count-done', 'also count its done jobs, which takes longer'),
     option('--follow', 'print each job that ends from now on'),
+    option('--dry-run', 'with --retry, --cancel, --empty or --clean: only say how many jobs that may change'),
+    option('--yes', 'do not ask before many jobs are changed'),
     ...hidingOptions,
     option('--json', 'print JSON, one line per queue or job'),
   ],
@@ -67,11 +70,25 @@ export const queuesCommand = defineCommand({
     const isJson = options.json === true
     if (options.for !== undefined && action !== 'pause') throw usageError('--for needs --pause.')
     if (options.olderThan !== undefined && action !== 'clean') throw usageError('--older-than needs --clean.')
+    const isBulk = action === 'retry' || action === 'cancel' || action === 'empty' || action === 'clean'
+    if (options.dryRun && !isBulk) throw usageError('--dry-run needs --retry, --cancel, --empty or --clean.')
     if (path !== undefined) checkedPath(path)
     await using system = await joinExisting(options)
     if (path === undefined) return await list(await system.internals.queues.all(), isJson)
     const { capability } = await system.internals.resources.existing(path, ['queue'])
     const queue = system.queue(capability)
+    if (isBulk && (options.dryRun ?? mayAsk(options))) {
+      const { ready, running, waiting, failed } = await queue.describe()
+      let jobsMax = { retry: failed, cancel: ready + running + waiting, empty: ready + waiting, clean: 0 }[action]
+      if (options.clean !== undefined) {
+        const untilMs = Date.now() - (options.olderThan ?? 0)
+        for await (const { endedAtMs = 0 } of system.runs.list({ queue: path, state: options.clean }))
+          if (endedAtMs <= untilMs) jobsMax++
+      }
+      const effect = `--${action} would change up to ${counted(jobsMax, 'job')} of ${path}.`
+      if (options.dryRun) return print(isJson ? JSON.stringify({ path, jobsMax }) : `${effect} Nothing was changed.`)
+      await confirmMany(`${effect} Continue?`, jobsMax)
+    }
     switch (action) {
       case undefined:
       case 'countDone':
@@ -182,7 +199,7 @@ const columns: readonly Column<QueueDescription>[] = [
     cell: ({ isPaused, owner, problem }) =>
       problem !== undefined ? 'damaged' : isPaused ? 'paused' : owner === undefined ? 'no owner' : 'active',
   },
-  ...counted.map(countColumn),
+  ...countedStates.map(countColumn),
   {
     title: 'LIMITS',
     isProse: true,
