@@ -302,4 +302,5 @@ export type { ArgsFor, OptionsFor } from './services/durable/schedules/interface
 export type { QueueTarget } from './services/durable/types.ts'
 export type { CopyMasksOptions, DeletedFile, Pieces, UndeleteOptions } from './services/files/interface.ts'
 export type { RequestOptions } from './store/request.ts'
-export type { UnstorableFunction } from './services/durable/work/interface.ts'
+export type { MarkOf, UnstorableFunction } from './services/durable/work/interface.ts'
+export type { IfUnstorable, NotInferred, OrUntyped, PartOf, Unstorable, WholeValue } from './base/codec/storable.ts'

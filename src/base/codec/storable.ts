@@ -6,7 +6,7 @@
  */
 
 /** Types that travel although they have methods. A URL and a capability are not declared in this layer. */
-type Whole =
+export type WholeValue =
   | string
   | number
   | bigint
@@ -20,17 +20,18 @@ type Whole =
   | { readonly restrict: unknown; readonly equals: unknown }
 
 /** `true`, or `never` if nothing is found in the first five levels. The limit ends recursive types. */
-type Refused<Value, Levels extends readonly 0[] = []> = 0 extends 1 & Value
+export type Unstorable<Value, Levels extends readonly 0[] = []> = 0 extends 1 & Value
   ? never
   : Levels['length'] extends 5
     ? never
-    : Value extends Whole | null | undefined
+    : Value extends WholeValue | null | undefined
       ? never
       : Value extends symbol | ((...args: never) => unknown)
         ? true
-        : Refused<PartOf<Value>, [...Levels, 0]>
+        : Unstorable<PartOf<Value>, [...Levels, 0]>
 
-type PartOf<Value> =
+/** The keys, items or fields of a value. */
+export type PartOf<Value> =
   Value extends ReadonlyMap<infer Key, infer Item>
     ? Key | Item
     : Value extends readonly (infer Item)[] | ReadonlySet<infer Item>
@@ -38,7 +39,7 @@ type PartOf<Value> =
       : { [Name in keyof Value & string]: unknown extends Value[Name] ? never : Value[Name] }[keyof Value & string]
 
 /** With its defaults, as the type of `this`, it lets an overload match only if `Value` cannot be stored. */
-export type IfUnstorable<Value, Then = unknown, Else = never> = [Refused<Value>] extends [never] ? Else : Then
+export type IfUnstorable<Value, Then = unknown, Else = never> = [Unstorable<Value>] extends [never] ? Else : Then
 
 /**
  * The default for a result in such an overload. The compiler first tries an overload without reading a callback that has

@@ -60,7 +60,8 @@ export type WorkClient<Functions> = {
     : never]: Functions[Name] extends Callable ? MarkOf<Functions[Name]> & WorkFunction<Functions[Name]> : never
 }
 
-type MarkOf<Function extends Callable> = IfUnstorable<
+/** Adds the overloads of `UnstorableFunction` if a function's arguments or result cannot be stored. */
+export type MarkOf<Function extends Callable> = IfUnstorable<
   Parameters<Function> | [Awaited<ReturnType<Function>>],
   UnstorableFunction<Function>,
   unknown

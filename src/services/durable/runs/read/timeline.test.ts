@@ -150,7 +150,7 @@ describe('a failed run', () => {
       ] as const) {
         const run = await start(name, 1, { key })
         await assert.rejects(run.result())
-        assert.equal((await run.describe()).failure, failure)
+        assert.equal((await run.describe()).failure, `${failure} (code ERR_ASSERTION)`)
       }
     }))
 
@@ -159,7 +159,7 @@ describe('a failed run', () => {
       await assert.rejects((await start('job', 0, { attempts: 8 })).result())
       assert.deepEqual(
         (await existingRun(engine, 'k')).row.failures?.latest?.map(({ attempt, failure }) => `${attempt} ${failure}`),
-        [3, 4, 5, 6, 7].map((attempt) => `${attempt} no stock`),
+        [3, 4, 5, 6, 7].map((attempt) => `${attempt} no stock (code ERR_ASSERTION)`),
       )
     }))
 })
