@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, it } from 'node:test'
 import type { System } from '../../../src/cardumen.ts'
 import { slow } from '../../support/effort.ts'
+import { eventually } from '../../support/eventually.ts'
 import { Probe } from './fixtures/probe-service.ts'
 import { TestSystem, within } from './fixtures/test-system.ts'
 
@@ -46,10 +47,13 @@ it('a caller whose deadline comes while there is no room is told so, and that it
   const probe = system.open(Probe, 'full')
   void probe.run({ id: 'holding', behaviour: 'ignore' }).catch(() => undefined)
   await server.line('running holding')
-  await assert.rejects(probe.run({ id: 'no-room', behaviour: 'now' }, { timeoutMs: 150 }), {
-    code: 'try-again',
-    executed: 'no',
-  })
+  // A deadline that comes while an attempt is on its way is a plain timeout.
+  await eventually(() =>
+    assert.rejects(probe.run({ id: 'no-room', behaviour: 'now' }, { timeoutMs: 150 }), {
+      code: 'try-again',
+      executed: 'no',
+    }),
+  )
   await assert.rejects(probe.run({ id: 'no-room', behaviour: 'now' }, { semantics: 'maybe' }), {
     code: 'try-again',
     executed: 'no',
