@@ -105,7 +105,7 @@ function rowsOf(rounds: Rounds<Round>): Row[] {
     ours('adding jobs in 1,000 groups', '/s', ({ grouped }) => grouped.added),
     ours('adding jobs one at a time', '/s', ({ single }) => single.added),
     compared("from a start to the job's first line when idle, median", 'ms', (each) => each.firstLineMs, { atMost: 1 }),
-    compared('its floor: two commits, one to add the job and one to hand it out', 'ms', (each) => each.floorMs),
+    compared('its floor: the commit that adds the job', 'ms', (each) => each.floorMs),
   ]
 }
 
@@ -115,7 +115,7 @@ async function ourRound(member: Remote<QueueMethods>, byName: Contender): Promis
   return {
     byName: await rates(byName, 'plain'),
     ...(await commonRound(member)),
-    floorMs: await member.request('twoCommitsMs', null),
+    floorMs: await member.request('commitMs', null),
     grouped: await rates(member, 'grouped', JOBS_PER_BACKLOG, settle),
     single: await rates(member, 'single', JOBS_PER_BACKLOG, settle),
   }

@@ -11,8 +11,8 @@ export type QueueMethods = JobMethods & {
   firstJob(argument: null): Promise<void>
   /** Waits until the member has stopped writing, and resolves to the time until its last write. */
   settleMs(argument: null): Promise<number>
-  /** The median time of two puts, one after the other, on the idle engine. */
-  twoCommitsMs(argument: null): Promise<number>
+  /** The median time of a put on the idle engine. */
+  commitMs(argument: null): Promise<number>
   /** Adds a job for each number from `first`, with one call of `startMany`. */
   addMany(jobs: { readonly first: number; readonly count: number }): Promise<void>
   /** Allocates short-lived objects, of which as many are alive as it would have jobs under way. */
@@ -92,12 +92,12 @@ const methods: QueueMethods = {
     }
     return wroteAtMs - startMs
   },
-  async twoCommitsMs() {
+  async commitMs() {
     const timesMs: number[] = []
     while (timesMs.length < IDLE_JOBS) {
       await delay(IDLE_MS)
       const startMs = performance.now()
-      for (const key of ['bench/first', 'bench/second']) await engine.put(key, Uint8Array.of(1))
+      await engine.put('bench/floor', Uint8Array.of(1))
       timesMs.push(performance.now() - startMs)
     }
     return median(timesMs)

@@ -32,7 +32,10 @@ export async function open({ home, url }: Address): Promise<Contender> {
       if (failed > 0) throw new Error(`${failed} jobs have failed`)
       return ready + running + waiting === 0
     },
-    commit: (key, text) => system.internals.member.engine.put(key, Buffer.from(text)),
+    commit: (key, texts) =>
+      system.internals.member.engine.transact({
+        then: texts.map((text, index) => ({ kind: 'put', key: `${key}/${index}`, value: Buffer.from(text) })),
+      }),
     close: () => system.close(),
   }
 }

@@ -80,9 +80,14 @@ const methods = {
     await stopWorker?.()
     return { firstLineAtMs, waitsMs: [...waitsMs.values()] }
   },
-  commitFor: ({ durationMs, inFlight }: { durationMs: number; inFlight: number }) =>
+  /** Each call writes `rows` small rows, and one with the arguments of `jobs` new jobs. */
+  commitFor: ({ durationMs, inFlight, rows, jobs }: Record<'durationMs' | 'inFlight' | 'rows' | 'jobs', number>) =>
     measureThroughput(
-      async () => queue.commit?.(`bench/${++lastId}`, 'done'),
+      async () => {
+        const texts = Array.from({ length: rows }, () => 'done')
+        if (jobs > 0) texts.push(Array.from({ length: jobs }, () => newJob().text).join(''))
+        await queue.commit?.(`bench/${++lastId}`, texts)
+      },
       inFlight,
       durationMs,
       async () => 0,
@@ -90,7 +95,7 @@ const methods = {
   async commitMs(count: number) {
     const timesMs = await atSteadyPace(count, async () => {
       const { id, text, addedAtMs } = newJob()
-      await queue.commit?.(`bench/${id}`, text)
+      await queue.commit?.(`bench/${id}`, [text])
       return monotonicMs() - addedAtMs
     })
     return median(timesMs)

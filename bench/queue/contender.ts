@@ -33,7 +33,7 @@ export interface Contender {
   /** Whether every outcome is stored. It is called only after every job has begun. */
   isSettled(): Promise<boolean>
   /** One synced write without the queue, for the floors. */
-  commit?(key: string, text: string): Promise<unknown>
+  commit?(key: string, texts: readonly string[]): Promise<unknown>
   close?(): Promise<void>
 }
 

@@ -39,11 +39,21 @@ const CASES = {
   steady: { concurrency, peers: PEERS },
 } satisfies Record<string, Setup & { peers: ContenderName[] }>
 type Case = keyof typeof CASES
+/** The commits that a case cannot do without, made with no queue and no worker. */
+const FLOORS: Partial<Record<Case, Record<'inFlight' | 'rows' | 'jobs', number>>> = {
+  plain: { inFlight: 1, rows: 1, jobs: 32 },
+  failures: { inFlight: 32, rows: 52, jobs: 32 },
+  print: { inFlight: 32, rows: 99, jobs: 32 },
+  step: { inFlight: concurrency, rows: 1, jobs: 0 },
+  serial: { inFlight: 512, rows: 3, jobs: 1 },
+}
 
 /** These hand out hundreds of jobs at a time, so a short sample would mostly measure its first and last batch. */
 const FASTEST: readonly ContenderName[] = ['Cardumen', 'Graphile Worker with batching']
 /** A round has over forty samples, so each of the others gets only this share of the usual time. */
 const SAMPLE_SHARE = 0.3
+/** Each of four workers gets a quarter of the jobs, so they need longer to warm up. */
+const FOUR_WORKERS_FACTOR = 3
 const STEADY_JOBS_PER_MS = 0.15
 const FLOOR_COMMITS = 31
 const WARM_UP_DRAINS = 3
@@ -78,7 +88,8 @@ export async function measureQueue(context: Context, engine: 'sqlite' | 'postgre
     const setup = CASES[key]
     for (const name of ['Cardumen' as const, ...setup.peers]) {
       if (!names.includes(name) || missing.includes(name)) continue
-      const durationMs = effort.throughputMs * (FASTEST.includes(name) ? 1 : SAMPLE_SHARE)
+      const durationMs =
+        effort.throughputMs * (FASTEST.includes(name) ? (key === 'workers' ? FOUR_WORKERS_FACTOR : 1) : SAMPLE_SHARE)
       // Idle members still follow the engine, so our four workers have a system of their own.
       const database = name === 'Cardumen' && key === 'workers' ? 'four' : `queue${names.indexOf(name)}`
       const isCold = !deployments.has(database) || key === 'workers'
@@ -99,10 +110,13 @@ export async function measureQueue(context: Context, engine: 'sqlite' | 'postgre
       const { web } = deployment
       if (key === 'steady')
         samplers.set('steady: floor', async () => ({ medianMs: await web.request('commitMs', FLOOR_COMMITS) }))
-      if (key === 'step')
-        samplers.set('step: floor', async () => ({
-          perSecond: (await web.request('commitFor', { durationMs, inFlight: concurrency })).callsPerSecond,
-        }))
+      const floor = FLOORS[key]
+      if (floor !== undefined)
+        samplers.set(`${key}: floor`, async () => {
+          const { callsPerSecond } = await web.request('commitFor', { durationMs, ...floor })
+          const perSecond = callsPerSecond * Math.max(1, floor.jobs)
+          return { perSecond, addedPerSecond: perSecond }
+        })
     }
   }
   const rounds = await interleave([...samplers.keys()], effort.rounds, progress, (name) =>
@@ -160,6 +174,8 @@ function rowsOf(rounds: Rounds<Sample>): Row[] {
       floor: ['the plain row', 'plain: Cardumen', { atLeast: 0.5 }],
       peers: [peersKey, first],
     })
+  const floorOf = (what: string, key: Case): Row[] =>
+    row(`its floor: ${what}`, '/s', `${key}: floor`, 'perSecond', { floor: ['the plain row', 'plain: Cardumen'] })
   const cost = (what: string, unit: string, field: keyof Costs, bound?: Bound): Row[] =>
     row(`${what} for a job, at 100 a second`, unit, 'steady: Cardumen', field, {
       ...(bound && { bound }),
@@ -173,17 +189,21 @@ function rowsOf(rounds: Rounds<Sample>): Row[] {
       peers: ['steady', { atMost: 1 }],
     }),
     row('the same, p99', 'ms', 'steady: Cardumen', 'p99Ms', { peers: ['steady', { atMost: 1.5 }] }),
-    row('adding singly, 32 in flight', '/s', 'plain: Cardumen', 'addedPerSecond', { peers: ['plain', first] }),
+    row('adding singly, 32 in flight', '/s', 'plain: Cardumen', 'addedPerSecond', {
+      floor: ['32 arguments in each commit', 'plain: floor'],
+      peers: ['plain', first],
+    }),
     variant('a limit of 10 on the queue', 'limit'),
     variant('a rate that is not reached', 'rate'),
     variant('5 % of the jobs fail once', 'failures'),
+    floorOf('writing its rows, with no job executed', 'failures'),
     variant('one printed line', 'print'),
+    floorOf('writing three rows for each job', 'print'),
     variant('one step', 'step'),
-    row('its floor: 10 slots that each wait for one commit', '/s', 'step: floor', 'perSecond', {
-      floor: ['the plain row', 'plain: Cardumen'],
-    }),
+    floorOf('10 slots that each wait for one commit', 'step'),
     variant('four such workers', 'workers'),
     variant('added strictly one at a time', 'serial', 'plain'),
+    floorOf('writing four rows for each job', 'serial'),
     cost('statements', '', 'statements', { atMost: 3 }),
     cost('commits', '', 'commits'),
     cost('write-ahead log', 'KB', 'logKb', { atMost: 4 }),
