@@ -1,5 +1,5 @@
 /**
- * The value of an ended or stopped run's row in the index by state. It names the run's queue, so that a queue can count
+ * The value of an ended or stopped run's row in the index by state. It has the run's time and queue, so that a queue can count
  * and follow its finished jobs without an index of its own, and without their rows, which may be gone by then.
  *
  * Earlier releases and repairs leave the value empty. Only the run's row tells its queue then.
@@ -33,8 +33,8 @@ export function queueOf({ job, formerJob }: RunRow): string | undefined {
 export function endMarkOf(row: RunRow, isEnding: boolean): Uint8Array {
   if (!('atMs' in row.state)) return empty
   // A fork reserves its key with a row that only looks cancelled.
-  const queue = row.isBeingRemoved === true ? undefined : queueOf(row)
-  return queue === undefined ? noQueue : encodeRow([queue, row.state.atMs, isEnding, row.jobs?.keys] satisfies Mark)
+  if (row.isBeingRemoved === true) return noQueue
+  return encodeRow([queueOf(row) ?? '', row.state.atMs, isEnding, row.jobs?.keys] satisfies Mark)
 }
 
 /** What a row of the index by state says of its run. Undefined if only the run's row can tell. */
