@@ -10,16 +10,21 @@ const codeShape = /^[\w.-]{1,64}$/
 export function codesOf(error: unknown, text: string): string {
   const codes = new Set<string>()
   for (const each of chainOf(error).filter((link) => !isCardumenError(link))) {
-    const response = Object(fieldOf(each, 'response')) as object
-    const statuses = [each, response].flatMap((part) => [fieldOf(part, 'status'), fieldOf(part, 'statusCode')])
-    for (const [label, value] of Object.entries({ code: fieldOf(each, 'code'), status: statuses.find(Boolean) })) {
-      const code = typeof value === 'string' || typeof value === 'number' ? String(value) : ''
+    const status = statusOf(each) ?? statusOf(Object(fieldOf(each, 'response')) as object)
+    for (const label of ['code', 'status']) {
+      const value = label === 'code' ? fieldOf(each, 'code') : status
+      if (typeof value !== 'string' && typeof value !== 'number') continue
+      const code = String(value)
       // Digits without a label could be an id.
       const forms = /\d/.test(code) ? ['code', 'status', 'HTTP'].map((word) => `${word} ${code}`) : [code]
       if (codeShape.test(code) && !forms.some((form) => text.includes(form))) codes.add(`${label} ${code}`)
     }
   }
   return codes.size === 0 ? '' : ` (${[...codes].join(', ')})`
+}
+
+function statusOf(part: object): unknown {
+  return [fieldOf(part, 'status'), fieldOf(part, 'statusCode')].find(Boolean)
 }
 
 /** The message. An error without one is described by its inner errors, or else by its class. */

@@ -69,3 +69,15 @@ export function attempt<Result>(read: () => Result): Result | undefined {
 export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof value === 'object' && value !== null && typeof fieldOf(value, 'then') === 'function'
 }
+
+/** Capturing a stack is slow. An error that was sent has its own, and that of a wrapper would show only Cardumen's code. */
+export function withoutStack(make: () => Error): Error {
+  const settings = Error as unknown as { stackTraceLimit?: unknown }
+  const limit = settings.stackTraceLimit
+  settings.stackTraceLimit = 0
+  try {
+    return make()
+  } finally {
+    settings.stackTraceLimit = limit
+  }
+}

@@ -2,7 +2,6 @@
  * `join` for real processes: it connects the kernel to an engine, sockets, threads and processes, and gives the program its
  * `System`, the same class that programs under simulation get. PostgreSQL, etcd and TLS are loaded only where they are used.
  */
-import { AsyncLocalStorage } from 'node:async_hooks'
 import * as nodeModule from 'node:module'
 import { availableParallelism, freemem, hostname, userInfo } from 'node:os'
 import { checkRelease } from '../base/name.ts'
@@ -10,7 +9,7 @@ import { checkFlag, warnOfUnknownOptions } from '../base/options.ts'
 import { isPostgresAddress } from '../engines/engine-address.ts'
 import { type Password, type SharedPassword, sharePassword } from '../engines/shared-password.ts'
 import { openSqliteEngine } from '../engines/sqlite/sqlite-engine.ts'
-import { AsyncScope, outsideRequests } from '../os/async-scope.ts'
+import { AsyncScope, outsideRequests, QuickStorage } from '../os/async-scope.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { SystemEnvironment } from '../services/wiring.ts'
 import { bundleProject, isConfined, isUserProcess } from './bundles/bundle-variables.ts'
@@ -87,7 +86,7 @@ const optionNames = [
   'logger',
 ] as const
 const hostCallScope = new AsyncScope<object>()
-const systemScope = (sharedByCopies[systemScopeKey] ??= new AsyncLocalStorage<System>())
+const systemScope = (sharedByCopies[systemScopeKey] ??= new QuickStorage<System>())
 const jobThread = threadGlobals[jobThreadKey]
 const threadMember = jobThread && new ThreadMember(jobThread, (...args) => outsideRequests(() => joinNow(...args)))
 const threadSystem = threadMember && lent(() => threadMember.system)

@@ -35,3 +35,14 @@ export class AsyncScope<Value> {
     return this.#storage.getStore()
   }
 }
+
+/** For the same reason, this storage leaves a context by dropping it. */
+export class QuickStorage<Value> extends AsyncLocalStorage<Value> {
+  override run<Result>(value: Value, work: () => Result): Result {
+    if (!hasContextFrames) return super.run(value, work)
+    return new AsyncResource('cardumen scope').runInAsyncScope(() => {
+      this.enterWith(value)
+      return work()
+    })
+  }
+}

@@ -10,7 +10,17 @@ import { plainView } from '../bytes.ts'
 import { asBuffer, isBuffer } from './buffer-marks.ts'
 import { CardumenError } from '../cardumen-error.ts'
 import { isErrorCode } from '../error-codes.ts'
-import { asError, attempt, fieldNamesOf, fieldOf, isError, isInstance, messageOf, textOf } from '../thrown.ts'
+import {
+  asError,
+  attempt,
+  fieldNamesOf,
+  fieldOf,
+  isError,
+  isInstance,
+  messageOf,
+  textOf,
+  withoutStack,
+} from '../thrown.ts'
 import { stackReceived, stackToSend } from '../error-stacks.ts'
 import { isFlood } from './hash-flood.ts'
 import { registeredClassOf, registeredClassOfTag } from './registered-classes.ts'
@@ -308,6 +318,8 @@ function cut(text: string, left: Room['left']): string {
   return kept
 }
 
+const errorClassesByName = new Map(errorClasses.map((each) => [each.name as unknown, each]))
+
 function untaggedError(items: readonly unknown[]): Error {
   const [name, message, stack, code, known] = [1, 2, 3, 4, 7].map((at) => untagged(items[at], depthMax))
   if (typeof name !== 'string' || typeof message !== 'string' || typeof stack !== 'string') throw malformed('an Error')
@@ -317,10 +329,10 @@ function untaggedError(items: readonly unknown[]): Error {
   const error = withoutStack(() =>
     isOurs ? new CardumenError(code, message, { executed: 'unknown', ...options }) : new Error(message, options),
   )
-  const builtIn = errorClasses.find((each) => each.name === (known ?? name))
+  const builtIn = errorClassesByName.get(known ?? name)
   if (builtIn !== undefined) Object.setPrototypeOf(error, builtIn.prototype)
   if (error.name !== name) define(error, 'name', name)
-  define(error, 'stack', stackReceived(name, message, stack))
+  error.stack = stackReceived(name, message, stack)
   if (typeof code === 'string' || typeof code === 'number') Object.assign(error, { code })
   for (const [key, value] of Object.entries(untaggedOwnFields(items[6])))
     if (!sentApart.has(key) && !(key in Object.prototype)) define(error, key, value, !hiddenFields.includes(key))
@@ -332,18 +344,6 @@ function untaggedOwnFields(items: unknown): object {
   if (items === undefined) return {}
   if (!Array.isArray(items) || items[0] !== tagOf.fields) throw malformed('an Error with malformed fields')
   return untaggedObject(items, depthMax - carriedDepthMax)
-}
-
-/** The error's stack was sent with it. Capturing another one here is slow, which shows with a frame full of errors. */
-function withoutStack(make: () => Error): Error {
-  const settings = Error as unknown as { stackTraceLimit?: unknown }
-  const limit = settings.stackTraceLimit
-  settings.stackTraceLimit = 0
-  try {
-    return make()
-  } finally {
-    settings.stackTraceLimit = limit
-  }
 }
 
 function define(error: Error, key: string, value: unknown, enumerable = false): void {

@@ -9,9 +9,9 @@
  *
  * An error that nothing catches, or a call of `process.exit`, fails only the job whose code it came from.
  */
-import { AsyncLocalStorage } from 'node:async_hooks'
 import * as nodeModule from 'node:module'
 import { MessageChannel, parentPort, setEnvironmentData, workerData } from 'node:worker_threads'
+import { QuickStorage } from '../../os/async-scope.ts'
 import { endExecution } from '../../services/durable/replay/execution-span.ts'
 import type { ThreadExecution } from '../../services/durable/replay/first-call.ts'
 import type { Replayer } from '../../services/durable/replay/replayer.ts'
@@ -152,7 +152,7 @@ const work = workLoop({
 
 threadGlobals[jobThreadKey] = thread
 // A function may first load the package after it was called, which is too late to enter the scope.
-sharedByCopies[stepScopeKey] ??= new AsyncLocalStorage()
+sharedByCopies[stepScopeKey] ??= new QuickStorage()
 setEnvironmentData(arenaKey, undefined)
 owner.on('message', onMessage)
 process.once('exit', flush)

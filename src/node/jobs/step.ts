@@ -1,7 +1,7 @@
 /**
  * The `step` that programs import. It finds the current run by the asynchronous context and passes each call on to it.
  */
-import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
+import { AsyncResource } from 'node:async_hooks'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { textOf } from '../../base/thrown.ts'
 import {
@@ -17,13 +17,12 @@ import {
   type WithSource,
 } from '../../services/durable/replay/step.ts'
 import { itemStepName } from '../../services/durable/replay/step-map.ts'
+import { QuickStorage } from '../../os/async-scope.ts'
 import { within } from '../../platform/tracer.ts'
 import { log } from './run-output.ts'
 import { interceptRejections } from './run-rejections.ts'
 
-const scope = (sharedByCopies[stepScopeKey] ??= new AsyncLocalStorage<Step | BodyScope>()) as AsyncLocalStorage<
-  Step | BodyScope
->
+const scope = (sharedByCopies[stepScopeKey] ??= new QuickStorage<Step | BodyScope>()) as QuickStorage<Step | BodyScope>
 sharedByCopies[interceptRejectionsKey] ??= interceptRejections
 
 /** Names a step of a durable function, whose outcome is recorded. Outside of a run it rejects with `not-durable`. */

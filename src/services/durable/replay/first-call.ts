@@ -2,13 +2,13 @@
  * Calls the function of a queued job that has no records. Most such jobs only return a result, which costs less than a
  * replayer does. So the job gets one only when it uses `step`, prints, throws, times out, or is sent a message.
  */
-import { decode, encode } from '../../../base/codec/codec.ts'
+import { encode } from '../../../base/codec/codec.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
 import { attempt } from '../../../base/thrown.ts'
 import type { ToReplayer } from '../../../platform/execution-messages.ts'
 import type { RunHistory } from '../../../platform/journal.ts'
 import { AttemptTimer } from './attempt-timer.ts'
-import type { DurableFunction, Returned } from './function-call.ts'
+import { callDurableFunction, type DurableFunction, type Returned } from './function-call.ts'
 import { isPinned } from './pinned.ts'
 import { wrapRaces } from './races.ts'
 import { Replayer, type ReplayThread } from './replayer.ts'
@@ -82,7 +82,7 @@ class FirstCall implements ThreadExecution {
   }
 
   async #call(target: DurableFunction): Promise<void> {
-    const call = (): unknown => target(...(decode(this.#history.input.slice()) as unknown[]))
+    const call = (): unknown => callDurableFunction(target, this.#history.input)
     const step = new Proxy(() => this.#needReplayer(), lazyStep) as unknown as Step
     try {
       this.#returned = { result: await withStep(step, call) }

@@ -7,7 +7,6 @@ import { asError, messageOf, textOf } from '../../../base/thrown.ts'
 import type { Clock } from '../../../platform/clock.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
 import type { RunHistory, StepIdentity } from '../../../platform/journal.ts'
-import type { HasOutput } from '../../../platform/run-output.ts'
 import { cancellationId, idOf } from './recorded-steps.ts'
 import { FailedSteps } from './failed-steps.ts'
 import { type Branch, type LiveContext, LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
@@ -43,6 +42,11 @@ export interface Caller extends LiveContext {
   onAsked(step: PendingStep): void
 }
 
+/** A stored stack ends at this name (`run-ends.ts`). */
+export function callDurableFunction(target: DurableFunction, input: Uint8Array): unknown {
+  return target(...(decode(input.slice()) as unknown[]))
+}
+
 export class FunctionCall {
   readonly step: Step
   readonly live: LiveSteps
@@ -71,7 +75,7 @@ export class FunctionCall {
     wrapRaces()
     try {
       if (isGeneratorFunction(target)) throw new TypeError('A generator cannot be a durable function.')
-      this.onReturned({ result: await withStep(this.step, () => target(...(decode(input.slice()) as unknown[]))) })
+      this.onReturned({ result: await withStep(this.step, () => callDurableFunction(target, input)) })
     } catch (error) {
       this.onReturned({ error })
     }
@@ -86,7 +90,9 @@ export class FunctionCall {
   #stepIn(branch: Branch | undefined): Step {
     const caller = this.#caller
     const prefix = branch?.prefix ?? ''
-    const step: Step & { [stepOutputKey]?: HasOutput; [trackerKey]?: RaceTracker } = stepOver({
+    return stepOver({
+      [stepOutputKey]: caller.run,
+      [trackerKey]: this.#races,
       run: this.#run,
       ask: (name, request) => this.#ask(prefix + name, request, branch),
       log: (...values) => caller.run.output.print('log', values.map(textOf).join(' '), undefined),
@@ -109,9 +115,6 @@ export class FunctionCall {
       exportNameOf: (target) => caller.thread().exportNameOf(target),
       encode: (value, subject) => this.live.encode(value, () => subject, 'no'),
     })
-    step[stepOutputKey] = caller.run
-    step[trackerKey] = this.#races
-    return step
   }
 
   #ask(name: string, request: StepRequest, branch: Branch | undefined): Promise<unknown> {
@@ -200,7 +203,7 @@ export class FunctionCall {
   judgeRejection(reason: unknown): Error | 'foreign' | 'expected' {
     if (!this.#hasCausedRejection) return 'foreign'
     const source = this.#caller.errors.stepThatCaused(reason) ?? (reason as object)
-    if (this.#caller.thread().standIns !== undefined || this.pending.cancelled.has(source)) return 'expected'
+    if (this.#caller.thread().standIns !== undefined || this.pending.cancelled?.has(source) === true) return 'expected'
     const message = `A promise was rejected and not handled: ${messageOf(reason)}`
     return new CardumenError('handler-failed', message, { executed: 'yes', cause: asError(reason) })
   }

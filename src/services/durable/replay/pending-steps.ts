@@ -12,12 +12,12 @@ import { labelOf } from './step-requests.ts'
 
 type Group = readonly { readonly identity: StepIdentity }[]
 
+/** How many steps at the start of a group have ended, or been cancelled. Without these, each failure would look at all. */
+const [endedCounts, cancelledCounts] = [new WeakMap<Group, number>(), new WeakMap<Group, number>()]
+
 export class PendingSteps extends Map<string, PendingStep> {
   /** The steps that were cancelled by themselves, not with their run, and the errors for that. */
-  readonly cancelled = new WeakSet<object>()
-  /** How many steps at the start of a group have ended, or been cancelled. Without these, each failure would look at all. */
-  readonly #endedCounts = new WeakMap<Group, number>()
-  readonly #cancelledCounts = new WeakMap<Group, number>()
+  cancelled: WeakSet<object> | undefined
   readonly #live: LiveSteps
 
   constructor(live: LiveSteps) {
@@ -76,13 +76,13 @@ export class PendingSteps extends Map<string, PendingStep> {
    * that were cancelled with it, and the other bodies of its `Promise.all`.
    */
   *deliverable(): Generator<[PendingStep, Outcome]> {
-    const busy = new Set<Group | undefined>()
+    let busy: Set<Group | undefined> | undefined
     for (const [step, outcome] of this.#live.ended) {
       const together = step.cancellation?.together
       const inputs = this.#failsAll(step, outcome) ? step.tracked.input.all : undefined
-      if (busy.has(together) || busy.has(inputs) || !this.#live.isOver(step)) continue
-      if (this.#isBusy(together)) busy.add(together)
-      else if (this.#isBusy(inputs, 'step')) busy.add(inputs)
+      if (busy?.has(together) === true || busy?.has(inputs) === true || !this.#live.isOver(step)) continue
+      if (this.#isBusy(together)) (busy ??= new Set()).add(together)
+      else if (this.#isBusy(inputs, 'step')) (busy ??= new Set()).add(inputs)
       else yield [step, outcome]
     }
   }
@@ -90,7 +90,7 @@ export class PendingSteps extends Map<string, PendingStep> {
   /** Whether a step of the group, of any type or of this one, may still take effect or deliver a result. */
   #isBusy(group: Group | undefined, type?: 'step'): boolean {
     if (group === undefined) return false
-    for (let index = this.#endedCounts.get(group) ?? 0; index < group.length; this.#endedCounts.set(group, ++index)) {
+    for (let index = endedCounts.get(group) ?? 0; index < group.length; endedCounts.set(group, ++index)) {
       const step = this.get(idOf((group[index] as Group[number]).identity))
       if (step === undefined || (type !== undefined && step.request.type !== type)) continue
       const outcome = this.#live.isOver(step) ? this.#live.ended.get(step) : undefined
@@ -106,6 +106,7 @@ export class PendingSteps extends Map<string, PendingStep> {
 
   /** When an input of a `Promise.all` has failed, its other bodies get a grace to end by themselves. Returns when the next is over. */
   endGraces(nowMs: number): number {
+    if (this.#live.ended.size === 0) return Infinity
     const seen = new Set<unknown>()
     let nextMs = Infinity
     for (const [step, outcome] of this.#live.ended) {
@@ -131,16 +132,17 @@ export class PendingSteps extends Map<string, PendingStep> {
     const group = step.tracked.input.all
     if (group === undefined || step.cancellation !== undefined) return
     const open = group
-      .slice(this.#cancelledCounts.get(group))
+      .slice(cancelledCounts.get(group))
       .flatMap(({ identity }) => (identity.type === 'step' ? (this.get(idOf(identity)) ?? []) : []))
       .filter((other) => other.cancellation === undefined && !isShielded(other) && !this.#live.ended.has(other))
-    this.#cancelledCounts.set(group, group.length)
+    cancelledCounts.set(group, group.length)
     if (open.length > 0) this.cancel(open, `The ${labelOf(step.identity)} beside it has failed.`, false)
   }
 
   cancel(together: readonly PendingStep[], reason: string, isLoser: boolean): Error {
     const error = new CardumenError('cancelled', `The step was cancelled. ${reason}`, { executed: 'unknown' })
     const cancellation = { error, together, isLoser }
+    this.cancelled ??= new WeakSet()
     for (const step of together) {
       this.cancelled.add(step.identity)
       this.#live.cancelStep(step, cancellation)

@@ -464,6 +464,7 @@ export class Replayer {
   }
 
   #deliverNext(): boolean {
+    if (this.#live.ended.size === 0) return false
     const wouldOvertake = this.#match?.overtakingTest()
     for (const [step, outcome] of this.#pending.deliverable()) {
       if (wouldOvertake?.(step) === true) continue

@@ -1,7 +1,7 @@
 /** Says how an execution ends whose function has returned, has thrown, or does not fit its journal. */
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
-import { messageOf } from '../../../base/thrown.ts'
+import { messageOf, withoutStack } from '../../../base/thrown.ts'
 import type { CancelReason, CodeRelation, StepIdentity } from '../../../platform/journal.ts'
 import type { NextAttempt } from './failed-steps.ts'
 import type { FunctionCall } from './function-call.ts'
@@ -78,7 +78,9 @@ export function failureOf(
   const hint =
     'It is not tried again, since later steps may have undone earlier ones. Start a new run, or retry it with force.'
   const details = { executed: 'yes', cause: record, ...(kind === 'unsound' && { hint }) } as const
-  const value = encode(new CardumenError('handler-failed', message, details))
+  // The frames below the function are the same for all runs, and would be most of the row.
+  if (typeof record.stack === 'string') record.stack = record.stack.replace(/\n +at callDurableFunction .*/s, '')
+  const value = encode(withoutStack(() => new CardumenError('handler-failed', message, details)))
   if (kind === 'unsound') return { value, mayBeUndone: true }
   const advice = retryAdviceOf(error, nowMs)
   return {

@@ -98,6 +98,8 @@ export interface ScopeRequest {
 }
 
 export interface StepTaker {
+  /** The `step` has these properties too. */
+  readonly [key: symbol]: unknown
   readonly run: CurrentRun
   ask(name: string, request: StepRequest): Promise<unknown>
   log(this: void, ...values: readonly unknown[]): void
@@ -139,8 +141,7 @@ export function stepOver(taker: StepTaker): Step {
     await attempt(name, () => taker.openScope(scopeRequest(kind, name, branches)))
   const step = (name: string, body: BodyRequest['body'], options?: StepOptions): Promise<never> =>
     ask(name, () => bodyRequest(name, body, options ?? {}))
-  // V8 takes a function literal that is assigned to a property for long-lived, and would keep each execution with it.
-  return Object.assign<typeof step, Pick<Step, keyof Step>>(step, {
+  const methodsOf = (): Pick<Step, keyof Step> => ({
     run: taker.run,
     log: taker.log,
     patched: (name) => attempt(name, () => Promise.resolve(taker.patched(name))),
@@ -171,6 +172,11 @@ export function stepOver(taker: StepTaker): Step {
     start: child('start'),
     with: (options) => ({ call: child('call', options ?? {}), start: child('start', options ?? {}) }),
   })
+  // Making the methods costs as much as a step does, and most runs use none.
+  let methods: object | undefined
+  const get = (_: unknown, name: string | symbol): unknown =>
+    typeof name === 'symbol' ? taker[name] : Reflect.get((methods ??= methodsOf()), name)
+  return new Proxy(step, { get }) as unknown as Step
 }
 
 /** The key of a step, and of the run that it starts. Other systems store these keys, so the form must never change. */

@@ -100,6 +100,7 @@ interface Job {
   readonly execution: JobExecution
   readonly running: RunningJob
   replayer: ThreadExecution | undefined
+  isWaiting: boolean
   /** Set once `around` has been called. */
   wrapped?: { onMessage(message: ToReplayer): void; onEnd(end?: ReplayEnd): void }
 }
@@ -117,9 +118,8 @@ export class WorkExecutor {
   readonly #around: ServeWorkOptions['around']
   readonly #warmRuns: WarmRuns<Replayer> | undefined
   readonly #jobs = new Set<Job>()
-  readonly #unbegun = new Set<Job>()
+  readonly #submitted: Job[] = []
   #onIdle: (() => void) | undefined
-  #isDue = false
   #isClosed = false
 
   constructor(parts: WorkParts, work: Work, around: ServeWorkOptions['around']) {
@@ -143,6 +143,7 @@ export class WorkExecutor {
         execution,
         running: new RunningJob(),
         replayer: undefined,
+        isWaiting: true,
       }),
     )
   }
@@ -163,26 +164,25 @@ export class WorkExecutor {
 
   #submit(job: Job): RunJob {
     this.#jobs.add(job)
-    this.#unbegun.add(job)
-    if (!this.#isDue) this.#parts.member.clock.soon(() => this.#beginAll())
-    this.#isDue = true
+    if (this.#submitted.push(job) === 1) this.#parts.member.clock.soon(() => this.#beginAll())
     return {
-      begin: () => void (this.#unbegun.delete(job) && this.#begin(job)),
+      begin: () => this.#begin(job),
       tell: (message) => (job.wrapped ?? job.replayer)?.onMessage(message),
       abandon: () => this.#abandon(job),
-      withdraw: () => this.#unbegun.has(job) && this.#remove(job),
+      withdraw: () => job.isWaiting && this.#remove(job),
       // This thread is not stuck if it runs timers.
       onStuck: () => undefined,
     }
   }
 
   #beginAll(): void {
-    this.#isDue = false
     // A function that begins here may start other runs, which wait for the next turn.
-    for (const job of Array.from(this.#unbegun)) if (this.#unbegun.delete(job)) this.#begin(job)
+    for (const job of this.#submitted.splice(0)) this.#begin(job)
   }
 
   #begin(job: Job): void {
+    if (!job.isWaiting) return
+    job.isWaiting = false
     const { member, system, runAsJob } = this.#parts
     const { clock, tracer, crypto } = member
     const { key, functionName: name, traceContext } = job.run
@@ -268,7 +268,7 @@ export class WorkExecutor {
   }
 
   #remove(job: Job): boolean {
-    this.#unbegun.delete(job)
+    job.isWaiting = false
     if (!this.#jobs.delete(job)) return false
     if (this.#jobs.size === 0) this.#onIdle?.()
     return true

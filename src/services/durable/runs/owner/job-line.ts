@@ -68,12 +68,14 @@ export class JobLine implements BatchHost {
   }
 
   onChanged(): void {
-    this.slots.wait(this.#onTurn)
+    // Without a limit there are no turns to keep, and the slots are taken at once for all changes.
+    if (this.slots.count < Infinity) this.slots.wait(this.#onTurn)
     this.#schedule()
   }
 
   get #slotsNeeded(): number {
-    let [needed, room] = [0, runnerJobsMax]
+    let needed = 0
+    let room = runnerJobsMax
     for (const { slotsNeeded, executingCount } of this.batches) {
       needed += slotsNeeded
       room -= executingCount
@@ -99,8 +101,12 @@ export class JobLine implements BatchHost {
 
   readonly #advance = (): void => {
     const { clock } = this.#context.member
+    if (this.slots.count === Infinity) {
+      for (const needed = this.#slotsNeeded; this.#spare < needed; this.#spare++) void this.slots.take(0)
+    }
     const isThrough = this.#beginSome()
     this.#isDue = !isThrough
+    this.slots.wait(this.#onTurn)
     const isFull = this.#spare < this.#slotsNeeded
     for (const batch of this.batches) batch.afterTurn(isFull)
     if (!isThrough) return clock.soon(this.#advance)

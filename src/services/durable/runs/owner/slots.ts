@@ -47,8 +47,9 @@ export class Slots {
 
   /** A waiter that is in line already keeps its place. */
   wait(waiter: Waiter): void {
+    // While a slot is free, no other waits.
+    for (; this.#taken < this.#count; this.#taken++) if (!waiter()) return
     this.#waiters.add(waiter)
-    this.#deal()
   }
 
   release(count = 1): void {

@@ -191,7 +191,9 @@ export async function summariesOf(
       .map(async ({ entry, run }) =>
         run === undefined
           ? summaryOfUnreadable(entry)
-          : { ...summaryOf(run), ...(await problemFieldsOf(engine, run, problemOf)) },
+          : hasEnded(run.row.state)
+            ? summaryOf(run)
+            : { ...summaryOf(run), ...(await problemFieldsOf(engine, run, problemOf)) },
       ),
   )
 }
