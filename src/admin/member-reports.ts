@@ -52,6 +52,7 @@ export interface MemberReport {
   readonly version?: string | undefined
   readonly release?: ProcessStatus['release']
   readonly runningSteps?: ProcessStatus['runningSteps']
+  readonly failingKeys?: ProcessStatus['failingKeys']
 }
 
 const answerTimeoutMs = 1_500
@@ -158,6 +159,7 @@ function liveReport(entry: MemberEntry, status: ProcessStatus, earlier: MemberRe
       version,
       release,
       runningSteps,
+      failingKeys: status.failingKeys,
     },
     cpuPercent: elapsedMs > 0 ? Math.round((usedMs / elapsedMs) * 1_000) / 10 : 0,
     services: [...new Set(status.services)].filter((name) => !standingServices.includes(name)).toSorted(),

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
-import { slow } from '../support/effort.ts'
+import { defineWork } from '../../src/cardumen.ts'
+import { onlyIf, slow } from '../support/effort.ts'
 import { Sandbox } from './fixtures/sandbox.ts'
 
 it('lists, shows, pauses and resumes queues, and retries and cancels their jobs', slow, async () => {
@@ -48,4 +49,26 @@ it('lists, shows, pauses and resumes queues, and retries and cancels their jobs'
   assert.match(await queues('/q --for 1h', 2), /needs --pause/)
   assert.match(await queues('--pause', 2), /needs the path/)
   assert.match(await queues('/q --pause --cancel', 2), /not both/)
+})
+
+it('asks in a terminal before it changes many', {
+  skip: slow.skip || onlyIf(process.platform === 'linux', 'with the script of util-linux').skip,
+}, async () => {
+  await using box = new Sandbox()
+  const system = await box.member('m1')
+  const queue = system.queue('/q')
+  const { send } = system.open(defineWork('mail', { send: (_: number) => undefined }))
+  for (const words of ['queues /q --empty', 'runs --state ready --cancel']) {
+    await send.with({ queue }).startMany(Array.from({ length: 11 }, () => 0))
+    for (const [answer, left] of [
+      ['n', 11],
+      ['y', 0],
+    ] as const) {
+      const { stdout } = await box.shell(
+        `export -f cardumen; echo ${answer} | SHELL=/bin/bash script -qec 'cardumen work ${words}' /dev/null`,
+      )
+      assert.match(stdout, /11 .*\[y\/N\]/)
+      assert.equal((await queue.describe()).ready, left)
+    }
+  }
 })

@@ -33,6 +33,7 @@ const shop = defineWork('shop', {
     return step('push', () => push({ attempt }))
   },
   pack: (hangs: boolean) => step('label', () => (hangs ? gate.promise : undefined)),
+  wrap: (hangs: boolean) => (hangs ? gate.promise : undefined),
   nap: () => step.sleep('nap', hourMs),
   pay: () => step.receive('paid', z.bigint()),
 })
@@ -54,6 +55,12 @@ describe('on call', () => {
     system = await join({ home: sandbox.home, release: 'v7' })
     sandbox.use(system)
     await system.serve(shop)
+    // These fill the heads of the indexes, before any run that fails.
+    for (const route of [{}, { queue: '/queues/q' }])
+      await system
+        .open(shop)
+        .wrap.with({ ...route, delayMs: hourMs / 4 })
+        .startMany(Array.from({ length: 300 }, () => false))
   })
   after(() => sandbox[Symbol.asyncDispose]())
 
@@ -96,8 +103,10 @@ describe('on call', () => {
     await system.open(shop).pack(false)
     const run = await system.open(shop).pack.start(true)
     await told('steps-slow', /"label" has run for .* usually takes/, 60_000)
+    const job = await system.open(shop).wrap.with({ queue: '/queues/q' }).start(true)
+    await told('steps-slow', /The job has run for/, hourMs)
     gate.resolve()
-    await run.result()
+    await Promise.all([run.result(), job.result()])
     assert.deepEqual(await problemsOf('steps-slow', hourMs), [])
   })
 

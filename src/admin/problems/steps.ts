@@ -12,8 +12,9 @@ const slowMsMin = 30_000
 /** For a step that has no time limit, and none of whose kind has succeeded on its member. */
 const unknownSlowMs = 600_000
 
-export async function failingStepProblems(system: System): Promise<Problem[]> {
-  return (await failingRuns(system.internals.member.engine)).map(
+export async function failingStepProblems(system: System, reports: readonly MemberReport[]): Promise<Problem[]> {
+  const named = reports.flatMap(({ failingKeys = [] }) => failingKeys)
+  return (await failingRuns(system.internals.member.engine, named)).map(
     ({ functionName: subject, key, cause: why, ...facts }) => {
       const commands = [`cardumen work runs ${lastArgument(key)}`, `cardumen work runs --run-now ${lastArgument(key)}`]
       return problem('steps-failing', { ...facts, subject, why, example: key, commands })
@@ -33,7 +34,7 @@ export function slowStepProblems(reports: readonly MemberReport[], nowMs: number
       )
       const usual =
         usualMs === undefined ? 'It has no time limit.' : `It usually takes ${duration(Math.max(1, usualMs))}.`
-      const why = `The step "${name}" has run for ${duration(nowMs - sinceMs)} on ${member}. ${usual}`
+      const why = `The ${name === '' ? 'job' : `step "${name}"`} has run for ${duration(nowMs - sinceMs)} on ${member}. ${usual}`
       const commands = [
         `cardumen work runs --logs ${lastArgument(key)}`,
         `cardumen work runs --cancel ${lastArgument(key)}`,

@@ -86,6 +86,8 @@ export class Surveyor implements AsyncDisposable {
     }
     const inSystem = <Result>(part: string, find: (system: System, nowMs: number) => Promise<Result>) =>
       system && look(part, () => find(system, nowMs))
+    let asked = reports
+    const membersOf = (joined: System): Promise<readonly MemberReport[]> => (asked ??= reportsOf(joined))
     const [engine, queues, schedules, subscriptions, services, deaths, ...others] = await Promise.all([
       look('the engine', async () => (await (this.#engine ??= this.#openEngine())).read()),
       inSystem('queues', queueProblems),
@@ -94,7 +96,7 @@ export class Surveyor implements AsyncDisposable {
       inSystem('services', serviceProblems),
       inSystem('deaths', deathProblems),
       inSystem('runs', runProblems),
-      inSystem('steps', failingStepProblems),
+      inSystem('steps', async (joined) => await failingStepProblems(joined, await membersOf(joined))),
       inSystem('alarms', alarmProblems),
       inSystem('tuples', tupleProblems),
       inSystem('networks', networkProblems),
@@ -106,7 +108,7 @@ export class Surveyor implements AsyncDisposable {
       inSystem('workstations', lendingProblems),
       inSystem('waits', deadlockProblems),
       inSystem('members', async (joined) => {
-        const all = await (reports ?? reportsOf(joined))
+        const all = await membersOf(joined)
         return [...memberProblems(all), ...slowStepProblems(all, nowMs)]
       }),
     ])

@@ -1,5 +1,5 @@
 /** Counts the durable runs that have ended on a member, times them and their steps, and sums up the work for each queue. */
-import { BoundedMap } from '../../base/bounded-map.ts'
+import { BoundedMap, evictOldest } from '../../base/bounded-map.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
 import type { Clock } from '../../platform/clock.ts'
 import type { Execution, RunningBody } from '../../platform/journal.ts'
@@ -16,6 +16,9 @@ export const meteredNameLengthMax = 100
 const queuesMeteredMax = 256
 const stepKindsMax = 1_024
 const executionsAskedMax = 256
+const failingRunsMax = 64
+/** Fewer failures in a row are what attempts are for. */
+export const failuresMin = 3
 /** Younger executions are not asked for their steps. */
 const askedAfterMs = 1_000
 const answerMsMax = 250
@@ -53,9 +56,12 @@ export interface RunCounts {
 interface MeteredRun {
   readonly functionName: string
   readonly startedAtMs: number
+  readonly hasSteps?: true | undefined
+  readonly attemptTimeoutMs?: number | undefined
   readonly job?: { readonly queue: string } | undefined
 }
 
+/** A job without steps counts as one step with an empty name. */
 export interface RunningStep extends RunningBody {
   readonly key: string
   readonly functionName: string
@@ -80,6 +86,8 @@ export class RunMeter {
   onDuration: ((of: 'runs' | 'steps', functionName: string, tookMs: number) => void) | undefined
   /** Those that are under way, oldest first. */
   readonly executions = new Map<Execution, Executed>()
+  /** The latest runs that have failed here repeatedly. No index tells their backoffs from the sleeps of other runs. */
+  readonly failingKeys = new Set<string>()
   readonly #stepKinds = new BoundedMap<string, { count: number; sumMs: number }>(stepKindsMax)
   readonly #functions = new Map<string, Counters>()
   readonly #queues = new BoundedMap<string, { served: number; busyMs: number }>(queuesMeteredMax)
@@ -96,6 +104,12 @@ export class RunMeter {
     this.#time(this.#countersOf(run.functionName), 'steps', tookMs, 1)
   }
 
+  onAttemptFailed(key: string, failures = 0): void {
+    if (failures < failuresMin) return
+    this.failingKeys.delete(key)
+    evictOldest(this.failingKeys.add(key), failingRunsMax)
+  }
+
   onStepDone({ functionName }: MeteredRun, name: string, tookMs: number): void {
     const kind = stepKindOf(functionName, name)
     const times = this.#stepKinds.get(kind) ?? { count: 0, sumMs: 0 }
@@ -109,9 +123,15 @@ export class RunMeter {
     const answers = [...this.executions]
       .filter(([, { beganMs }]) => clock.now() - beganMs >= askedAfterMs)
       .slice(0, executionsAskedMax)
-      .map(async ([execution, { run }]) => {
-        const { functionName } = run.row
-        for (const body of (await execution.runningBodies?.()) ?? []) {
+      .map(async ([execution, { run, beganMs }]) => {
+        const { functionName, hasSteps, attemptTimeoutMs, job } = run.row
+        const whole = {
+          name: '',
+          sinceMs: clock.wallMs() - (clock.now() - beganMs),
+          hasTimeout: attemptTimeoutMs !== undefined,
+        }
+        const bodies = job !== undefined && hasSteps !== true ? [whole] : await execution.runningBodies?.()
+        for (const body of bodies ?? []) {
           const times = this.#stepKinds.get(stepKindOf(functionName, body.name))
           steps.push({ ...body, key: run.key, functionName, usualMs: times && times.sumMs / times.count })
         }

@@ -108,6 +108,8 @@ export interface ProcessStatus extends MemberStatus, ProcessUse {
   /** The release of its own code that the program has stated. */
   readonly release?: string | undefined
   readonly runningSteps?: readonly RunningStep[]
+  /** Runs that have lately failed here several times in a row. */
+  readonly failingKeys?: readonly string[]
 }
 
 /** Counts run from the moment the member joined. */

@@ -48,7 +48,13 @@ export async function serveMember(member: Member, options: ServeMemberOptions): 
       ...options.waits,
       status: () => {
         const { release, runMeter } = options
-        const status = { ...member.status(), ...options.processStatus(), version, ...(release && { release }) }
+        const status = {
+          ...member.status(),
+          ...options.processStatus(),
+          version,
+          ...(release && { release }),
+          ...(runMeter.failingKeys.size > 0 && { failingKeys: [...runMeter.failingKeys] }),
+        }
         return runMeter.runningSteps(member.clock)?.then((runningSteps) => ({ ...status, runningSteps })) ?? status
       },
       measure: ({ isRecorded }) => {

@@ -102,6 +102,7 @@ export class JobOutcomes {
 
   #onStored(key: string, row: RunRow, code: Code): void {
     this.#meter(row, 1)
+    if (!hasEnded(row.state)) this.#context.meter.onAttemptFailed(key, row.failures?.count)
     this.#context.reports.onStored(key, row, code)
   }
 

@@ -148,6 +148,7 @@ export class OwnedRun {
   #onJobExecuted(end: ExecutionEnd | undefined, code: Code, tookMs: number): void {
     const { row, inbox, context } = this.#record
     const hadSteps = hasRecords(row) || (end !== undefined && 'entries' in end && end.entries.length > 0)
+    if (!hadSteps && end?.kind === 'done') context.meter.onStepDone(row, '', tookMs)
     const isQuick = context.memory.onJobExecuted(row, code, tookMs, hadSteps)
     // A run with a chosen key or an unread message may have to begin again.
     if (isQuick && end?.kind === 'done' && row.startId === undefined && inbox.size === 0) this.onReturned?.()

@@ -329,8 +329,10 @@ export class RunRecord {
       this.inbox.delete(arrivalOf(entry) ?? '')
       if ('attempt' in entry && entry.type === 'step' && entry.attempt > 0) meter.onStep(row, entry.tookMs ?? 0)
       if (entry.kind === 'done' && entry.type === 'step') meter.onStepDone(row, entry.name, entry.tookMs ?? 0)
+      else if (entry.kind === 'attempt') meter.onAttemptFailed(this.key, entry.attempt)
     }
     if (hasEnded(row.state)) meter.onEnded(row, row.state)
+    else meter.onAttemptFailed(this.key, release?.failures?.count)
     this.context.reports.onStored(this.key, row, this.code)
     return true
   }

@@ -7,6 +7,7 @@ import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import { compareCodePoints } from '../../../../base/text.ts'
 import { entriesBelow, partsUnder } from '../../../../kernel/engine-rows.ts'
 import type { Engine, Entry, Listing } from '../../../../platform/engine.ts'
+import { failuresMin } from '../../../members/run-meter.ts'
 import { retryingText, type RunState } from '../../types.ts'
 import { failureTextOf } from '../state/failure-text.ts'
 import { repairIndexRows } from '../state/index-repair.ts'
@@ -58,8 +59,6 @@ const headRowsMax = 32
 const rowsReadMax = 256
 /** A member that is just starting gets this long to take a run. */
 const graceMs = 10_000
-/** Fewer failures in a row are what attempts are for. */
-const failuresMin = 3
 
 export interface Candidate {
   readonly key: string
@@ -300,8 +299,8 @@ export async function stuckRuns(engine: Engine, nowMs: number, problemOf: Proble
   })
 }
 
-/** The runs that keep failing and have attempts left, among those that are running or are due first. */
-export async function failingRuns(engine: Engine): Promise<ProblemRuns[]> {
+/** The runs that keep failing and have attempts left, among those that are running, are due first, or are named by their workers. */
+export async function failingRuns(engine: Engine, named: readonly string[]): Promise<ProblemRuns[]> {
   const queues = (await idsWithRows(engine)).slice(0, partsMax)
   const listings = await Promise.all([
     engine.list(livePrefix, { entriesMax: rowsReadMax }),
@@ -314,6 +313,7 @@ export async function failingRuns(engine: Engine): Promise<ProblemRuns[]> {
   const isCutAt = new Map(
     listings.flat().flatMap(({ entries, more }) => entries.map(({ key }) => [runOfIndexKey(key), more])),
   )
+  for (const key of named) if (!isCutAt.has(key)) isCutAt.set(key, true)
   const runs = await readableRunsAt(
     engine,
     [...isCutAt.keys()].filter((key) => !isSegmentKey(key)),
