@@ -4,7 +4,7 @@ import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promi
 import { answer, childArgument } from '../harness/answer.ts'
 import { measureThroughput } from '../harness/load.ts'
 import { monotonicMs } from '../harness/monotonic.ts'
-import { median } from '../harness/statistics.ts'
+import { median, percentile, sorted } from '../harness/statistics.ts'
 import type { Address, Job, Setup } from './contender.ts'
 
 /** They make 1,024 characters in base64. */
@@ -92,13 +92,13 @@ const methods = {
       durationMs,
       async () => 0,
     ),
-  async commitMs(count: number) {
+  async commitTimes(count: number) {
     const timesMs = await atSteadyPace(count, async () => {
       const { id, text, addedAtMs } = newJob()
       await queue.commit?.(`bench/${id}`, [text])
       return monotonicMs() - addedAtMs
     })
-    return median(timesMs)
+    return { medianMs: median(timesMs), p99Ms: percentile(sorted(timesMs), 0.99) }
   },
 }
 

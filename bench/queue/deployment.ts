@@ -35,13 +35,13 @@ export class Deployment {
   }
 
   /** Adds a backlog that takes about `durationMs` to drain, and drains it. */
-  async drain(setup: Setup, durationMs: number, addingMs = 0): Promise<Sample> {
+  async drain(setup: Setup, durationMs: number, addingMs = 0, jobsMin: number = BACKLOG_MIN): Promise<Sample> {
     const workers = await this.#configure(setup)
     const isSerial = setup.feature === 'serial'
     const adding = isSerial ? { durationMs: SERIAL_FACTOR * durationMs, inFlight: 1 } : { durationMs: addingMs }
     const added = await this.web.request('addFor', adding)
     const expected = Math.round(((this.#rates.get(setup) ?? 0) * durationMs) / 1_000)
-    const count = isSerial ? added.calls : Math.max(added.calls, expected, BACKLOG_MIN)
+    const count = isSerial ? added.calls : Math.max(added.calls, expected, jobsMin)
     await this.web.request('addBacklog', count - added.calls)
     await Promise.all(workers.map((worker) => worker.request('serve', setup)))
     const endMs = await this.#settledAtMs(workers, count)

@@ -52,10 +52,9 @@ const FLOORS: Partial<Record<Case, Record<'inFlight' | 'rows' | 'jobs', number>>
 const FASTEST: readonly ContenderName[] = ['Cardumen', 'Graphile Worker with batching']
 /** A round has over forty samples, so each of the others gets only this share of the usual time. */
 const SAMPLE_SHARE = 0.3
-/** Each of four workers gets a quarter of the jobs, so they need longer to warm up. */
-const FOUR_WORKERS_FACTOR = 3
+/** With fewer jobs, these would be measured while V8 still compiles. */
+const FASTEST_JOBS_MIN = 12_000
 const STEADY_JOBS_PER_MS = 0.15
-const FLOOR_COMMITS = 31
 const WARM_UP_DRAINS = 3
 const SETTINGS = { max_connections: 400, max_wal_size: '8GB', shared_preload_libraries: 'pg_stat_statements' }
 
@@ -88,8 +87,7 @@ export async function measureQueue(context: Context, engine: 'sqlite' | 'postgre
     const setup = CASES[key]
     for (const name of ['Cardumen' as const, ...setup.peers]) {
       if (!names.includes(name) || missing.includes(name)) continue
-      const durationMs =
-        effort.throughputMs * (FASTEST.includes(name) ? (key === 'workers' ? FOUR_WORKERS_FACTOR : 1) : SAMPLE_SHARE)
+      const durationMs = effort.throughputMs * (FASTEST.includes(name) ? 1 : SAMPLE_SHARE)
       // Idle members still follow the engine, so our four workers have a system of their own.
       const database = name === 'Cardumen' && key === 'workers' ? 'four' : `queue${names.indexOf(name)}`
       const isCold = !deployments.has(database) || key === 'workers'
@@ -98,18 +96,20 @@ export async function measureQueue(context: Context, engine: 'sqlite' | 'postgre
       progress.say(`warming up ${key}: ${name}`)
       // The first drain of each setup also finds the size of its backlog.
       const drains = isCold ? WARM_UP_DRAINS : key === 'steady' || key === 'serial' ? 0 : 1
+      const jobsMin =
+        FASTEST.includes(name) && key !== 'step' ? FASTEST_JOBS_MIN * (key === 'workers' ? 2 : 1) : undefined
       const addingMs = key === 'plain' ? durationMs : 0
-      for (let done = 0; done < drains; done++) await deployment.drain(setup, durationMs, done === 0 ? addingMs : 0)
+      for (let done = 0; done < drains; done++)
+        await deployment.drain(setup, durationMs, done === 0 ? addingMs : 0, jobsMin)
       const hasCosts = engine === 'postgres' && postgres !== undefined && isOnPostgres(name)
       samplers.set(`${key}: ${name}`, () =>
         key === 'steady'
           ? deployment.steady(setup, steadyJobs, hasCosts ? () => readCosts(postgres, database) : undefined)
-          : deployment.drain(setup, durationMs, addingMs),
+          : deployment.drain(setup, durationMs, addingMs, jobsMin),
       )
       if (name !== 'Cardumen') continue
       const { web } = deployment
-      if (key === 'steady')
-        samplers.set('steady: floor', async () => ({ medianMs: await web.request('commitMs', FLOOR_COMMITS) }))
+      if (key === 'steady') samplers.set('steady: floor', () => web.request('commitTimes', steadyJobs))
       const floor = FLOORS[key]
       if (floor !== undefined)
         samplers.set(`${key}: floor`, async () => {
@@ -188,7 +188,10 @@ function rowsOf(rounds: Rounds<Sample>): Row[] {
       floor: ['one commit', 'steady: floor'],
       peers: ['steady', { atMost: 1 }],
     }),
-    row('the same, p99', 'ms', 'steady: Cardumen', 'p99Ms', { peers: ['steady', { atMost: 1.5 }] }),
+    row('the same, p99', 'ms', 'steady: Cardumen', 'p99Ms', {
+      floor: ['one commit', 'steady: floor'],
+      peers: ['steady', { atMost: 1.5 }],
+    }),
     row('adding singly, 32 in flight', '/s', 'plain: Cardumen', 'addedPerSecond', {
       floor: ['32 arguments in each commit', 'plain: floor'],
       peers: ['plain', first],
