@@ -1,17 +1,14 @@
 /**
  * `cardumen ps` and `cardumen kill`: list and signal the programs that run on the members, whichever process started them.
  *
- * All members that offer to run programs are asked at once; there is no central list that could be out of date. A program
- * may be on any machine, since its signal goes through its member. A member must be on this machine to be signalled.
+ * A program may be on any machine, since its signal goes through its member. A member must be on this machine to be signalled.
  */
 import { InvalidArgumentError } from 'commander'
 import { usageError } from '../../admin/errors.ts'
 import { membersOf } from '../../admin/members.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { type MemberId, memberOf } from '../../base/identifiers.ts'
-import type { Capability } from '../../kernel/capabilities/capability.ts'
+import { type ListedProgram, locationOf, programName, type Programs, programsOf } from '../../admin/programs.ts'
 import type { SignalName } from '../../platform/processes.ts'
-import type { ProcessInfo } from '../../services/compute/client.ts'
 import type { System } from '../../services/system.ts'
 import { argument, defineCommand, jsonOption, option } from '../shell/command.ts'
 import { joinRunning, unknownMember } from '../shell/joined.ts'
@@ -107,48 +104,6 @@ function signalNamed(text: string): SignalName {
   const name = signalNames.find((each) => each === (signalsByNumber[given] ?? given))
   if (name !== undefined) return `SIG${name}`
   throw new InvalidArgumentError('It must be one of TERM, KILL, INT, STOP, CONT, HUP, QUIT, USR1, USR2.')
-}
-
-interface ListedProgram {
-  readonly memberId: MemberId
-  readonly process: Capability
-  readonly info: Omit<ProcessInfo, 'exit'> & { readonly exit?: Partial<ProcessInfo['exit']> }
-}
-
-interface Programs {
-  readonly listed: readonly ListedProgram[]
-  /** Members that did not answer. */
-  readonly silent: readonly MemberId[]
-}
-
-const answerTimeoutMs = 1_000
-
-async function programsOf(system: System): Promise<Programs> {
-  const { Run, runName } = await import('../../services/compute/interface.ts')
-  const silent: MemberId[] = []
-  const lists = await Promise.all(
-    system.internals.member.servers(runName).map(async ({ capability, address }) => {
-      const memberId = memberOf(address)
-      try {
-        const found = await system.open(Run, capability).processes(undefined, { timeoutMs: answerTimeoutMs })
-        return found.map((one) => ({ memberId, ...one }))
-      } catch {
-        silent.push(memberId)
-        return []
-      }
-    }),
-  )
-  return { listed: lists.flat().toSorted((left, right) => left.info.startedMs - right.info.startedMs), silent }
-}
-
-/** The name of the program's file. */
-function programName({ info }: ListedProgram): string {
-  return decodeURIComponent(info.module.slice(info.module.lastIndexOf('/') + 1))
-}
-
-/** Programs on different hosts may have the same process id. */
-function locationOf({ info, memberId }: ListedProgram): string {
-  return `${info.pid}@${memberId}`
 }
 
 /**

@@ -134,9 +134,15 @@ export class Queues {
 
   /** For the command line: every queue, also one whose name was removed. */
   async all(): Promise<readonly Queue[]> {
+    return (await this.byPath()).map(([, queue]) => queue)
+  }
+
+  async byPath(): Promise<(readonly [string, Queue])[]> {
     const entries = await entriesBelow(this.#parts.member.engine, registryPrefix)
     const queues = entries.map((entry) => ({ id: entry.key.slice(registryPrefix.length), path: pathOf(entry) }))
-    return queues.toSorted((left, right) => (left.path < right.path ? -1 : 1)).map((queue) => this.listed(queue))
+    return queues
+      .toSorted((left, right) => (left.path < right.path ? -1 : 1))
+      .map((queue) => [queue.path, this.listed(queue)])
   }
 
   /** For tools: a queue that they have found in the engine. */

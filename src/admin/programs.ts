@@ -1,0 +1,47 @@
+/** The programs that run on the members. All are asked at once; there is no central list that could be out of date. */
+import { type MemberId, memberOf } from '../base/identifiers.ts'
+import type { Capability } from '../kernel/capabilities/capability.ts'
+import type { ProcessInfo } from '../services/compute/client.ts'
+import type { System } from '../services/system.ts'
+
+export interface ListedProgram {
+  readonly memberId: MemberId
+  readonly process: Capability
+  readonly info: Omit<ProcessInfo, 'exit'> & { readonly exit?: Partial<ProcessInfo['exit']> }
+}
+
+export interface Programs {
+  readonly listed: readonly ListedProgram[]
+  /** Members that did not answer. */
+  readonly silent: readonly MemberId[]
+}
+
+const answerTimeoutMs = 1_000
+
+export async function programsOf(system: System): Promise<Programs> {
+  const { Run, runName } = await import('../services/compute/interface.ts')
+  const silent: MemberId[] = []
+  const lists = await Promise.all(
+    system.internals.member.servers(runName).map(async ({ capability, address }) => {
+      const memberId = memberOf(address)
+      try {
+        const found = await system.open(Run, capability).processes(undefined, { timeoutMs: answerTimeoutMs })
+        return found.map((one) => ({ memberId, ...one }))
+      } catch {
+        silent.push(memberId)
+        return []
+      }
+    }),
+  )
+  return { listed: lists.flat().toSorted((left, right) => left.info.startedMs - right.info.startedMs), silent }
+}
+
+/** The name of the program's file. */
+export function programName({ info }: ListedProgram): string {
+  return decodeURIComponent(info.module.slice(info.module.lastIndexOf('/') + 1))
+}
+
+/** Programs on different hosts may have the same process id. */
+export function locationOf({ info, memberId }: ListedProgram): string {
+  return `${info.pid}@${memberId}`
+}

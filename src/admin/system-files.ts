@@ -1,0 +1,99 @@
+/** The folders of `/system`: a text file for each host, member, program, queue and run, with one fact on each line. */
+import { CardumenError, recoverWith } from '../base/cardumen-error.ts'
+import { redacted, visible } from '../base/safe-text.ts'
+import { attempt } from '../base/thrown.ts'
+import { plain } from '../node/plain-value.ts'
+import type { System } from '../services/system.ts'
+import { hiddenFields } from './hiding.ts'
+import { reportsOf } from './member-reports.ts'
+import { membersOf } from './members.ts'
+import { locationOf, programName, programsOf } from './programs.ts'
+
+/** For each state. Any other run can still be opened by its name. */
+const runsListedMax = 1_000
+const listedStates = ['running', 'ready', 'waiting', 'stopped', 'failed'] as const
+const nameBytesMax = 255
+
+interface TextFolder {
+  list(): Promise<string[]>
+  /** Undefined if there is no such file. */
+  read(name: string): Promise<string | undefined>
+}
+
+export function systemFiles(system: System): Readonly<Record<string, TextFolder>> {
+  const queues = async (): Promise<Map<string, { describe(): Promise<object> }>> =>
+    new Map((await system.internals.queues.byPath()).map(([path, queue]) => [path.slice(1), queue]))
+  return {
+    hosts: folderOf(
+      async () => system.members().map(({ host }) => host),
+      async (name) => {
+        const any = system.members().find(({ host }) => host === name)
+        const own = membersOf(system).filter(({ host }) => host === name)
+        const threads = own.reduce((sum, { tags }) => sum + (Number(tags['threads']) || 0), 0)
+        return any && { name, site: any.site, threads, members: own.map(({ id }) => id) }
+      },
+    ),
+    members: folderOf(
+      async () => membersOf(system).map(({ id }) => id),
+      async (name) => (await reportsOf(system)).find((report) => report.name === name),
+    ),
+    programs: folderOf(
+      async () => (await programsOf(system)).listed.filter(({ info }) => info.state !== 'ended').map(locationOf),
+      async (name) => {
+        const { listed, silent } = await programsOf(system)
+        if (silent.some((member) => name.endsWith(`@${member}`)))
+          throw new CardumenError('timed-out', `The member of the program ${name} does not answer.`)
+        const program = listed.findLast((each) => locationOf(each) === name)
+        return program && { name: programName(program), member: program.memberId, ...program.info }
+      },
+    ),
+    queues: folderOf(
+      async () => [...(await queues()).keys()],
+      async (name) => await (await queues()).get(name)?.describe(),
+    ),
+    runs: folderOf(
+      async () => (await Promise.all(listedStates.map((state) => firstKeys(system.runs.list({ state }))))).flat(),
+      (key) =>
+        system.runs
+          .get(key)
+          .describe({ stepsLimit: 0 })
+          .then(({ steps: _, stepsCursor: __, ...run }) => run, recoverWith(undefined, 'run-unknown')),
+    ),
+  }
+}
+
+async function firstKeys(runs: AsyncIterable<{ readonly key: string }>): Promise<string[]> {
+  const keys: string[] = []
+  for await (const { key } of runs) if (keys.push(key) === runsListedMax) break
+  return keys
+}
+
+function folderOf(
+  list: () => Promise<readonly string[]>,
+  factsOf: (name: string) => Promise<object | undefined>,
+): TextFolder {
+  return {
+    list: async () =>
+      [...new Set(await list())].map(fileNameOf).filter((name) => Buffer.byteLength(name) <= nameBytesMax),
+    async read(fileName) {
+      const name = attempt(() => decodeURIComponent(fileName))
+      const facts = name === undefined || name === '' ? undefined : await factsOf(name)
+      return (
+        facts &&
+        Object.entries(facts)
+          .filter(([, value]) => value !== undefined)
+          .map(lineOf)
+          .join('')
+      )
+    },
+  }
+}
+
+function fileNameOf(name: string): string {
+  return name.replaceAll(/[%/\p{Cc}]/gu, encodeURIComponent).replace(/^\./, '%2E')
+}
+
+function lineOf([field, value]: readonly [string, unknown]): string {
+  const shown = plain(hiddenFields().inValue(value), false)
+  return `${field}: ${visible(redacted(typeof shown === 'string' ? shown : JSON.stringify(shown)))}\n`
+}
