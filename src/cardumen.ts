@@ -182,7 +182,9 @@ export {
   type TopicOptions,
 } from './services/coordination/topics/interface.ts'
 export {
+  type CopyFileOptions,
   type CreateFileOptions,
+  type FileAttributes,
   type ExpectedVersion,
   type FileChange,
   type FileEdit,

@@ -18,7 +18,9 @@ import { repairAll } from './copies/repair.ts'
 import {
   type BasicFiles,
   copiesDefault,
+  type CopyFileOptions,
   type CreateFileOptions,
+  type FileAttributes,
   FileService,
   type FileSource,
   type FileStat,
@@ -27,7 +29,7 @@ import {
 } from './interface.ts'
 import { collected, rangeOf } from './options.ts'
 import { Records, unknownFile } from './records.ts'
-import { encodeRecord, type FileRecord, recordKeyOf } from './rows.ts'
+import { attributesOf, encodeRecord, type FileRecord, recordKeyOf } from './rows.ts'
 import { serveFiles } from './server.ts'
 import { offerUpkeep } from './upkeep/service.ts'
 import { CountReporter } from './upkeep/usage.ts'
@@ -131,7 +133,13 @@ export class BasicFileStore {
     const key = recordKeyOf(object)
     return await this.#uploads.stage(source, options, async (staged, modifiedMs) => {
       const nowMs = this.member.clock.wallMs()
-      const rest = { ...timesAt(nowMs), modifiedMs: options.modifiedMs ?? modifiedMs ?? nowMs, copies, path }
+      const rest = {
+        ...timesAt(nowMs),
+        modifiedMs: options.modifiedMs ?? modifiedMs ?? nowMs,
+        copies,
+        path,
+        ...attributesOf(options),
+      }
       const marks = this.#isMarked ? [] : [inUseMark(filesFeature)]
       const rowsOf = (reference: ContentReference) => ({
         conditions: [{ kind: 'absent', key } as const],
@@ -146,14 +154,16 @@ export class BasicFileStore {
   }
 
   /** A file of this system shares its contents with the copy. */
-  async copy(original: Capability, path: string): Promise<FileStat> {
+  async copy(original: Capability, path: string, changes: CopyFileOptions): Promise<FileStat> {
     if (!(await this.records.isOwn(original))) {
       const stat = await this.stat(original)
-      return await this.create(this.streamUnchanged(stat, {}), { modifiedMs: stat.modifiedMs }, path)
+      const { modifiedMs = stat.modifiedMs, isExecutable } = changes
+      return await this.create(this.streamUnchanged(stat, {}), { modifiedMs, isExecutable }, path)
     }
     const { engine, clock, random } = this.member
     const known = await this.records.open(original, 'read')
-    const record = { ...known.record, ...timesAt(clock.wallMs()), path }
+    const { modifiedMs = known.record.modifiedMs, isExecutable = known.record.isExecutable } = changes
+    const record = { ...known.record, ...timesAt(clock.wallMs()), path, modifiedMs, isExecutable }
     const source = recordKeyOf(known.object)
     const hold = await engine.get(holdKey(record.digest, source))
     if (hold === undefined) throw unknownFile()
@@ -247,9 +257,20 @@ export class BasicFileStore {
 
 function statOf(
   capability: Capability,
-  { sizeBytes, digest, modifiedMs, copies }: Pick<FileStat, 'sizeBytes' | 'digest' | 'modifiedMs' | 'copies'>,
+  facts: Pick<FileStat, 'sizeBytes' | 'digest' | 'modifiedMs' | 'copies'> & FileAttributes,
 ): FileStat {
-  return { kind: 'file', name: '', capability, version: 0, sizeBytes, digest, modifiedMs, copies }
+  const { sizeBytes, digest, modifiedMs, copies } = facts
+  return {
+    kind: 'file',
+    name: '',
+    capability,
+    version: 0,
+    sizeBytes,
+    digest,
+    modifiedMs,
+    copies,
+    ...attributesOf(facts),
+  }
 }
 
 function timesAt(nowMs: number): Pick<FileRecord, 'createdMs' | 'touchedMs' | 'condemnedMs'> {

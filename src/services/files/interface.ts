@@ -78,8 +78,15 @@ export interface FileEntry {
   readonly unreachable?: CardumenError
 }
 
+/** What a file is to the programs that see it in a mount. `stat` leaves out an attribute that is false. */
+export interface FileAttributes {
+  readonly isExecutable?: boolean | undefined
+  /** The contents are the link's target. Paths of `system.files` do not follow it. */
+  readonly isSymbolicLink?: boolean | undefined
+}
+
 /** A file with its size, digest and time. */
-export interface FileStat extends FileEntry {
+export interface FileStat extends FileEntry, FileAttributes {
   readonly kind: 'file'
   readonly sizeBytes: number
   /** SHA-256 in hexadecimal. Undefined for a file of another server. */
@@ -101,7 +108,7 @@ export interface FolderStat extends FileEntry {
 export type Stat = FileStat | FolderStat
 
 /** How a new file is stored. */
-export interface CreateFileOptions {
+export interface CreateFileOptions extends FileAttributes {
   /** How many hosts should have it, as far as there are hosts. Default 2. */
   readonly copies?: number | undefined
   /** The guarantee when the call resolves. Default `synced`: every copy is on a disk. */
@@ -136,6 +143,12 @@ export interface CopyMasksOptions {
 
 /** The options of `files.put`. */
 export interface PutOptions extends CreateFileOptions, LinkOptions, CopyMasksOptions {}
+
+/** The options of `files.copy`. The time and the executable bit default to those of the original. */
+export interface CopyFileOptions
+  extends LinkOptions,
+    CopyMasksOptions,
+    Pick<CreateFileOptions, 'modifiedMs' | 'isExecutable'> {}
 
 /** Which part of a file to read. */
 export interface ReadFileOptions {
@@ -248,7 +261,7 @@ export interface Files {
    */
   move(source: string, target: string, options?: { readonly overwrite?: boolean | undefined }): Promise<void>
   /** Makes a new file with the same contents, which are not stored again. `masksMax` defaults to those of a source path. */
-  copy(source: FileTarget, target: string, options?: LinkOptions & CopyMasksOptions): Promise<FileStat>
+  copy(source: FileTarget, target: string, options?: CopyFileOptions): Promise<FileStat>
   /** Gives a file a path, or one more. */
   link(path: string, capability: Capability, options?: LinkOptions): Promise<FileStat>
   /** Changes up to 32 rows, all or none. Resolves to their version. @throws CardumenError `name-clash`. */

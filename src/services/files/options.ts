@@ -16,7 +16,17 @@ import {
 } from './interface.ts'
 
 export const linkNames = ['expected', 'parents']
-export const createNames = ['copies', 'durability', 'sha256', 'modifiedMs', 'upload', 'onProgress', 'signal']
+export const createNames = [
+  'copies',
+  'durability',
+  'sha256',
+  'modifiedMs',
+  'upload',
+  'onProgress',
+  'signal',
+  'isExecutable',
+  'isSymbolicLink',
+]
 
 export interface Range {
   readonly offset: number
@@ -35,6 +45,8 @@ export function checkCreate(options: CreateFileOptions): void {
   check('modifiedMs', modifiedMs, Number.isFinite(modifiedMs), 'milliseconds since 1970')
   check('upload', upload, typeof upload === 'string' && upload !== '', 'a text that is not empty')
   check('onProgress', onProgress, typeof onProgress === 'function', 'a function')
+  for (const name of ['isExecutable', 'isSymbolicLink'] as const)
+    check(name, options[name], typeof options[name] === 'boolean', 'true or false')
 }
 
 export function checkCopies(copies: number): void {

@@ -1,16 +1,19 @@
 /**
  * The record of a file in the engine. It is the holder of the file's contents, and its value is MessagePack.
  *
- *     file/<object, 14 hex>    version, digest, size, created, modified, touched, copies, path, condemned
+ *     file/<object, 14 hex>    version, digest, size, created, modified, touched, copies, path, condemned, attributes if any
  */
 import { decodeFields, encodeFields, type Row } from '../../store/rows.ts'
+import type { FileAttributes } from './interface.ts'
 
 const objectDigits = 14
+const executableBit = 1
+const symbolicLinkBit = 2
 
 export const recordPrefix = 'file/'
 
 /** Times are milliseconds since 1970. */
-export interface FileRecord {
+export interface FileRecord extends FileAttributes {
   readonly digest: string
   readonly sizeBytes: number
   readonly createdMs: number
@@ -34,14 +37,25 @@ export function objectOfKey(key: string): number {
 
 export function encodeRecord(record: FileRecord): Uint8Array {
   const { digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, path = null, condemnedMs = null } = record
-  return encodeFields([digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, path, condemnedMs])
+  const fields = [digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, path, condemnedMs]
+  const bits =
+    (record.isExecutable === true ? executableBit : 0) | (record.isSymbolicLink === true ? symbolicLinkBit : 0)
+  return encodeFields(bits === 0 ? fields : [...fields, bits])
 }
 
-type Packed = [number, string, number, number, number, number, number, string | null, number | null]
+/** Only the attributes that are set. */
+export function attributesOf({ isExecutable, isSymbolicLink }: FileAttributes = {}): FileAttributes {
+  return { ...(isExecutable === true && { isExecutable }), ...(isSymbolicLink === true && { isSymbolicLink }) }
+}
+
+type Packed = [number, string, number, number, number, number, number, string | null, number | null, number?]
 
 /** @throws CardumenError `state-newer`, `state-damaged`. */
 export function decodeRecord(row: Row): FileRecord {
-  const [, digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, path, condemnedMs] = decodeFields(row) as Packed
+  const [, digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, path, condemnedMs, bits = 0] = decodeFields(
+    row,
+  ) as Packed
   const times = { createdMs, modifiedMs, touchedMs, condemnedMs: condemnedMs ?? undefined }
-  return { digest, sizeBytes, copies, path: path ?? undefined, ...times }
+  const attributes = { isExecutable: (bits & executableBit) !== 0, isSymbolicLink: (bits & symbolicLinkBit) !== 0 }
+  return { digest, sizeBytes, copies, path: path ?? undefined, ...times, ...attributesOf(attributes) }
 }

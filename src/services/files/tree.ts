@@ -20,6 +20,7 @@ import { Edit } from './edit.ts'
 import type { BasicFileStore } from './file-store.ts'
 import type {
   BasicFiles,
+  CopyFileOptions,
   CopyMasksOptions,
   CreateFileOptions,
   DeletedFile,
@@ -49,6 +50,7 @@ import {
 } from './options.ts'
 import { isRefusal, leadsNowhere } from './records.ts'
 import { Removal } from './removal.ts'
+import { attributesOf } from './rows.ts'
 import { clashAt, identityOf, notAFile, type Slot, Slots, unlessGone } from './slots.ts'
 import { Undeleter } from './upkeep/undelete.ts'
 
@@ -261,11 +263,14 @@ export class FileTree implements BasicFiles {
     }
   }
 
-  async copy(source: FileTarget, target: string, options: LinkOptions & CopyMasksOptions = {}): Promise<FileStat> {
-    checkOptionNames('copy', options, copyNames)
+  async copy(source: FileTarget, target: string, options: CopyFileOptions = {}): Promise<FileStat> {
+    checkOptionNames('copy', options, [...copyNames, 'modifiedMs', 'isExecutable'])
+    checkCreate(options)
     const { capability } = await this.#file(source)
     const masksMax = options.masksMax ?? (typeof source === 'string' ? await masksToKeep(this, source) : undefined)
-    return await this.#enterNew(target, { ...options, masksMax }, (whole) => this.#store.copy(capability, whole))
+    return await this.#enterNew(target, { ...options, masksMax }, (whole) =>
+      this.#store.copy(capability, whole, options),
+    )
   }
 
   async link(path: string, capability: Capability, options: LinkOptions = {}): Promise<FileStat> {
@@ -353,7 +358,8 @@ export class FileTree implements BasicFiles {
     return new Edit({
       sizeBytes: original?.sizeBytes ?? 0,
       stream: (range) => this.#store.streamUnchanged(original as FileStat, range),
-      commit: async (source, { path = edited, ...options }) => {
+      commit: async (source, { path = edited, ...given }) => {
+        const options = { ...attributesOf(original), ...given }
         if (own !== undefined) await records.open(own, 'commit')
         if (path === undefined) return await this.create(source, { copies, ...options })
         const isEdited = edited !== undefined && rowPathOf(path) === rowPathOf(edited)
